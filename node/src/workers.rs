@@ -13,6 +13,7 @@ pub mod garbage;
 pub mod generations;
 pub mod leaders;
 pub mod lifecycle;
+pub mod marks;
 pub mod membership;
 pub mod quotas;
 pub mod repair;

@@ -51,9 +51,19 @@ pub enum PlantedFault {
     MovedKept,
     /// Copies in another tier replace the former ones before they are written.
     MovedEarly,
+    /// A start does not ask the stores whether they know of later changes than its log.
+    OldRowsTrusted,
+    /// A node that was put back goes on, though it knows more than the cluster.
+    AheadGoesOn,
+    /// A clock is believed after a boot, however far ahead it is.
+    BootClockTrusted,
+    /// Copies that were found damaged are not replaced.
+    DamageKept,
+    /// A restored cluster does not look for what has moved since the backup.
+    MovedNotFound,
 }
 
-pub const ALL: [PlantedFault; 18] = [
+pub const ALL: [PlantedFault; 23] = [
     PlantedFault::AckBeforeSync,
     PlantedFault::VoteUnsynced,
     PlantedFault::ReadWithoutBarrier,
@@ -72,6 +82,11 @@ pub const ALL: [PlantedFault; 18] = [
     PlantedFault::ApplyTorn,
     PlantedFault::MovedKept,
     PlantedFault::MovedEarly,
+    PlantedFault::OldRowsTrusted,
+    PlantedFault::AheadGoesOn,
+    PlantedFault::BootClockTrusted,
+    PlantedFault::DamageKept,
+    PlantedFault::MovedNotFound,
 ];
 
 /// The name in kebab case, such as `ack-before-sync`.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use futures::future::join_all;
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::Notify;
+use tokio::sync::{Mutex as AsyncMutex, Notify};
 use tokio::time::{Instant, timeout};
 use vaultaire_proto::BackendId;
 use vaultaire_proto::object::{Blob, Location};
@@ -67,6 +67,8 @@ pub struct BackendSelector {
     suspects: Mutex<BTreeMap<BackendId, Suspicion>>,
     /// Backends of nodes that the cluster counts as away.
     away: RwLock<BTreeSet<BackendId>>,
+    /// When backends that are away were last asked whether they are back, and whether one was.
+    welcomed: AsyncMutex<Option<(Instant, bool)>>,
     /// Backends that take no writes, and why.
     unwritable: RwLock<BTreeMap<BackendId, String>>,
     /// Tells writes in progress that there is one more of these.
@@ -179,8 +181,16 @@ impl BackendSelector {
     }
 
     /// Asks the backends that count as away whether they are back, for a request that lacks others. The
-    /// next probe may be seconds away, and a client gives up before. Returns whether one is back.
+    /// next probe may be seconds away, and a client gives up before. Requests that come meanwhile share
+    /// the answer. Returns whether one is back.
     pub async fn welcome_back(&self, registry: &Registry) -> bool {
+        let asked_at = Instant::now();
+        let mut welcomed = self.welcomed.lock().await;
+        if let Some((answered_at, is_back)) = *welcomed
+            && answered_at > asked_at
+        {
+            return is_back;
+        }
         let away = self.away.read().clone();
         let asked =
             away.into_iter().filter_map(|id| registry.get(id).ok()).map(|backend| async move {
@@ -194,7 +204,9 @@ impl BackendSelector {
                 tracing::info!(%backend, "the node of a backend is back");
             }
         }
-        !back.is_empty()
+        let is_back = !back.is_empty();
+        *welcomed = Some((Instant::now(), is_back));
+        is_back
     }
 
     /// Sets why a backend takes no writes, or `None` if it takes them. It gets nothing new, serves
@@ -409,6 +421,7 @@ mod tests {
 
     use super::*;
     use crate::place::NodeLocation;
+    use crate::test_support::faulty::FaultyBackend;
 
     #[tokio::test(start_paused = true)]
     async fn a_backend_that_failed_is_passed_over_for_a_while() {
@@ -473,6 +486,22 @@ mod tests {
         assert!(!targets.welcome_back(&registry).await, "nobody is away");
         targets.set_away(BTreeSet::new());
         assert_eq!(choose(all), Some(BTreeSet::from([one, two, three])));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_that_lack_backends_share_a_question() {
+        let (slow, registry) = (BackendId(1), Registry::default());
+        let memory = Memory::new(slow, "slow".to_owned());
+        registry.insert(Arc::new(FaultyBackend::slow(memory, BACK_WITHIN / 2))).unwrap();
+        let targets = BackendSelector::of_node(&[slow]);
+        targets.set_away(BTreeSet::from([slow]));
+        let begun = Instant::now();
+        let later = async {
+            tokio::time::sleep(BACK_WITHIN / 4).await;
+            targets.welcome_back(&registry).await
+        };
+        let both = futures::join!(targets.welcome_back(&registry), later);
+        assert_eq!((both, begun.elapsed()), ((true, true), BACK_WITHIN / 2));
     }
 
     #[tokio::test(start_paused = true)]

@@ -11,25 +11,38 @@ use vaultaire_tests::cluster::{BUCKET, Cluster};
 use crate::objects::{assert_verified, get, put, put_parts};
 use crate::successions::{let_unknown_go, passphrase, text};
 
-/// The names of all files below a folder of a disk, without the mark that they begin with.
-fn stored(cluster: &Cluster, folder: &str) -> Vec<String> {
+/// All files below a folder of a disk.
+fn files(cluster: &Cluster, folder: &str) -> Vec<PathBuf> {
     let disk = cluster.node(1).config.with_file_name("disk-1").join("blobs").join(folder);
     let mut folders = vec![disk];
-    let mut names = Vec::new();
+    let mut files = Vec::new();
     while let Some(folder) = folders.pop() {
         let Ok(entries) = std::fs::read_dir(folder) else { continue };
         for path in entries.map(|entry| entry.expect("an entry").path()) {
             match path.is_dir() {
                 true => folders.push(path),
-                false => names.extend(name(&path)),
+                false => files.push(path),
             }
         }
     }
-    names
+    files
+}
+
+/// The names of all files below a folder of a disk, without the mark that they begin with.
+fn stored(cluster: &Cluster, folder: &str) -> Vec<String> {
+    files(cluster, folder).iter().filter_map(|path| name(path)).collect()
 }
 
 fn name(path: &Path) -> Option<String> {
     Some(path.file_name()?.to_str()?.trim_start_matches('@').to_owned())
+}
+
+/// Waits until the cluster has stored what changed until now.
+fn wait_for_changes(cluster: &Cluster) {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time").as_millis();
+    cluster.wait_until("the changes are stored", |cluster| {
+        stored(cluster, "l").iter().any(|name| name.parse::<u128>().is_ok_and(|at| at > now))
+    });
 }
 
 /// Loses the data directory and restores it from a file.
@@ -105,10 +118,14 @@ async fn a_restore_applies_what_the_cluster_has_stored_since_the_backup() {
     put(&cluster, 1, "written", b"since").await;
     let deleted = cluster.client(1).delete_object().bucket(BUCKET).key("deleted").send().await;
     deleted.expect("DELETE");
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time").as_millis();
-    cluster.wait_until("the changes are stored", |cluster| {
-        stored(cluster, "l").iter().any(|name| name.parse::<u128>().is_ok_and(|at| at > now))
-    });
+    wait_for_changes(&cluster);
+    // The next leader finds the newest changes damaged, and stores once more what they had.
+    cluster.stop(1);
+    let newest = files(&cluster, "l").into_iter().max_by_key(|path| name(path));
+    std::fs::write(newest.expect("changes"), b"damaged").expect("a file can be written");
+    cluster.start_node(1);
+    put(&cluster, 1, "at last", b"since").await;
+    wait_for_changes(&cluster);
 
     let listed = cluster.run_cli(1, &["backup", "list"]);
     let key = listed["backups"][0]["key"].as_str().and_then(|key| key.rsplit_once('/'));
@@ -118,6 +135,7 @@ async fn a_restore_applies_what_the_cluster_has_stored_since_the_backup() {
     let restored = restore(&mut cluster, &backup, &sealed);
     assert!(restored["replayed_entries"].as_u64() >= Some(2), "{restored}");
     assert_eq!(get(&cluster, 1, "written").await, b"since");
+    assert_eq!(get(&cluster, 1, "at last").await, b"since");
     let deleted = cluster.client(1).get_object().bucket(BUCKET).key("deleted").send().await;
     assert!(deleted.is_err(), "a deletion holds too");
     // The restored cluster is of another generation, and begins with a backup of its own.

@@ -18,6 +18,7 @@ use vaultaire_proto::{
     Catalog, Clock, Command, Consistency, GroupId, NodeId, Operation, Query, Response, state,
 };
 use vaultaire_tests::simulation::bootstrap;
+use vaultaire_tests::simulation::disaster::Disaster;
 use vaultaire_tests::simulation::node::{Node, NodeData, Nodes, ProcessEnd};
 use vaultaire_tests::simulation::run::{Crash, Outcome, Plan, run};
 use vaultaire_tests::simulation::trace::TraceMode;
@@ -276,5 +277,27 @@ fn what_is_planted_is_found() {
     for planted in PLANTED {
         let found = first_failure(1..100, Plan { planted: Some(planted), ..plan });
         assert!(found.is_some(), "100 seeds do not find {planted}");
+    }
+}
+
+/// What each disaster finds, if the server makes this mistake.
+const DISASTERS: [(Disaster, Option<PlantedFault>); 6] = [
+    (Disaster::Snapshots, Some(PlantedFault::AheadGoesOn)),
+    (Disaster::Rewind, Some(PlantedFault::OldRowsTrusted)),
+    (Disaster::Damage, Some(PlantedFault::DamageKept)),
+    (Disaster::Clocks, Some(PlantedFault::BootClockTrusted)),
+    (Disaster::Survivors, None),
+    (Disaster::Restore, Some(PlantedFault::MovedNotFound)),
+];
+
+#[test]
+fn disasters_cost_nothing_unless_a_mistake_is_planted() {
+    for (disaster, planted) in DISASTERS {
+        let plan = Plan { chaos: CHAOS, disaster: Some(disaster), ..Plan::default() };
+        if let Some(Outcome { seed, failures, .. }) = first_failure(1..3, plan) {
+            panic!("{disaster:?}, seed {seed}: {}", failures.join("\n"));
+        }
+        let found = planted.map(|_| first_failure(1..20, Plan { planted, ..plan }).is_some());
+        assert_ne!(found, Some(false), "{disaster:?} does not find {planted:?}");
     }
 }

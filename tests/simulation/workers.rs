@@ -16,6 +16,7 @@ use vaultaire::workers::fences;
 use vaultaire::workers::garbage::{self, Collector};
 use vaultaire::workers::leaders::{self, LeaderBalancer};
 use vaultaire::workers::lifecycle::{self, LifecycleWorker};
+use vaultaire::workers::marks::{self, MarkFolder, Marker};
 use vaultaire::workers::repair::{self, Repairer};
 use vaultaire::workers::sweep::{self, Sweeper};
 use vaultaire::workers::transitions::{self, MoveLimits, Mover};
@@ -86,7 +87,10 @@ pub async fn run(ready: Arc<RunningNode>, id: NodeId, proposer: Proposer, regist
     let mut sweeper = Sweeper::new(RATE);
     let sweeps = repeated!(sweeper.step(&context), sweep::pause(&context.garbage));
     let removed = repeated!(fences::step(&context), fences::PAUSE);
-    tokio::join!(members, leads, epochs, garbage, sweeps, heard, repairs, moves, removed, expiries);
+    let mut marker = Marker::new(MarkFolder::new(context.proposer.catalog().cluster(), id));
+    let marks = repeated!(marker.step(&ready.groups, &context.registry), marks::PAUSE);
+    let rest = async { tokio::join!(expiries, marks) };
+    tokio::join!(members, leads, epochs, garbage, sweeps, heard, repairs, moves, removed, rest);
 }
 
 fn context(ready: &Arc<RunningNode>, proposer: Proposer, registry: Arc<Registry>) -> WorkerContext {

@@ -11,6 +11,7 @@ use vaultaire_proto::{BackendKey, ClusterId, TimeMs};
 use vaultaire_storage::backend::{
     Backend, BlobAttributes, LIST_PAGE_MAX, collect, one_chunk_stream,
 };
+use vaultaire_storage::error::Class;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::Error;
@@ -74,12 +75,17 @@ pub async fn store(
     Ok(())
 }
 
+/// Reads stored changes. `None`: they are damaged or gone, and asking again is useless.
 pub async fn load(
     backend: &Arc<dyn Backend>,
     key: &BackendKey,
-) -> Result<wire::StoredChanges, Error> {
-    let bytes = collect(backend.get(key, None).await?.stream).await?;
-    decode(&bytes).ok_or_else(|| Error::Found(format!("{key} on {} is damaged", backend.name())))
+) -> Result<Option<wire::StoredChanges>, Error> {
+    let read = async { collect(backend.get(key, None).await?.stream).await };
+    match read.await {
+        Ok(bytes) => Ok(decode(&bytes)),
+        Err(error) if matches!(error.class(), Class::Corrupt | Class::Missing) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }
 
 fn encode(changes: &wire::StoredChanges) -> Bytes {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use vaultaire_proto::NodeId;
+use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{NodePhase, NodeRole};
 use vaultaire_proto::state::member;
 
@@ -52,7 +53,9 @@ pub async fn ensure_none(
     let calls = ends.flat_map(|(group, held)| {
         others.iter().map(move |other| peers.objection(*other, group, held, ANSWER_MAX))
     });
-    let Some(why) = join_all(calls).await.into_iter().flatten().next() else { return Ok(()) };
+    let mut objections = join_all(calls).await.into_iter().flatten();
+    let is_heeded = |why: &String| !planted::is(PlantedFault::AheadGoesOn) || !why.contains(AHEAD);
+    let Some(why) = objections.find(is_heeded) else { return Ok(()) };
     if why.contains(SUPERSEDED) {
         return Err(superseded(why));
     }

@@ -19,7 +19,13 @@ use crate::tables::Store;
 use crate::tables::meta::Meta;
 use crate::tables::table::{Table, Work, WorkResult};
 
+/// Changes on a backend, with the time when they were stored.
+type Stored = (TimeMs, Arc<dyn Backend>, BackendKey);
+
 /// Applies all changes that follow the rows without a gap. Returns their number.
+///
+/// What one backend lacks, another may have under a later time. So changes that do not follow yet are tried
+/// again until none does.
 pub async fn replay(
     store: &Store,
     former: &FormerCluster,
@@ -28,34 +34,71 @@ pub async fn replay(
 ) -> Result<u64, Error> {
     let groups = (0..=former.cluster.shards).map(|group| store.table(GroupId(group)));
     let tables: Vec<Arc<Table>> = groups.collect::<Result<_, Error>>()?;
+    let mut waiting = found(former, settings, node).await;
     let mut replayed = 0_u64;
-    for (_, backend, key) in found(former, settings, node).await {
-        let changes = match changes::load(&backend, &key).await {
-            Ok(changes) => changes,
-            // Another backend may have them too. If not, nothing after them is applied.
-            Err(error) => {
-                tracing::warn!(%error, "changes since the backup cannot be read");
-                continue;
-            }
-        };
-        for group in changes.groups {
-            let table = usize::try_from(group.group).ok().and_then(|group| tables.get(group));
-            let Some(table) = table else { return Err(foreign()) };
-            match apply(table, group.entries).await? {
-                Some(entries) => replayed = replayed.saturating_add(entries),
-                None => return Ok(replayed),
+    loop {
+        let (tried, before) = (std::mem::take(&mut waiting), replayed);
+        for stored in tried {
+            let (entries, is_whole) = apply_stored(&tables, &stored).await?;
+            replayed = replayed.saturating_add(entries);
+            if !is_whole {
+                waiting.push(stored);
             }
         }
+        if replayed == before {
+            break;
+        }
+    }
+    if let Some((since, ..)) = waiting.first() {
+        tracing::warn!(
+            since_ms = since.0,
+            "some changes before these are missing on all backends, so not all could be applied"
+        );
     }
     Ok(replayed)
 }
 
+/// Applies the changes of all groups that they follow. Returns the number of entries, and whether nothing
+/// is left to try again.
+async fn apply_stored(
+    tables: &[Arc<Table>],
+    (_, backend, key): &Stored,
+) -> Result<(u64, bool), Error> {
+    let groups = match changes::load(backend, key).await {
+        Ok(Some(changes)) => changes.groups,
+        Ok(None) => {
+            tracing::warn!(backend = backend.name(), %key, "changes since the backup are damaged");
+            return Ok((0, true));
+        }
+        Err(error) => {
+            tracing::warn!(backend = backend.name(), %key, %error, "changes since the backup cannot be read");
+            return Ok((0, false));
+        }
+    };
+    let table_of = |changes: &wire::GroupChanges| {
+        let table = usize::try_from(changes.group).ok().and_then(|group| tables.get(group));
+        table.ok_or_else(foreign)
+    };
+    // The shards refer to rows of the control group, and never get ahead of it.
+    for changes in groups.iter().filter(|changes| changes.group == u32::from(GroupId::CONTROL.0)) {
+        if !follows(table_of(changes)?, changes)? {
+            return Ok((0, false));
+        }
+    }
+    let (mut applied, mut is_whole) = (0_u64, true);
+    for changes in groups {
+        let table = table_of(&changes)?;
+        if follows(table, &changes)? {
+            applied = applied.saturating_add(apply(table, changes.entries).await?);
+        } else {
+            is_whole = false;
+        }
+    }
+    Ok((applied, is_whole))
+}
+
 /// The changes on all configured backends, the oldest first.
-async fn found(
-    former: &FormerCluster,
-    settings: &Settings,
-    node: NodeId,
-) -> Vec<(TimeMs, Arc<dyn Backend>, BackendKey)> {
+async fn found(former: &FormerCluster, settings: &Settings, node: NodeId) -> Vec<Stored> {
     let cluster = &former.cluster;
     let mut all = Vec::new();
     for named in &settings.backends {
@@ -84,8 +127,16 @@ fn foreign() -> Error {
     Error::Found("the stored changes are of a cluster with other groups".to_owned())
 }
 
-/// Applies the entries that a group lacks. `None`: some are missing before them.
-async fn apply(table: &Arc<Table>, entries: Vec<wire::LogEntry>) -> Result<Option<u64>, Error> {
+/// Whether a group has everything that came before these changes.
+fn follows(table: &Arc<Table>, changes: &wire::GroupChanges) -> Result<bool, Error> {
+    let applied = table.meta_of(&table.view())?.applied.map_or(0, |applied| applied.index);
+    let indexes = changes.entries.iter().filter_map(|entry| Some(entry.id.as_ref()?.index));
+    let first = indexes.into_iter().find(|index| *index > applied);
+    Ok(first.unwrap_or(changes.next_index) <= applied.saturating_add(1))
+}
+
+/// Applies the entries that a group lacks. Returns their number.
+async fn apply(table: &Arc<Table>, entries: Vec<wire::LogEntry>) -> Result<u64, Error> {
     let mut meta = table.meta_of(&table.view())?;
     let applied = meta.applied.map_or(0, |applied| applied.index);
     let mut ready = Vec::new();
@@ -93,9 +144,6 @@ async fn apply(table: &Arc<Table>, entries: Vec<wire::LogEntry>) -> Result<Optio
         let id = id.unwrap_or_default();
         if id.index <= applied {
             continue;
-        }
-        if ready.is_empty() && id.index > applied.saturating_add(1) {
-            return Ok(None);
         }
         let position = Position { term: id.term, index: id.index };
         let next =
@@ -105,7 +153,7 @@ async fn apply(table: &Arc<Table>, entries: Vec<wire::LogEntry>) -> Result<Optio
     }
     let count = u64::try_from(ready.len()).unwrap_or(u64::MAX);
     if count == 0 {
-        return Ok(Some(0));
+        return Ok(0);
     }
     // The new node's log begins after these rows.
     let (meta, group) = (Meta { installed: meta.applied, ..meta }, table.group());
@@ -118,5 +166,5 @@ async fn apply(table: &Arc<Table>, entries: Vec<wire::LogEntry>) -> Result<Optio
         WorkResult { meta, then: Box::new(|| ()) }
     });
     table.apply(work).await.map_err(|error| Error::engine("the stored changes", error))?;
-    Ok(Some(count))
+    Ok(count)
 }

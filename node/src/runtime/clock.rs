@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
+use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::{Clock, GroupId, NodeId, TimeMs};
 
 use self::difference::{Difference, OFF_MAX_MS};
@@ -41,7 +42,7 @@ impl fmt::Display for HeldTime {
         let days = self.wall.since_ms(self.since) / (24 * 3_600_000);
         write!(
             formatter,
-            "this machine's clock is {days} days ahead of the last change, so the cluster goes by the time of that change: set the clock if it is wrong, or run `vaultaire cluster confirm-time` if it is right"
+            "this machine's clock is {days} days ahead of the last change, so the cluster goes by the time of that change: set the clock if it is wrong, or run `vaultaire cluster confirm-time` with today's date if it is right"
         )
     }
 }
@@ -167,7 +168,8 @@ impl NodeClock {
     pub fn starts_after(&self, last: TimeMs) {
         let mut state = self.state.lock();
         let (wall, steady) = (self.wall.now(), self.steady.now());
-        if last > TimeMs(0) && wall.since_ms(last) > ABSENCE_MAX_MS {
+        let is_trusted = planted::is(PlantedFault::BootClockTrusted);
+        if last > TimeMs(0) && wall.since_ms(last) > ABSENCE_MAX_MS && !is_trusted {
             state.hold(last, steady);
         }
     }
@@ -329,7 +331,7 @@ impl ClockState {
             ),
             ClockFault::Held => tracing::error!(
                 ahead_ms = off_ms,
-                "this machine's clock is far ahead of the last change: it is wrong, or the cluster was off for long. The cluster goes by the time of that change until NTP confirms the clock. Set it if it is wrong, or run `vaultaire cluster confirm-time` if it is right"
+                "this machine's clock is far ahead of the last change: it is wrong, or the cluster was off for long. The cluster goes by the time of that change until NTP confirms the clock. Set it if it is wrong, or run `vaultaire cluster confirm-time` with today's date if it is right"
             ),
             ClockFault::None => tracing::info!("this node's time is right again"),
         }

@@ -55,6 +55,7 @@ use crate::workers::events::EventSender;
 use crate::workers::garbage::Collector;
 use crate::workers::leaders::LeaderBalancer;
 use crate::workers::lifecycle::LifecycleWorker;
+use crate::workers::marks::{MarkFolder, Marker};
 use crate::workers::quotas::QuotaWatch;
 use crate::workers::repair::Repairer;
 use crate::workers::restores::Restorer;
@@ -419,6 +420,12 @@ impl Node {
         let shared = (Arc::new(Mutex::new(LeaderBalancer::default())), groups, proposer);
         self.repeat(workers::leaders::PAUSE, shared, |(leaders, groups, proposer)| async move {
             leaders.lock().await.step(&groups, &proposer).await
+        });
+        let folder = MarkFolder::new(context.proposer.catalog().cluster(), engine.node);
+        let marker = Arc::new(Mutex::new(Marker::new(folder)));
+        let shared = (marker, Arc::clone(&engine.groups), Arc::clone(&context.registry));
+        self.repeat(workers::marks::PAUSE, shared, |(marker, groups, registry)| async move {
+            marker.lock().await.step(&groups, &registry).await
         });
         let rate = settings.garbage.deletes_per_second;
         let shared = (Arc::new(Mutex::new(Collector::new(rate))), Arc::clone(&context));

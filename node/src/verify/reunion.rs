@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use futures::StreamExt;
 use vaultaire_proto::command::{PutCopy, VersionSelector};
 use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
+use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{BlobOwner, BlobState};
 use vaultaire_proto::wire::admin::FindingKind;
 use vaultaire_proto::{
@@ -107,7 +108,7 @@ impl Verifier {
                 wanted.extend(self.describe_missing(copy).await?);
             }
             for candidate in candidates {
-                let is_found = match wanted.is_empty() {
+                let is_found = match wanted.is_empty() || planted::is(PlantedFault::MovedNotFound) {
                     true => false,
                     false => self.find_owner(&candidate, &mut wanted).await?,
                 };

@@ -15,6 +15,7 @@ use vaultaire_storage::backend::{
 use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::error::Error;
 use vaultaire_storage::layer::Layer;
+use vaultaire_storage::space::Space;
 
 /// A memory backend with a fault.
 #[derive(Debug)]
@@ -24,7 +25,7 @@ pub struct FaultyBackend {
     breaks_after: Option<usize>,
     /// Whether every write takes one chunk and fails.
     quits: bool,
-    /// How long every read takes to begin.
+    /// How long every read, and the question for its room, takes to begin.
     reads_after: Duration,
     /// Whether every write fails for lack of space.
     pub full: AtomicBool,
@@ -93,6 +94,11 @@ impl Layer for FaultyBackend {
             return Err(Error::Full { backend: self.id(), operation: "write", source });
         }
         self.inner.put(key, attributes, size, body).await
+    }
+
+    async fn space(&self) -> Result<Option<Space>, Error> {
+        tokio::time::sleep(self.reads_after).await;
+        self.inner.space().await
     }
 
     async fn get(&self, key: &BackendKey, range: Option<Range<u64>>) -> Result<BlobReader, Error> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
+use vaultaire::workers::marks;
 use vaultaire_proto::GroupId;
 
 use super::Site;
@@ -30,6 +31,8 @@ pub async fn strike(site: &mut Site) -> Option<Duration> {
     let copies = site.nodes.iter().map(|(id, node)| (*id, node.data())).collect();
     sleep(dice.ms(FORGOTTEN_MS_MAX / 2, FORGOTTEN_MS_MAX)).await;
     load.end().await;
+    // What is acknowledged right before the loss looks like an unfinished upload.
+    sleep(marks::PAUSE * 2).await;
     let known = known(site).await?;
 
     let there = site.put_back(copies, &dice).await;

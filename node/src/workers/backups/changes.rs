@@ -45,20 +45,23 @@ impl BackupKeeper {
         Ok(())
     }
 
-    /// Where a former leader stopped.
+    /// Where a former leader stopped. What damaged changes had is stored again, as far as the log has it.
     async fn last_logged(&self, backend: &Arc<dyn Backend>) -> Result<LoggedChanges, Error> {
         let cluster = &self.source.cluster;
         let stored = changes::stored(backend, cluster.cluster, cluster.generation).await?;
-        let Some(last) = stored.last() else {
-            // This happens once in a generation, as its first changes stay for a while.
-            let backup_within = Some(Duration::ZERO);
-            return Ok(LoggedChanges { backup_within, ..LoggedChanges::default() });
-        };
-        let groups = changes::load(backend, &last.key).await?.groups;
-        let next = groups.into_iter().filter_map(|group| {
-            Some((GroupId(u16::try_from(group.group).ok()?), group.next_index))
-        });
-        Ok(LoggedChanges { next: next.collect(), stored_at: last.taken_at, backup_within: None })
+        for last in stored.iter().rev() {
+            let Some(found) = changes::load(backend, &last.key).await? else {
+                tracing::warn!(backend = backend.name(), key = %last.key, "stored changes are damaged, and are stored again");
+                continue;
+            };
+            let next = found.groups.into_iter().filter_map(|group| {
+                Some((GroupId(u16::try_from(group.group).ok()?), group.next_index))
+            });
+            let (next, stored_at) = (next.collect(), last.taken_at);
+            return Ok(LoggedChanges { next, stored_at, backup_within: None });
+        }
+        // This happens once in a generation, as its first changes stay for a while.
+        Ok(LoggedChanges { backup_within: Some(Duration::ZERO), ..LoggedChanges::default() })
     }
 
     async fn store_next(

@@ -11,6 +11,7 @@ use futures::stream;
 use tokio::time::Instant;
 use vaultaire_proto::command::PutCopy;
 use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::BlobState;
 use vaultaire_proto::{BackendId, Consistency};
 
@@ -53,6 +54,7 @@ impl DamagedCopyQueue {
         if self.waiting.len() < PAGE {
             let news = context.targets.damaged.take().into_iter();
             let news = news.filter(|copy| !self.postponed.contains_key(copy));
+            let news = news.filter(|_| !planted::is(PlantedFault::DamageKept));
             self.waiting.extend(news.map(|copy| (copy, 0)));
         }
         let now = Instant::now();
