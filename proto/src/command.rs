@@ -179,8 +179,9 @@ pub enum Operation {
     OpenEpoch { node: NodeId, incarnation: u64 },
     /// Closes an epoch for ever.
     CloseEpoch { generation: u32, node: NodeId, epoch: EpochId },
-    /// Closes an epoch of an earlier generation that no row knows, so that it is swept.
-    AdoptEpoch { generation: u32, node: NodeId, epoch: EpochId },
+    /// Closes an epoch that no row knows, so that it is swept. It is of an earlier generation, or else
+    /// `is_forgotten`: the rows were put back to a moment before it was opened.
+    AdoptEpoch { generation: u32, node: NodeId, epoch: EpochId, is_forgotten: bool },
     /// `round` is the number of earlier sweeps of this backend, so that a sweep counts once if two
     /// leaders do it at the same time.
     EpochSwept {

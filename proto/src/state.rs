@@ -228,8 +228,14 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::CloseEpoch { generation, node, epoch } => {
             epoch::close(context, &key::epoch(*generation, *node, *epoch))
         }
-        Operation::AdoptEpoch { generation, node, epoch } => {
-            epoch::adopt(context, *generation, *node, *epoch)
+        Operation::AdoptEpoch { generation, node, epoch, is_forgotten } => {
+            let found = epoch::FoundEpoch {
+                generation: *generation,
+                node: *node,
+                id: *epoch,
+                is_forgotten: *is_forgotten,
+            };
+            epoch::adopt(context, found)
         }
         Operation::EpochSwept { generation, node, epoch, backend, round, last } => {
             let row_key = key::epoch(*generation, *node, *epoch);

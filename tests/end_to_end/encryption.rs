@@ -40,12 +40,18 @@ fn open_files(cluster: &Cluster, nodes: usize) -> Vec<PathBuf> {
     all.filter(has_plan).collect()
 }
 
+/// The blobs on the disk of a node.
+fn blobs(cluster: &Cluster, node: usize) -> Vec<PathBuf> {
+    let mut all = files(&cluster.node(node).config.with_file_name(format!("disk-{node}")));
+    all.retain(|path| path.ancestors().any(|folder| folder.ends_with("blobs/w")));
+    all
+}
+
 /// The blobs on the disks of all nodes that are not encrypted.
 fn plain_blobs(cluster: &Cluster, nodes: usize) -> BTreeSet<PathBuf> {
-    let disk = |node| cluster.node(node).config.with_file_name(format!("disk-{node}"));
     let is_sealed =
         |path: &PathBuf| std::fs::read(path).is_ok_and(|bytes| Header::read(&bytes).is_some());
-    (1..=nodes).flat_map(|node| files(&disk(node))).filter(|path| !is_sealed(path)).collect()
+    (1..=nodes).flat_map(|node| blobs(cluster, node)).filter(|path| !is_sealed(path)).collect()
 }
 
 fn export(cluster: &Cluster, name: &str) -> PathBuf {
@@ -101,10 +107,10 @@ async fn after_an_export_nothing_on_the_disks_can_be_read_and_every_node_serves_
     // Copies are compared without a key.
     assert_verified(&cluster, 1);
     // A node that stops stores its part of the access log, which names buckets and keys.
-    let before = files(&cluster.node(1).config.with_file_name("disk-1")).len();
+    let before = blobs(&cluster, 1).len();
     cluster.stop(gateway);
     cluster.stop(3);
-    assert!(files(&cluster.node(1).config.with_file_name("disk-1")).len() > before);
+    assert!(blobs(&cluster, 1).len() > before);
     assert_eq!(&plain_blobs(&cluster, 3) - &plain, BTreeSet::new());
 }
 

@@ -93,7 +93,7 @@ fn blobs(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("it"));
     let paths = entries.map(|entry| entry.path());
     let found = paths.flat_map(|path| if path.is_dir() { blobs(&path) } else { vec![path] });
-    let mut found: Vec<PathBuf> = found.filter(|path| !path.ends_with("identity.json")).collect();
+    let mut found: Vec<PathBuf> = found.collect();
     found.sort();
     found
 }
@@ -113,7 +113,7 @@ async fn another_copy_is_read_when_a_disk_hangs_fails_or_lies() {
         }
     };
     let blobs_of = |node: usize| {
-        blobs(&cluster.node(node).config.with_file_name(format!("disk-{node}/blobs")))
+        blobs(&cluster.node(node).config.with_file_name(format!("disk-{node}/blobs/w")))
     };
     // One disk lies: a byte of every tenth blob is another one.
     let change = |path: &PathBuf| {

@@ -75,7 +75,7 @@ fn assert_same(found: &[Value], record: &Path) {
 
 /// The number of blob files, including garbage.
 fn blobs_below(folder: &Path) -> u64 {
-    let is_blob = |path: &Path| path.components().any(|part| part.as_os_str() == "blobs");
+    let is_blob = |path: &Path| path.ancestors().any(|folder| folder.ends_with("blobs/w"));
     files_below(folder).iter().map(|(path, _)| u64::from(is_blob(path))).sum()
 }
 

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use vaultaire::catalog::queries;
 use vaultaire::raft::members::TargetMembership;
 use vaultaire::raft::replica::GroupMetrics;
+use vaultaire::workers::marks;
 use vaultaire_proto::catalog::ListedUpload;
 use vaultaire_proto::object::{Blob, Body, Location, TierAssignment, Version, VersionEntry};
 use vaultaire_proto::row::BackendState;
@@ -319,7 +320,8 @@ pub async fn listed(world: &World) -> BTreeSet<Place> {
                 Err(_) => sleep(POLL_INTERVAL).await,
             }
         };
-        there.extend(listed.into_iter().map(|listed| (backend.id(), listed.key)));
+        let blobs = listed.into_iter().filter(|one| !one.key.as_str().starts_with(marks::FOLDER));
+        there.extend(blobs.map(|listed| (backend.id(), listed.key)));
     }
     there
 }

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use vaultaire::catalog::commands::Proposer;
 use vaultaire::catalog::raft::RaftCatalog;
 use vaultaire::journal::disk::simulated::{Faults, Image, SimulatedDisk as Files};
+use vaultaire::peer::SUPERSEDED;
 use vaultaire::peer::about::NodeReporter;
 use vaultaire::peer::command_level::CommandLevelCheck;
 use vaultaire::peer::pool::PeerPool;
@@ -26,6 +27,7 @@ use vaultaire::recovery::put_back::{self, LogEnds};
 use vaultaire::runtime::clock::NodeClock;
 use vaultaire::start::machine::Machine;
 use vaultaire_proto::NodeId;
+use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
 use super::bootstrap::CLUSTER;
@@ -208,6 +210,9 @@ impl Node {
                 let catalog = Arc::new(RaftCatalog::new(cluster, &groups));
                 self.world.trace.add(format_args!("ready {} {life}", self.id));
                 let registry = self.registry();
+                if let Some(why) = self.refusal_of(&registry).await {
+                    return self.ends_by_itself(life, &over, &format!("{SUPERSEDED}: {why}"));
+                }
                 let proposer = Proposer::new(Arc::clone(&catalog) as _, Arc::clone(&clock) as _);
                 self.check_rows(&proposer, &groups, report.log_ends).await;
                 let who = (self.id, life);
@@ -220,9 +225,19 @@ impl Node {
         }
     }
 
+    /// A node that goes on alone claims its stores when it opens them, and ends if another one was first.
+    async fn refusal_of(&self, registry: &Registry) -> Option<StorageError> {
+        self.succession.lock().as_ref()?;
+        for store in registry.all() {
+            if let Err(error @ StorageError::Superseded { .. }) = store.identify().await {
+                return Some(error);
+            }
+        }
+        None
+    }
+
     /// Lets deletions wait if the backends know of changes that the log does not have, like every start.
-    async fn check_rows(&self, proposer: &Proposer, groups: &Groups, mut log_ends: LogEnds) {
-        log_ends.retain(|group, _| group.is_shard());
+    async fn check_rows(&self, proposer: &Proposer, groups: &Groups, log_ends: LogEnds) {
         let about = NodeReporter {
             directory: Arc::default(),
             data_dir: PathBuf::new(),
@@ -232,8 +247,9 @@ impl Node {
         let pool = Arc::new(PeerPool::new(CLUSTER, self.id, None));
         let support = CommandLevelCheck::new(proposer, &pool, &Arc::new(about), groups.kinds());
         let registry = self.registry();
+        let start = put_back::Start { node: self.id, groups, log_ends: &log_ends };
         // A start that fails here is repeated.
-        while put_back::check(proposer, &support, &registry, self.id, &log_ends).await.is_err() {
+        while put_back::check(proposer, &support, &registry, start).await.is_err() {
             sleep(CHECKED_AGAIN).await;
         }
     }

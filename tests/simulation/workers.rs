@@ -88,7 +88,7 @@ pub async fn run(ready: Arc<RunningNode>, id: NodeId, proposer: Proposer, regist
     let sweeps = repeated!(sweeper.step(&context), sweep::pause(&context.garbage));
     let removed = repeated!(fences::step(&context), fences::PAUSE);
     let mut marker = Marker::new(MarkFolder::new(context.proposer.catalog().cluster(), id));
-    let marks = repeated!(marker.step(&ready.groups, &context.registry), marks::PAUSE);
+    let marks = repeated!(marker.step(&ready.groups, &context), marks::PAUSE);
     let rest = async { tokio::join!(expiries, marks) };
     tokio::join!(members, leads, epochs, garbage, sweeps, heard, repairs, moves, removed, rest);
 }

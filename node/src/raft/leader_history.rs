@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use openraft::entry::RaftEntry;
 use openraft::raft::AppendEntriesRequest;
+use vaultaire_proto::planted::{self, PlantedFault};
 
 use super::log_store::LogStore;
 use super::types::{LogId, TypeConfig};
@@ -31,7 +32,8 @@ impl LeaderHistory {
     /// own may be the only ones that are left of acknowledged writes.
     pub fn agrees(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         let is_beyond = |id: &LogId| id.index() > self.log.applied();
-        if self.is_known || request.prev_log_id.as_ref().is_some_and(is_beyond) {
+        let is_trusted = self.is_known || planted::is(PlantedFault::AheadGoesOn);
+        if is_trusted || request.prev_log_id.as_ref().is_some_and(is_beyond) {
             return true;
         }
         // A former leader may lack what was committed after its time.

@@ -12,6 +12,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{OptionalSend, entry::RaftEntry};
 use tokio::sync::oneshot;
 use vaultaire_proto::GroupId;
+use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::steps::{self, CrashPoint};
 
 use super::codec;
@@ -276,7 +277,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// the new entries that have these numbers.
     async fn truncate_after(&mut self, last_kept: Option<LogId>) -> io::Result<()> {
         let kept = last_kept.as_ref().map_or(0, LogId::index);
-        if kept < self.applied() {
+        if kept < self.applied() && !planted::is(PlantedFault::AheadGoesOn) {
             return Err(io::Error::other(self.ahead_from(kept.saturating_add(1))));
         }
         let last_kept = last_kept.as_ref().map(codec::position);

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use vaultaire_proto::planted::{self, PlantedFault};
-use vaultaire_proto::row::EpochState;
+use vaultaire_proto::row::{Epoch, EpochState, NodeRole};
 use vaultaire_proto::{BackendKey, BlobKey, Consistency, GroupId, NodeId, Operation};
 use vaultaire_storage::backend::{Backend, LIST_PAGE_MAX};
 use vaultaire_storage::registry::Registry;
@@ -18,24 +18,43 @@ use crate::catalog::commands::Proposer;
 use crate::catalog::queries;
 use crate::error::Error;
 use crate::peer::command_level::CommandLevelCheck;
+use crate::raft::group::Groups;
+use crate::raft::replica::Replica;
 use crate::workers::marks::MarkFolder;
 
 /// Most keys of an epoch tell the same, so a few pages of a store are enough.
 const PAGES_MAX: usize = 10;
 
-/// Where the log of each shard ended, before this start added anything.
+/// Where the log of each group ended.
 pub type LogEnds = BTreeMap<GroupId, u64>;
 
-/// Lets all deletions wait if a store knows of changes that the log does not have. Called before the
-/// epochs are closed that the node had open: only those can have objects that no row knows.
+/// A node whose groups have just been started.
+#[derive(Clone, Copy, Debug)]
+pub struct Start<'a> {
+    pub node: NodeId,
+    pub groups: &'a Groups,
+    /// As they were before this start added anything.
+    pub log_ends: &'a LogEnds,
+}
+
+/// Lets all deletions wait if a store has seen more than the log. It has to come before this node closes its
+/// former epochs, since sweeps follow.
 pub async fn check(
     proposer: &Proposer,
     support: &CommandLevelCheck,
     registry: &Registry,
-    node: NodeId,
-    ends: &LogEnds,
+    start: Start<'_>,
 ) -> Result<(), Error> {
-    let Some(proof) = proof(proposer, registry, node, ends).await? else { return Ok(()) };
+    if planted::is(PlantedFault::OldRowsTrusted) {
+        return Ok(());
+    }
+    let mut stores = registry.all();
+    stores.retain(|backend| !backend.is_relayed());
+    let proof = match later_note(proposer, &stores, start).await {
+        Some(proof) => Some(proof),
+        None => later_key(proposer, &stores, start).await?,
+    };
+    let Some(proof) = proof else { return Ok(()) };
     tracing::error!(
         backend = proof.backend,
         log_end = proof.log_end,
@@ -45,6 +64,23 @@ pub async fn check(
     );
     support.ensure(&Operation::KeepUnknown).await?;
     proposer.commit_accepted("deletions", GroupId::CONTROL, Operation::KeepUnknown).await?;
+    close_all_epochs(proposer).await
+}
+
+/// Unknown bytes in an open epoch are taken for uploads in progress, and offered to nobody. A gateway that
+/// ran all the time would not close its epochs for minutes.
+async fn close_all_epochs(proposer: &Proposer) -> Result<(), Error> {
+    for shard in proposer.shards() {
+        let epochs = queries::epochs(proposer.catalog(), Consistency::Linearizable, shard).await?;
+        for Epoch { generation, node, id: epoch, state, .. } in epochs {
+            if state == EpochState::Open {
+                let close = Operation::CloseEpoch { generation, node, epoch };
+                proposer
+                    .commit_accepted("an epoch of rows that were put back", shard, close)
+                    .await?;
+            }
+        }
+    }
     Ok(())
 }
 
@@ -55,40 +91,63 @@ struct Proof {
     acknowledged: u64,
 }
 
-async fn proof(
+async fn later_note(
     proposer: &Proposer,
-    registry: &Registry,
-    node: NodeId,
-    ends: &LogEnds,
-) -> Result<Option<Proof>, Error> {
-    if planted::is(PlantedFault::OldRowsTrusted) {
-        return Ok(None);
-    }
-    let own = || registry.all().into_iter().filter(|one| !one.is_relayed());
-    let (folder, all) = (MarkFolder::new(proposer.catalog().cluster(), node), ends.values().sum());
-    for backend in own().filter(|backend| backend.kind().is_of_node()) {
-        if let Some(noted) = folder.newest(&backend).await.filter(|noted| *noted > all) {
-            let backend = backend.name().to_owned();
-            return Ok(Some(Proof { backend, log_end: all, acknowledged: noted }));
+    stores: &[Arc<dyn Backend>],
+    start: Start<'_>,
+) -> Option<Proof> {
+    let folder = MarkFolder::new(proposer.catalog().cluster(), start.node);
+    let log_end =
+        start.log_ends.iter().filter(|(group, _)| group.is_shard()).map(|(_, end)| end).sum();
+    for disk in stores.iter().filter(|backend| backend.kind().is_of_node()) {
+        if let Some(acknowledged) = folder.newest(disk).await.filter(|noted| *noted > log_end) {
+            return Some(Proof { backend: disk.name().to_owned(), log_end, acknowledged });
         }
     }
-    for (shard, end) in ends {
-        for epoch in queries::epochs(proposer.catalog(), Consistency::Stale, *shard).await? {
-            if epoch.node != node || epoch.state != EpochState::Open {
-                continue;
-            }
-            let (generation, epoch) = (epoch.generation, epoch.id);
-            let any = BlobKey { generation, shard: *shard, node, epoch, seq: 0 };
-            for backend in own() {
-                let newest = newest_acknowledged(proposer, &backend, &any).await;
-                if let Some(newest) = newest.filter(|newest| newest > end) {
-                    let backend = backend.name().to_owned();
-                    return Ok(Some(Proof { backend, log_end: *end, acknowledged: newest }));
+    None
+}
+
+/// Looks at the open epochs of this node, and at those of gateways, which have no log of their own.
+async fn later_key(
+    proposer: &Proposer,
+    stores: &[Arc<dyn Backend>],
+    start: Start<'_>,
+) -> Result<Option<Proof>, Error> {
+    let catalog = proposer.catalog();
+    let nodes = queries::nodes(catalog, Consistency::Stale).await?;
+    let is_gateway = |node| nodes.iter().any(|row| row.id == node && row.role == NodeRole::Gateway);
+    for shard in start.groups.replicas().iter().filter(|replica| replica.id.is_shard()) {
+        let end_at_start = start.log_ends.get(&shard.id).copied().unwrap_or(0);
+        let mut epochs = queries::epochs(catalog, Consistency::Stale, shard.id).await?;
+        epochs.retain(|epoch| {
+            epoch.state == EpochState::Open && (epoch.node == start.node || is_gateway(epoch.node))
+        });
+        for Epoch { generation, node, id: epoch, .. } in epochs {
+            let any = BlobKey { generation, shard: shard.id, node, epoch, seq: 0 };
+            for store in stores {
+                let acknowledged = newest_acknowledged(proposer, store, &any).await.unwrap_or(0);
+                let log_end = match acknowledged > end_at_start && node != start.node {
+                    // The gateway may have gone on with other nodes while this one was down.
+                    true => caught_up(proposer, shard).await?,
+                    false => end_at_start,
+                };
+                if acknowledged > log_end {
+                    return Ok(Some(Proof {
+                        backend: store.name().to_owned(),
+                        log_end,
+                        acknowledged,
+                    }));
                 }
             }
         }
     }
     Ok(None)
+}
+
+/// How far a shard is, once this node has applied everything that was acknowledged until now.
+async fn caught_up(proposer: &Proposer, shard: &Replica) -> Result<u64, Error> {
+    queries::epochs(proposer.catalog(), Consistency::Linearizable, shard.id).await?;
+    Ok(shard.table.applied().map_or(0, |applied| applied.index))
 }
 
 /// The newest change that the keys of an epoch tell of. `None`: there are none, or the store does not

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{Epoch, EpochState};
 use vaultaire_proto::wire::admin::{FindingKind, VerifyPhase};
-use vaultaire_proto::{BackendKey, BlobKey, EpochId, GroupId, NodeId, Operation};
+use vaultaire_proto::{BackendKey, BlobKey, CatalogError, EpochId, GroupId, NodeId, Operation};
 use vaultaire_storage::backend::{Backend, BlobAttributes, BlobDescription, collect};
 use vaultaire_storage::label;
 use vaultaire_storage::pipeline::seal::{self, Header};
@@ -85,12 +85,13 @@ impl Verifier {
         let view = queries::sweep_view(catalog, shard, backend.id(), epoch, keys).await?;
         let current = catalog.cluster().generation;
         let (generation, node, id) = epoch;
-        // Only nodes that are lost since have heard of it.
-        let is_lost = view.epoch.is_none() && generation < current;
         let Options { unswept, adopts, .. } = self.options;
+        // Only nodes that are lost since have heard of it, or only rows that were put back since.
+        let is_forgotten = generation == current && (self.keeps_unknown || adopts);
+        let is_lost = view.epoch.is_none() && (generation < current || is_forgotten);
         if is_lost && adopts && blobs.iter().any(|(blob, _)| !view.kept.contains(blob)) {
-            let adopt = Operation::AdoptEpoch { generation, node, epoch: id };
-            self.proposer.commit_accepted("an epoch of a lost node", shard, adopt).await?;
+            self.adopt(shard, Operation::AdoptEpoch { generation, node, epoch: id, is_forgotten })
+                .await?;
         }
         let is_open = view.epoch.as_ref().is_some_and(|row| row.state == EpochState::Open);
         let awaits_sweep = awaits_sweep(view.epoch.as_ref()) || is_lost && (unswept || adopts);
@@ -111,6 +112,14 @@ impl Verifier {
             }
         }
         Ok(())
+    }
+
+    /// What cannot be adopted yet stays an orphan, which is no reason to keep all deletions waiting.
+    async fn adopt(&self, shard: GroupId, adopt: Operation) -> Result<(), Error> {
+        match self.proposer.commit_accepted("an epoch that no row knows", shard, adopt).await {
+            Ok(_) | Err(Error::Catalog(CatalogError::Unsupported)) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Reports bytes that no row knows, with what they say of themselves.

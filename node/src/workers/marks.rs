@@ -9,16 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::timeout;
 use vaultaire_proto::row::ClusterRow;
-use vaultaire_proto::{BackendId, BackendKey, NodeId};
+use vaultaire_proto::{BackendId, BackendKey, Consistency, NodeId};
 use vaultaire_storage::backend::{Backend, BlobAttributes, LIST_PAGE_MAX, one_chunk_stream};
 use vaultaire_storage::error::{Class, Error as StorageError};
-use vaultaire_storage::registry::Registry;
 
+use crate::catalog::queries;
 use crate::raft::group::Groups;
+use crate::workers::WorkerContext;
 
 /// Objects that were acknowledged in the last such pause before a loss may not be noticed.
 pub const PAUSE: Duration = Duration::from_secs(10);
+
+/// What the keys of all notes begin with.
+pub const FOLDER: &str = "p/";
 
 /// Whose notes these are. A new generation begins anew, since its logs may be shorter.
 #[derive(Clone, Debug)]
@@ -26,7 +31,7 @@ pub struct MarkFolder(String);
 
 impl MarkFolder {
     pub fn new(cluster: &ClusterRow, node: NodeId) -> Self {
-        Self(format!("p/{}/{}/{node}/", cluster.cluster, cluster.generation))
+        Self(format!("{FOLDER}{}/{}/{node}/", cluster.cluster, cluster.generation))
     }
 
     fn key(&self, applied: u64) -> Option<BackendKey> {
@@ -50,7 +55,7 @@ impl MarkFolder {
     }
 }
 
-/// Writes the notes. Stores in a cloud get none, since they charge for each request.
+/// Writes the notes. Stores in a cloud and archives get none, since they charge for each request.
 #[derive(Debug)]
 pub struct Marker {
     folder: MarkFolder,
@@ -62,18 +67,30 @@ impl Marker {
         Self { folder, written: BTreeMap::new() }
     }
 
-    pub async fn step(&mut self, groups: &Groups, registry: &Registry) {
+    pub async fn step(&mut self, groups: &Groups, context: &WorkerContext) {
         let shards = groups.replicas().iter().filter(|replica| replica.id.is_shard());
         let applied = shards.filter_map(|shard| Some(shard.table.applied()?.index)).sum();
-        for backend in registry.all() {
-            let is_disk = backend.kind().is_of_node() && !backend.is_relayed();
-            if !is_disk || self.written.get(&backend.id()) == Some(&applied) {
-                continue;
-            }
-            match self.write(&backend, applied).await {
-                Ok(()) => drop(self.written.insert(backend.id(), applied)),
-                // Other workers report what is wrong with a disk.
-                Err(error) => tracing::debug!(backend = backend.name(), %error, "not noted"),
+        let mut disks = context.registry.all();
+        disks.retain(|backend| {
+            let is_own = backend.kind().is_of_node() && !backend.is_relayed();
+            // Other workers report what is wrong with a disk.
+            let is_well = context.targets.condition(backend.id()).problem.is_none();
+            is_own && is_well && self.written.get(&backend.id()) != Some(&applied)
+        });
+        if disks.is_empty() {
+            return;
+        }
+        let Ok((_, tiers)) = queries::tiers(context.proposer.catalog(), Consistency::Stale).await
+        else {
+            return;
+        };
+        disks.retain(|disk| {
+            !tiers.iter().any(|tier| tier.name == disk.name() && tier.archive_class().is_some())
+        });
+        for disk in disks {
+            match timeout(PAUSE, self.write(&disk, applied)).await {
+                Ok(Ok(())) => drop(self.written.insert(disk.id(), applied)),
+                failed => tracing::debug!(backend = disk.name(), ?failed, "not noted"),
             }
         }
     }

@@ -137,7 +137,8 @@ impl Operation {
             Self::ConfigureTiering(_)      => row(5, Shards, Harmless),
             Self::OpenEpoch { .. }         => row(1, Shards, Remembered),
             Self::CloseEpoch { .. }        => row(1, Shards, Harmless),
-            Self::AdoptEpoch { .. }        => row(10, Shards, Harmless),
+            Self::AdoptEpoch { is_forgotten: false, .. } => row(10, Shards, Harmless),
+            Self::AdoptEpoch { is_forgotten: true, .. }  => row(11, Shards, Harmless),
             Self::EpochSwept { .. }        => row(1, Shards, Remembered),
             Self::PruneEpoch { .. }        => row(1, Shards, Harmless),
             Self::Collected { blobs }      => row(1, Shards, Harmless)

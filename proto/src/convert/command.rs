@@ -69,7 +69,7 @@ choice!(
         ConfigureBackend { backend, generation, state },
         OpenEpoch { node, incarnation },
         CloseEpoch { generation, node, epoch },
-        AdoptEpoch { generation, node, epoch },
+        AdoptEpoch { generation, node, epoch, is_forgotten },
         EpochSwept { generation, node, epoch, backend, round, last },
         PruneEpoch { generation, node, epoch, limit },
         Collected { blobs },

@@ -36,6 +36,11 @@ pub(crate) fn open(context: &mut Context<'_>, node: NodeId, incarnation: u64) ->
     if epochs.iter().any(|epoch| epoch.incarnation > incarnation) {
         return Err(Rejection::EpochClosed);
     }
+    // An epoch that was forgotten and adopted may have the id of a position that the log reaches again.
+    let mut id = EpochId(context.position_number());
+    while epochs.iter().any(|epoch| epoch.id == id) {
+        id = EpochId(id.0.saturating_add(1));
+    }
     for epoch in epochs {
         if epoch.incarnation < incarnation && epoch.state == EpochState::Open {
             put_closed(context, epoch);
@@ -43,7 +48,7 @@ pub(crate) fn open(context: &mut Context<'_>, node: NodeId, incarnation: u64) ->
     }
     let row = Epoch {
         node,
-        id: EpochId(context.position_number()),
+        id,
         generation: context.generation,
         incarnation,
         opened: context.now,
@@ -63,15 +68,20 @@ pub(crate) fn close(context: &mut Context<'_>, row_key: &[u8]) -> Outcome {
     Ok(Response::Done)
 }
 
-/// Adds the row of an epoch that a node has opened in an earlier generation, and that this group never
-/// heard of. It is closed, so nothing in it is ever referenced for the first time.
-pub(crate) fn adopt(
-    context: &mut Context<'_>,
-    generation: u32,
-    node: NodeId,
-    id: EpochId,
-) -> Outcome {
-    if generation >= context.generation {
+/// An epoch that has bytes on a backend, and no row.
+pub(crate) struct FoundEpoch {
+    pub generation: u32,
+    pub node: NodeId,
+    pub id: EpochId,
+    /// Whether it may be of the present generation, since the rows were put back.
+    pub is_forgotten: bool,
+}
+
+/// Adds the row of an epoch that this group never heard of, or has forgotten. It is closed, so nothing in it
+/// is ever referenced for the first time.
+pub(crate) fn adopt(context: &mut Context<'_>, found: FoundEpoch) -> Outcome {
+    let FoundEpoch { generation, node, id, is_forgotten } = found;
+    if generation > context.generation || (generation == context.generation && !is_forgotten) {
         return Err(Rejection::Malformed);
     }
     let row_key = key::epoch(generation, node, id);

@@ -149,8 +149,12 @@ mod tests {
             &shard.target("before").key,
         );
         assert!(head.is_some_and(|version| version.id.generation == 1));
-        let adopt =
-            |generation| Operation::AdoptEpoch { generation, node: NodeId(9), epoch: EpochId(7) };
+        let adopt = |generation| Operation::AdoptEpoch {
+            generation,
+            node: NodeId(9),
+            epoch: EpochId(7),
+            is_forgotten: false,
+        };
         shard.done(adopt(1));
         shard.done(adopt(1));
         let adopted = rows::get(&shard.tables, &key::epoch(1, NodeId(9), EpochId(7)));
@@ -159,5 +163,23 @@ mod tests {
         assert_eq!(shard.apply(adopt(2)), Response::Rejected(Rejection::Malformed));
         let older = Operation::BeginGeneration { generation: 1, survivor: NodeId(1) };
         assert_eq!(shard.apply(older), Response::Rejected(Rejection::Malformed));
+    }
+
+    #[test]
+    fn an_epoch_that_was_forgotten_is_never_opened_again() {
+        let (mut shard, node) = (Shard::new(Versioning::Off), NodeId(9));
+        let open =
+            |shard: &mut Shard| match shard.apply(Operation::OpenEpoch { node, incarnation: 1 }) {
+                Response::EpochOpened { epoch, .. } => epoch,
+                other => panic!("an epoch is answered {other:?}"),
+            };
+        let (first, second) = (open(&mut shard), open(&mut shard));
+        // This is the id that the command after the next one would give out.
+        let epoch = EpochId(second.0 + 2 * (second.0 - first.0));
+        shard.done(Operation::AdoptEpoch { generation: 1, node, epoch, is_forgotten: true });
+        assert_eq!(open(&mut shard), EpochId(epoch.0 + 1));
+        let adopted: crate::row::Epoch =
+            rows::get(&shard.tables, &key::epoch(1, node, epoch)).unwrap();
+        assert!(matches!(adopted.state, EpochState::Closed { .. }));
     }
 }

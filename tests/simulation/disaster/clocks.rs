@@ -108,8 +108,13 @@ async fn create_bucket(members: &mut Members) -> Bucket {
 /// Tells all shards of a change.
 async fn settle(members: &Members, changed: Response) -> Bucket {
     let Response::Bucket(row) = changed else { panic!("a bucket is answered {changed:?}") };
-    let ready = members.ready().await;
-    settle_bucket(&*ready.catalog, row).await.expect("nothing fails yet")
+    loop {
+        // A leader may be handing its group over.
+        match settle_bucket(&*members.ready().await.catalog, row.clone()).await {
+            Ok(settled) => return settled,
+            Err(_) => sleep(Duration::from_millis(100)).await,
+        }
+    }
 }
 
 fn target(bucket: &Bucket, value: Value) -> Target {

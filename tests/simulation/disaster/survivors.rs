@@ -1,6 +1,6 @@
 //! Of three nodes one is lost, and each of the two others is told to go on alone. They share their
-//! backends. Only one of them may delete there, or none: each refers to objects that the other does not
-//! know.
+//! backends. Only one of them may go on: each would refer to objects that the other does not know, and
+//! lets go.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +28,8 @@ pub async fn strike(site: &mut Site) -> Option<Duration> {
     let load = Load::begin(site, History::default());
     sleep(site.plan.chaos).await;
     load.end().await;
+    // A survivor that lags would still have objects that were deleted, and whose bytes are gone.
+    audit::converge(&world, &site.nodes).await?;
     match go_apart(site).await {
         Ok(()) => Some(converged),
         Err(why) => {

@@ -645,7 +645,14 @@ fn object() -> Vec<(&'static str, Operation)> {
         ("let_unknown_go", Operation::LetUnknownGo),
         ("keep_unknown", Operation::KeepUnknown),
         ("confirm_time", Operation::ConfirmTime { since: TimeMs(1), now: TimeMs(2) }),
-        ("adopt_epoch", Operation::AdoptEpoch { generation: 1, node: NODE, epoch: EPOCH }),
+        (
+            "adopt_epoch",
+            Operation::AdoptEpoch { generation: 1, node: NODE, epoch: EPOCH, is_forgotten: false },
+        ),
+        (
+            "adopt_forgotten_epoch",
+            Operation::AdoptEpoch { generation: 1, node: NODE, epoch: EPOCH, is_forgotten: true },
+        ),
         ("begin_generation", Operation::BeginGeneration { generation: 2, survivor: NODE }),
     ]
 }
