@@ -28,6 +28,11 @@ impl fmt::Display for TimeMs {
 /// Where proposers, workers and signature checks read the time. `apply` never does.
 pub trait Clock: Send + Sync + fmt::Debug {
     fn now(&self) -> TimeMs;
+
+    /// What this machine's clock says, even if `now` does not believe it.
+    fn wall(&self) -> TimeMs {
+        self.now()
+    }
 }
 
 #[derive(Debug, Default)]

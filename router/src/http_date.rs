@@ -1,5 +1,6 @@
 //! Times as HTTP and S3 write them.
 
+use std::cell::RefCell;
 use std::time::{Duration, UNIX_EPOCH};
 
 use chrono::{DateTime, SecondsFormat};
@@ -18,6 +19,17 @@ pub fn imf(time: TimeMs) -> String {
 /// [`imf`] as the value of a header.
 pub fn header(time: TimeMs) -> HeaderValue {
     HeaderValue::try_from(imf(time)).unwrap_or_else(|_| HeaderValue::from_static(""))
+}
+
+/// The `Date` of an answer, formatted once a second. hyper's own stays ahead after a clock was set back, and
+/// SDKs that go by it would sign all their requests with that time.
+pub fn of_answer(now: TimeMs) -> HeaderValue {
+    thread_local!(static LAST: RefCell<Option<(u64, HeaderValue)>> = const { RefCell::new(None) });
+    let second = now.0 / 1000;
+    LAST.with_borrow_mut(|last| {
+        last.take_if(|(formatted, _)| *formatted != second);
+        last.get_or_insert_with(|| (second, header(now))).1.clone()
+    })
 }
 
 /// `1994-11-06T08:49:37.000Z`.
@@ -110,6 +122,13 @@ mod tests {
     fn what_is_no_date_is_none() {
         for text in ["", "yesterday", "Sun, 99 Nov 1994 08:49:37 GMT"] {
             assert_eq!(parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_date_of_answers_follows_a_clock_that_is_set_back() {
+        for now in [1_700_003_600_000, 1_700_000_000_000, 1_700_000_000_999, 1_700_000_001_000] {
+            assert_eq!(of_answer(TimeMs(now)), imf(TimeMs(now)));
         }
     }
 }

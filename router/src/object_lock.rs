@@ -13,6 +13,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::http_date;
+use crate::operation::Operation;
 
 pub const MODE: &str = "x-amz-object-lock-mode";
 pub const UNTIL: &str = "x-amz-object-lock-retain-until-date";
@@ -44,7 +45,7 @@ pub fn lock_new(
     guards.legal_hold = hold.map(parse_hold).transpose()?.unwrap_or(false);
     let now = ctx.clock.now();
     guards.retention = match (mode, until) {
-        (None, None) => lock.retention.map(|default| from_now(default, now)),
+        (None, None) => lock.retention.map(|default| from_now(default, sent_at(ctx, call))),
         (Some(mode), Some(until)) => {
             let until = http_date::parse_any(until).ok_or_else(|| {
                 Error::argument(UNTIL, "must be a date such as 2030-01-31T00:00:00Z")
@@ -59,6 +60,16 @@ pub fn lock_new(
         }
     };
     Ok(())
+}
+
+/// The cluster's time may be behind, while it waits for somebody to confirm the clocks. A retention must not
+/// be shorter for that, and a signature is only accepted if its sender agrees with this machine's clock.
+fn sent_at(ctx: &Context, call: &Call) -> TimeMs {
+    let is_dated = call.identity.user.is_some() && call.operation != Operation::PostObject;
+    match is_dated {
+        true => ctx.clock.now().max(ctx.clock.wall()),
+        false => ctx.clock.now(),
+    }
 }
 
 fn from_now(default: DefaultRetention, now: TimeMs) -> Retention {

@@ -8,6 +8,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures::FutureExt;
+use futures::future::{self, BoxFuture};
 use http::{Extensions, HeaderMap, Method, Uri};
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result};
@@ -91,86 +93,92 @@ impl S3Handler {
     }
 }
 
-async fn dispatch(ctx: &Arc<Context>, call: Call) -> Result<Reply, Error> {
+/// Each operation has a future of its own size. One for all would be as large as the largest, and every
+/// small GET would allocate and copy that much.
+fn dispatch(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
     match call.operation {
-        Operation::ListBuckets => ops::list_buckets::handle(ctx, call).await,
-        Operation::CreateBucket => ops::create_bucket::handle(ctx, call).await,
-        Operation::DeleteBucket => ops::delete_bucket::handle(ctx, call).await,
-        Operation::HeadBucket => ops::head_bucket::handle(ctx, call).await,
-        Operation::GetBucketLocation => ops::get_bucket_location::handle(ctx, call).await,
-        Operation::GetBucketVersioning => ops::get_bucket_versioning::handle(ctx, call).await,
-        Operation::PutBucketVersioning => ops::put_bucket_versioning::handle(ctx, call).await,
-        Operation::GetBucketAcl | Operation::GetObjectAcl => ops::get_acl::handle(ctx, call).await,
-        Operation::PutBucketAcl | Operation::PutObjectAcl => ops::put_acl::handle(ctx, call).await,
+        Operation::ListBuckets => ops::list_buckets::handle(ctx, call).boxed(),
+        Operation::CreateBucket => ops::create_bucket::handle(ctx, call).boxed(),
+        Operation::DeleteBucket => ops::delete_bucket::handle(ctx, call).boxed(),
+        Operation::HeadBucket => ops::head_bucket::handle(ctx, call).boxed(),
+        Operation::GetBucketLocation => ops::get_bucket_location::handle(ctx, call).boxed(),
+        Operation::GetBucketVersioning => ops::get_bucket_versioning::handle(ctx, call).boxed(),
+        Operation::PutBucketVersioning => ops::put_bucket_versioning::handle(ctx, call).boxed(),
+        Operation::GetBucketAcl | Operation::GetObjectAcl => {
+            ops::get_acl::handle(ctx, call).boxed()
+        }
+        Operation::PutBucketAcl | Operation::PutObjectAcl => {
+            ops::put_acl::handle(ctx, call).boxed()
+        }
         Operation::GetBucketLifecycleConfiguration
         | Operation::PutBucketLifecycleConfiguration
-        | Operation::DeleteBucketLifecycle => ops::bucket_lifecycle::handle(ctx, call).await,
+        | Operation::DeleteBucketLifecycle => ops::bucket_lifecycle::handle(ctx, call).boxed(),
         Operation::GetBucketLogging
         | Operation::GetBucketWebsite
         | Operation::GetBucketRequestPayment
         | Operation::GetBucketAccelerateConfiguration
         | Operation::GetBucketReplication
-        | Operation::DeleteBucketWebsite => ops::absent_configuration::handle(ctx, call).await,
+        | Operation::DeleteBucketWebsite => ops::absent_configuration::handle(ctx, call).boxed(),
         Operation::GetBucketPolicy
         | Operation::GetBucketPolicyStatus
         | Operation::PutBucketPolicy
-        | Operation::DeleteBucketPolicy => ops::bucket_policy::handle(ctx, call).await,
+        | Operation::DeleteBucketPolicy => ops::bucket_policy::handle(ctx, call).boxed(),
         Operation::GetPublicAccessBlock
         | Operation::PutPublicAccessBlock
-        | Operation::DeletePublicAccessBlock => ops::public_access_block::handle(ctx, call).await,
+        | Operation::DeletePublicAccessBlock => ops::public_access_block::handle(ctx, call).boxed(),
         Operation::GetBucketCors | Operation::PutBucketCors | Operation::DeleteBucketCors => {
-            ops::bucket_cors::handle(ctx, call).await
+            ops::bucket_cors::handle(ctx, call).boxed()
         }
         Operation::GetBucketEncryption
         | Operation::PutBucketEncryption
-        | Operation::DeleteBucketEncryption => ops::bucket_encryption::handle(ctx, call).await,
+        | Operation::DeleteBucketEncryption => ops::bucket_encryption::handle(ctx, call).boxed(),
         Operation::GetBucketTagging
         | Operation::PutBucketTagging
-        | Operation::DeleteBucketTagging => ops::bucket_tagging::handle(ctx, call).await,
+        | Operation::DeleteBucketTagging => ops::bucket_tagging::handle(ctx, call).boxed(),
         Operation::PutBucketRequestPayment
         | Operation::PutBucketAccelerateConfiguration
-        | Operation::PutBucketLogging => ops::fixed_configuration::handle(ctx, call).await,
+        | Operation::PutBucketLogging => ops::fixed_configuration::handle(ctx, call).boxed(),
         Operation::GetBucketNotificationConfiguration
         | Operation::PutBucketNotificationConfiguration => {
-            ops::bucket_notification::handle(ctx, call).await
+            ops::bucket_notification::handle(ctx, call).boxed()
         }
         Operation::GetBucketOwnershipControls
         | Operation::PutBucketOwnershipControls
         | Operation::DeleteBucketOwnershipControls => {
-            ops::ownership_controls::handle(ctx, call).await
+            ops::ownership_controls::handle(ctx, call).boxed()
         }
         Operation::GetObjectLockConfiguration | Operation::PutObjectLockConfiguration => {
-            ops::object_lock_configuration::handle(ctx, call).await
+            ops::object_lock_configuration::handle(ctx, call).boxed()
         }
         Operation::GetObjectLegalHold
         | Operation::GetObjectRetention
         | Operation::PutObjectLegalHold
-        | Operation::PutObjectRetention => ops::object_lock::handle(ctx, call).await,
-        Operation::ListObjects => ops::list_objects::handle(ctx, call).await,
-        Operation::ListObjectsV2 => ops::list_objects_v2::handle(ctx, call).await,
-        Operation::ListObjectVersions => ops::list_object_versions::handle(ctx, call).await,
-        Operation::ListMultipartUploads => ops::list_multipart_uploads::handle(ctx, call).await,
-        Operation::DeleteObjects => ops::delete_objects::handle(ctx, call).await,
-        Operation::GetObject | Operation::HeadObject => ops::get_object::handle(ctx, call).await,
-        Operation::PutObject => ops::put_object::handle(ctx, call).await,
+        | Operation::PutObjectRetention => ops::object_lock::handle(ctx, call).boxed(),
+        Operation::ListObjects => ops::list_objects::handle(ctx, call).boxed(),
+        Operation::ListObjectsV2 => ops::list_objects_v2::handle(ctx, call).boxed(),
+        Operation::ListObjectVersions => ops::list_object_versions::handle(ctx, call).boxed(),
+        Operation::ListMultipartUploads => ops::list_multipart_uploads::handle(ctx, call).boxed(),
+        Operation::DeleteObjects => ops::delete_objects::handle(ctx, call).boxed(),
+        Operation::GetObject | Operation::HeadObject => ops::get_object::handle(ctx, call).boxed(),
+        Operation::PutObject => ops::put_object::handle(ctx, call).boxed(),
         // Handled by `service`, since s3s would buffer the form.
-        Operation::PostObject => Err(Error::new(Code::NotImplemented)),
-        Operation::CopyObject => ops::copy_object::handle(ctx, call).await,
-        Operation::DeleteObject => ops::delete_object::handle(ctx, call).await,
-        Operation::GetObjectAttributes => ops::get_object_attributes::handle(ctx, call).await,
-        Operation::GetObjectTagging => ops::get_object_tagging::handle(ctx, call).await,
-        Operation::PutObjectTagging => ops::put_object_tagging::handle(ctx, call).await,
-        Operation::DeleteObjectTagging => ops::delete_object_tagging::handle(ctx, call).await,
-        Operation::ListObjectAnnotations => ops::list_object_annotations::handle(ctx, call).await,
-        Operation::RestoreObject => ops::restore_object::handle(ctx, call).await,
-        Operation::CreateMultipartUpload => ops::create_multipart_upload::handle(ctx, call).await,
-        Operation::UploadPart => ops::upload_part::handle(ctx, call).await,
-        Operation::UploadPartCopy => ops::upload_part_copy::handle(ctx, call).await,
-        Operation::ListParts => ops::list_parts::handle(ctx, call).await,
+        Operation::PostObject => future::err(Error::new(Code::NotImplemented)).boxed(),
+        Operation::CopyObject => ops::copy_object::handle(ctx, call).boxed(),
+        Operation::DeleteObject => ops::delete_object::handle(ctx, call).boxed(),
+        Operation::GetObjectAttributes => ops::get_object_attributes::handle(ctx, call).boxed(),
+        Operation::GetObjectTagging => ops::get_object_tagging::handle(ctx, call).boxed(),
+        Operation::PutObjectTagging => ops::put_object_tagging::handle(ctx, call).boxed(),
+        Operation::DeleteObjectTagging => ops::delete_object_tagging::handle(ctx, call).boxed(),
+        Operation::ListObjectAnnotations => ops::list_object_annotations::handle(ctx, call).boxed(),
+        Operation::RestoreObject => ops::restore_object::handle(ctx, call).boxed(),
+        Operation::CreateMultipartUpload => ops::create_multipart_upload::handle(ctx, call).boxed(),
+        Operation::UploadPart => ops::upload_part::handle(ctx, call).boxed(),
+        Operation::UploadPartCopy => ops::upload_part_copy::handle(ctx, call).boxed(),
+        Operation::ListParts => ops::list_parts::handle(ctx, call).boxed(),
         Operation::CompleteMultipartUpload => {
-            ops::complete_multipart_upload::handle(ctx, call).await
+            ops::complete_multipart_upload::handle(ctx, call).boxed()
         }
-        Operation::AbortMultipartUpload => ops::abort_multipart_upload::handle(ctx, call).await,
+        Operation::AbortMultipartUpload => ops::abort_multipart_upload::handle(ctx, call).boxed(),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Accepts connections, with or without TLS, and serves S3 on them until told to stop. Then
 //! requests in progress are finished, within a time limit.
 
+mod admission;
 mod connection;
 mod stall;
 
@@ -9,12 +10,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper_util::server::graceful::GracefulShutdown;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
+use self::admission::{Admission, OpenConnections};
 use crate::host::ClientConnection;
 use crate::limits;
 use crate::service::S3Service;
@@ -51,26 +51,19 @@ impl Server {
 
     /// Serves until cancelled, then finishes the requests in progress.
     pub async fn run(self, shutdown: CancellationToken) {
-        let graceful = GracefulShutdown::new();
-        let connections = Arc::new(Semaphore::new(self.connections_max));
-        loop {
-            // Connections beyond the limit wait in the kernel's queue.
-            let permit = tokio::select! {
-                permit = connections.clone().acquire_owned() => permit,
-                () = shutdown.cancelled() => break,
-            };
-            let Ok(permit) = permit else { break };
-            let accepted = tokio::select! {
-                accepted = self.listener.accept() => accepted,
-                () = shutdown.cancelled() => break,
-            };
-            match accepted {
-                Ok((stream, peer)) => self.serve((stream, peer.ip()), permit, &graceful, &shutdown),
-                Err(error) => handle_accept_error(&error).await,
+        let connections = OpenConnections::new(self.connections_max);
+        // Further connections wait in the kernel's queue while one waits for room.
+        let accept = async {
+            loop {
+                match self.listener.accept().await {
+                    Ok((stream, peer)) => self.serve(stream, peer.ip(), connections.admit().await),
+                    Err(error) => handle_accept_error(&error).await,
+                }
             }
-        }
+        };
+        shutdown.run_until_cancelled(accept).await;
         drop(self.listener);
-        if tokio::time::timeout(limits::DRAIN_MAX, graceful.shutdown()).await.is_err() {
+        if tokio::time::timeout(limits::DRAIN_MAX, connections.close_all()).await.is_err() {
             tracing::warn!(
                 seconds = limits::DRAIN_MAX.as_secs(),
                 "requests in flight were cut: they took too long"
@@ -78,48 +71,33 @@ impl Server {
         }
     }
 
-    fn serve(
-        &self,
-        (stream, ip): (TcpStream, IpAddr),
-        permit: OwnedSemaphorePermit,
-        graceful: &GracefulShutdown,
-        shutdown: &CancellationToken,
-    ) {
+    fn serve(&self, stream: TcpStream, ip: IpAddr, admission: Admission) {
         // Otherwise a small response waits 44 ms for the client's delayed acknowledgement.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "TCP_NODELAY was refused");
         }
-        let watcher = graceful.watcher();
         let (service, idle) = (self.service.clone(), self.idle_timeout);
         let client = ClientConnection { over_tls: self.tls.is_some(), ip: Some(ip) };
         match self.tls.clone() {
-            None => {
-                let connection = connection::serve(stream, service, client, idle);
-                tokio::spawn(async move {
-                    log_end(watcher.watch(connection).await, &permit);
-                });
-            }
-            Some(tls) => {
-                let shutdown = shutdown.clone();
-                tokio::spawn(async move {
-                    let Some(stream) = handshake(tls, stream, &shutdown).await else { return };
-                    let connection = connection::serve(stream, service, client, idle);
-                    log_end(watcher.watch(connection).await, &permit);
-                });
-            }
-        }
+            None => tokio::spawn(connection::serve(stream, service, client, idle, admission)),
+            Some(tls) => tokio::spawn(async move {
+                if let Some(stream) = handshake(tls, stream, &admission.activity.closing).await {
+                    connection::serve(stream, service, client, idle, admission).await;
+                }
+            }),
+        };
     }
 }
 
 async fn handshake(
     tls: TlsAcceptor,
     stream: TcpStream,
-    shutdown: &CancellationToken,
+    closing: &CancellationToken,
 ) -> Option<tokio_rustls::server::TlsStream<TcpStream>> {
     let handshake = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, tls.accept(stream));
     let done = tokio::select! {
         done = handshake => done,
-        () = shutdown.cancelled() => return None,
+        () = closing.cancelled() => return None,
     };
     match done {
         Ok(Ok(stream)) => Some(stream),
@@ -131,12 +109,6 @@ async fn handshake(
             tracing::debug!("a TLS handshake took too long");
             None
         }
-    }
-}
-
-fn log_end(ended: Result<(), hyper::Error>, permit: &OwnedSemaphorePermit) {
-    if let Err(error) = ended {
-        tracing::debug!(%error, connections = permit.num_permits(), "a connection ended early");
     }
 }
 

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use http::header::{CONTENT_TYPE, EXPECT, HeaderName, HeaderValue};
+use http::header::{CONTENT_TYPE, DATE, EXPECT, HeaderName, HeaderValue};
 use http::{Method, Request, StatusCode};
 use s3s::Body;
 use s3s::config::{S3Config, StaticConfigProvider};
@@ -27,6 +27,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::gate;
 use crate::host::BaseDomain;
+use crate::http_date;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::operation::Operation;
@@ -130,10 +131,13 @@ impl S3Service {
             inner.serve(request, &id).await
         };
         let error = outcome.as_ref().err().map(Error::to_string);
+        // Clients are told the time that their signatures are checked by.
+        let now = inner.ctx.clock.wall();
         let mut reply = match outcome {
             Ok(reply) => reply,
-            Err(error) => error.into_reply(&method, uri.path(), &id, inner.ctx.clock.now()),
+            Err(error) => error.into_reply(&method, uri.path(), &id, now),
         };
+        reply.headers_mut().insert(DATE, http_date::of_answer(now));
         let status = reply.status();
         reply::set_header(&mut reply, REQUEST_ID, id.as_str());
         if status.is_client_error() || status.is_redirection() {
@@ -178,7 +182,9 @@ impl Inner {
         }
         let lookup = Arc::new(AuthLookup::new(parsed.bucket.clone()));
         let outcome = if parsed.operation == Operation::PostObject {
-            let form = post_object::handle(&self.ctx, &self.forms, parsed, &head.headers, body);
+            // Boxed, so that other requests do not carry its size.
+            let form =
+                Box::pin(post_object::handle(&self.ctx, &self.forms, parsed, &head.headers, body));
             AUTH_LOOKUP.scope(lookup.clone(), form).await
         } else {
             let body = gate::chunked::bound(&head.headers, body);

@@ -4,7 +4,7 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use vaultaire_tests::server::{FREE_PORTS, Options, Server, binary};
 
@@ -59,11 +59,10 @@ async fn more_idle_connections_than_files_leave_the_node_up() {
         write(&client, bucket, &format!("meanwhile-{number}"), b"v").await;
     }
     on(&server, &["status", "--json"]).done();
+    let mut late = TcpStream::connect(&host).expect("the port answers");
+    late.set_read_timeout(Some(SERVED_MAX)).expect("a timeout");
+    assert!(healthy(&mut late), "idle connections make room");
     drop(idle);
-    let began = Instant::now();
-    // A newcomer is served too.
-    write(&server.client(), bucket, "after", b"v").await;
-    assert!(began.elapsed() < SERVED_MAX, "{:?}", began.elapsed());
     on(&server, &["verify", "--json"]).done();
     let log = server.log_tail();
     assert!(log.contains("capped"), "the cap is said: {log}");

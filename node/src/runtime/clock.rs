@@ -246,6 +246,10 @@ impl Clock for NodeClock {
         let (wall, steady) = (self.wall.now(), self.steady.now());
         state.read(wall, steady)
     }
+
+    fn wall(&self) -> TimeMs {
+        self.wall.now()
+    }
 }
 
 impl ClockState {

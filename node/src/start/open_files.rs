@@ -31,7 +31,7 @@ pub fn allocate(settings: &Settings) -> Result<usize, Error> {
         tracing::warn!(
             files,
             connections,
-            "S3 connections are capped to what the limit of open files allows; more wait until one ends. Raise the hard limit for {CONNECTIONS_MAX}"
+            "S3 connections are capped to what the limit of open files allows; idle ones are closed for new ones. Raise the hard limit for {CONNECTIONS_MAX}"
         );
     } else {
         tracing::debug!(files, connections, "the limit of open files is enough");

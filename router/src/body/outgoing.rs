@@ -167,8 +167,11 @@ impl ExcerptReader {
             match reading.next(&self.ctx).await {
                 Ok(Some(chunk)) => {
                     self.lookups = 0;
-                    let missing = std::mem::take(&mut reading.missing_copies);
-                    check_missing(&self.ctx, &self.excerpt, missing).await;
+                    // What is rare is boxed here, so that every read does not carry its size.
+                    if !reading.missing_copies.is_empty() {
+                        let missing = std::mem::take(&mut reading.missing_copies);
+                        Box::pin(check_missing(&self.ctx, &self.excerpt, missing)).await;
+                    }
                     match self.budget_mode {
                         BudgetMode::Upfront => {}
                         BudgetMode::PerChunk => {
@@ -178,7 +181,7 @@ impl ExcerptReader {
                     return Ok(Some(chunk));
                 }
                 Ok(None) => self.current = None,
-                Err(ReadFailure::OutOfCopies(error)) => self.relocate(error).await?,
+                Err(ReadFailure::OutOfCopies(error)) => Box::pin(self.relocate(error)).await?,
                 Err(ReadFailure::Damaged(error)) => return Err(error),
             }
         }

@@ -212,26 +212,32 @@ pub async fn write(
     mut source: BlobSource,
 ) -> Result<UncommittedBlob, Error> {
     let again = source.remember();
-    if let Some(written) = try_write(ctx, object, attributes, source).await? {
-        return Ok(written);
-    }
-    let written = match again.source() {
-        Some(source) => try_write(ctx, object, attributes, source).await?,
-        None => None,
+    let failed = match try_write(ctx, object, attributes, source).await? {
+        Ok(written) => return Ok(written),
+        Err(failed) => failed,
     };
-    written.ok_or_else(|| {
-        Error::slow_down("A disk has stopped taking writes; try again, and others will take it.")
-    })
+    match again.source() {
+        Some(source) => try_write(ctx, object, attributes, source).await?,
+        None => Err(failed),
+    }
 }
 
-/// Returns `None` if one of the chosen backends stopped taking writes meanwhile, or if one failed and a node
-/// is back that can take its place.
+/// Whether a disk that has just failed is passed over now, since others can take its place.
+fn is_replaceable(ctx: &Context, bucket: &Bucket, size_bytes: u64, failed: BackendId) -> bool {
+    let copies = bucket.copies.unwrap_or_default();
+    let chosen = ctx.settings.targets.choose(&ctx.registry, copies, size_bytes);
+    let is_disk = ctx.registry.get(failed).is_ok_and(|backend| backend.kind().is_of_node());
+    is_disk && chosen.is_ok_and(|chosen| !chosen.contains(&failed))
+}
+
+/// The inner error is worth another attempt: one of the chosen backends failed or stopped taking writes, and
+/// others may take its place.
 async fn try_write(
     ctx: &Context,
     (bucket, key): (&Bucket, &ObjectKey),
     attributes: &BlobAttributes,
     source: BlobSource,
-) -> Result<Option<UncommittedBlob>, Error> {
+) -> Result<Result<UncommittedBlob, Error>, Error> {
     let backends = backends(ctx, bucket, source.size_bytes.unwrap_or_default()).await?;
     let lease = ctx.epochs.allocate(ctx.shard(bucket, key)).await?;
     let key = lease.key.backend_key(ctx.catalog.cluster().cluster);
@@ -272,7 +278,7 @@ async fn try_write(
         stored = targets.watch(&ids, storing) => stored,
         backend = targets.stopped_writing(&ids) => {
             tracing::warn!(%backend, "a write was given up, since one of its backends takes none any more");
-            return Ok(None);
+            return Ok(Err(Error::slow_down("A disk has stopped taking writes; try again, and others will take it.")));
         }
     };
     let stored = match stored {
@@ -281,8 +287,10 @@ async fn try_write(
             let verdict = verdict.lock().take();
             if let (Some(backend), None) = (backend, &verdict) {
                 targets.note(backend, &error);
-                if targets.welcome_back(&ctx.registry).await {
-                    return Ok(None);
+                if is_replaceable(ctx, bucket, size_bytes.unwrap_or_default(), backend)
+                    || targets.welcome_back(&ctx.registry).await
+                {
+                    return Ok(Err(error.into()));
                 }
             }
             return Err(verdict.unwrap_or_else(|| Error::from(error)));
@@ -307,7 +315,7 @@ async fn try_write(
         ring_key: master.number,
         salt,
     });
-    Ok(Some(UncommittedBlob {
+    Ok(Ok(UncommittedBlob {
         blob: Blob { size_bytes: on_backends.size_bytes, crc64nvme, copies, sealing },
         lease,
         md5,

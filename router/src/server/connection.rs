@@ -7,7 +7,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
@@ -25,6 +25,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::host::ClientConnection;
 use crate::limits;
 use crate::reply::Reply;
+use crate::server::admission::{Activity, Admission};
 use crate::server::stall::StallTimeout;
 use crate::service::S3Service;
 
@@ -36,13 +37,13 @@ const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 /// Serves HTTP/1.1, which every S3 client speaks. HTTP/2 is left out: clients control its flow, and
 /// could keep responses in memory for ever with empty windows. Detecting it also means waiting for
 /// a first byte without a timeout.
-pub fn serve<S>(
+pub async fn serve<S>(
     stream: S,
     service: S3Service,
     connection: ClientConnection,
     idle_timeout: Duration,
-) -> http1::Connection<TokioIo<ContinueStream<StallTimeout<S>>>, ConnectionService>
-where
+    admission: Admission,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let owes_continue = Arc::new(AtomicBool::new(false));
@@ -52,23 +53,37 @@ where
         left: b"",
         is_flushed: true,
     };
-    http1::Builder::new()
+    let activity = Arc::clone(&admission.activity);
+    let served = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(idle_timeout)
         .max_headers(limits::HEADERS_MAX)
         .max_buf_size(BUFFER_BYTES_MAX)
         .serve_connection(
             TokioIo::new(stream),
-            ConnectionService { service, connection, owes_continue },
-        )
+            ConnectionService { service, connection, owes_continue, activity },
+        );
+    let mut served = pin!(served);
+    let ended = tokio::select! {
+        biased;
+        ended = served.as_mut() => ended,
+        () = admission.activity.closing.cancelled() => {
+            served.as_mut().graceful_shutdown();
+            served.await
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%error, "a connection ended early");
+    }
 }
 
 /// The service as one connection uses it.
-pub struct ConnectionService {
+struct ConnectionService {
     service: S3Service,
     connection: ClientConnection,
     /// Whether the client waits for a `100 Continue` that hyper will not send.
     owes_continue: Arc<AtomicBool>,
+    activity: Arc<Activity>,
 }
 
 impl Service<Request<Incoming>> for ConnectionService {
@@ -77,6 +92,7 @@ impl Service<Request<Incoming>> for ConnectionService {
     type Future = <S3Service as Service<Request<Incoming>>>::Future;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
+        self.activity.note_request();
         request.extensions_mut().insert(self.connection);
         let waits = request.headers().contains_key(EXPECT) && request.version() > Version::HTTP_10;
         self.owes_continue.store(waits && request.body().is_end_stream(), Ordering::Release);
@@ -85,7 +101,7 @@ impl Service<Request<Incoming>> for ConnectionService {
 }
 
 /// A stream that begins an answer with a `100 Continue` if one is owed.
-pub struct ContinueStream<S> {
+struct ContinueStream<S> {
     inner: S,
     owes_continue: Arc<AtomicBool>,
     /// What is left to write of it.

@@ -44,6 +44,20 @@ impl Clock for RealClock {
     }
 }
 
+/// The clock of a cluster that was off for so many milliseconds, and whose time nobody has confirmed yet.
+#[derive(Debug)]
+pub struct HeldClock(pub u64);
+
+impl Clock for HeldClock {
+    fn now(&self) -> TimeMs {
+        RealClock.now()
+    }
+
+    fn wall(&self) -> TimeMs {
+        self.now().plus_ms(self.0)
+    }
+}
+
 /// Unseals secrets by inverting every bit.
 #[derive(Debug)]
 pub struct InvertedSecrets;
@@ -86,13 +100,20 @@ impl World {
     }
 
     pub async fn with_memory(memory: Memory) -> Self {
-        let clock = Arc::new(RealClock);
+        Self::of(memory, Arc::new(RealClock)).await
+    }
+
+    pub async fn with_clock(clock: Arc<dyn Clock>) -> Self {
+        Self::of(Memory::new(BackendId(1), "memory"), clock).await
+    }
+
+    async fn of(memory: Memory, clock: Arc<dyn Clock>) -> Self {
         let catalog = Arc::new(LocalCatalog::new(SHARDS, clock.clone()));
         let memory = Arc::new(memory);
         let registry = Arc::new(Registry::default());
         registry.insert(memory.clone()).unwrap();
-        let epochs = Epochs::new(catalog.clone(), clock, NodeId(1), 1);
-        let service = service(catalog.clone(), &registry, &epochs);
+        let epochs = Epochs::new(catalog.clone(), clock.clone(), NodeId(1), 1);
+        let service = service(catalog.clone(), &registry, &epochs, clock);
         assert_eq!(add_backend(&catalog, "memory").await, BackendId(1));
         let ann = user(&catalog, "ann").await;
         let bob = user(&catalog, "bob").await;
@@ -110,7 +131,7 @@ impl World {
     pub fn beside(&self, node: u64, catalog: Arc<dyn Catalog>) -> Self {
         let epochs = Epochs::new(catalog.clone(), Arc::new(RealClock), NodeId(node), 1);
         Self {
-            service: service(catalog, &self.registry, &epochs),
+            service: service(catalog, &self.registry, &epochs, Arc::new(RealClock)),
             catalog: self.catalog.clone(),
             registry: self.registry.clone(),
             memory: self.memory.clone(),
@@ -171,7 +192,12 @@ impl World {
     }
 }
 
-fn service(catalog: Arc<dyn Catalog>, registry: &Arc<Registry>, epochs: &Arc<Epochs>) -> S3Service {
+fn service(
+    catalog: Arc<dyn Catalog>,
+    registry: &Arc<Registry>,
+    epochs: &Arc<Epochs>,
+    clock: Arc<dyn Clock>,
+) -> S3Service {
     let settings = Settings {
         base_domain: Some(BASE_DOMAIN.to_owned()),
         ..Settings::new(Arc::new(BackendSelector::of_node(&[BackendId(1)])))
@@ -179,7 +205,7 @@ fn service(catalog: Arc<dyn Catalog>, registry: &Arc<Registry>, epochs: &Arc<Epo
     S3Service::new(ServiceDeps {
         catalog,
         registry: registry.clone(),
-        clock: Arc::new(RealClock),
+        clock,
         secrets: Arc::new(InvertedSecrets),
         epochs: epochs.clone(),
         readiness: Arc::new(Ready),

@@ -274,6 +274,12 @@ async fn another_disk_takes_a_small_body_and_the_sender_repeats_a_large_one() {
     let (response, ()) = tokio::join!(put, find_out(&world, &faulty));
     let response = response.refused(503, "SlowDown");
     assert!(response.tag("Message").unwrap().contains("stopped taking writes"));
+    // A write may also fail before any trial has found out.
+    world.service.context().settings.targets.set_unwritable(BackendId(1), None);
+    faulty.hangs.store(false, Ordering::SeqCst);
+    faulty.full.store(true, Ordering::SeqCst);
+    world.put("/photos/failed").body("y").await.expect(200);
+    assert_eq!(world.get("/photos/failed").await.expect(200).bytes(), "y");
 }
 
 #[tokio::test]

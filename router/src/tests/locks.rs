@@ -1,9 +1,11 @@
 //! Object lock: retention, legal holds, and the rules of buckets for them.
 
+use std::sync::Arc;
+
 use vaultaire_proto::{Clock, TimeMs};
 
 use crate::http_date;
-use crate::test_support::world::{RealClock, World};
+use crate::test_support::world::{HeldClock, RealClock, World};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -117,4 +119,17 @@ async fn retention_and_legal_holds_are_set_and_shown() {
     bypassing(&uri).await.refused(403, "AccessDenied");
     hold("OFF").await.expect(200);
     bypassing(&uri).await.expect(204);
+}
+
+#[tokio::test]
+async fn a_default_retention_is_not_shorter_while_the_time_is_held() {
+    let world = World::with_clock(Arc::new(HeldClock(30 * DAY_MS))).await;
+    world.put("/vault").header("x-amz-bucket-object-lock-enabled", "true").await.expect(200);
+    let rule = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>\
+                <Mode>COMPLIANCE</Mode><Days>2</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+    world.put("/vault?object-lock").body(rule).await.expect(200);
+    world.put("/vault/k").body("x").await.expect(200);
+    let head = world.head("/vault/k").await.expect(200);
+    let until = http_date::parse_any(head.header("x-amz-object-lock-retain-until-date")).unwrap();
+    assert_eq!((until.since_ms(RealClock.now()) + DAY_MS / 2) / DAY_MS, 32);
 }

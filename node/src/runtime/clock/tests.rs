@@ -161,7 +161,7 @@ fn a_start_long_after_the_last_change_goes_on_from_there() {
     steady.set(1000);
     assert_eq!(clock.now(), TimeMs(START + 1000));
     let held = HeldTime { since: TimeMs(START), wall: TimeMs(START + 400 * DAY) };
-    assert_eq!(clock.held(), Some(held));
+    assert_eq!((clock.held(), clock.wall()), (Some(held), held.wall));
     // Somebody sets the clock right. The machine was off for three days.
     wall.set(START + 3 * DAY);
     assert_eq!(clock.now(), TimeMs(START + 3 * DAY));

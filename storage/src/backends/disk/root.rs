@@ -129,7 +129,7 @@ impl DiskRoot {
             // The disk may only be busy. Then it takes a small write.
             tokio::select! {
                 done = &mut running => return done,
-                proved = self.prove_writable() => proved?,
+                proved = Box::pin(self.prove_writable()) => proved?,
             }
         }
     }
