@@ -2,18 +2,21 @@
 //! certificates and joining. `raft` and `catalog` define what the calls mean.
 //!
 //! `authority` (who is trusted), `token` (invitations), `calls` (to other nodes), `pool` (their
-//! connections), `seeds` (nodes that have moved), `guard` (who may call), `join` (becoming a
-//! member), `about` (what a node reports), `command_level` (what all nodes can apply). `start::peer_port` serves the calls.
+//! connections), `seeds` (nodes that have moved), `clones` (nodes that run twice), `guard` (who may
+//! call), `join` (becoming a member), `about` (what a node reports), `command_level` (what all nodes
+//! can apply), `wall_clocks` (whose clock is wrong). `start::peer_port` serves the calls.
 
 pub mod about;
 pub mod authority;
 pub mod calls;
+pub mod clones;
 pub mod command_level;
 pub mod guard;
 pub mod join;
 pub mod pool;
 pub mod seeds;
 pub mod token;
+pub mod wall_clocks;
 
 use vaultaire_proto::{ClusterId, NodeId};
 

@@ -73,6 +73,8 @@ fn every_node_says_how_it_is_doing_and_a_dead_one_is_told_of() {
     let nodes = told["nodes"].as_array().expect("nodes").iter();
     let errors: Vec<bool> = nodes.map(|node| node["error"].is_string()).collect();
     assert_eq!(errors, [false, false, true], "{told}");
+    let check = vaultaire(&["info", "--data-dir"]).arg(&cluster.node(1).data_dir).output();
+    refused(&check.expect("the binary can be started"), "something is wrong");
 }
 
 #[tokio::test(flavor = "multi_thread")]

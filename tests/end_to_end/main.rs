@@ -37,6 +37,7 @@ mod released;
 mod repair;
 mod restorations;
 mod returning;
+mod scrubbing;
 mod snapshots;
 mod start;
 mod successions;

@@ -61,3 +61,23 @@ fn a_removed_node_that_is_switched_on_is_told_how_to_come_back() {
     let is_told = ["node 3 was removed from the cluster", "join as a new node"];
     assert!(is_told.iter().all(|part| told.contains(part)), "{told}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clone_that_runs_beside_its_original_ends_and_says_so() {
+    let mut cluster = Cluster::start(3);
+    let clone = cluster.configure(Role::Voter);
+    cluster.stop(2);
+    let folders = [2, clone].map(|number| cluster.node(number).data_dir.clone());
+    let copied = Command::new("cp").arg("-a").args(folders).status();
+    assert!(copied.expect("cp can be started").success());
+    cluster.start_node(2);
+    // First it has all that the original has, and then it is behind.
+    for round in 0..2 {
+        let told = refused_start(&cluster, clone);
+        assert!(told.contains("runs twice") && told.contains(&cluster.node(2).peer), "{told}");
+        assert!(!told.contains("cluster remove"), "{told}");
+        for number in 0..20 {
+            put(&cluster, 2, &format!("object-{round}-{number}"), b"newer".to_vec()).await;
+        }
+    }
+}

@@ -1,4 +1,4 @@
-//! `vaultaire info`: every node of the cluster, as it describes itself.
+//! `vaultaire info`: every node of the cluster, as it describes itself, and what is wrong.
 
 use std::time::Duration;
 
@@ -23,13 +23,21 @@ pub async fn run(target: Target, output: Output) -> Result<(), Error> {
         "deletions_paused_since_ms": paused,
         "has_unknown": info.has_unknown,
     });
+    let problems = problems(&info.nodes);
     output.print(&value, || {
         let paused = paused.map(|since_ms| match info.has_unknown {
             true => format!("\n{}", gc::UNKNOWN_KEPT),
             false => format!("\n{}", gc::paused_text(since_ms)),
         });
-        format!("{}{}", text(&info.nodes), paused.unwrap_or_default())
-    })
+        format!("{}{problems}{}", text(&info.nodes), paused.unwrap_or_default())
+    })?;
+    match output {
+        Output::People if !problems.is_empty() => {
+            Err(Error::Found("something is wrong: the lines below the table say what".to_owned()))
+        }
+        // Programs read `error` and `problems`, and take any other exit code for a failed call.
+        Output::People | Output::Programs => Ok(()),
+    }
 }
 
 fn text(nodes: &[admin::NodeInfo]) -> String {
@@ -55,13 +63,17 @@ fn text(nodes: &[admin::NodeInfo]) -> String {
     });
     let header =
         ["NODE", "NAME", "ROLE", "STATE", "RELEASE", "UP", "LEADS", "TERM", "BEHIND", "DISK FREE"];
+    table(&header, rows)
+}
+
+/// A line for each thing that is wrong.
+fn problems(nodes: &[admin::NodeInfo]) -> String {
     let problems = nodes.iter().flat_map(|node| {
         let all = std::iter::once(&node.error).chain(&node.problems);
         all.filter(|problem| !problem.is_empty())
             .map(|problem| format!("\nnode {}: {problem}", bare(&node.name)))
     });
-    let why: String = problems.collect();
-    format!("{}{why}{}", table(&header, rows), wrong_clocks(nodes))
+    problems.chain([wrong_clocks(nodes)]).collect()
 }
 
 /// A line for each node whose clock is far from those of the others.

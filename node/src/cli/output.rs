@@ -86,6 +86,11 @@ pub fn print_error(error: &Error) {
         }
         cause = deeper.source();
     }
+    print_note(&text);
+}
+
+/// Writes a line to stderr.
+pub fn print_note(text: &str) {
     // If stderr is closed, nobody can be told.
     let _ = writeln!(io::stderr(), "{text}");
 }

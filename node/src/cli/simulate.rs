@@ -30,7 +30,7 @@ use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 
 use crate::cli::client::Target;
-use crate::cli::output::Output;
+use crate::cli::output::{Output, print_note};
 use crate::cli::prices;
 use crate::cli::simulate::input::LogInput;
 use crate::cli::simulate::outputs::Outputs;
@@ -253,11 +253,6 @@ fn to_cli_error(error: LearnerError) -> Error {
         }
         other => Error::Simulation(other),
     }
-}
-
-fn print_note(text: &str) {
-    // If stderr is closed, nobody can be told.
-    let _ = writeln!(std::io::stderr(), "{text}");
 }
 
 #[cfg(test)]

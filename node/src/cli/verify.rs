@@ -1,13 +1,15 @@
 //! `vaultaire verify`: whether the catalog agrees with the bytes. It shows progress on a terminal,
 //! then the findings and a summary, and ends with exit code 1 if anything is wrong.
 
+mod price;
+
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use vaultaire_proto::wire::admin;
 use vaultaire_proto::wire::admin::verify_response::Event;
 
 use crate::cli::client::{Target, refused};
-use crate::cli::output::{Output, bare, bytes, line};
+use crate::cli::output::{Output, bare, bytes, line, print_note};
 use crate::error::Error;
 use crate::grpc::names::BACKENDS;
 
@@ -24,11 +26,26 @@ pub struct Args {
     /// Only this backend.
     #[arg(long)]
     backend: Option<String>,
+    /// Show what would be read from stores in the cloud and what that costs, and check nothing.
+    #[arg(long, conflicts_with = "no_checksums")]
+    dry_run: bool,
     #[command(flatten)]
     target: Target,
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    if args.dry_run {
+        let reads = price::reads(&args.target, args.backend.as_deref()).await?;
+        return output.print(&json!({ "reads": reads }), || match reads.is_empty() {
+            true => "nothing is read from a store in the cloud".to_owned(),
+            false => reads.iter().map(price::StoreRead::text).collect::<Vec<_>>().join("\n"),
+        });
+    }
+    if output == Output::People && !args.no_checksums {
+        for read in price::reads(&args.target, args.backend.as_deref()).await? {
+            print_note(&format!("note: {}. With --no-checksums no bytes are read", read.text()));
+        }
+    }
     let mut client = args.target.connect().await?;
     let request = admin::VerifyRequest {
         checksums: !args.no_checksums,

@@ -22,6 +22,10 @@ pub const JOIN_ANEW: &str = "to use this machine again, let it join as a new nod
 /// For a node that the cluster has gone on without. The disks that it had are taken back.
 pub const JOIN_AFTER_SUCCESSION: &str = "to use this machine again, let it join as a new node, with a new folder for `data_dir`; its disks keep what they hold";
 
+/// For a node whose original runs too.
+pub const CLONED: &str = "do not remove that node. To move it here, stop it there and copy its folders once more; to have one more \
+     node, let this machine join with new folders for `data_dir` and for its disks";
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -31,7 +35,7 @@ mod tests {
         assert!(RESTORE.contains("copy its data directory"));
         assert!(RESTORE.contains("`journal` and `tables`"));
         assert!(REJOIN.contains("keep the former"));
-        for advice in [RESTORE, REJOIN, AHEAD, JOIN_ANEW, JOIN_AFTER_SUCCESSION] {
+        for advice in [RESTORE, REJOIN, AHEAD, JOIN_ANEW, JOIN_AFTER_SUCCESSION, CLONED] {
             for deadly in ["empty", "remove this node's data directory", "delete the"] {
                 assert!(!advice.contains(deadly), "{advice}");
             }

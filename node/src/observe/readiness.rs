@@ -10,7 +10,7 @@ use bytesize::ByteSize;
 use parking_lot::RwLock;
 use rustix::fs::statvfs;
 use tokio::time::timeout;
-use vaultaire_proto::{Catalog, Consistency, NodeId};
+use vaultaire_proto::{Catalog, Clock, Consistency, NodeId};
 use vaultaire_router::limits;
 use vaultaire_router::service::Readiness;
 use vaultaire_router::targets::{BackendSelector, Condition};
@@ -28,6 +28,7 @@ use crate::raft::directory::Directory;
 use crate::raft::disk_watchdog::DiskStall;
 use crate::raft::replica::{GroupMetrics, Role};
 use crate::runtime::clock::NodeClock;
+use crate::runtime::clock::difference::Difference;
 use crate::start::missing_backends::MissingBackends;
 
 /// The greatest difference between this node's clock and that of a client that signs requests.
@@ -93,12 +94,20 @@ pub struct NodeReadiness {
     directory: Arc<Directory>,
     watched: OnceLock<Watched>,
     is_cut_off: AtomicBool,
+    /// How far this machine's clock is from those of most voters, if it refuses signed requests for that.
+    wrong_clock: RwLock<Option<Difference>>,
 }
 
 impl NodeReadiness {
     pub fn new(directory: Arc<Directory>) -> Self {
         let (serving, watched) = (RwLock::default(), OnceLock::new());
-        Self { serving, directory, watched, is_cut_off: AtomicBool::new(false) }
+        Self {
+            serving,
+            directory,
+            watched,
+            is_cut_off: AtomicBool::new(false),
+            wrong_clock: RwLock::default(),
+        }
     }
 
     pub fn serve(&self) {
@@ -125,6 +134,20 @@ impl NodeReadiness {
                 false => tracing::info!("the cluster is reached again"),
             }
         }
+    }
+
+    /// Finds out whether this machine's clock is wrong. The voters are only asked for theirs while there is a
+    /// doubt: it has jumped, or the time that they go by is another.
+    pub async fn check_clock(&self, offset: impl Future<Output = Option<Difference>>) {
+        let Some(Watched { clock, .. }) = self.watched.get() else { return };
+        let is_refusing = |difference: &Difference| difference.ms() > SIGNED_WITHIN_MS;
+        let jump = Difference::between(clock.wall(), clock.own());
+        let offset = match clock.own_offset().into_iter().chain([jump]).any(|off| is_refusing(&off))
+        {
+            true => offset.await,
+            false => None,
+        };
+        *self.wrong_clock.write() = offset.filter(is_refusing);
     }
 
     /// Whether some backend takes new objects.
@@ -165,11 +188,11 @@ const CUT_OFF: &str = "this node reaches no leader that a majority confirms, and
 
 impl Readiness for NodeReadiness {
     fn ready(&self) -> Result<(), String> {
-        if let Some(Watched { stall, clock, .. }) = self.watched.get() {
+        if let Some(Watched { stall, .. }) = self.watched.get() {
             if stall.is_stalled() {
                 return Err("the disk of this node's log does not answer".to_owned());
             }
-            if let Some(difference) = clock.own_offset().filter(|off| off.ms() > SIGNED_WITHIN_MS) {
+            if let Some(difference) = *self.wrong_clock.read() {
                 return Err(format!(
                     "this machine's clock is {difference}, so that signed requests are refused here: set it, and let NTP keep it"
                 ));
@@ -241,18 +264,23 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_node_whose_clock_is_wrong_is_not_ready() {
+    #[tokio::test]
+    async fn a_node_whose_clock_is_wrong_is_not_ready() {
         let clock = NodeClock::system();
         let nodes = [1, 2, 3].map(NodeId);
         clock.set_voters(GroupId(1), nodes.into());
         let ready = NodeReadiness::new(Arc::default());
         ready.watch(Watched::of_test(Arc::clone(&clock)));
         ready.serve();
-        for (ahead_ms, serves) in [(60 * 60 * 1000, false), (10 * 60 * 1000, true)] {
+        const HOUR_MS: u64 = 60 * 60 * 1000;
+        // How far the time of the others is ahead, and how far their wall clocks are.
+        for (ahead_ms, walls_ms, serves) in
+            [(HOUR_MS, HOUR_MS, false), (HOUR_MS, 0, true), (HOUR_MS / 6, HOUR_MS / 6, true)]
+        {
             for other in &nodes[1..] {
                 clock.record_clock(*other, clock.own().plus_ms(ahead_ms));
             }
+            ready.check_clock(async { Some(Difference::Behind { ms: walls_ms }) }).await;
             assert_eq!(ready.ready().is_ok(), serves, "{:?}", ready.ready());
         }
     }

@@ -29,7 +29,7 @@ use crate::peer::command_level::CommandLevelCheck;
 use crate::peer::guard::Guard;
 use crate::peer::join::{AdmissionDeps, JoinHandler};
 use crate::peer::pool::PeerPool;
-use crate::peer::seeds;
+use crate::peer::{clones, seeds};
 use crate::raft::directory::Directory;
 use crate::raft::group::{Groups, StartedGroups};
 use crate::raft::snapshot_inbox::SnapshotInbox;
@@ -137,7 +137,8 @@ impl Engine {
             snapshot_bytes_per_second: settings.snapshot_bytes_per_second,
             succession: succession.map(|succession| succession.generation),
         };
-        let StartedGroups { groups, cluster, report } = Groups::start(config).await?;
+        let started = clones::unless_cloned(&pool, &about, Box::pin(Groups::start(config)));
+        let StartedGroups { groups, cluster, report } = started.await?;
         let catalog = Arc::new(RaftCatalog::new(cluster, &groups));
         if let Some(cut) = &report.journal.cut {
             tracing::warn!(
@@ -172,9 +173,8 @@ impl Engine {
             bootstrap::share_settings(&proposer, &settings.garbage),
             bootstrap::create_first(&proposer, &sealer, &settings.first, first_made),
         )?;
-        let mut log_ends = report.log_ends.clone();
-        log_ends.retain(|group, _| group.is_shard());
-        put_back::check(&proposer, &support, &backends.registry, node, &log_ends).await?;
+        let start = put_back::Start { node, groups: &groups, log_ends: &report.log_ends };
+        put_back::check(&proposer, &support, &backends.registry, start).await?;
         bootstrap::close_former_epochs(&proposer, node, incarnation).await?;
         let watch = backend_watch(&pool, &backends, settings);
         watch.follow(proposer.catalog()).await?;

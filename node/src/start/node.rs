@@ -41,6 +41,7 @@ use crate::operator::key_ring;
 use crate::operator::recent_requests::RecentRequests;
 use crate::peer::command_level;
 use crate::peer::pool::PeerPool;
+use crate::peer::wall_clocks;
 use crate::raft::group::Groups;
 use crate::raft::startup;
 use crate::start::bootstrap::OpenedBackends;
@@ -381,6 +382,10 @@ impl Node {
         self.repeat(readiness::CONTACT_PAUSE, shared, |(ready, proposer)| async move {
             ready.keep_contact(proposer.catalog()).await
         });
+        let shared = (Arc::clone(&self.ready), Arc::clone(&engine.pool), Arc::clone(&engine.about));
+        self.repeat(readiness::CONTACT_PAUSE, shared, |(ready, pool, about)| async move {
+            ready.check_clock(wall_clocks::offset(&pool, &about)).await
+        });
         let shared = (Arc::clone(&engine.clock), proposer.clone(), engine.support());
         self.repeat(workers::time::PAUSE, shared, |(clock, proposer, support)| async move {
             workers::time::step(&clock, &proposer, &support).await
@@ -423,9 +428,9 @@ impl Node {
         });
         let folder = MarkFolder::new(context.proposer.catalog().cluster(), engine.node);
         let marker = Arc::new(Mutex::new(Marker::new(folder)));
-        let shared = (marker, Arc::clone(&engine.groups), Arc::clone(&context.registry));
-        self.repeat(workers::marks::PAUSE, shared, |(marker, groups, registry)| async move {
-            marker.lock().await.step(&groups, &registry).await
+        let shared = (marker, Arc::clone(&engine.groups), Arc::clone(&context));
+        self.repeat(workers::marks::PAUSE, shared, |(marker, groups, context)| async move {
+            marker.lock().await.step(&groups, &context).await
         });
         let rate = settings.garbage.deletes_per_second;
         let shared = (Arc::new(Mutex::new(Collector::new(rate))), Arc::clone(&context));

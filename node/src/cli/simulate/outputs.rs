@@ -15,8 +15,9 @@ use vaultaire_learner::logs::Log;
 use vaultaire_learner::page;
 use vaultaire_proto::prices::Book;
 
+use crate::cli::output::print_note;
 use crate::cli::output_files::{NamedFile, OutputFile, refuse_overlaps};
-use crate::cli::simulate::{Args, print_note, to_cli_error};
+use crate::cli::simulate::{Args, to_cli_error};
 use crate::error::Error;
 
 pub struct Outputs {
