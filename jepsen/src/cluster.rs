@@ -3,6 +3,7 @@
 
 pub mod copies;
 pub mod membership;
+mod recovery;
 pub mod site;
 
 use std::ops::Range;
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use self::membership::JoinRole;
-use self::site::{FakeClock, Site, index};
+use self::site::{FakeClock, Layout, Site, index};
 use crate::error::Error;
 use crate::process::{Program, Server, last_line};
 
@@ -40,31 +41,30 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts a cluster. All nodes are members when this returns.
-    pub async fn start(
-        program: Program,
-        dir: &Path,
-        (voters, gateways): (u32, u32),
-        has_small_disk: bool,
-    ) -> Result<Self, Error> {
-        let site = Arc::new(Site::new(program, dir, (voters, gateways), has_small_disk).await?);
-        let servers = (0..=voters + gateways).map(|_| None).collect();
+    pub async fn start(program: Program, dir: &Path, layout: Layout) -> Result<Self, Error> {
+        let site = Arc::new(Site::new(program, dir, layout).await?);
+        let servers = (0..=layout.storage_nodes + layout.gateways).map(|_| None).collect();
         let mut cluster = Self { site, servers };
-        for number in 0..voters {
-            if number == 0 {
-                cluster.site.run_with_config(0, &["cluster", "init"]).await?;
-            } else {
-                cluster.site.wait_until_settled().await?;
-                cluster.site.join(number, JoinRole::Voter).await?;
-            }
-            cluster.start_node(number, None).await?;
+        cluster.site.run_with_config(0, &["cluster", "init"]).await?;
+        cluster.start_node(0, None).await?;
+        for number in 1..layout.storage_nodes {
+            cluster.add(number, JoinRole::Voter).await?;
         }
         for number in cluster.site.gateways() {
-            cluster.site.wait_until_settled().await?;
-            cluster.site.join(number, JoinRole::Gateway).await?;
-            cluster.start_gateway(number).await?;
+            cluster.add(number, JoinRole::Gateway).await?;
         }
         cluster.site.wait_until_settled().await?;
         Ok(cluster)
+    }
+
+    /// Lets a slot without a data directory join, and starts its node.
+    pub async fn add(&mut self, number: u32, role: JoinRole) -> Result<(), Error> {
+        self.site.wait_until_settled().await?;
+        self.site.join(number, role).await?;
+        match role {
+            JoinRole::Gateway => self.start_gateway(number).await,
+            JoinRole::Voter | JoinRole::Learner => self.start_node(number, None).await,
+        }
     }
 
     /// Stops all gateways with SIGTERM and waits for clean exits.
@@ -148,6 +148,15 @@ impl Cluster {
         self.take(number)?.kill().await
     }
 
+    /// Kills all nodes that store objects.
+    pub async fn kill_all(&mut self) -> Result<(), Error> {
+        for number in 0..self.site.storage_nodes {
+            let killed = self.kill(number).await;
+            killed.map_err(|why| Error::command(format!("killing node {number}"), why))?;
+        }
+        Ok(())
+    }
+
     /// Stops a node with SIGTERM and waits for a clean exit.
     pub async fn stop(&mut self, number: u32) -> Result<(), String> {
         self.take(number)?.stop().await
@@ -155,6 +164,11 @@ impl Cluster {
 
     fn take(&mut self, number: u32) -> Result<Server, String> {
         self.servers[index(number)].take().ok_or_else(|| "it did not run".to_owned())
+    }
+
+    pub fn signal_all(&self, mut nodes: Range<u32>, signal: Signal) -> Result<(), Error> {
+        let sent = nodes.try_for_each(|number| self.signal(number, signal));
+        sent.map_err(|why| Error::command("sending a signal", why))
     }
 
     pub fn signal(&self, number: u32, signal: Signal) -> Result<(), String> {

@@ -20,12 +20,12 @@ use crate::checker::linearizable::CONFIGURATIONS_MAX;
 use crate::checker::{Violation, ViolationKind};
 use crate::client;
 use crate::cluster::Cluster;
-use crate::cluster::site::FakeClock;
+use crate::cluster::site::{FakeClock, Layout};
 use crate::error::Error;
-use crate::faults::disasters;
+use crate::faults::Nemesis;
+use crate::faults::disasters::{self, hanging};
 use crate::faults::execution::{self, Aftermath};
 use crate::faults::injector::RunContext;
-use crate::faults::{Nemesis, ON_REQUEST};
 use crate::history::{CoverageGoal, Line, Recorder};
 use crate::html;
 use crate::operation::Call;
@@ -66,9 +66,15 @@ pub struct Args {
     /// The workloads to run [default: all but `durable`].
     #[arg(long = "workload")]
     workloads: Vec<Workload>,
-    /// The faults to inject [default: all but those that come on request].
+    /// The faults to inject [default: all but those of objects, and disasters].
     #[arg(long = "nemesis")]
     nemeses: Vec<Nemesis>,
+    /// Inject the faults of objects and the disasters too. Each takes half a minute or so.
+    #[arg(long, conflicts_with_all = ["nemeses", "peace"])]
+    all: bool,
+    /// How often each disaster comes.
+    #[arg(long, default_value_t = 1)]
+    rounds: usize,
     /// How often nodes must be started again. If need be, faults go on for that after `--time`.
     #[arg(long, default_value_t = 0)]
     restarts: u64,
@@ -117,15 +123,19 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         let why = "other nodes repair it, so it needs `--nodes 1 --gateways 0`";
         return Err(Error::command("planting damage", why));
     }
-    sandbox::exit_on_signals();
+    sandbox::exit_on_signals(|| drop(hanging::thaw()));
     let seed = args.seed.unwrap_or_else(|| rand::rng().random());
     let dir = run_directory(args.dir.as_deref())?;
     eprintln!("seed {seed}, history in {}", dir.display());
     let program = Program { binary, planted: args.mistake().cloned() };
     let nemeses = nemeses(args);
-    let has_small_disk = sandbox::is_inside() && nemeses.contains(&Nemesis::DiskFull);
-    let mut cluster =
-        Cluster::start(program, &dir, (args.nodes, args.gateways), has_small_disk).await?;
+    let layout = Layout {
+        storage_nodes: args.nodes,
+        gateways: args.gateways,
+        has_small_disk: sandbox::is_inside() && nemeses.contains(&Nemesis::DiskFull),
+        has_tiers: nemeses.iter().any(|nemesis| nemesis.needs_tiers()),
+    };
+    let mut cluster = Cluster::start(program, &dir, layout).await?;
     let ready = cluster.site.endpoints();
     let connections = client::connections();
     create_versioned_bucket(&ready[0], &connections).await?;
@@ -185,7 +195,13 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         violations.extend(found);
     }
     violations.extend(damaged.wait_until_whole(&cluster.site).await?);
-    violations.extend(disasters::run(&mut cluster, &possible, &shared).await?);
+    let struck = disasters::run(&mut cluster, &possible, args.rounds, &shared).await?;
+    if !struck.is_empty() {
+        // Nodes may be down for good, so that nothing more can be asked.
+        violations.extend(struck);
+        shared.recorder.flush()?;
+        return finish(&mut cluster, &dir, violations, None).await;
+    }
     eprintln!("faults are over; reading everything once more");
     let unanswered = run::read_all_again(&shared, &scripts, None, 0).await?;
     violations.extend(unreadable(&unanswered, "after all faults"));
@@ -196,7 +212,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         violations.extend(read_without_each_disk(&mut cluster, &shared, &scripts).await?);
     }
     shared.recorder.flush()?;
-    finish(&mut cluster, &dir, violations, verified).await
+    finish(&mut cluster, &dir, violations, Some(verified)).await
 }
 
 /// Reads everything while one node after the other is down, with its disk. What is whole has another
@@ -265,7 +281,10 @@ fn supported(nemeses: &[Nemesis], gateways: u32) -> Vec<Nemesis> {
     let is_supported = |nemesis: &Nemesis| {
         let lacks = match nemesis {
             _ if nemesis.needs_sandbox() && !sandbox::is_inside() => Some("namespaces"),
-            Nemesis::ClockSkew | Nemesis::YearsAhead if !has_clock => Some("libfaketime"),
+            Nemesis::ClockSkew | Nemesis::YearsAhead | Nemesis::ClockJump if !has_clock => {
+                Some("libfaketime")
+            }
+            Nemesis::HangingDisk if !hanging::is_possible() => Some("loop devices"),
             Nemesis::KillGateway if gateways == 0 => Some("--gateways"),
             _ => None,
         };
@@ -282,7 +301,7 @@ fn nemeses(args: &Args) -> Vec<Nemesis> {
         (true, _) => Vec::new(),
         (false, []) => {
             let fits = |nemesis: &Nemesis| {
-                nemesis.fits(args.nodes, args.gateways) && !ON_REQUEST.contains(nemesis)
+                nemesis.fits(args.nodes, args.gateways) && (args.all || !nemesis.is_slow())
             };
             Nemesis::value_variants().iter().copied().filter(fits).collect()
         }
@@ -295,7 +314,7 @@ async fn finish(
     cluster: &mut Cluster,
     dir: &Path,
     mut violations: Vec<Violation>,
-    verified: SelfCheck,
+    verified: Option<SelfCheck>,
 ) -> Result<Judgement, Error> {
     if let Err(why) = cluster.stop_gateways().await {
         violations.push(Violation::new(ViolationKind::Server, "", format!("a gateway: {why}")));
@@ -307,7 +326,7 @@ async fn finish(
         }
     }
     let mut judgement = check::judge(dir, CONFIGURATIONS_MAX)?;
-    judgement.verified = Some(verified);
+    judgement.verified = verified;
     if !violations.is_empty() {
         judgement.violations.extend(violations);
         judgement.verdict = Verdict::Fail;

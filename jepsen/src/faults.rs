@@ -12,6 +12,7 @@ mod links;
 mod members;
 mod objects;
 mod processes;
+mod side_bucket;
 
 use std::time::Duration;
 
@@ -88,24 +89,27 @@ pub enum Nemesis {
     FewerCopies,
     /// A node's disk is emptied, and takes objects again before that is done.
     Drain,
+    /// The clients' objects are sent to another tier, which is then evacuated.
+    Evacuate,
     /// A lifecycle rule lets objects go by their tag, and some are tagged anew meanwhile.
     Retag,
     /// After the load, all nodes start with a clock that is 400 days ahead, and then with the right one.
     YearsAhead,
+    /// After the load, the clock of one running node jumps, and then those of all that were paused.
+    ClockJump,
     /// After the load, every data directory is put back from an older copy, each of another moment.
     PutBack,
+    /// After the load, all data directories are put back to one moment, and the disks are not.
+    Rewind,
+    /// After the load, two nodes are told to go on alone. One does, and the others join it.
+    Recover,
+    /// After the load, all data directories are lost, and a backup is older than moves between tiers.
+    Restore,
+    /// After the load, the writes of one disk hang, also while its node starts.
+    HangingDisk,
+    /// After the load, a part of an object cannot be read for a moment while it moves to an archive.
+    UnreadablePart,
 }
-
-/// These come only if `--nemesis` asks for them: the server does not survive them yet, or no long run
-/// has shown that it does. Take a line out to have that fault in every run.
-pub const ON_REQUEST: &[Nemesis] = &[
-    Nemesis::Damage,
-    Nemesis::FewerCopies,
-    Nemesis::Drain,
-    Nemesis::Retag,
-    Nemesis::YearsAhead,
-    Nemesis::PutBack,
-];
 
 /// What a fault breaks. Faults of one group never overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,9 +171,16 @@ impl Nemesis {
             Nemesis::Damage => ("damage", Object),
             Nemesis::FewerCopies => ("fewer copies", Object),
             Nemesis::Drain => ("drain", Object),
+            Nemesis::Evacuate => ("evacuate", Object),
             Nemesis::Retag => ("retag", Object),
             Nemesis::YearsAhead => ("years ahead", Disaster),
+            Nemesis::ClockJump => ("clock jump", Disaster),
             Nemesis::PutBack => ("put back", Disaster),
+            Nemesis::Rewind => ("rewind", Disaster),
+            Nemesis::Recover => ("recover", Disaster),
+            Nemesis::Restore => ("restore", Disaster),
+            Nemesis::HangingDisk => ("hanging disk", Disaster),
+            Nemesis::UnreadablePart => ("unreadable part", Disaster),
         }
     }
 
@@ -181,6 +192,16 @@ impl Nemesis {
 
     pub fn is_disaster(self) -> bool {
         self.group() == FaultGroup::Disaster
+    }
+
+    /// Whether it takes half a minute or so, and comes only on request.
+    pub fn is_slow(self) -> bool {
+        matches!(self.group(), FaultGroup::Object | FaultGroup::Disaster)
+    }
+
+    /// Whether nodes need more than one tier for it.
+    pub fn needs_tiers(self) -> bool {
+        matches!(self, Nemesis::Evacuate | Nemesis::Restore | Nemesis::UnreadablePart)
     }
 
     /// Whether a cluster of this size can have this fault.
@@ -208,7 +229,7 @@ impl Nemesis {
 
     /// Whether it needs namespaces.
     pub fn needs_sandbox(self) -> bool {
-        self.group() == FaultGroup::Link || self == Nemesis::DiskFull
+        self.group() == FaultGroup::Link || matches!(self, Nemesis::DiskFull | Nemesis::HangingDisk)
     }
 }
 

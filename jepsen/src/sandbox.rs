@@ -62,12 +62,14 @@ fn path() -> OsString {
     path
 }
 
-/// Exits on SIGINT and SIGTERM. The first process of a namespace ignores signals without a handler.
-pub fn exit_on_signals() {
+/// Tidies up and exits on SIGINT and SIGTERM. The first process of a namespace ignores signals without a
+/// handler.
+pub fn exit_on_signals(tidy_up: fn()) {
     for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
         let Ok(mut signals) = signal(kind) else { continue };
         tokio::spawn(async move {
             if signals.recv().await.is_some() {
+                tidy_up();
                 std::process::exit(INTERRUPTED);
             }
         });

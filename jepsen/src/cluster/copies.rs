@@ -7,6 +7,11 @@ use crate::workload::script::{PLAIN_BUCKET, VERSIONED_BUCKET};
 /// The disks with clients' objects. The full name of each says whose it is, such as `hot@2`.
 pub const POOL: &str = "hot";
 
+/// The disks of two more tiers, where faults need them: one that is read at once, and one that acts as an
+/// archive.
+pub const COLD: &str = "cold";
+pub const ARCHIVE: &str = "deep";
+
 impl Site {
     /// Sets how many copies the clients' buckets want. 0 stands for the default, which is two.
     pub async fn set_copies(&self, count: u32) -> Result<(), Error> {
@@ -72,13 +77,30 @@ impl Site {
         .map(|()| true)
     }
 
+    /// Sends the objects of the plain bucket to the cold tier. Returns false if no node could be told.
+    pub async fn send_to_cold(&self) -> bool {
+        let all = format!("s3://{PLAIN_BUCKET}/");
+        self.run_cli_on_any(&["transition", &all, "--prefix", "--to", COLD]).await.is_ok()
+    }
+
+    /// Moves everything out of the cold tier. Every attempt goes on with the record of this number.
+    pub async fn evacuate_cold(&self, number: u64) -> Result<(), Error> {
+        let record = self.scratch_file(&format!("evacuation-{number}.jsonl"));
+        let record = record.to_string_lossy();
+        let args = ["evacuate", COLD, "--to", POOL, "--manifest", &record];
+        self.retry_until("an evacuation", || async {
+            self.run_cli_on_any(&args).await.map(|_| true)
+        })
+        .await
+    }
+
     /// The full names of all disks with clients' objects that were not given up.
     async fn disks(&self) -> Result<Vec<String>, Error> {
         let answer = self.run_cli_on_any(&["backend", "list"]).await?;
         let backends = answer["backends"].as_array().map_or(&[][..], Vec::as_slice);
         let in_use = backends.iter().filter(|one| one["state"] != "lost");
         let names = in_use.filter_map(|one| one["full_name"].as_str());
-        let is_hot = |name: &&str| name.split('@').next() == Some(POOL);
-        Ok(names.filter(is_hot).map(str::to_owned).collect())
+        let has_objects = |name: &&str| matches!(name.split('@').next(), Some(POOL | COLD));
+        Ok(names.filter(has_objects).map(str::to_owned).collect())
     }
 }

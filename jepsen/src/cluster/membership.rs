@@ -52,6 +52,13 @@ impl Site {
         Ok(read(&answer))
     }
 
+    /// What `vaultaire info` tells of each voter.
+    pub async fn voter_reports(&self) -> Result<Vec<Value>, Error> {
+        let info = self.run_cli_on_any(&["info"]).await?;
+        let nodes = info["nodes"].as_array().map_or(&[][..], Vec::as_slice);
+        Ok(nodes.iter().filter(|node| node["role"] == "voter").cloned().collect())
+    }
+
     /// The current member in a slot.
     pub async fn member(&self, number: u32) -> Result<Option<Member>, Error> {
         let name = Self::name(number);

@@ -1,5 +1,6 @@
 //! The slots in which nodes live, and the commands sent to them. All parts of a run share it.
 
+use std::ffi::OsString;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -10,7 +11,7 @@ use serde_json::Value;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-use crate::cluster::copies::POOL;
+use crate::cluster::copies::{ARCHIVE, COLD, POOL};
 use crate::error::Error;
 use crate::files;
 use crate::network::Network;
@@ -25,8 +26,18 @@ const SECRET_KEY: &str = "a-secret-of-the-fault-harness";
 /// How long a command may take. A suspended node never answers.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
-/// How long a command may take that reads all bytes or rows.
-const VERIFY_MAX: Duration = Duration::from_secs(120);
+/// How long the commands may take that go through all bytes or rows, and how they begin.
+const LONG_ANSWER_MAX: Duration = Duration::from_secs(120);
+const LONG_COMMANDS: [&[&str]; 8] = [
+    &["verify"],
+    &COMPARE,
+    &["cluster", "restore"],
+    &["backup"],
+    &["backend", "losses"],
+    &["catalog"],
+    &["transition"],
+    &["evacuate"],
+];
 
 /// The command that compares the rows of all replicas.
 pub const COMPARE: [&str; 2] = ["cluster", "compare"];
@@ -45,6 +56,17 @@ const GC: &str =
 /// Damaged copies that nobody reads are found only by looking at all of them, again and again.
 const REPAIR: &str = "[repair]\nscrub_every = \"5s\"\n";
 
+/// What a cluster consists of.
+#[derive(Clone, Copy, Debug)]
+pub struct Layout {
+    pub storage_nodes: u32,
+    pub gateways: u32,
+    /// Whether the last storage node has a small file system of its own.
+    pub has_small_disk: bool,
+    /// Whether storage nodes have disks of [`COLD`] and [`ARCHIVE`] too.
+    pub has_tiers: bool,
+}
+
 /// Slots are numbered from 0: first the storage nodes, then the guest, which joins and leaves and
 /// stores no objects of clients, then the gateways.
 #[derive(Debug)]
@@ -55,8 +77,8 @@ pub struct Site {
     pub network: Option<Network>,
     slots: Vec<Slot>,
     pub storage_nodes: u32,
-    /// Whether the last storage node has a small file system of its own.
     has_small_disk: bool,
+    has_tiers: bool,
     /// Held by a fault that takes away a vote until it has given the vote back.
     pub changes: Arc<Mutex<()>>,
 }
@@ -73,12 +95,8 @@ struct Slot {
 
 impl Site {
     /// Creates the slots of all nodes, with their configuration files.
-    pub async fn new(
-        program: Program,
-        dir: &Path,
-        (storage_nodes, gateways): (u32, u32),
-        has_small_disk: bool,
-    ) -> Result<Self, Error> {
+    pub async fn new(program: Program, dir: &Path, layout: Layout) -> Result<Self, Error> {
+        let Layout { storage_nodes, gateways, has_small_disk, has_tiers } = layout;
         let secret = dir.join("secret");
         std::fs::write(&secret, SECRET_KEY).map_err(Error::file("write", &secret))?;
         let network = match sandbox::is_inside() {
@@ -92,6 +110,7 @@ impl Site {
             slots: Vec::new(),
             storage_nodes,
             has_small_disk,
+            has_tiers,
             changes: Arc::default(),
         };
         for number in 0..=storage_nodes + gateways {
@@ -146,15 +165,20 @@ impl Site {
         self.home(number).join("data")
     }
 
+    /// The disk of a node that new objects go to.
+    pub fn disk(&self, number: u32) -> PathBuf {
+        self.home(number).join("disk")
+    }
+
     pub fn journal(&self, number: u32) -> PathBuf {
         self.data(number).join("journal")
     }
 
-    /// Whether a text is in the log of a node.
-    pub fn has_logged(&self, number: u32, text: &str) -> Result<bool, Error> {
+    /// How often a text is in the log of a node.
+    pub fn count_logged(&self, number: u32, text: &str) -> Result<usize, Error> {
         let log = &self.slots[index(number)].log;
         let written = std::fs::read(log).map_err(Error::file("read", log))?;
-        Ok(String::from_utf8_lossy(&written).contains(text))
+        Ok(String::from_utf8_lossy(&written).matches(text).count())
     }
 
     /// Starts a stopped node, optionally with a wrong clock.
@@ -166,6 +190,12 @@ impl Site {
             clock.set(&mut command);
         }
         process::spawn(command, &self.program.binary, &slot.log)
+    }
+
+    /// Removes the data directory of a stopped node, and leaves its disks.
+    pub fn remove_data(&self, number: u32) -> Result<(), Error> {
+        let data = self.data(number);
+        std::fs::remove_dir_all(&data).map_err(Error::file("remove", &data))
     }
 
     pub fn wipe(&self, number: u32) -> Result<(), Error> {
@@ -216,13 +246,12 @@ impl Site {
         let mut command = self.vaultaire(number);
         command.args(args).args(["--json", "--data-dir"]);
         command.arg(self.slots[index(number)].home.join("data"));
-        let is_long = args.first() == Some(&"verify") || args == COMPARE;
-        let timeout = if is_long { VERIFY_MAX } else { ANSWER_MAX };
+        let is_check = args.first() == Some(&"verify") || args == COMPARE;
         let what = format!("vaultaire {}", args.join(" "));
-        let printed = match self.output(command, &what, timeout).await {
+        let printed = match self.output(command, &what, answer_max(args)).await {
             Ok(printed) => printed,
             // These commands exit with an error when they find something, and print the findings.
-            Err((printed, _)) if is_long && printed.first() == Some(&b'{') => printed,
+            Err((printed, _)) if is_check && printed.first() == Some(&b'{') => printed,
             Err((_, error)) => return Err(error),
         };
         serde_json::from_slice(&printed)
@@ -247,7 +276,7 @@ impl Site {
         let mut command = self.vaultaire(number);
         command.args(args).arg("--config").arg(&self.slots[index(number)].config);
         let what = format!("vaultaire {}", args.join(" "));
-        self.output(command, &what, ANSWER_MAX).await.map(drop).map_err(|(_, error)| error)
+        self.output(command, &what, answer_max(args)).await.map(drop).map_err(|(_, error)| error)
     }
 
     /// A file that no node uses.
@@ -325,6 +354,12 @@ impl Site {
         if number <= self.storage_nodes {
             toml += &format!("[backends.{pool}]\nkind = \"disk\"\npath = \"{name}/disk\"\n");
         }
+        if number < self.storage_nodes && self.has_tiers {
+            for tier in [COLD, ARCHIVE] {
+                toml += &format!("[backends.{tier}]\nkind = \"disk\"\npath = \"{name}/{tier}\"\n");
+            }
+            toml.push_str("acts_as = \"DEEP_ARCHIVE\"\n");
+        }
         let config = self.dir.join(format!("{name}.toml"));
         std::fs::write(&config, toml).map_err(Error::file("write", &config))?;
         let ready = Ready {
@@ -342,7 +377,8 @@ impl Site {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FakeClock {
     library: PathBuf,
-    pub spec: String,
+    /// The variable that tells libfaketime the time, and its value.
+    setting: (&'static str, OsString),
 }
 
 impl FakeClock {
@@ -353,13 +389,29 @@ impl FakeClock {
         let folders = folders.iter().cloned().chain(nested.map(|entry| entry.path()));
         let mut libraries = folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1"));
         let library = libraries.find(|library| library.is_file())?;
-        Some(Self { library, spec })
+        Some(Self { library, setting: ("FAKETIME", spec.into()) })
+    }
+
+    /// A clock that jumps whenever this file gets another content.
+    pub fn following(file: &Path) -> Option<Self> {
+        Some(Self {
+            setting: ("FAKETIME_TIMESTAMP_FILE", file.into()),
+            ..Self::find(String::new())?
+        })
     }
 
     fn set(&self, command: &mut Command) {
         // The monotonic clock stays right, as no administrator can set it.
-        command.env("LD_PRELOAD", &self.library).env("FAKETIME", &self.spec);
+        command.env("LD_PRELOAD", &self.library).env(self.setting.0, &self.setting.1);
+        command.env("FAKETIME_CACHE_DURATION", "1");
         command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_DONT_RESET", "1");
+    }
+}
+
+fn answer_max(args: &[&str]) -> Duration {
+    match LONG_COMMANDS.iter().any(|command| args.starts_with(command)) {
+        true => LONG_ANSWER_MAX,
+        false => ANSWER_MAX,
     }
 }
 

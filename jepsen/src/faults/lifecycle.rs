@@ -1,32 +1,24 @@
-//! Buckets whose lifecycle rules let objects go, and what must stay there: objects that were tagged
+//! Lifecycle rules that let objects go, and what must stay there: objects that were tagged
 //! anew, and those that are younger than a rule says, whatever a clock says.
 
 use std::time::{Duration, Instant};
 
 use aws_sdk_s3::Client;
-use aws_sdk_s3::error::{DisplayErrorContext, ProvideErrorMetadata};
-use aws_sdk_s3::primitives::{ByteStream, DateTime};
+use aws_sdk_s3::error::ProvideErrorMetadata;
+use aws_sdk_s3::primitives::DateTime;
 use aws_sdk_s3::types::{
     BucketLifecycleConfiguration, ExpirationStatus, LifecycleExpiration, LifecycleRule,
     LifecycleRuleFilter, Tag, Tagging,
 };
-use futures::StreamExt;
-use futures::stream;
 
+use super::side_bucket::{SideBucket, TAG, TEMPORARY, key};
 use crate::checker::{Violation, ViolationKind};
-use crate::client;
-use crate::cluster::site::Site;
 use crate::error::Error;
-use crate::process::Ready;
 
 /// Enough that the server takes a moment to delete them, and few enough for one page of a listing.
 pub const OBJECTS: usize = 900;
 
-const WRITES_IN_FLIGHT: usize = 32;
-
-/// The tag and its values.
-const TAG: &str = "state";
-const TEMPORARY: &str = "temporary";
+/// The value of the tag that no rule matches.
 const KEPT: &str = "kept";
 
 /// The beginning of 2020. S3 wants rules to begin at midnight.
@@ -46,34 +38,7 @@ pub enum Rule {
     YearOld,
 }
 
-/// A bucket with temporary objects.
-#[derive(Debug)]
-pub struct RuledBucket {
-    clients: Vec<Client>,
-    name: String,
-}
-
-impl RuledBucket {
-    /// Creates the bucket and its objects. Some may be missing, if nodes are down.
-    pub async fn create(site: &Site, name: String, objects: usize) -> Result<Self, Error> {
-        let connections = client::connections();
-        let connect = |ready: &Ready| client::connect(ready, client::ATTEMPTS, connections.clone());
-        let bucket = Self { clients: site.endpoints().iter().map(connect).collect(), name };
-        let create = |client: &Client| client.create_bucket().bucket(&bucket.name).send();
-        bucket.on_any("creating a bucket", create).await?;
-        let writes = stream::iter(0..objects).map(|number| bucket.put(number));
-        let _: Vec<_> = writes.buffer_unordered(WRITES_IN_FLIGHT).collect().await;
-        Ok(bucket)
-    }
-
-    /// Writes a temporary object.
-    pub async fn put(&self, number: usize) -> Result<(), Error> {
-        let put = self.client(number).put_object().bucket(&self.name).key(key(number));
-        let put = put.tagging(format!("{TAG}={TEMPORARY}"));
-        let put = put.body(ByteStream::from_static(b"x")).send().await;
-        put.map(drop).map_err(|error| Error::command("writing", DisplayErrorContext(error)))
-    }
-
+impl SideBucket {
     /// Lets the rule delete the objects, keeps as many as possible, and returns what is missing of
     /// those and how many there are.
     pub async fn keep_some(&self) -> Result<(Vec<Violation>, usize), Error> {
@@ -148,35 +113,4 @@ impl RuledBucket {
         };
         self.on_any("setting a lifecycle rule", put).await.map(drop)
     }
-
-    pub async fn keys(&self) -> Result<Vec<String>, Error> {
-        let list = |client: &Client| client.list_objects_v2().bucket(&self.name).send();
-        let page = self.on_any("listing a bucket", list).await?;
-        let objects = page.contents.unwrap_or_default().into_iter();
-        Ok(objects.filter_map(|object| object.key).collect())
-    }
-
-    /// Sends a request to one node after the other, until one carries it out.
-    async fn on_any<T, E: std::error::Error, F: Future<Output = Result<T, E>>>(
-        &self,
-        what: &str,
-        send: impl Fn(&Client) -> F,
-    ) -> Result<T, Error> {
-        let mut last = Error::command(what, "there are no nodes");
-        for client in &self.clients {
-            match send(client).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) => last = Error::command(what, DisplayErrorContext(error)),
-            }
-        }
-        Err(last)
-    }
-
-    fn client(&self, number: usize) -> &Client {
-        &self.clients[number % self.clients.len()]
-    }
-}
-
-fn key(number: usize) -> String {
-    format!("{number:04}")
 }

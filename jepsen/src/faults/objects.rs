@@ -11,8 +11,8 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::blobs::{DamagedBlobs, StoredBlobs};
 use super::injector::{FaultInjector, RunContext};
-use super::lifecycle::{self, RuledBucket};
-use super::{DOOMED_NODE, Fault, Nemesis};
+use super::side_bucket::SideBucket;
+use super::{DOOMED_NODE, Fault, Nemesis, lifecycle};
 use crate::checker::Violation;
 use crate::cluster::site::Site;
 use crate::error::Error;
@@ -33,7 +33,7 @@ pub struct ObjectFaults {
     change: Option<OwnedMutexGuard<()>>,
     pub damaged: DamagedBlobs,
     /// The objects that a lifecycle rule lets go while this fault lasts.
-    tagged: Option<RuledBucket>,
+    tagged: Option<SideBucket>,
     /// Forbidden behaviour that was noticed on the way.
     pub violations: Vec<Violation>,
 }
@@ -92,10 +92,20 @@ impl FaultInjector for ObjectFaults {
                 }
                 ctx.begin(fault)?;
             }
+            Nemesis::Evacuate => {
+                if !self.site.send_to_cold().await {
+                    return Ok(false);
+                }
+                ctx.begin(fault)?;
+            }
             Nemesis::Retag => {
                 let name = format!("tagged-{}", ctx.recorder.now_ns());
-                match RuledBucket::create(&self.site, name, lifecycle::OBJECTS).await {
-                    Ok(bucket) => self.tagged = Some(bucket),
+                match SideBucket::create(&self.site, name).await {
+                    Ok(bucket) => {
+                        // Some are missing if nodes are down.
+                        let _ = bucket.put_all(0..lifecycle::OBJECTS).await;
+                        self.tagged = Some(bucket);
+                    }
                     Err(error) => {
                         eprintln!("{:?} could not be prepared: {error}", fault.nemesis);
                         return Ok(false);
@@ -124,6 +134,7 @@ impl FaultInjector for ObjectFaults {
             Nemesis::Drain => {
                 self.site.set_drained(fault.node, false).await?;
             }
+            Nemesis::Evacuate => self.site.evacuate_cold(fault.seed).await?,
             Nemesis::Retag => {
                 let Some(tagged) = self.tagged.take() else { return Ok(()) };
                 let (gone, kept) = tagged.keep_some().await?;
