@@ -50,13 +50,14 @@ class Bench:
         return {name: server for name, server in self.servers.items() if name in names}
 
     def rounds(self, servers, measure, probe=None):
-        """Measures each server once per round, after the probe."""
+        """Measures each server once per round, after the probe. The order changes, since a server's work may
+        slow down the next one."""
         found = {name: [] for name in servers}
         self.probes = []
-        for _ in range(self.round_count):
+        for number in range(self.round_count):
             if probe:
                 self.probes.append(probe())
-            for name, server in servers.items():
+            for name, server in reversed(servers.items()) if number % 2 else servers.items():
                 found[name].append(measure(server))
         return found
 

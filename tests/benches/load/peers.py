@@ -27,9 +27,11 @@ LARGE_BYTES = 1024 * 1024
 def programs(root, binary, tool):
     """The binaries of this workspace with the profile `dist`, built unless they are given."""
     target = installer.target_dir(root)
-    if not (binary and tool):
-        packages = ["-p", "vaultaire", "-p", "vaultaire-tests", "--bin", "vaultaire", "--bin", "vaultaire-load"]
-        output_of(["cargo", "build", "--profile", "dist", "--locked", *packages], cwd=root, env={**os.environ, "CARGO_TARGET_DIR": target})
+    # One after the other: built together, the server would get the features of the tests.
+    for given, package, program in ((binary, "vaultaire", "vaultaire"), (tool, "vaultaire-tests", "vaultaire-load")):
+        if not given:
+            build = ["cargo", "build", "--profile", "dist", "--locked", "-p", package, "--bin", program]
+            output_of(build, cwd=root, env={**os.environ, "CARGO_TARGET_DIR": target})
     built = os.path.join(target, "dist")
     return binary or os.path.join(built, "vaultaire"), tool or os.path.join(built, "vaultaire-load")
 
@@ -151,6 +153,10 @@ class Vaultaire(Server):
     def syncs(self):
         status = json.loads(output_of([self.binary, "status", "--json", "--data-dir", self.data_dir]))
         return status["journal"]["syncs"]
+
+
+class FormerRelease(Vaultaire):
+    name = "former"
 
 
 class S3sFs(Server):

@@ -36,6 +36,7 @@ def rates(label, found, syncs=None):
         cells[server] = f"{median(figures, 'per_second'):,.0f}/s"
         cells[f"{server} ms"] = latency(figures)
     cells["CPU us"] = processor(found)
+    cells["to former"] = ratio(found, "former")
     cells["to s3s-fs"] = ratio(found, "s3s-fs")
     cells["to nginx"] = ratio(found, "nginx")
     if syncs:
@@ -51,6 +52,7 @@ def throughput(label, found, size, bound, bound_text):
         cells[f"{server} ms"] = latency(figures)
     cells["CPU us"] = processor(found)
     own = median(found["vaultaire"], "per_second") * size
+    cells["to former"] = ratio(found, "former")
     cells["to s3s-fs"] = ratio(found, "s3s-fs")
     cells["to nginx"] = ratio(found, "nginx")
     cells["the machine alone"] = f"{bound_text}: {own / bound:.2f}x"
@@ -61,22 +63,23 @@ def single(label, figures, syncs=None):
     return rates(label, {"vaultaire": figures}, syncs)
 
 
-COLUMNS = ("", "vaultaire", "vaultaire ms", "s3s-fs", "s3s-fs ms", "nginx", "nginx ms", "CPU us", "to s3s-fs", "to nginx", "the machine alone")
+COLUMNS = ("", "vaultaire", "vaultaire ms", "former", "former ms", "s3s-fs", "s3s-fs ms", "nginx", "nginx ms", "CPU us", "to former", "to s3s-fs", "to nginx", "the machine alone")
 
 
 def markdown(rows, bench):
+    columns = [column for column in COLUMNS if "former" not in column or "former" in bench.servers]
     lines = [
         f"Medians of {bench.round_count} interleaved rounds of {bench.seconds:g} s; ms are p50 / p99, CPU us are the servers' for one request, in their order. Server and tool on one core each of {platform.machine()}.",
         "",
-        "| " + " | ".join(COLUMNS) + " |",
-        "|---" * len(COLUMNS) + "|",
+        "| " + " | ".join(columns) + " |",
+        "|---" * len(columns) + "|",
     ]
     plain = []
     for row in rows:
         if isinstance(row, tuple):
             plain.append(row)
         else:
-            lines.append("| " + " | ".join(row.get(column, "") for column in COLUMNS) + " |")
+            lines.append("| " + " | ".join(row.get(column, "") for column in columns) + " |")
     if plain:
         lines += ["", "| | |", "|---|---|"]
         lines += [f"| {name} | {figure} |" for name, figure in plain]
