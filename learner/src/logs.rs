@@ -38,6 +38,7 @@ pub mod inventory_stats;
 pub mod json;
 pub mod keys;
 pub mod lines;
+pub mod listings;
 pub mod minio;
 pub mod names;
 pub mod numbers;

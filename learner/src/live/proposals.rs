@@ -1,6 +1,7 @@
 //! Proposed moves: those that the policy `learned` plans and that the budgets of their buckets
 //! cover.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use vaultaire_proto::prices::Book;
@@ -16,6 +17,40 @@ use crate::planner::record::{Record, Subject};
 use crate::planner::{Seat, Situation, plan};
 use crate::policies::learned::{self, Learned};
 use crate::policies::policy::{ObjectView, Policy};
+
+/// The tier that an object should move to, and what that saves and risks, in nano-dollars.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stake {
+    pub to: usize,
+    pub saves: i64,
+    pub risk: i64,
+}
+
+impl Stake {
+    /// None: the object stays in its tier.
+    pub fn of(view: ObjectView<'_>) -> Result<Option<Self>, Error> {
+        let to = Learned.decide(view);
+        if to == view.tier {
+            return Ok(None);
+        }
+        let allowed = learned::allowed(view);
+        let Some(situation) = learned::situation(view, &allowed) else { return Ok(None) };
+        let plan = plan(&situation);
+        let goes = allowed.iter().position(|tier| *tier == to).map(|place| plan.costs[place]);
+        let saved = plan.stays.unwrap_or(0) - goes.unwrap_or(0);
+        let saved = ExactAmount::of_units(i128::from(saved))
+            .times(2_i128.saturating_pow(plan.dropped_bits));
+        let book = view.prices.book;
+        let rounded = |amount| nano_usd(book.rounded(amount).ok_or(Error::TooLarge)?.0);
+        Ok(Some(Self { to, saves: rounded(saved)?, risk: rounded(risk(view, to))? }))
+    }
+
+    /// What saves more for its risk comes first. A risk of zero counts as one nano-dollar.
+    pub fn by_merit(self, other: Self) -> Ordering {
+        let saves = |own: Self, than: Self| i128::from(own.saves) * i128::from(than.risk.max(1));
+        saves(other, self).cmp(&saves(self, other))
+    }
+}
 
 /// A proposed move. There may be one for each object, so only the input of the plan is kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,19 +77,10 @@ pub struct Proposal {
 impl Proposal {
     /// None: the object stays in its tier.
     pub fn new(view: ObjectView<'_>, names: &Names) -> Result<Option<Self>, Error> {
-        let to = Learned.decide(view);
-        if to == view.tier {
-            return Ok(None);
-        }
+        let Some(Stake { to, saves, risk }) = Stake::of(view)? else { return Ok(None) };
         let allowed = learned::allowed(view);
         let Some(situation) = learned::situation(view, &allowed) else { return Ok(None) };
-        let (seat, forecast, plan) = (situation.seat, *situation.forecast, plan(&situation));
-        let goes = allowed.iter().position(|tier| *tier == to).map(|place| plan.costs[place]);
-        let saved = plan.stays.unwrap_or(0) - goes.unwrap_or(0);
-        let saved = ExactAmount::of_units(i128::from(saved))
-            .times(2_i128.saturating_pow(plan.dropped_bits));
-        let book = view.prices.book;
-        let rounded = |amount| nano_usd(book.rounded(amount).ok_or(Error::TooLarge)?.0);
+        let (seat, forecast) = (situation.seat, *situation.forecast);
         Ok(Some(Self {
             object: view.object,
             bucket: names.bucket(view.object).to_owned(),
@@ -62,8 +88,8 @@ impl Proposal {
             size_bytes: view.size_bytes,
             from: view.tier,
             to,
-            saves: rounded(saved)?,
-            risk: rounded(risk(view, to))?,
+            saves,
+            risk,
             at_s: view.at_s,
             allowed,
             seat,
@@ -93,10 +119,8 @@ pub fn affordable(
     buckets: &BTreeMap<String, BucketRules>,
 ) -> Vec<Proposal> {
     proposals.sort_unstable_by(|one, other| {
-        // Compares savings per risk without dividing. A risk of zero counts as one nano-dollar.
-        let saves =
-            |own: &Proposal, than: &Proposal| i128::from(own.saves) * i128::from(than.risk.max(1));
-        saves(other, one).cmp(&saves(one, other)).then(one.object.cmp(&other.object))
+        let stake = |own: &Proposal| Stake { to: own.to, saves: own.saves, risk: own.risk };
+        stake(one).by_merit(stake(other)).then(one.object.cmp(&other.object))
     });
     let live = buckets.iter().filter(|(_, rules)| rules.live);
     let room = |rules: &BucketRules| rules.budget.saturating_sub(rules.risked).max(0);

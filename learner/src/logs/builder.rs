@@ -7,6 +7,8 @@ use crate::logs::access::{Access, Operation};
 use crate::logs::accesses::AccessesBuilder;
 use crate::logs::classes::StorageClasses;
 use crate::logs::duplicates::{CopyFinder, IdentifiedAccess, RequestId};
+use crate::logs::inventory_stats::InventoryStats;
+use crate::logs::listings::{Listing, Listings};
 use crate::logs::names::{NameIndex, next_number};
 use crate::logs::read_options::{LogDialect, ReadLimits};
 use crate::logs::read_stats::ReadStats;
@@ -30,17 +32,6 @@ pub struct ParsedAccess<'a> {
     pub request: RequestId,
     /// The line number in its file.
     pub line: u64,
-}
-
-/// An object as an inventory lists it.
-#[derive(Clone, Copy, Debug)]
-pub struct ParsedListing<'a> {
-    pub bucket: &'a str,
-    pub key: &'a str,
-    pub size_bytes: u64,
-    pub written_s: Option<u64>,
-    /// The name of its storage class.
-    pub class: Option<&'a str>,
 }
 
 #[derive(Debug)]
@@ -174,31 +165,6 @@ impl LogBuilder {
         }
     }
 
-    /// Must come before the objects of an inventory, and after all logs.
-    pub fn begin_inventory_table(&mut self) {
-        self.stats.inventory.tables += 1;
-        self.logged_buckets.get_or_insert(self.index.names.buckets.len());
-    }
-
-    /// Adds an object that an inventory lists.
-    pub fn add_listed(&mut self, listing: ParsedListing<'_>) {
-        let ParsedListing { bucket, key, size_bytes, written_s, class } = listing;
-        let object = self.index.object_number(bucket, key);
-        let number = class.and_then(|name| self.classes.number(name));
-        if let Some(name) = class.filter(|_| !self.classes.is_known(number)) {
-            self.stats.unknown_classes += 1;
-            self.stats.first_unknown_class.get_or_insert_with(|| excerpt(name));
-        }
-        self.listed.push(stored::ListedObject { object, size_bytes, written_s, class: number });
-    }
-
-    /// Adds a former version that an inventory lists.
-    pub fn add_former(&mut self, size_bytes: u64, class: Option<&str>) {
-        let number = class.and_then(|name| self.classes.number(name));
-        let name = self.classes.name(number).unwrap_or_default();
-        self.stats.inventory.count_former(size_bytes, name);
-    }
-
     /// Adds to the accesses of every object, in the log or in the inventory, what their lines do not
     /// contain. `path` is what the log was read from, for errors.
     pub fn finish(mut self, path: String) -> Result<Log, Error> {
@@ -246,6 +212,35 @@ impl LogBuilder {
             return Err(Error::NoSizes { path, accesses: stats.sizeless });
         }
         Ok(Log { names, accesses, classes, first_s, last_s, stats, sources })
+    }
+}
+
+/// Inventories must come after all logs.
+impl Listings for LogBuilder {
+    fn stats(&mut self) -> &mut InventoryStats {
+        &mut self.stats.inventory
+    }
+
+    fn begin_table(&mut self, _listed_s: Option<u64>) {
+        self.stats.inventory.tables += 1;
+        self.logged_buckets.get_or_insert(self.index.names.buckets.len());
+    }
+
+    fn add_current(&mut self, listing: Listing<'_>) {
+        let Listing { bucket, key, size_bytes, written_s, class, .. } = listing;
+        let object = self.index.object_number(bucket, key);
+        let number = class.and_then(|name| self.classes.number(name));
+        if let Some(name) = class.filter(|_| !self.classes.is_known(number)) {
+            self.stats.unknown_classes += 1;
+            self.stats.first_unknown_class.get_or_insert_with(|| excerpt(name));
+        }
+        self.listed.push(stored::ListedObject { object, size_bytes, written_s, class: number });
+    }
+
+    fn add_former(&mut self, listing: Listing<'_>) {
+        let number = listing.class.and_then(|name| self.classes.number(name));
+        let name = self.classes.name(number).unwrap_or_default();
+        self.stats.inventory.count_former(listing.size_bytes, name);
     }
 }
 

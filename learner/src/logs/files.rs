@@ -72,7 +72,7 @@ pub fn read_with_inventories(
         }
         (None, None) => return Err(Error::Empty { path: path.display().to_string() }),
     };
-    inventories.iter().try_for_each(|inventory| inventory::read(inventory, &mut builder))?;
+    inventories.iter().try_for_each(|inventory| inventory::read(inventory, None, &mut builder))?;
     builder.finish(path.display().to_string())
 }
 

@@ -9,10 +9,11 @@ use std::path::Path;
 use csv::StringRecord;
 
 use crate::error::Error;
-use crate::logs::builder::{LogBuilder, ParsedListing, is_most};
+use crate::logs::builder::is_most;
 use crate::logs::input::{FileOpener, Input};
 use crate::logs::inventory::manifest::Manifest;
 use crate::logs::keys::{self, Plus};
+use crate::logs::listings::{Listing, Listings};
 use crate::logs::tables::{self, Header, RowKind, Rows};
 use crate::logs::times::TimeColumn;
 use crate::logs::{SIZE_MAX, TIME_MAX_S, folders, numbers};
@@ -34,8 +35,8 @@ struct Columns {
 }
 
 /// `path` is a manifest, a single table, or a folder that has some of them at any depth. Of each
-/// bucket's manifests in a folder, only the newest is read.
-pub fn read(path: &Path, log: &mut LogBuilder) -> Result<(), Error> {
+/// bucket's manifests in a folder, only the newest is read. `bucket` is for lists that name none.
+pub fn read(path: &Path, _bucket: Option<&str>, log: &mut dyn Listings) -> Result<(), Error> {
     if path.is_dir() {
         return read_folder(path, log);
     }
@@ -50,7 +51,7 @@ fn is_json(input: &Input) -> bool {
     input.first_text().trim_start().starts_with('{')
 }
 
-fn read_folder(path: &Path, log: &mut LogBuilder) -> Result<(), Error> {
+fn read_folder(path: &Path, log: &mut dyn Listings) -> Result<(), Error> {
     let files = folders::files(path)?;
     let manifests = manifest::newest(&files)?;
     if !manifests.is_empty() {
@@ -63,7 +64,7 @@ fn read_folder(path: &Path, log: &mut LogBuilder) -> Result<(), Error> {
             read_table(input, None, log)?;
             is_found = true;
         } else {
-            let stats = &mut log.stats.inventory;
+            let stats = log.stats();
             stats.foreign_files += 1;
             stats.first_foreign_file.get_or_insert(input.origin.path);
         }
@@ -72,7 +73,7 @@ fn read_folder(path: &Path, log: &mut LogBuilder) -> Result<(), Error> {
     is_found.then_some(()).ok_or(Error::NoInventory { path })
 }
 
-fn read_manifest(manifest: &Manifest, log: &mut LogBuilder) -> Result<(), Error> {
+fn read_manifest(manifest: &Manifest, log: &mut dyn Listings) -> Result<(), Error> {
     let header = Header::of_names(manifest.schema.split(','), b',');
     let columns = Columns::of(header, &manifest.shown())?;
     for file in manifest.tables()? {
@@ -101,7 +102,11 @@ impl Columns {
 }
 
 /// Reads one table. Without `columns`, it may have a header.
-fn read_table(input: Input, columns: Option<&Columns>, log: &mut LogBuilder) -> Result<(), Error> {
+fn read_table(
+    input: Input,
+    columns: Option<&Columns>,
+    log: &mut dyn Listings,
+) -> Result<(), Error> {
     let found = match columns {
         Some(_) => None,
         None => Header::find(input.first_text(), &["key"]),
@@ -116,7 +121,7 @@ fn read_table(input: Input, columns: Option<&Columns>, log: &mut LogBuilder) -> 
         }
     };
     let Input { origin, reader, .. } = input;
-    log.begin_inventory_table();
+    log.begin_table(None);
     let mut rows = Rows::new(reader, columns.header.separator);
     let (mut row, mut times) = (StringRecord::new(), TimeColumn::default());
     let (mut count, mut garbage, mut first) = (0_u64, 0_u64, None);
@@ -138,13 +143,13 @@ fn read_table(input: Input, columns: Option<&Columns>, log: &mut LogBuilder) -> 
             Err(_) if tables::is_blank(&row) || columns.header.is(&row) => continue,
             Err(why) => {
                 let ((lines, why), text) = (tables::loss(&row, why), tables::shown(&row));
-                (0..lines).for_each(|_| log.stats.inventory.count_garbage(&text, why));
+                (0..lines).for_each(|_| log.stats().count_garbage(&text, why));
                 garbage += lines;
                 count += lines;
                 first.get_or_insert((text, why));
             }
             Ok(()) => {
-                log.stats.inventory.rows += 1;
+                log.stats().rows += 1;
                 count += 1;
             }
         }
@@ -166,7 +171,7 @@ fn take_row(
     row: &StringRecord,
     columns: &Columns,
     times: &mut TimeColumn,
-    log: &mut LogBuilder,
+    log: &mut dyn Listings,
 ) -> Result<(), &'static str> {
     if !columns.header.fits(row) {
         return Err("it has not as many columns");
@@ -182,10 +187,6 @@ fn take_row(
         return Err("its size is more than any object has");
     }
     let class = Some(of(columns.class)).filter(|name| !name.is_empty());
-    if of(columns.is_latest).eq_ignore_ascii_case("false") {
-        log.add_former(size_bytes, class);
-        return Ok(());
-    }
     let written_s = match of(columns.written) {
         "" => None,
         text => {
@@ -198,6 +199,10 @@ fn take_row(
         return Err("it names no bucket or no key");
     }
     let key = &keys::decoded(key, Plus::Space);
-    log.add_listed(ParsedListing { bucket, key, size_bytes, written_s, class });
+    let listing = Listing { bucket, key, size_bytes, written_s, class, moved_s: None };
+    match of(columns.is_latest).eq_ignore_ascii_case("false") {
+        true => log.add_former(listing),
+        false => log.add_current(listing),
+    }
     Ok(())
 }

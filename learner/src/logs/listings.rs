@@ -1,0 +1,25 @@
+//! The rows of an inventory, whatever its format, and what takes them.
+
+use crate::logs::inventory_stats::InventoryStats;
+
+/// A version of an object as an inventory lists it.
+#[derive(Clone, Copy, Debug)]
+pub struct Listing<'a> {
+    pub bucket: &'a str,
+    pub key: &'a str,
+    pub size_bytes: u64,
+    pub written_s: Option<u64>,
+    /// The name of its storage class.
+    pub class: Option<&'a str>,
+    /// When it came into that class. Azure and Google tell it.
+    pub moved_s: Option<u64>,
+}
+
+/// Takes the rows one by one, so that no reader has to hold them.
+pub trait Listings {
+    fn stats(&mut self) -> &mut InventoryStats;
+    /// Comes before the rows of each file. `listed_s` is when they were listed, if that is told.
+    fn begin_table(&mut self, listed_s: Option<u64>);
+    fn add_current(&mut self, listing: Listing<'_>);
+    fn add_former(&mut self, listing: Listing<'_>);
+}
