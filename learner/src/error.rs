@@ -57,7 +57,7 @@ pub enum Error {
     )]
     NoInventory { path: String },
     #[error(
-        "{path}: the inventory is written as {format:?}, and only CSV can be read; set its format to CSV and wait for the next one"
+        "{path}: the inventory is written as {format:?}, which cannot be read; set its format to CSV or Parquet and wait for the next one, or give the output of `aws s3api list-object-versions --bucket BUCKET` today"
     )]
     InventoryFormat { path: String, format: String },
     #[error(
@@ -72,6 +72,24 @@ pub enum Error {
         "{path} is no inventory: {found:?} is no row of {columns} ({why}), nor is any other of {rows}; give its manifest.json, which tells its columns"
     )]
     InventoryGarbage { path: String, found: String, columns: String, why: &'static str, rows: u64 },
+    #[error(
+        "{path}: this run of the inventory is {status:?}, so that blobs are missing; give the manifest of one that succeeded"
+    )]
+    InventoryUnfinished { path: String, status: String },
+    #[error(
+        "{path}: this inventory lists containers, and not their blobs; add a rule for the object type Blob and wait for its first run"
+    )]
+    InventoryOfContainers { path: String },
+    #[error("{path} names folders without what is in them; {remedy}")]
+    ListingFolders { path: String, remedy: &'static str },
+    #[error("{path} is no whole Parquet file ({why}); copy it again from where it was")]
+    Parquet { path: String, why: String },
+    #[error(
+        "{path} is compressed with {codec}, which cannot be read; give the file as the provider wrote it, or write it again with Snappy or gzip"
+    )]
+    ParquetCodec { path: String, codec: String },
+    #[error("{path} cannot be read while it is packed; unpack it with `{program}` first")]
+    Packed { path: String, program: &'static str },
     #[error(
         "{bucket}/{key} ({place}) is {operation}, but this line does not tell the object's size; put it in the column `size`, or bring an inventory that lists it"
     )]

@@ -7,7 +7,8 @@
 //! csv, s3, cloudwatch, cloudtrail, google, azure, minio
 //!                       one file -> its accesses
 //! tables, json, lines   rows, records and lines of files, as long as `bounded` allows; numbers, times, keys: their fields
-//! inventory             an S3 Inventory -> stored objects, some of which the log may not contain
+//! inventory             an inventory or a listing -> stored objects, some of which the log may not contain
+//! parquet               a Parquet file -> rows of text
 //! builder, names        accesses of all files -> a log
 //! duplicates            requests that are told twice
 //! stored, sizes         inventory objects and missing sizes; ranges: range requests -> one read
@@ -42,6 +43,7 @@ pub mod listings;
 pub mod minio;
 pub mod names;
 pub mod numbers;
+pub mod parquet;
 pub mod ranges;
 pub mod read_options;
 pub mod read_stats;

@@ -1,208 +1,170 @@
-//! Reads an S3 Inventory (Amazon S3 User Guide, "Amazon S3 Inventory list"): tables without headers,
-//! whose columns are named in a manifest. A table without a manifest has a header, or the columns
-//! `Bucket, Key, Size`. Keys are URL-encoded.
+//! Reads what a bucket holds, row by row: an S3 Inventory, Azure's blob inventory, an inventory
+//! report of Google's Storage Insights, a table of one's own, or a listing by the AWS CLI.
+//!
+//! ```text
+//! manifest       which tables make an inventory, and of which day it is
+//! table          one table in CSV or Parquet -> its rows
+//! columns        a row, in any provider's words -> a version of an object
+//! listing_text   the output of `aws s3 ls --recursive`
+//! listing_json   the output of `aws s3api list-objects-v2` and `list-object-versions`
+//! tally          how many rows of a file could be read, and whether that is enough
+//! ```
 
 mod manifest;
+mod table;
+mod columns;
+mod listing_text;
+mod listing_json;
+mod tally;
 
-use std::path::Path;
+#[cfg(test)]
+mod tests;
 
-use csv::StringRecord;
+use std::path::{Path, PathBuf};
 
 use crate::error::Error;
-use crate::logs::builder::is_most;
+use crate::logs::folders;
 use crate::logs::input::{FileOpener, Input};
 use crate::logs::inventory::manifest::Manifest;
-use crate::logs::keys::{self, Plus};
-use crate::logs::listings::{Listing, Listings};
-use crate::logs::tables::{self, Header, RowKind, Rows};
-use crate::logs::times::TimeColumn;
-use crate::logs::{SIZE_MAX, TIME_MAX_S, folders, numbers};
+use crate::logs::inventory::table::Context;
+use crate::logs::listings::{Listings, UNNAMED_BUCKET};
+use crate::logs::parquet::{ParquetRows, is_parquet};
 
-/// The columns of a table without manifest and header.
-const SCHEMA: &str = "Bucket, Key, Size";
-
-/// The places of the columns that are used.
-#[derive(Clone, Debug)]
-struct Columns {
-    header: Header,
-    bucket: usize,
-    key: usize,
-    size: usize,
-    is_latest: Option<usize>,
-    is_delete_marker: Option<usize>,
-    written: Option<usize>,
-    class: Option<usize>,
+/// What a file is, by its first bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Format {
+    Parquet,
+    Orc,
+    ListingText,
+    ListingJson,
+    /// JSON that is no listing, and so perhaps a manifest.
+    Json,
+    Text,
 }
 
-/// `path` is a manifest, a single table, or a folder that has some of them at any depth. Of each
-/// bucket's manifests in a folder, only the newest is read. `bucket` is for lists that name none.
-pub fn read(path: &Path, _bucket: Option<&str>, log: &mut dyn Listings) -> Result<(), Error> {
+/// `path` is a manifest, a single table or listing, or a folder that has some of them at any depth.
+/// Of each bucket's manifests in a folder, only the newest is read. `bucket` is for lists that name
+/// none.
+pub fn read(path: &Path, bucket: Option<&str>, log: &mut dyn Listings) -> Result<(), Error> {
     if path.is_dir() {
-        return read_folder(path, log);
+        return read_folder(path, bucket, log);
     }
-    let input = FileOpener::new(|_| {}).open(path)?;
-    match is_json(&input) {
-        true => read_manifest(&Manifest::read(path, input)?, log),
-        false => read_table(input, None, log),
+    let input = open(path)?;
+    match Format::of(&input) {
+        Format::Json => read_manifest(&Manifest::read(path, input)?, log),
+        _ => read_file(path, input, &Context { bucket, ..Context::default() }, log),
     }
 }
 
-fn is_json(input: &Input) -> bool {
-    input.first_text().trim_start().starts_with('{')
+impl Format {
+    fn of(input: &Input) -> Self {
+        let text = input.first_text();
+        // A text may begin with the same three letters, but has no control characters.
+        let is_orc = || input.beginning.iter().any(|byte| *byte < b'\t');
+        if is_parquet(input) {
+            Self::Parquet
+        } else if input.beginning.starts_with(b"ORC") && is_orc() {
+            Self::Orc
+        } else if listing_json::is_one(text) {
+            Self::ListingJson
+        } else if text.trim_start().starts_with('{') {
+            Self::Json
+        } else if listing_text::is_one(text) {
+            Self::ListingText
+        } else {
+            Self::Text
+        }
+    }
 }
 
-fn read_folder(path: &Path, log: &mut dyn Listings) -> Result<(), Error> {
+fn open(path: &Path) -> Result<Input, Error> {
+    FileOpener::new(|_| {}).open(path)
+}
+
+fn read_folder(path: &Path, bucket: Option<&str>, log: &mut dyn Listings) -> Result<(), Error> {
     let files = folders::files(path)?;
     let manifests = manifest::newest(&files)?;
-    if !manifests.is_empty() {
-        return manifests.iter().try_for_each(|manifest| read_manifest(manifest, log));
+    if manifests.is_empty() {
+        return match read_loose_files(&files, bucket, log)? {
+            0 => Err(Error::NoInventory { path: path.display().to_string() }),
+            1 => Ok(()),
+            _ => {
+                log.stats().note(
+                    "the folder of the inventory has several tables and no manifest, so that all were read: if they are of different days, give those of one day only",
+                );
+                Ok(())
+            }
+        };
     }
-    let mut is_found = false;
+    if manifest::may_overlap(&manifests) {
+        log.stats().note(
+            "the inventories of several rules of one account were read: if the rules list the same blobs, give the manifest of one only",
+        );
+    }
+    manifests.iter().try_for_each(|manifest| read_manifest(manifest, log))
+}
+
+/// Reads the files that say themselves what they are, and returns their number.
+fn read_loose_files(
+    files: &[PathBuf],
+    bucket: Option<&str>,
+    log: &mut dyn Listings,
+) -> Result<usize, Error> {
+    let mut count = 0;
     for file in files {
-        let input = FileOpener::new(|_| {}).open(&file)?;
-        if Header::find(input.first_text(), &["bucket", "key", "size"]).is_some() {
-            read_table(input, None, log)?;
-            is_found = true;
+        let input = open(file)?;
+        let is_inventory = match Format::of(&input) {
+            Format::Orc | Format::ListingText | Format::ListingJson => true,
+            Format::Parquet => columns::is_whole(ParquetRows::open(file, &input.origin)?.header()),
+            Format::Text => {
+                columns::header(input.first_text()).is_some_and(|header| columns::is_whole(&header))
+            }
+            Format::Json => false,
+        };
+        if is_inventory {
+            read_file(file, input, &Context { bucket, ..Context::default() }, log)?;
+            count += 1;
         } else {
             let stats = log.stats();
             stats.foreign_files += 1;
             stats.first_foreign_file.get_or_insert(input.origin.path);
         }
     }
-    let path = path.display().to_string();
-    is_found.then_some(()).ok_or(Error::NoInventory { path })
+    Ok(count)
 }
 
 fn read_manifest(manifest: &Manifest, log: &mut dyn Listings) -> Result<(), Error> {
-    let header = Header::of_names(manifest.schema.split(','), b',');
-    let columns = Columns::of(header, &manifest.shown())?;
-    for file in manifest.tables()? {
-        read_table(FileOpener::new(|_| {}).open(&file)?, Some(&columns), log)?;
+    let context = manifest.context()?;
+    let tables = manifest.tables()?;
+    log.stats().set_provider(manifest.provider);
+    if tables.is_empty() {
+        // That of an empty bucket names no file, and is an inventory all the same.
+        log.begin_table(context.listed_s);
+    }
+    for file in tables {
+        let input = open(&file)?;
+        match manifest.is_parquet() {
+            true => table::read_parquet(&file, &input.origin, &context, log)?,
+            false => read_file(&file, input, &context, log)?,
+        }
     }
     Ok(())
 }
 
-impl Columns {
-    fn of(header: Header, path: &str) -> Result<Self, Error> {
-        let needed = |column: &'static str| {
-            let (path, found) = (path.to_owned(), header.shown());
-            header.column(column).ok_or(Error::InventoryColumn { path, column, found })
-        };
-        Ok(Self {
-            bucket: needed("Bucket")?,
-            key: needed("Key")?,
-            size: needed("Size")?,
-            is_latest: header.column("IsLatest"),
-            is_delete_marker: header.column("IsDeleteMarker"),
-            written: header.column("LastModifiedDate"),
-            class: header.column("StorageClass"),
-            header,
-        })
-    }
-}
-
-/// Reads one table. Without `columns`, it may have a header.
-fn read_table(
+fn read_file(
+    path: &Path,
     input: Input,
-    columns: Option<&Columns>,
+    context: &Context<'_>,
     log: &mut dyn Listings,
 ) -> Result<(), Error> {
-    let found = match columns {
-        Some(_) => None,
-        None => Header::find(input.first_text(), &["key"]),
-    };
-    let mut is_below = found.is_none();
-    let columns = match (columns, found) {
-        (Some(known), _) => known.clone(),
-        (None, Some(header)) => Columns::of(header, &input.origin.path)?,
-        (None, None) => {
-            let separator = tables::separator(input.first_text(), SCHEMA.split(',').count());
-            Columns::of(Header::of_names(SCHEMA.split(','), separator), &input.origin.path)?
+    let bucket = context.bucket.unwrap_or(UNNAMED_BUCKET);
+    match Format::of(&input) {
+        Format::Parquet => table::read_parquet(path, &input.origin, context, log),
+        Format::Orc => {
+            Err(Error::InventoryFormat { path: input.origin.path, format: "ORC".to_owned() })
         }
-    };
-    let Input { origin, reader, .. } = input;
-    log.begin_table(None);
-    let mut rows = Rows::new(reader, columns.header.separator);
-    let (mut row, mut times) = (StringRecord::new(), TimeColumn::default());
-    let (mut count, mut garbage, mut first) = (0_u64, 0_u64, None);
-    loop {
-        let taken = match rows.next(&mut row).map_err(|from| origin.failed(from))? {
-            RowKind::End => break,
-            RowKind::Garbage => {
-                // The row is empty then, and would count as a blank one.
-                row.push_field(tables::NO_TEXT);
-                Err(tables::NO_TEXT)
-            }
-            RowKind::Text if !is_below => {
-                is_below = columns.header.is(&row);
-                continue;
-            }
-            RowKind::Text => take_row(&row, &columns, &mut times, log),
-        };
-        match taken {
-            Err(_) if tables::is_blank(&row) || columns.header.is(&row) => continue,
-            Err(why) => {
-                let ((lines, why), text) = (tables::loss(&row, why), tables::shown(&row));
-                (0..lines).for_each(|_| log.stats().count_garbage(&text, why));
-                garbage += lines;
-                count += lines;
-                first.get_or_insert((text, why));
-            }
-            Ok(()) => {
-                log.stats().rows += 1;
-                count += 1;
-            }
-        }
+        Format::ListingText => listing_text::read(input, bucket, log),
+        Format::ListingJson => listing_json::read(input, bucket, log),
+        Format::Json | Format::Text => table::read_text(input, context, log),
     }
-    match first {
-        Some((found, why)) if garbage == count => {
-            let (path, columns) = (origin.path, columns.header.shown());
-            Err(Error::InventoryGarbage { path, found, columns, why, rows: count })
-        }
-        Some((found, why)) if is_most(garbage, count) => {
-            Err(Error::MostGarbage { path: origin.path, garbage, lines: count, found, why })
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Adds the object of a row, or says why it is invalid. Former versions are only counted.
-fn take_row(
-    row: &StringRecord,
-    columns: &Columns,
-    times: &mut TimeColumn,
-    log: &mut dyn Listings,
-) -> Result<(), &'static str> {
-    if !columns.header.fits(row) {
-        return Err("it has not as many columns");
-    }
-    let of = |column: Option<usize>| column.map_or("", |column| row[column].trim());
-    if of(columns.is_delete_marker).eq_ignore_ascii_case("true") {
-        return Ok(());
-    }
-    let size = numbers::whole(&row[columns.size]);
-    let size = size.map_err(|why| why.reason("its size is no whole number of bytes"))?;
-    let size_bytes = size.ok_or("it tells no size")?;
-    if size_bytes > SIZE_MAX {
-        return Err("its size is more than any object has");
-    }
-    let class = Some(of(columns.class)).filter(|name| !name.is_empty());
-    let written_s = match of(columns.written) {
-        "" => None,
-        text => {
-            let at_s = times.read(text).ok().filter(|at_s| *at_s <= TIME_MAX_S);
-            Some(at_s.ok_or("its LastModifiedDate is no time")?)
-        }
-    };
-    let (bucket, key) = (row[columns.bucket].trim(), columns.header.text(row, columns.key));
-    if bucket.is_empty() || key.is_empty() {
-        return Err("it names no bucket or no key");
-    }
-    let key = &keys::decoded(key, Plus::Space);
-    let listing = Listing { bucket, key, size_bytes, written_s, class, moved_s: None };
-    match of(columns.is_latest).eq_ignore_ascii_case("false") {
-        true => log.add_former(listing),
-        false => log.add_current(listing),
-    }
-    Ok(())
 }

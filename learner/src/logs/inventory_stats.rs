@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::logs::Names;
+use crate::logs::listings::Provider;
 use crate::logs::reasons::SkipReasons;
 use crate::page::text::size;
 
@@ -12,6 +13,8 @@ use crate::page::text::size;
 pub struct InventoryStats {
     /// Files that were read. Without any, there is nothing to warn of.
     pub tables: u64,
+    /// As price books name it. None: the format does not betray it.
+    pub provider: Option<String>,
     pub rows: u64,
     /// Rows that could not be read and were skipped.
     pub garbage: u64,
@@ -20,6 +23,11 @@ pub struct InventoryStats {
     /// Files in the folder of the inventory that are no tables of it.
     pub foreign_files: u64,
     pub first_foreign_file: Option<String>,
+    /// What the format leaves in doubt, each told once.
+    pub notes: Vec<&'static str>,
+    /// Azure's append and page blobs, which no rule moves.
+    pub untiered: u64,
+    pub untiered_bytes: u64,
     /// Former versions, which are paid for but not simulated.
     pub former_versions: u64,
     pub former_bytes: u64,
@@ -37,6 +45,22 @@ pub struct InventoryStats {
 }
 
 impl InventoryStats {
+    /// Of several inventories, the first one that tells it counts.
+    pub(super) fn set_provider(&mut self, provider: Provider) {
+        self.provider.get_or_insert_with(|| provider.name().to_owned());
+    }
+
+    pub(super) fn note(&mut self, note: &'static str) {
+        if !self.notes.contains(&note) {
+            self.notes.push(note);
+        }
+    }
+
+    pub(super) fn count_untiered(&mut self, size_bytes: u64) {
+        self.untiered += 1;
+        self.untiered_bytes = self.untiered_bytes.saturating_add(size_bytes);
+    }
+
     pub(super) fn count_garbage(&mut self, text: &str, why: &'static str) {
         self.rows += 1;
         self.garbage += 1;
@@ -88,6 +112,14 @@ impl InventoryStats {
             warnings.push(format!(
                 "{} files beside the inventory have no columns Bucket, Key and Size and were skipped; the first is {path}",
                 self.foreign_files
+            ));
+        }
+        warnings.extend(self.notes.iter().map(|note| (*note).to_owned()));
+        if self.untiered > 0 {
+            warnings.push(format!(
+                "{} blobs ({}) are append or page blobs, which Azure moves to no other tier: nothing is saved on them unless they become block blobs",
+                self.untiered,
+                size(self.untiered_bytes.into())
             ));
         }
         if let Some(bucket) = &self.first_bucket_elsewhere {

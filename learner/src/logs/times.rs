@@ -23,13 +23,17 @@ impl TimeColumn {
     /// Seconds since 1970, or why the text is no time.
     pub fn read(&mut self, text: &str) -> Result<u64, &'static str> {
         let text = text.trim();
+        // Dates come first: they are told from numbers at a glance, and inventories have millions.
+        if let Some(at_s) = of_iso_8601(text) {
+            return Ok(at_s);
+        }
         let number = text.parse().ok().or_else(|| Decimal::parse(text).and_then(Decimal::floor));
         if let Some(number) = number {
             let fits = |per_s: &u64| number / per_s <= TIME_MAX_S;
             let fitting = || UNITS_PER_S.into_iter().find(fits).unwrap_or(1);
             return Ok(number / *self.per_s.get_or_insert_with(fitting));
         }
-        of_iso_8601(text).ok_or(
+        of_http(text.as_bytes()).ok_or(
             "its time is neither a number of seconds since 1970 nor as 2026-01-31T09:30:00Z is",
         )
     }
@@ -46,6 +50,18 @@ pub fn of_a_server_log(text: &[u8]) -> Option<u64> {
     let day = day(number(&clock[7..11])?, u32::try_from(month + 1).ok()?, number(&clock[..2])?)?;
     let of_day = seconds([&clock[12..14], &clock[15..17], &clock[18..20]])?;
     in_utc(day * DAY_S + of_day, &zone[1..])
+}
+
+/// Parses `Wed, 06 Feb 2019 00:00:38 GMT`, as Azure's API writes times, into seconds since 1970.
+fn of_http(text: &[u8]) -> Option<u64> {
+    let (clock, zone) = text.get(3..)?.strip_prefix(b", ")?.split_at_checked(20)?;
+    let month = MONTHS.iter().position(|name| *name == &clock[3..6])?;
+    if [clock[2], clock[6], clock[11], clock[14], clock[17]] != *b"   ::" {
+        return None;
+    }
+    let day = day(number(&clock[7..11])?, u32::try_from(month + 1).ok()?, number(&clock[..2])?)?;
+    let of_day = seconds([&clock[12..14], &clock[15..17], &clock[18..20]])?;
+    in_utc(day * DAY_S + of_day, zone.trim_ascii())
 }
 
 /// Parses a date, perhaps with a time and a zone, into seconds since 1970: `2019-02-01`,

@@ -150,7 +150,7 @@ fn a_manifest_that_cannot_be_followed_says_what_to_do() {
     };
     let missing = "names the file lists/photos/daily/data/one.csv.gz, which is neither";
     assert!(told(MANIFEST).contains(missing));
-    assert!(told(&MANIFEST.replace("\"CSV\"", "\"Parquet\"")).contains("set its format to CSV"));
+    assert!(told(&MANIFEST.replace("\"CSV\"", "\"ORC\"")).contains("set its format to CSV"));
     assert!(told(&MANIFEST.replace("Size,", "")).contains("has no column \"Size\""));
     assert!(told("{\"files\": []}").contains("is not as the manifest of an inventory has to be"));
     let away = MANIFEST.replace("lists/photos/daily/data/one.csv.gz", "../../etc/..");
