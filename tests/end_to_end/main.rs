@@ -38,6 +38,7 @@ mod repair;
 mod restorations;
 mod returning;
 mod scrubbing;
+mod second_try;
 mod snapshots;
 mod start;
 mod successions;

@@ -117,6 +117,8 @@ pub async fn start(
     settings: Settings,
     signals: &mut Signals,
 ) -> Result<Node, Error> {
+    // Threads of an attempt that was given up still write, and the next start must not meet them.
+    data_dir.hold_until_exit()?;
     tokio::select! {
         started = Node::start(data_dir, settings) => started,
         () = signals.wait() => Err(Error::Found("stopped by a signal before the node was ready".to_owned())),

@@ -30,6 +30,9 @@ pub struct Args {
     /// End when the process that started this one does, however it ends.
     #[arg(long, hide = true)]
     ends_with_parent: bool,
+    /// The id of that process.
+    #[arg(long, hide = true, requires = "ends_with_parent")]
+    parent: Option<u32>,
     /// The node belongs to a demonstration that begins at this time, in milliseconds since 1970.
     #[arg(long, hide = true)]
     demo_since: Option<u64>,
@@ -51,6 +54,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     if args.ends_with_parent {
         rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
             .map_err(|error| Error::engine("signals", error))?;
+    }
+    // No signal comes of a parent that had ended before it was asked for.
+    if args.parent.is_some_and(|parent| parent != std::os::unix::process::parent_id()) {
+        return Err(Error::Found("the process that started this node has ended".to_owned()));
     }
     let hangups = reload::hangups()?;
     let Args { config, data_dir, overrides, .. } = args;

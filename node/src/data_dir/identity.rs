@@ -97,7 +97,7 @@ impl Identity {
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
-    _lock: File,
+    lock: File,
 }
 
 impl DataDir {
@@ -126,7 +126,13 @@ impl DataDir {
         }
         lock.set_len(0).map_err(unwritable)?;
         writeln!(lock, "{}", std::process::id()).map_err(unwritable)?;
-        Ok(Self { path: path.to_owned(), _lock: lock })
+        Ok(Self { path: path.to_owned(), lock })
+    }
+
+    /// Keeps the directory locked until the process ends, whenever this is dropped.
+    pub fn hold_until_exit(&self) -> Result<(), Error> {
+        let kept = self.lock.try_clone();
+        kept.map(std::mem::forget).map_err(|source| Error::file("lock", &self.path, source))
     }
 
     pub fn path(&self) -> &Path {

@@ -33,7 +33,7 @@ pub async fn bind_peer(settings: &Settings) -> Result<Option<TcpListener>, Error
 }
 
 /// The error names `setting`, which is the option for this address.
-async fn bind_addr(
+pub async fn bind_addr(
     surface: &'static str,
     setting: &str,
     addr: SocketAddr,

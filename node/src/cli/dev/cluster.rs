@@ -1,6 +1,7 @@
 //! `vaultaire dev --nodes N`: several nodes on this machine. Each is a process with a configuration
 //! file of its own, so that one can be killed and started again. The cluster is formed like any
-//! other: the first node founds it, and the others join.
+//! other: the first node founds it, and the others join. A start that is cut short at any step is
+//! continued by the next one, which deletes nothing.
 
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -12,19 +13,19 @@ use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
-use vaultaire_proto::TimeMs;
 use vaultaire_proto::row::NodeRole;
 use vaultaire_proto::wire::admin;
 
 use super::Args;
 use super::demo::{self, Demo};
-use super::node_files::{Member, SECRET_FILE, configure};
+use super::node_files::{Member, SECRET_FILE, check_ports, configure};
 use crate::cli::client::{ClusterClient, Target, refused};
 use crate::cli::cluster;
 use crate::cli::output::{Output, table};
 use crate::cli::run::Signals;
 use crate::config::settings::REGION;
 use crate::data_dir::files::{self, Readers};
+use crate::data_dir::identity::{self, DataDir};
 use crate::data_dir::secrets::Credentials;
 use crate::error::Error;
 use crate::start::notify;
@@ -41,6 +42,12 @@ const LOG_END_BYTES: u64 = 4096;
 
 /// How long a stop waits for the nodes.
 const STOP_MAX: Duration = Duration::from_secs(45);
+
+/// How long a start waits for the nodes of an earlier one, which outlive a killed `dev` for a moment.
+const LEFTOVERS_MAX: Duration = Duration::from_secs(15);
+
+/// Exists from the first start of a cluster until all its nodes were ready once.
+const FORMING_FILE: &str = "forming";
 
 struct RunningNode {
     member: Member,
@@ -87,24 +94,22 @@ pub async fn run(
             "--tls is for a single node; a cluster's nodes have certificates in [s3.tls] of their configuration files".to_owned(),
         ));
     }
-    let since = args.demo.then(|| {
-        demo::start_time(args.nodes.saturating_add(args.learners).saturating_add(args.gateways))
-    });
-    let members = members(path, args, since)?;
-    if args.demo && members.iter().any(|member| member.is_formed()) {
-        return Err(demo::existing_node_error(path));
+    let mut members = members(path, args)?;
+    let stopped = || Error::Found("stopped by a signal before the nodes were ready".to_owned());
+    tokio::select! {
+        prepared = prepare(path, args, credentials, &members) => prepared?,
+        () = signals.wait() => return Err(stopped()),
     }
-    let secret = path.join(SECRET_FILE);
-    files::write(&secret, credentials.secret_key.expose().as_bytes(), Readers::Owner)?;
-    for member in &members {
-        configure(path, member, args, credentials)?;
-    }
+    let since = args.demo.then(|| demo::start_time(members.last().map_or(0, |last| last.number)));
+    members.iter_mut().for_each(|member| member.demo_since = since);
     let nodes = tokio::select! {
         nodes = start_all(members) => nodes?,
-        () = signals.wait() => {
-            return Err(Error::Found("stopped by a signal before the nodes were ready".to_owned()));
-        }
+        () = signals.wait() => return Err(stopped()),
     };
+    let forming = path.join(FORMING_FILE);
+    if forming.exists() {
+        std::fs::remove_file(&forming).map_err(|source| Error::file("remove", &forming, source))?;
+    }
     print(path, args, credentials, &nodes, began.elapsed(), output)?;
     notify::ready();
     let demo = since.zip(nodes.first()).map(|(since, first)| {
@@ -124,6 +129,33 @@ pub async fn run(
         demo.abort();
     }
     Ok(())
+}
+
+/// Writes the files that the nodes lack, once nothing is known to be in their way.
+async fn prepare(
+    path: &Path,
+    args: &Args,
+    credentials: &Credentials,
+    members: &[Member],
+) -> Result<(), Error> {
+    let (forming, is_new) = (path.join(FORMING_FILE), !members.iter().any(Member::is_formed));
+    if args.demo && !is_new && !forming.exists() {
+        return Err(demo::existing_node_error(path));
+    }
+    // A node that goes on running was started by hand, and its second start says so.
+    let deadline = Instant::now() + LEFTOVERS_MAX;
+    while members.iter().any(|own| identity::is_held(&own.data_dir)) && Instant::now() < deadline {
+        tokio::time::sleep(POLL).await;
+    }
+    for member in members {
+        check_ports(member, args).await?;
+    }
+    if is_new {
+        files::write(&forming, b"", Readers::Everyone)?;
+    }
+    let secret = path.join(SECRET_FILE);
+    files::write(&secret, credentials.secret_key.expose().as_bytes(), Readers::Owner)?;
+    members.iter().try_for_each(|member| configure(path, member, args, credentials))
 }
 
 /// Logs when a node ends, and stops all nodes at a signal.
@@ -166,7 +198,7 @@ fn terminate(pid: u64) {
     }
 }
 
-fn members(path: &Path, args: &Args, demo_since: Option<TimeMs>) -> Result<Vec<Member>, Error> {
+fn members(path: &Path, args: &Args) -> Result<Vec<Member>, Error> {
     let (voters, with_rows) = (args.nodes, args.nodes.saturating_add(args.learners));
     let all = with_rows.saturating_add(args.gateways);
     if voters == 0 || all > NODES_MAX {
@@ -184,7 +216,7 @@ fn members(path: &Path, args: &Args, demo_since: Option<TimeMs>) -> Result<Vec<M
         data_dir: path.join(format!("node-{number}")),
         config: path.join(format!("node-{number}.toml")),
         log: path.join(format!("node-{number}.log")),
-        demo_since,
+        demo_since: None,
     };
     Ok((1..=all).map(member).collect())
 }
@@ -197,7 +229,7 @@ async fn start_all(members: Vec<Member>) -> Result<Vec<RunningNode>, Error> {
     let mut nodes = futures::future::try_join_all(started).await?;
     for member in new {
         match nodes.first() {
-            None => cluster::allow_founding(&member.config).map(|_| ())?,
+            None => member.allow_founding()?,
             Some(first) => member.join(first).await?,
         }
         nodes.push(member.start().await?);
@@ -211,6 +243,23 @@ async fn start_all(members: Vec<Member>) -> Result<Vec<RunningNode>, Error> {
 
 async fn client(node: &RunningNode) -> Result<ClusterClient, Error> {
     Target::local(&node.member.data_dir).cluster().await
+}
+
+/// Removes a member of this name that has never run. It was let in, and the start was cut short before
+/// its keys were saved: the cluster would wait for it for ever.
+async fn forget_unstarted(client: &mut ClusterClient, node_name: &str) -> Result<(), Error> {
+    let request = admin::ListMembersRequest {};
+    let members = client.list_members(request).await.map_err(refused)?.into_inner().members;
+    let is_left_over = |member: &admin::Member| {
+        member.node_name == node_name
+            && member.incarnation == 0
+            && member.phase() != admin::MemberPhase::Removed
+    };
+    if let Some(admin::Member { name, .. }) = members.into_iter().find(is_left_over) {
+        let request = admin::RemoveMemberRequest { name, ..admin::RemoveMemberRequest::default() };
+        client.remove_member(request).await.map_err(refused)?;
+    }
+    Ok(())
 }
 
 /// Waits until no change of the members is in progress.
@@ -248,15 +297,22 @@ impl Member {
         ["server".to_owned(), "--config".to_owned(), config].into_iter().chain(since).collect()
     }
 
+    fn allow_founding(&self) -> Result<(), Error> {
+        let data_dir = cluster::read_settings(&self.config)?.data_dir;
+        let is_allowed = DataDir::lock(&data_dir)?.may_found();
+        if is_allowed { Ok(()) } else { cluster::allow_founding(&self.config).map(|_| ()) }
+    }
+
     async fn join(&self, first: &RunningNode) -> Result<(), Error> {
-        wait_until_settled(first).await?;
+        let settings = cluster::read_settings(&self.config)?;
         let mut client = client(first).await?;
+        forget_unstarted(&mut client, &settings.node_name).await?;
+        wait_until_settled(first).await?;
         let request = admin::CreateJoinTokenRequest::default();
         let token = client.create_join_token(request).await.map_err(refused)?.into_inner().token;
         let request = admin::ListMembersRequest {};
         let members = client.list_members(request).await.map_err(refused)?.into_inner().members;
         let address = members.first().map(|member| member.address.clone()).unwrap_or_default();
-        let settings = cluster::read_settings(&self.config)?;
         cluster::join_cluster(settings, &address, &token, self.role).await.map(|_| ())
     }
 
@@ -271,7 +327,7 @@ impl Member {
         let spawned = Command::new(program)
             .arg("--json")
             .args(self.command())
-            .arg("--ends-with-parent")
+            .args(["--ends-with-parent", &format!("--parent={}", std::process::id())])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log)

@@ -13,6 +13,7 @@ use crate::config::settings::{ADMIN_PORT, HTTP_PORT, PEER_PORT, S3_PORT};
 use crate::data_dir::files::{self, Readers};
 use crate::data_dir::secrets::Credentials;
 use crate::error::Error;
+use crate::start::listen;
 
 /// The secret of the first access key, for all nodes.
 pub const SECRET_FILE: &str = "secret-key";
@@ -34,6 +35,34 @@ pub struct Member {
     pub demo_since: Option<TimeMs>,
 }
 
+impl Member {
+    /// The address of this node, given that of the first or its usual port.
+    fn addr(&self, given: Option<SocketAddr>, port: u16) -> SocketAddr {
+        let mut addr = given.unwrap_or(SocketAddr::from(([127, 0, 0, 1], port)));
+        if addr.port() != 0 {
+            addr.set_port(addr.port().saturating_add((self.number - 1) * PORT_STEP));
+        }
+        addr
+    }
+}
+
+/// Fails if a node that has no file yet cannot have its ports. Once they are in its file, the flags
+/// that the error recommends would change nothing.
+pub async fn check_ports(member: &Member, args: &Args) -> Result<(), Error> {
+    if member.config.exists() {
+        return Ok(());
+    }
+    let overrides = &args.overrides;
+    for (surface, flag, given, port) in [
+        ("S3", "--s3-addr", overrides.s3_addr, S3_PORT),
+        ("admin gRPC", "--admin-addr", overrides.admin_addr, ADMIN_PORT),
+        ("HTTP", "--http-addr", overrides.http_addr, HTTP_PORT),
+    ] {
+        listen::bind_addr(surface, flag, member.addr(given, port)).await?;
+    }
+    Ok(())
+}
+
 /// Writes a node's file unless it exists, so that changes of the user stay.
 pub fn configure(
     path: &Path,
@@ -44,17 +73,13 @@ pub fn configure(
     if member.config.exists() {
         return Ok(());
     }
-    let at = |given: Option<SocketAddr>, port: u16| {
-        let mut addr = given.unwrap_or(SocketAddr::from(([127, 0, 0, 1], port)));
-        if addr.port() != 0 {
-            addr.set_port(addr.port().saturating_add((member.number - 1) * PORT_STEP));
-        }
-        addr
-    };
+    let at = |given, port| member.addr(given, port);
     let overrides = &args.overrides;
     let s3 = at(overrides.s3_addr, S3_PORT);
     let peer = match s3.port() {
         0 => free_port()?,
+        // No flag chooses this port, so one that is taken is replaced.
+        _ if TcpListener::bind(at(None, PEER_PORT)).is_err() => free_port()?,
         _ => at(None, PEER_PORT),
     };
     let mut text = format!(
