@@ -20,6 +20,8 @@ COPY --from=build /image/etc/vaultaire /etc/vaultaire
 COPY --from=build --chown=65532:65532 /image/var/lib/vaultaire /var/lib/vaultaire
 USER 65532:65532
 VOLUME /var/lib/vaultaire
+# Nothing else is writable. A folder below it would be missing in volumes that exist already.
+ENV TMPDIR=/var/lib/vaultaire
 # S3, admin, metrics. The last two listen on loopback unless the configuration says otherwise.
 EXPOSE 9000 9001 9002
 STOPSIGNAL SIGTERM

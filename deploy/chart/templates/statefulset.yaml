@@ -85,6 +85,9 @@ spec:
             # For commands in the container, which find the node by it.
             - name: VAULTAIRE_DATA_DIR
               value: /var/lib/vaultaire/node
+            # The image would keep temporary files in the volume of the data.
+            - name: TMPDIR
+              value: /tmp
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
