@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use vaultaire_tests::server::{FREE_PORTS, Options, Server, binary};
 
-use crate::console::{on, run};
+use crate::console::{on, run, skipped};
 use crate::objects::write;
 
 /// The default limit of many systems.
@@ -75,4 +75,15 @@ fn too_few_files_are_refused_with_the_next_step() {
     command.arg("--nofile=512:512").arg(binary()).args(["dev", "--json"]).args(FREE_PORTS);
     command.arg("--data-dir").arg(folder.path().join("data"));
     run(command).refused(1, &["limit of open files", "512", "ulimit -Hn"]);
+}
+
+#[test]
+fn a_limit_that_leaves_thousands_of_connections_is_not_warned_of() {
+    const AMPLE: u64 = 16_384;
+    let hard = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
+    if hard.is_some_and(|hard| hard < AMPLE) {
+        return skipped("the hard limit of open files is too low");
+    }
+    let server = Server::start(Options { files_max: Some(AMPLE), ..Options::default() });
+    assert!(!server.log_tail().contains("capped"), "{}", server.log_tail());
 }

@@ -23,11 +23,14 @@ const FILES_PER_CONNECTION: usize = 2;
 /// A node with fewer connections would be of no use.
 const CONNECTIONS_MIN: usize = 64;
 
+/// With this many connections the limit is no fault to warn of.
+const CONNECTIONS_AMPLE: usize = CONNECTIONS_MAX / 2;
+
 /// Raises the limit, and returns how many S3 connections it leaves room for.
 pub fn allocate(settings: &Settings) -> Result<usize, Error> {
     let files = raise_limit();
     let connections = connections_max(files, settings.backends.len())?;
-    if connections < CONNECTIONS_MAX {
+    if connections < CONNECTIONS_AMPLE {
         tracing::warn!(
             files,
             connections,
