@@ -31,6 +31,10 @@ pub enum Command {
     Prices {
         /// A file, or the name of one that `vaultaire prices show` shows.
         book: Option<String>,
+        /// What tiers cost by the new book, such as hot=Hot cold=Cool. Others keep the name of their
+        /// price, and `cold=` leaves a tier without one.
+        #[arg(value_name = "TIER=PRICE", value_parser = assignment)]
+        prices: Vec<String>,
     },
     /// Move nothing between tiers until `resume`. Moving objects wait, and can be read as ever.
     Pause,
@@ -43,8 +47,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     match args.command {
         Command::List => list(client, output).await,
         Command::Price { tier, price } => set_price(client, output, &tier, price).await,
-        Command::Prices { book: None } => show_book(client, output).await,
-        Command::Prices { book: Some(book) } => set_book(client, output, &book).await,
+        Command::Prices { book: None, .. } => show_book(client, output).await,
+        Command::Prices { book: Some(book), prices } => {
+            set_book(client, output, &book, &prices).await
+        }
         Command::Pause => pause(client, output, true).await,
         Command::Resume => pause(client, output, false).await,
     }
@@ -130,7 +136,19 @@ async fn show_book(mut client: TierClient, output: Output) -> Result<(), Error> 
     })
 }
 
-async fn set_book(mut client: TierClient, output: Output, book: &str) -> Result<(), Error> {
+fn assignment(text: &str) -> Result<String, String> {
+    match text.split_once('=') {
+        Some((tier, _)) if !tier.is_empty() && !text.contains('\n') => Ok(text.to_owned()),
+        Some(_) | None => Err("a tier and its price are meant, such as cold=GLACIER_IR".to_owned()),
+    }
+}
+
+async fn set_book(
+    mut client: TierClient,
+    output: Output,
+    book: &str,
+    prices: &[String],
+) -> Result<(), Error> {
     let path = PathBuf::from(book);
     let text = match path.exists() {
         true => {
@@ -138,10 +156,12 @@ async fn set_book(mut client: TierClient, output: Output, book: &str) -> Result<
         }
         false => format!("builtin/{book}"),
     };
-    let request = admin::SetPriceBookRequest { text };
+    let lines: String = prices.iter().map(|price| format!("{TIERS}{price}\n")).collect();
+    let request = admin::SetPriceBookRequest { text: lines + &text };
     let name = client.set_price_book(request).await.map_err(refused)?.into_inner().name;
-    output.print(&json!({ "price_book": name }), || {
-        format!("tiers cost what {name} says; `vaultaire tier price TIER PRICE` says which of its prices is whose")
+    output.print(&json!({ "price_book": name }), || match prices {
+        [] => format!("tiers cost what {name} says; `vaultaire tier price TIER PRICE` says which of its prices is whose"),
+        prices => format!("tiers cost what {name} says: {}", prices.join(", ")),
     })
 }
 

@@ -91,23 +91,34 @@ pub async fn set_price(
     let catalog = ctx.proposer.catalog();
     let (text, configured) = queries::tiers(catalog, FRESH).await?;
     let book = read(&text)?;
-    if !request.price.is_empty() {
-        let Some(book) = &book else {
+    let tier = priced(ctx, (name, &request.price), book.as_ref(), &configured).await?;
+    put(ctx, &tier).await?;
+    Ok(admin::SetTierPriceResponse { tier: Some(to_proto(&tier.name, Some(&tier), book.as_ref())) })
+}
+
+/// The row of a tier with another price, if it may have that. An empty price is none.
+async fn priced(
+    ctx: &AdminContext,
+    (name, price): (String, &str),
+    book: Option<&Book>,
+    configured: &[Tier],
+) -> Result<Tier, Error> {
+    if !price.is_empty() {
+        let Some(book) = book else {
             return Err(Error::Unmet(
                 "the cluster has no price book yet: `vaultaire tier prices FILE` gives it one"
                     .to_owned(),
             ));
         };
-        if book.tier(&request.price).is_none() {
+        if book.tier(price).is_none() {
             return Err(Error::Usage(format!(
-                "the price book {} has no {}; it has {}",
+                "the price book {} has no {price}; it has {}",
                 book.name,
-                request.price,
                 tiers_of(book)
             )));
         }
     }
-    if request.price.is_empty() && ctx.targets.takes_new_objects(&name) {
+    if price.is_empty() && ctx.targets.takes_new_objects(&name) {
         let tiered = gather::tiered_buckets(&ctx.planner.objects).await?;
         if let Some((bucket, _)) = tiered.values().next() {
             return Err(Error::Unmet(format!(
@@ -117,11 +128,14 @@ pub async fn set_price(
             )));
         }
     }
-    let former = configured.into_iter().find(|tier| tier.name == name);
-    let storage_class = former.map_or_else(String::new, |tier| tier.storage_class);
-    let tier = Tier { name: name.clone(), storage_class, price: request.price };
-    ctx.propose(&format!("the price of {name}"), Operation::PutTier(tier.clone())).await?;
-    Ok(admin::SetTierPriceResponse { tier: Some(to_proto(&name, Some(&tier), book.as_ref())) })
+    let former = configured.iter().find(|tier| tier.name == name);
+    let storage_class = former.map_or_else(String::new, |tier| tier.storage_class.clone());
+    Ok(Tier { name, storage_class, price: price.to_owned() })
+}
+
+async fn put(ctx: &AdminContext, tier: &Tier) -> Result<(), Error> {
+    ctx.propose(&format!("the price of {}", tier.name), Operation::PutTier(tier.clone())).await?;
+    Ok(())
 }
 
 /// The tier of a resource name. The error for an unknown one names those that exist.
@@ -166,37 +180,73 @@ fn tiers_of(book: &Book) -> String {
     book.tiers.iter().map(|tier| tier.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 
+/// Lines such as `tiers/hot=Hot` before the book say what tiers cost by it. Without them a cluster
+/// could not change to a book whose prices have other names.
 pub async fn set_price_book(
     ctx: &AdminContext,
     request: admin::SetPriceBookRequest,
 ) -> Result<admin::SetPriceBookResponse, Error> {
-    let text = match request.text.strip_prefix(BUILTIN) {
-        None => request.text,
-        Some(name) => {
-            let unknown = || {
-                let known = books::names().collect::<Vec<_>>().join(", ");
-                Error::Usage(format!("no price book {name} comes along; there are {known}"))
-            };
-            books::text(name).ok_or_else(unknown)?.to_owned()
-        }
-    };
-    if text.len() > BOOK_BYTES_MAX {
-        return Err(Error::Usage(format!("a price book has {BOOK_BYTES_MAX} bytes at most")));
-    }
+    let (prices, text) = split_prices(&request.text);
+    let text = book_text(text)?;
     let book = Book::parse(&text).map_err(|error| Error::Usage(error.to_string()))?;
     let (_, configured) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
-    let lacks = |tier: &&Tier| !tier.price.is_empty() && book.tier(&tier.price).is_none();
-    if let Some(tier) = configured.iter().find(lacks) {
+    let mut changed = Vec::new();
+    for (name, price) in prices {
+        changed.push(priced(ctx, (named(ctx, name)?, price), Some(&book), &configured).await?);
+    }
+    // A tier whose backends are gone cannot be given a price, and needs none.
+    let known = ctx.targets.tiers();
+    let kept = configured.iter().filter(|tier| {
+        known.contains(&tier.name) && changed.iter().all(|other| other.name != tier.name)
+    });
+    let lacking = kept.filter(|tier| !tier.price.is_empty() && book.tier(&tier.price).is_none());
+    let lacking: Vec<&Tier> = lacking.collect();
+    if let Some(tier) = lacking.first() {
+        let to_add: Vec<String> =
+            lacking.iter().map(|tier| format!("{}=PRICE", tier.name)).collect();
         return Err(Error::Unmet(format!(
-            "tier {} costs what {} costs, and {} has only {}: change the tier's price first, or add it to the book",
+            "tier {} costs what {} costs, and {} has only {}: add the new prices to the command, as {}",
             tier.name,
             tier.price,
             book.name,
-            tiers_of(&book)
+            tiers_of(&book),
+            to_add.join(" ")
         )));
     }
     ctx.propose("the price book", Operation::PutPriceBook { text }).await?;
+    // Nothing is planned while the tier for new objects has no price, so that one comes last.
+    changed.sort_by_key(|tier| ctx.targets.takes_new_objects(&tier.name));
+    for tier in &changed {
+        put(ctx, tier).await?;
+    }
     Ok(admin::SetPriceBookResponse { name: book.name })
+}
+
+/// The tiers and prices that a text begins with, and the rest of it. No book begins like that.
+fn split_prices(mut text: &str) -> (Vec<(&str, &str)>, &str) {
+    let mut prices = Vec::new();
+    while let Some((line, rest)) = text.split_once('\n')
+        && let Some(price) = line.split_once('=').filter(|_| line.starts_with(names::TIERS))
+    {
+        prices.push(price);
+        text = rest;
+    }
+    (prices, text)
+}
+
+/// The text of a book that is given, or named.
+fn book_text(given: &str) -> Result<String, Error> {
+    let text = match given.strip_prefix(BUILTIN) {
+        None => given,
+        Some(name) => books::text(name).ok_or_else(|| {
+            let known = books::names().collect::<Vec<_>>().join(", ");
+            Error::Usage(format!("no price book {name} comes along; there are {known}"))
+        })?,
+    };
+    match text.len() > BOOK_BYTES_MAX {
+        true => Err(Error::Usage(format!("a price book has {BOOK_BYTES_MAX} bytes at most"))),
+        false => Ok(text.to_owned()),
+    }
 }
 
 pub async fn price_book(ctx: &AdminContext) -> Result<admin::GetPriceBookResponse, Error> {
