@@ -3,19 +3,23 @@
 //!
 //! ```text
 //! day         the input of a plan
+//! terms       the copies of a bucket and the speed of its restores -> its own prices
 //! placed      recorded moves -> the tier of an object, and its costs so far
 //! proposals   an object and its forecast -> a move; all moves -> those that the budgets cover
 //! risk        what a move can lose
 //! compared    what simple policies would have cost, and the optimum
 //! savings     all results, as they are stored and shown
+//! quote       what one object would cost in each tier
 //! ```
 
 pub mod day;
+pub mod terms;
 pub mod compared;
 pub mod placed;
 pub mod proposals;
 pub mod risk;
 pub mod savings;
+pub mod quote;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +40,7 @@ use crate::live::day::{BucketRules, Day};
 use crate::live::placed::{Place, during, now};
 use crate::live::proposals::{Proposal, affordable};
 use crate::live::savings::{Move, OfBucket, OfTier, Savings, nano_usd};
+use crate::live::terms::Terms;
 use crate::logs::accesses::AccessShare;
 use crate::model::forecaster::{Learnt, Training};
 use crate::model::{self, train, weights};
@@ -83,6 +88,7 @@ pub fn plan(day: &Day<'_>, progress: &Progress) -> Result<Planned, Error> {
     let forecaster = given.map(|given| learnt(Some(given))).transpose()?;
     let ticks = history::ticks(day.book, window);
     let names = day.log.names.buckets.iter();
+    let books = day.books();
     let task = Task {
         day,
         window,
@@ -90,7 +96,8 @@ pub fn plan(day: &Day<'_>, progress: &Progress) -> Result<Planned, Error> {
         decides_s,
         forecaster: forecaster.as_ref().filter(|_| day.now_s >= decides_s),
         buckets: names.map(|name| day.buckets.get(name)).collect(),
-        rules: if day.compare { Some(Rules::new(day, window)?) } else { None },
+        books: &books,
+        rules: if day.compare { Some(Rules::new(day, &books, window)?) } else { None },
         progress,
     };
     let mut whole = task.nothing();
@@ -113,6 +120,8 @@ struct Task<'a> {
     forecaster: Option<&'a Learnt<'a>>,
     /// The rules of each bucket of the log. None: it is not tiered.
     buckets: Vec<Option<&'a BucketRules>>,
+    /// The prices for the terms of each of these buckets.
+    books: &'a BTreeMap<&'a Terms, Book>,
     /// None: no comparison was asked for.
     rules: Option<Rules<'a>>,
     progress: &'a Progress,
@@ -224,8 +233,12 @@ impl<'a> Task<'a> {
         self.day.placed.get(&object).map_or(&[], Vec::as_slice)
     }
 
-    fn prices<'b>(&'b self, cards: &'b [ObjectPrices]) -> Prices<'b> {
-        Prices { book: self.day.book, ticks: self.ticks, cards, egress_byte: ExactAmount::ZERO }
+    fn book(&self, rules: &BucketRules) -> &'a Book {
+        self.books.get(&rules.terms).unwrap_or(self.day.book)
+    }
+
+    fn prices<'b>(&'b self, rules: &BucketRules, cards: &'b [ObjectPrices]) -> Prices<'b> {
+        Prices { book: self.book(rules), ticks: self.ticks, cards, egress_byte: ExactAmount::ZERO }
     }
 
     /// Charges all versions of an object, with its moves and without any, and counts it in its
@@ -236,8 +249,8 @@ impl<'a> Task<'a> {
         for (version, life) in
             lives.iter().enumerate().filter(|(_, life)| life.until_s >= window.from_s)
         {
-            let cards = self.day.book.cards(life.size_bytes);
-            let prices = self.prices(&cards);
+            let cards = self.book(rules).cards(life.size_bytes);
+            let prices = self.prices(rules, &cards);
             let moves = during(placed, lives, version);
             part.owed += if moves.is_empty() {
                 placed::charge(prices, life, &[], (window, part.unmoved.for_bucket(bucket)))
@@ -248,7 +261,7 @@ impl<'a> Task<'a> {
             if let Some(compared) = &self.rules {
                 let is_index = profiles::is_index(self.day.log.names.key(number));
                 let version = (life, is_index, bucket);
-                compared.charge(prices, &rules.allowed, version, &mut part.compared);
+                compared.charge(prices, rules, version, &mut part.compared);
             }
             if life.until_s == self.day.now_s {
                 let place = now(prices, placed, lives, version);
@@ -299,8 +312,8 @@ impl<'a> Task<'a> {
     ) -> Result<Option<Proposal>, Error> {
         let Some(rules) = self.rules_of(object.number) else { return Ok(None) };
         let (now_s, names) = (self.day.now_s, &self.day.log.names);
-        let cards = self.day.book.cards(subject.life.size_bytes);
-        let prices = self.prices(&cards);
+        let cards = self.book(rules).cards(subject.life.size_bytes);
+        let prices = self.prices(rules, &cards);
         let place = now(prices, self.placed(object.number), &object.lives, subject.place);
         let view = ObjectView {
             prices,
@@ -344,15 +357,18 @@ impl<'a> Task<'a> {
         let compared: Vec<i64> = compared.collect::<Result<_, Error>>()?;
         let tiers = whole.stocks.iter().map(|((bucket, tier), stock)| {
             let month = stock.in_a_tick.times(i128::from(MONTH_TICKS));
+            let (rules, tier) = (self.buckets[*bucket as usize], book.tiers[*tier].name.clone());
             Ok(OfTier {
                 bucket: names.buckets[*bucket as usize].clone(),
-                tier: book.tiers[*tier].name.clone(),
+                copies: rules.map_or(1, |rules| rules.terms.copies_in(&tier)),
+                tier,
                 objects: stock.objects,
                 size_bytes: stock.size_bytes,
                 month: nano_usd(book.rounded(month).ok_or(Error::TooLarge)?.0)?,
             })
         });
-        Ok(Savings {
+        let unpriced = self.day.sent.values().filter(|tier| tier.is_none());
+        let mut savings = Savings {
             from: self.window.from_s,
             until: self.window.until_s,
             decides: self.decides_s,
@@ -367,7 +383,11 @@ impl<'a> Task<'a> {
             moves: proposals.iter().take(MOVES_MAX).map(|proposal| shown(proposal, book)).collect(),
             planned: all(proposals),
             moved: Vec::new(),
-        })
+            unpriced_objects: unpriced.count() as u64,
+            demonstration: None,
+        };
+        savings.rules.retain(|name, _| compared::is_possible(name, book));
+        Ok(savings)
     }
 }
 
@@ -401,6 +421,7 @@ fn shown(proposal: &Proposal, book: &Book) -> Move {
         size_bytes: proposal.size_bytes,
         saves: proposal.saves,
         risk: proposal.risk,
+        fee: Some(proposal.fee),
     }
 }
 

@@ -21,6 +21,7 @@ pub mod learning;
 pub mod letting_go;
 pub mod lifecycle;
 pub mod lifecycle_service;
+pub mod log_files;
 pub mod losses;
 pub mod members;
 pub mod names;

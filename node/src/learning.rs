@@ -4,13 +4,14 @@
 //! module gathers its input and carries out the result.
 //!
 //! In reading order: `book` (prices of the cluster's tiers), `budgets` (what moves may lose),
-//! `stock` (objects and their tiers), `gather` (all input of a plan), `planner` (makes, stores and
-//! carries out a plan), `records` (why objects were moved), `schedule` (when to plan, and on which
-//! node).
+//! `stock` (objects and their tiers), `moves` (where they went, and when), `gather` (all input of
+//! a plan), `planner` (makes, stores and carries out a plan), `records` (why objects were moved),
+//! `schedule` (when to plan, and on which node).
 
 pub mod book;
 pub mod budgets;
 pub mod gather;
+pub mod moves;
 pub mod planner;
 pub mod records;
 pub mod schedule;

@@ -6,6 +6,7 @@ use serde_json::Value;
 use vaultaire_tests::server::{Options, Server};
 
 use crate::console::on;
+use crate::surfaces::get;
 
 const WITHIN: Duration = Duration::from_secs(180);
 
@@ -25,6 +26,9 @@ async fn sixty_days_in_two_minutes_fill_every_tier_and_save_money() {
     let extra_args = vec!["--demo".to_owned()];
     let server = Server::start(Options { extra_args, ..Options::default() });
     let began = Instant::now();
+    let page = || get(server.ready("http_url"), "/savings").1;
+    let first = page();
+    assert!(first.contains("http-equiv=\"refresh\"") && first.contains("made up"), "{first}");
     let holds = |server: &Server, name: &str| {
         let listed = ask(server, &["tier", "list"])?;
         let tiers = listed["tiers"].as_array()?;
@@ -45,6 +49,11 @@ async fn sixty_days_in_two_minutes_fill_every_tier_and_save_money() {
         }
         let log = server.log_tail();
         assert!(began.elapsed() < WITHIN, "{tiers:?} {} {log}", saved(&savings));
+    }
+    let printed = tokio::task::block_in_place(|| on(&server, &["savings"]).done().stdout);
+    let log = std::fs::read_to_string(server.data_dir().with_extension("log")).expect("a log");
+    for text in [page(), printed, log] {
+        assert!(text.contains("demonstration, day ") && text.contains(" of 60"), "{text}");
     }
     let client = server.client();
     let listed = client.list_objects_v2().bucket(server.bucket()).send().await.expect("a list");

@@ -37,6 +37,7 @@ mod released;
 mod repair;
 mod restorations;
 mod returning;
+mod savings;
 mod scrubbing;
 mod second_try;
 mod snapshots;

@@ -3,16 +3,21 @@
 //! hot tier here.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use vaultaire_proto::prices::Book;
 
 use crate::bill::ledger::Ledger;
 use crate::bill::pricing::{Prices, charge};
 use crate::error::Error;
 use crate::lifecycle;
-use crate::live::day::Day;
+use crate::live::day::{BucketRules, Day};
+use crate::live::terms::Terms;
 use crate::objects::forecasts::Subject;
 use crate::objects::history::{Life, Window};
 use crate::objects::points;
 use crate::optimum;
+use crate::policies::intelligent_tiering::IntelligentTiering;
 use crate::policies::policy::Policy;
 use crate::policies::{self, PolicyContext};
 
@@ -23,22 +28,34 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     names.filter(|name| *name != lifecycle::NAME)
 }
 
+/// Whether a cluster with these tiers could follow a policy.
+pub fn is_possible(name: &str, book: &Book) -> bool {
+    name != IntelligentTiering.name() || book.tiers.iter().any(|tier| tier.native.is_some())
+}
+
+type Policies = Vec<Box<dyn Policy>>;
+
 /// These policies, prepared for all buckets.
 pub struct Rules<'a> {
     window: Window,
-    /// By allowed tiers, because what a policy learns from the log depends on them.
-    of_tiers: BTreeMap<&'a [usize], Vec<Box<dyn Policy>>>,
+    /// By allowed tiers and terms, because what a policy learns from the log depends on them.
+    of_tiers: BTreeMap<(&'a [usize], &'a Terms), Policies>,
 }
 
 impl<'a> Rules<'a> {
-    pub fn new(day: &'a Day<'_>, window: Window) -> Result<Self, Error> {
+    pub fn new(
+        day: &'a Day<'_>,
+        books: &BTreeMap<&Terms, Book>,
+        window: Window,
+    ) -> Result<Self, Error> {
         let mut of_tiers = BTreeMap::new();
         for bucket in day.buckets.values() {
-            let allowed = bucket.allowed.as_slice();
-            if !of_tiers.contains_key(allowed) {
-                let world = PolicyContext { log: day.log, book: day.book, window, allowed };
+            let (allowed, terms) = (bucket.allowed.as_slice(), &bucket.terms);
+            if let Entry::Vacant(entry) = of_tiers.entry((allowed, terms)) {
+                let book = books.get(terms).unwrap_or(day.book);
+                let world = PolicyContext { log: day.log, book, window, allowed };
                 let each = names().filter_map(|name| policies::by_name(name, world).transpose());
-                of_tiers.insert(allowed, each.collect::<Result<_, Error>>()?);
+                entry.insert(each.collect::<Result<_, Error>>()?);
             }
         }
         Ok(Self { window, of_tiers })
@@ -48,16 +65,18 @@ impl<'a> Rules<'a> {
     pub fn charge(
         &self,
         prices: Prices<'_>,
-        allowed: &[usize],
+        of_bucket: &BucketRules,
         (life, is_index, bucket): (&Life, bool, u32),
         ledgers: &mut [Ledger<'_>],
     ) {
         let Some(life) = life.within(self.window) else { return };
         let subject = Subject { place: 0, is_index, points: points::of(&life), life };
-        let rules = self.of_tiers.get(allowed).into_iter().flatten().map(|policy| {
-            let policy = policy.as_ref();
-            policies::steps(policy, prices, allowed, (&subject, bucket), &[], &mut |_, _| {})
-        });
+        let allowed = of_bucket.allowed.as_slice();
+        let rules =
+            self.of_tiers.get(&(allowed, &of_bucket.terms)).into_iter().flatten().map(|policy| {
+                let policy = policy.as_ref();
+                policies::steps(policy, prices, allowed, (&subject, bucket), &[], &mut |_, _| {})
+            });
         let least = std::iter::once_with(|| optimum::steps(prices, allowed, &subject.life).0);
         for (steps, ledger) in rules.chain(least).zip(ledgers) {
             charge(prices, &subject.life, &steps, ledger.for_bucket(bucket));

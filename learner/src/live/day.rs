@@ -7,6 +7,7 @@ use std::sync::Arc;
 use vaultaire_proto::prices::Book;
 
 use crate::bill::pricing::TierStep;
+use crate::live::terms::Terms;
 use crate::logs::Log;
 use crate::model::network::Ensemble;
 
@@ -20,6 +21,7 @@ pub struct BucketRules {
     /// The most that moves may lose, and how much of it was risked so far, in nano-dollars.
     pub budget: i64,
     pub risked: i64,
+    pub terms: Terms,
 }
 
 /// Times are in seconds since 1970.
@@ -27,7 +29,8 @@ pub struct BucketRules {
 pub struct Day<'a> {
     /// It contains only accesses before `now_s`.
     pub log: &'a Log,
-    /// Its tiers have the names of the cluster's. New objects go into the hot one.
+    /// Its tiers have the names of the cluster's. New objects go into the hot one. Each bucket's
+    /// terms are applied to it.
     pub book: &'a Book,
     /// When charging begins, but not before the log does.
     pub from_s: u64,
@@ -52,4 +55,12 @@ pub struct Day<'a> {
     pub threads: NonZeroUsize,
     /// Also compute what other policies would have cost. It takes many times as long as the rest.
     pub compare: bool,
+}
+
+impl<'a> Day<'a> {
+    /// The prices of the buckets. Most have the same terms, and share a book.
+    pub fn books(&self) -> BTreeMap<&'a Terms, Book> {
+        let terms: BTreeSet<&Terms> = self.buckets.values().map(|rules| &rules.terms).collect();
+        terms.into_iter().map(|terms| (terms, terms.applied_to(self.book))).collect()
+    }
 }

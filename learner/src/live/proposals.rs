@@ -9,7 +9,7 @@ use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::error::Error;
 use crate::live::day::BucketRules;
-use crate::live::risk::risk;
+use crate::live::risk::{fee, risk};
 use crate::live::savings::nano_usd;
 use crate::logs::Names;
 use crate::objects::hazards::Forecast;
@@ -67,6 +67,8 @@ pub struct Proposal {
     pub saves: i64,
     /// What the move can lose, in nano-dollars.
     pub risk: i64,
+    /// What the move itself costs, in nano-dollars.
+    pub fee: i64,
     /// When it was planned.
     pub at_s: u64,
     allowed: Vec<usize>,
@@ -90,6 +92,7 @@ impl Proposal {
             to,
             saves,
             risk,
+            fee: nano_usd(view.prices.book.rounded(fee(view, to)).ok_or(Error::TooLarge)?.0)?,
             at_s: view.at_s,
             allowed,
             seat,
@@ -97,7 +100,8 @@ impl Proposal {
         }))
     }
 
-    /// The record of the plan. `book` must be the price book that was used for it.
+    /// The record of the plan. `book` must be the price book that was used for it, with the terms of
+    /// the bucket.
     pub fn record(&self, book: &Book) -> Record {
         let subject = Subject { timestamp: self.at_s, bucket: &self.bucket, key: &self.key };
         let cards = book.cards(self.size_bytes);

@@ -1,4 +1,4 @@
-//! What a move can lose.
+//! What a move costs, and what it can lose.
 
 use vaultaire_proto::prices::calendar::MONTH_TICKS;
 use vaultaire_proto::prices::card::ObjectPrices;
@@ -20,9 +20,7 @@ pub fn risk(view: ObjectView<'_>, to: usize) -> ExactAmount {
     if to == prices.book.hot {
         return ExactAmount::ZERO;
     }
-    let (left, entered) = (view.card(view.tier), view.card(to));
-    let leaving_early = left.storage().times(prices.ticks.between(at_s, view.bound_until_s));
-    let there = leaving_early + retrieved(left, size_bytes) + entered.transition;
+    let entered = view.card(to);
     let stay_until_s = at_s + entered.stay_min_s;
     let stay = entered.storage().times(prices.ticks.between(at_s, stay_until_s));
     // A tier that monitors its objects costs more than it saves until it finds them idle.
@@ -31,11 +29,18 @@ pub fn risk(view: ObjectView<'_>, to: usize) -> ExactAmount {
     let watched = entered.monitoring.times(prices.ticks.between(at_s, watched_until_s));
     let read = entered.get + retrieved(entered, size_bytes);
     let back = retrieved(entered, size_bytes) + view.card(prices.book.hot).transition;
-    there + stay + watched + read + back
+    fee(view, to) + stay + watched + read + back
+}
+
+/// What a move costs when it is made: the rest of the minimum stay, the read and the transition.
+pub fn fee(view: ObjectView<'_>, to: usize) -> ExactAmount {
+    let left = view.card(view.tier);
+    let rest = view.prices.ticks.between(view.at_s, view.bound_until_s);
+    left.storage().times(rest) + retrieved(left, view.size_bytes) + view.card(to).transition
 }
 
 /// The cost of reading the whole object, from a restored copy where that is necessary.
-fn retrieved(card: &ObjectPrices, size_bytes: u64) -> ExactAmount {
+pub(super) fn retrieved(card: &ObjectPrices, size_bytes: u64) -> ExactAmount {
     let restored = card.restore.map_or(ExactAmount::ZERO, |restore| {
         restore.retrieval + restore.copy.times(COPY_TICKS_MAX)
     });

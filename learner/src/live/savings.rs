@@ -2,6 +2,7 @@
 //! seconds since 1970.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +39,65 @@ pub struct Savings {
     pub planned: Planned,
     /// The moves made until now, latest first. The caller that carries out plans adds them.
     pub moved: Vec<Move>,
+    /// Objects that were sent to a tier without a price. They are charged as where they were before.
+    pub unpriced_objects: u64,
+    /// None: time and traffic are real. The caller that carries out plans adds it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub demonstration: Option<Demonstration>,
+}
+
+/// How far a demonstration has come, whose time and traffic are made up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Demonstration {
+    /// Counted from one.
+    pub day: u64,
+    pub days: u64,
+}
+
+impl Demonstration {
+    /// Its objects fit on any disk and cost fractions of a cent, which tell nobody anything. So they
+    /// are shown this many times as large.
+    pub const SCALE: u32 = 1_000_000;
+}
+
+impl fmt::Display for Demonstration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "demonstration, day {} of {}", self.day, self.days)
+    }
+}
+
+impl Savings {
+    /// How much less than everything hot was paid.
+    pub fn saved(&self) -> i64 {
+        self.buckets.values().map(|bucket| bucket.all_hot - bucket.paid).sum()
+    }
+
+    /// The same with every size and amount multiplied.
+    #[must_use]
+    pub fn enlarged(mut self, times: u32) -> Self {
+        let planned = &mut self.planned;
+        let mut sizes = vec![&mut planned.size_bytes];
+        let mut amounts = vec![&mut self.owed, &mut planned.saves, &mut planned.risk];
+        amounts.extend(self.rules.values_mut().chain(&mut self.least));
+        amounts.extend(self.days.iter_mut().flat_map(|day| [&mut day.all_hot, &mut day.paid]));
+        for OfBucket { all_hot, paid, budget, risked, .. } in self.buckets.values_mut() {
+            amounts.extend([all_hot, paid, budget, risked]);
+        }
+        for OfTier { size_bytes, month, .. } in &mut self.tiers {
+            sizes.push(size_bytes);
+            amounts.push(month);
+        }
+        for Move { size_bytes, saves, risk, fee, .. } in
+            self.moves.iter_mut().chain(&mut self.moved)
+        {
+            sizes.push(size_bytes);
+            amounts.extend([saves, risk].into_iter().chain(fee));
+        }
+        sizes.into_iter().for_each(|size| *size = size.saturating_mul(times.into()));
+        amounts.into_iter().for_each(|amount| *amount = amount.saturating_mul(times.into()));
+        self
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,9 +127,19 @@ pub struct OfTier {
     pub bucket: String,
     pub tier: String,
     pub objects: u64,
+    /// As clients see them.
     pub size_bytes: u64,
-    /// Their storage cost per month.
+    /// How many copies each has there. Ledgers of older releases say none, and have priced one.
+    pub copies: u32,
+    /// The storage cost per month of all copies.
     pub month: i64,
+}
+
+impl OfTier {
+    /// The bytes of all copies.
+    pub fn stored_bytes(&self) -> u64 {
+        self.size_bytes.saturating_mul(self.copies.max(1).into())
+    }
 }
 
 /// A planned move of an object.
@@ -87,6 +157,8 @@ pub struct Move {
     pub saves: i64,
     /// What the move can lose if the object is read again on another day.
     pub risk: i64,
+    /// What the move itself costs. None: an older release planned it.
+    pub fee: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,7 +20,9 @@ use crate::bill::simulate::{self, Options};
 use crate::error::Error;
 use crate::live::day::{BucketRules, Day};
 use crate::live::proposals::{Proposal, affordable};
+use crate::live::quote::quotes;
 use crate::live::savings::Savings;
+use crate::live::terms::Terms;
 use crate::logs::access::Operation;
 use crate::logs::{Log, csv};
 use crate::model::features::COUNT;
@@ -80,7 +82,13 @@ fn rules(log: &Log, rules: &BucketRules) -> BTreeMap<String, BucketRules> {
 }
 
 fn watched(book: &Book) -> BucketRules {
-    BucketRules { allowed: allowed(book), live: false, budget: 0, risked: 0 }
+    BucketRules {
+        allowed: allowed(book),
+        live: false,
+        budget: 0,
+        risked: 0,
+        terms: Terms::default(),
+    }
 }
 
 fn day<'a>(
@@ -191,7 +199,7 @@ fn compare(text: &str, (book, allowed): (&Book, &[usize]), from_s: u64) -> usize
         placed.values_mut().for_each(|steps| steps.retain(|step| step.at_s < now_s));
         // In a bucket that is only watched, all objects would be decided about every day.
         let allowed = allowed.to_vec();
-        let live = BucketRules { allowed, live: true, budget: i64::MAX, risked: 0 };
+        let live = BucketRules { allowed, live: true, budget: i64::MAX, ..watched(book) };
         let buckets = rules(&log, &live);
         let day = day((&log, book), &buckets, &placed, now_s);
         let planned = planned(&Day { from_s, planned_s: now_s - DAY_S, ..day });
@@ -397,4 +405,64 @@ fn what_is_no_end_of_a_log_is_refused() {
     let late = Day { from_s: START_S + 2 * DAY_S, ..today.clone() };
     assert!(matches!(plan(&late, &Progress::default()), Err(Error::Now { .. })));
     assert!(planned(&today).proposals.is_empty());
+}
+
+/// A gigabyte in each of three buckets moves to a tier on day 1, and is read there on day 40.
+fn paid_by_terms(tier: &str, terms: [Terms; 3]) -> Savings {
+    let mut text = format!("{}\n", csv::HEADER);
+    for bucket in ["a", "b", "c"] {
+        for (day, operation) in [(0, "PUT"), (40, "GET")] {
+            writeln!(text, "{},{bucket},k,{operation},1073741824,", START_S + day * DAY_S).unwrap();
+        }
+    }
+    let (log, book) = (read_text(&text), books::builtin());
+    let moved = vec![TierStep { at_s: START_S + DAY_S, tier: book.tier(tier).unwrap() }];
+    let placed = (0..3).map(|object| (object, moved.clone())).collect();
+    let rules = terms.map(|terms| BucketRules { terms, ..watched(&book) });
+    let buckets = log.names.buckets.iter().cloned().zip(rules).collect();
+    planned(&day((&log, &book), &buckets, &placed, START_S + 60 * DAY_S)).savings
+}
+
+#[test]
+fn restores_cost_what_the_speed_of_their_bucket_does() {
+    let at = |speed: &str| Terms { speed: Some(speed.to_owned()), ..Terms::default() };
+    let savings = paid_by_terms("DEEP_ARCHIVE", [at("standard"), at("bulk"), at("expedited")]);
+    let [standard, bulk, lacking] = ["a", "b", "c"].map(|name| savings.buckets[name].paid);
+    // The gigabyte costs $0.02 or $0.0025, and a thousand requests $0.10 or $0.025.
+    assert_eq!((standard - bulk, lacking), (17_500_000 + 75_000, standard));
+}
+
+#[test]
+fn every_copy_is_stored_and_written_and_one_is_read() {
+    let of = |count| {
+        let copies = ["STANDARD", "GLACIER_IR"].map(|tier| (tier.to_owned(), count));
+        Terms { copies: copies.into(), speed: None }
+    };
+    let savings = paid_by_terms("GLACIER_IR", [Terms::default(), of(2), of(3)]);
+    let stored = savings.tiers.iter().map(|tier| (tier.stored_bytes() >> 30, tier.month));
+    assert!(stored.eq([(1, 4_000_000), (2, 8_000_000), (3, 12_000_000)]), "{savings:?}");
+    // The read costs $0.03 for the gigabyte, and $0.01 for a thousand requests.
+    let [one, two, _] = ["a", "b", "c"].map(|name| savings.buckets[name].paid - 30_010_000);
+    assert!(two.abs_diff(2 * one) <= 10, "{one} {two}");
+}
+
+#[test]
+fn a_move_tells_its_fee_apart_from_its_risk() {
+    let (log, book, placed) = (read_text(&made_up()), books::builtin(), BTreeMap::new());
+    let buckets = rules(&log, &watched(&book));
+    let moves = planned(&day((&log, &book), &buckets, &placed, END_S)).savings.moves;
+    assert!(!moves.is_empty());
+    for one in moves {
+        let transition = book.tiers[book.tier(&one.to).unwrap()].transition;
+        assert_eq!(one.fee.map(i128::from), Some(transition.0));
+    }
+}
+
+#[test]
+fn leaving_a_tier_is_quoted_with_the_rest_of_its_minimum_stay() {
+    let book = books::builtin();
+    let entered = Some(TierStep { at_s: START_S, tier: book.tier("GLACIER_IR").unwrap() });
+    let back = |days| quotes(&book, 1 << 30, entered, START_S + days * DAY_S)[book.hot].moving;
+    // The 90 days end with March, and a month there costs $0.004.
+    assert_eq!((back(59) - back(90), back(200)), (4_000_000, back(90)));
 }

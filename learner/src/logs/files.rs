@@ -35,6 +35,18 @@ pub fn read_with_inventories(
     inventories: &[PathBuf],
     progress: impl FnMut(u64),
 ) -> Result<Log, Error> {
+    read_with_moves(bounds, path, inventories, [], progress)
+}
+
+/// Like [`read_with_inventories`], with moves that are recorded beside the log, as a cluster does:
+/// the second, the bucket and key, and the new storage class.
+pub fn read_with_moves<'a>(
+    bounds: ReadLimits,
+    path: &Path,
+    inventories: &[PathBuf],
+    moves: impl IntoIterator<Item = (u64, (&'a str, &'a str), &'a str)>,
+    progress: impl FnMut(u64),
+) -> Result<Log, Error> {
     let mut opener = FileOpener::new(progress);
     let mut known: Option<(Format, String, LogBuilder)> = None;
     let (mut foreign_files, mut first_foreign) = (0, None);
@@ -72,6 +84,7 @@ pub fn read_with_inventories(
         }
         (None, None) => return Err(Error::Empty { path: path.display().to_string() }),
     };
+    moves.into_iter().for_each(|(at_s, name, class)| builder.add_transition(at_s, name, class));
     inventories.iter().try_for_each(|inventory| inventory::read(inventory, None, &mut builder))?;
     builder.finish(path.display().to_string())
 }

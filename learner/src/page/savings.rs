@@ -18,7 +18,8 @@ use maud::{Markup, html};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use crate::bill::series::Series;
-use crate::live::savings::{Day, Savings};
+use crate::live::savings::{Day, Demonstration, Savings};
+use crate::live::terms::COPIES_COUNTED;
 use crate::page::bars::legend;
 use crate::page::plot::{self, Line};
 use crate::page::text::{grouped, money, rounded, share};
@@ -32,6 +33,9 @@ const LEAST_COLOUR: usize = 7;
 const MONTHS: &str = "\
     January February March April May June July August September October November December";
 
+/// How often the page of a running demonstration is loaded again, which is once in each of its days.
+pub const RELOAD_S: u32 = 2;
+
 #[derive(Clone, Copy, Debug)]
 pub struct SavingsPage<'a> {
     /// None: nothing has been charged yet.
@@ -40,16 +44,45 @@ pub struct SavingsPage<'a> {
     pub moving_objects: u64,
     pub moving_bytes: u64,
     pub paused: bool,
+    /// The present day of a demonstration that still runs.
+    pub running: Option<Demonstration>,
 }
 
 pub fn html(page: &SavingsPage<'_>) -> String {
-    let charged = page.savings.filter(|savings| !savings.days.is_empty());
-    let in_progress = section("On its way", "", &moves::in_progress(page).into_string());
-    let body = match charged {
-        Some(savings) => figures(savings) + &in_progress + &footer(savings).into_string(),
-        None => getting_started().into_string() + &in_progress,
+    let Some(demonstration) = page.running.or(page.savings.and_then(|own| own.demonstration))
+    else {
+        return document("Savings", &body(page, getting_started()));
     };
-    document("Savings", &body)
+    let savings = page.savings.map(|savings| savings.clone().enlarged(Demonstration::SCALE));
+    let moving_bytes = page.moving_bytes.saturating_mul(Demonstration::SCALE.into());
+    let enlarged = SavingsPage { savings: savings.as_ref(), moving_bytes, ..*page };
+    let waiting = html! { header { h1 { "Nothing to tell yet" } p { "The first figures come after the first day." } } };
+    let text =
+        document("Savings", &(made_up(demonstration).into_string() + &body(&enlarged, waiting)));
+    match page.running {
+        Some(_) => {
+            let reload = format!("<meta http-equiv=\"refresh\" content=\"{RELOAD_S}\">\n</head>");
+            text.replacen("</head>", &reload, 1)
+        }
+        None => text,
+    }
+}
+
+fn body(page: &SavingsPage<'_>, without_figures: Markup) -> String {
+    let in_progress = section("On its way", "", &moves::in_progress(page).into_string());
+    match page.savings.filter(|savings| !savings.days.is_empty()) {
+        Some(savings) => figures(savings) + &in_progress + &footer(savings).into_string(),
+        None => without_figures.into_string() + &in_progress,
+    }
+}
+
+fn made_up(demonstration: Demonstration) -> Markup {
+    html! {
+        p.warning {
+            "This is a " b { (demonstration) } ". Time and amounts are made up: a day takes seconds, and sizes and amounts are shown "
+            (grouped(Demonstration::SCALE.into())) " times as large as they are."
+        }
+    }
 }
 
 fn figures(savings: &Savings) -> String {
@@ -60,7 +93,7 @@ fn figures(savings: &Savings) -> String {
         &over_time(savings),
     );
     if !savings.tiers.is_empty() {
-        text += &section("What lies where", "", &stored::html(&savings.tiers));
+        text += &section("What lies where", COPIES_COUNTED, &stored::html(&savings.tiers));
     }
     if !savings.buckets.is_empty() {
         text += &section(
@@ -97,6 +130,19 @@ fn headline(savings: &Savings) -> Markup {
                 (money(all.abs())) " " (outcome(all)) " since " (Date::of_day(savings.from / DAY_S))
                 ", every fee counted. That is " (share(all.abs(), all_hot))
                 " of what everything would have cost in the hot tier."
+            }
+            @if savings.owed > 0 {
+                @let left = all - i128::from(savings.owed);
+                p {
+                    (money(savings.owed.into())) " is still owed for minimum stays. If everything were deleted now, "
+                    (money(left.abs())) " would be " (outcome(left)) ", or " (share(left.abs(), all_hot)) "."
+                }
+            }
+            @if savings.unpriced_objects > 0 {
+                p.warning {
+                    "Sent to a tier without a price, and counted in the tier before it: "
+                    (number_of(savings.unpriced_objects, "object")) "."
+                }
             }
         }
     }

@@ -3,7 +3,12 @@
 
 use std::time::Duration;
 
+use vaultaire_learner::live::savings::Demonstration;
 use vaultaire_proto::TimeMs;
+use vaultaire_proto::prices::calendar::DAY_S;
+
+/// The last plan of a demonstration is made this long after its end at the latest.
+const LAST_PLAN_MAX: Duration = Duration::from_secs(10);
 
 /// A period in which the time of the log runs faster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +34,21 @@ impl LogClock {
         let lasts_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
         let hasty_ms = time.0.saturating_sub(since.0).min(lasts_ms);
         TimeMs(time.0.saturating_add(hasty_ms.saturating_mul(speed.saturating_sub(1))))
+    }
+
+    /// The day that a demonstration has reached, which is its last one once it is over.
+    pub fn demonstration(self, time: TimeMs) -> Option<Demonstration> {
+        let TimeLapse { since, speed, lasts } = self.haste?;
+        let days = (lasts.as_secs().saturating_mul(speed) / DAY_S).max(1);
+        let past = self.of(time).0.saturating_sub(since.0) / 1000 / DAY_S;
+        Some(Demonstration { day: (past + 1).min(days), days })
+    }
+
+    /// Likewise, as long as its figures still change.
+    pub fn running_demonstration(self, time: TimeMs) -> Option<Demonstration> {
+        let TimeLapse { since, lasts, .. } = self.haste?;
+        let elapsed = Duration::from_millis(time.0.saturating_sub(since.0));
+        self.demonstration(time).filter(|_| elapsed < lasts + LAST_PLAN_MAX)
     }
 }
 

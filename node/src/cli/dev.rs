@@ -157,6 +157,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             bucket: args.bucket.clone(),
             credentials,
             data_dir: path.clone(),
+            http_url: node.announcement().http_url.clone(),
             archives: args.archives,
         };
         tokio::spawn(demo.run())

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde_json::{Value, json};
 use vaultaire_learner::bill::decision_files;
+use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_learner::objects::hazards::BOUNDS_DAYS;
 use vaultaire_learner::planner::record::Record;
 use vaultaire_proto::money::NanoUsd;
@@ -72,6 +73,10 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
     let found = client.explain_object(request).await.map_err(refused)?.into_inner();
     let record: Option<Record> = serde_json::from_str(&found.record_json).ok();
     let tiers = all_bare(&found.tiers);
+    let listed = client.list_tiers(admin::ListTiersRequest {}).await.map_err(refused)?.into_inner();
+    let is_hot = |tier: &admin::Tier| tier.takes_new_objects && found.tiers.contains(&tier.name);
+    let was_sent =
+        !found.moves_to.is_empty() || !(tiers.is_empty() || listed.tiers.iter().any(is_hot));
     let value = json!({
         "url": url,
         "size_bytes": found.size_bytes,
@@ -90,6 +95,9 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
             tier => format!(", and on its way to {tier} since {since}\n"),
         };
         text += &match &record {
+            None if was_sent => {
+                "no plan on record sent it there: `vaultaire transition` and lifecycle rules move objects too\n".to_owned()
+            }
             None => "no plan sends it elsewhere\n".to_owned(),
             Some(record) => {
                 let date = Date::of_day(record.timestamp / DAY_S);
@@ -113,7 +121,8 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
                 dollars(cost.read_nano_usd),
             ]
         });
-        text + "\n" + &table(&["TIER", "A MONTH", "TO MOVE THERE", "TO READ IT"], rows)
+        let costs = table(&["TIER", "A MONTH", "TO MOVE THERE", "TO READ IT"], rows);
+        format!("{text}\n{costs}\n{COPIES_COUNTED}")
     })
 }
 

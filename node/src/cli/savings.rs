@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
-use vaultaire_learner::live::savings::{Day, Planned, Savings};
+use vaultaire_learner::live::savings::{Day, Demonstration, Planned, Savings};
+use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_proto::wire::admin;
 
 use crate::cli::client::{NodeArgs, Target, refused};
@@ -63,6 +64,7 @@ fn show(json: &str, bucket: Option<&str>, output: Output) -> Result<(), Error> {
         // These exist only for all buckets together.
         savings.days.clear();
         savings.rules.clear();
+        savings.unpriced_objects = 0;
         (savings.owed, savings.least, savings.planned) = (0, None, Planned::default());
         if savings.buckets.is_empty() {
             return Err(Error::Usage(format!(
@@ -79,7 +81,13 @@ fn text(savings: &Savings) -> String {
         .values()
         .fold((0_i64, 0_i64), |sum, one| (sum.0 + one.all_hot, sum.1 + one.paid));
     let share = if hot > 0 { (hot - paid) as f64 / hot as f64 * 100.0 } else { 0.0 };
-    let mut text = format!(
+    let mut text = savings.demonstration.map_or_else(String::new, |demonstration| {
+        format!(
+            "{demonstration}: time and traffic are made up; the page shows sizes and amounts {} times as large\n",
+            Demonstration::SCALE
+        )
+    });
+    text += &format!(
         "saved {} of {} ({share:.1} %) from {} to {}, priced by {}\n",
         dollars(hot - paid),
         dollars(hot),
@@ -115,11 +123,19 @@ fn text(savings: &Savings) -> String {
             row.bucket.clone(),
             row.tier.clone(),
             row.objects.to_string(),
-            bytes(row.size_bytes),
+            row.copies.max(1).to_string(),
+            bytes(row.stored_bytes()),
             dollars(row.month),
         ]
     });
-    text += &format!("\n{}\n", table(&["BUCKET", "TIER", "OBJECTS", "SIZE", "A MONTH"], tiers));
+    let header = ["BUCKET", "TIER", "OBJECTS", "COPIES", "SIZE", "A MONTH"];
+    text += &format!("\n{}\n{COPIES_COUNTED}\n", table(&header, tiers));
+    if savings.unpriced_objects > 0 {
+        text += &format!(
+            "{} object(s) were sent to a tier without a price, and count in the tier before it; `vaultaire tier price` sets one\n",
+            savings.unpriced_objects
+        );
+    }
     if savings.least.is_some() || !savings.rules.is_empty() {
         let rules = savings.rules.iter().map(|(name, cost)| vec![name.clone(), dollars(*cost)]);
         let own = (savings.compared == savings.until)

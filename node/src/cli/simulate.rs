@@ -72,9 +72,9 @@ pub struct Args {
     /// classes, and what nobody reads. It may be given more than once.
     #[arg(long, value_name = "PATH")]
     inventory: Vec<PathBuf>,
-    /// A price book: a file, or the name of a built-in one.
-    #[arg(long, default_value = "builtin")]
-    prices: String,
+    /// A price book: a file, or the name of a built-in one [default: builtin, or the cluster's own].
+    #[arg(long)]
+    prices: Option<String>,
     /// Charge from this time on, in seconds since 1970; until then only habits are learnt.
     #[arg(long, value_name = "SECONDS")]
     charge_from: Option<u64>,
@@ -141,7 +141,14 @@ pub fn run(args: &Args, output: Output) -> Result<(), Error> {
         let why = "--records is of what the policy learned plans: name it among --policies";
         return Err(Error::Usage(why.to_owned()));
     }
-    let book = prices::book(&args.prices)?;
+    let input = match &args.log {
+        Some(log) => LogInput::of_files(log, &args.inventory),
+        None => LogInput::of_cluster(&args.target)?,
+    };
+    let book = match (&args.prices, input.cluster_book()) {
+        (None, Some(own)) => own,
+        (named, _) => prices::book(named.as_deref().unwrap_or("builtin"))?,
+    };
     if let Some(warning) = prices::warning(&book) {
         print_note(&format!("warning: {warning}"));
     }
@@ -167,11 +174,7 @@ pub fn run(args: &Args, output: Output) -> Result<(), Error> {
     }
     let mut outputs = Outputs::new(args, &book)?;
     let records = outputs.draft.take().map(|file| Mutex::new(BufWriter::new(file)));
-    let input = match &args.log {
-        Some(log) => LogInput::of_files(log, &args.inventory),
-        None => LogInput::of_cluster(&args.target)?,
-    };
-    let log = input.read(output)?;
+    let log = input.read(&book, output)?;
     if let (Some(_), [_, _, ..]) = (&lifecycle, &log.names.buckets[..]) {
         let why = "--lifecycle is the configuration of one bucket, and the log or the inventory has several: bring only what is of that bucket";
         return Err(Error::Usage(why.to_owned()));

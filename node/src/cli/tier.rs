@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
+use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::wire::admin;
 
@@ -89,7 +90,7 @@ async fn list(mut client: TierClient, output: Output) -> Result<(), Error> {
                 format!("{objects} object(s) of {size} wait: {}", paused_text(since))
             }
         };
-        format!("{}\n\n{moving}", table(&header, rows))
+        format!("{}\n{COPIES_COUNTED}\n\n{moving}", table(&header, rows))
     })
 }
 

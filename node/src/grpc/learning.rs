@@ -1,32 +1,26 @@
 //! Tiering over the admin API: how buckets use tiers, what that has saved, and why an object is
 //! where it is.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tokio::sync::mpsc;
+use vaultaire_learner::bill::pricing::TierStep;
+use vaultaire_learner::live::quote::{Quote, quotes};
 use vaultaire_proto::command::SetTiering;
 use vaultaire_proto::object::{TierAssignment, VersionEntry};
 use vaultaire_proto::prices::{Book, Tier as Priced};
-use vaultaire_proto::row::{Bucket, BucketPhase, Tiering};
+use vaultaire_proto::row::{Bucket, Tiering};
 use vaultaire_proto::wire::admin;
-use vaultaire_proto::{BucketId, Consistency, ObjectKey, Operation, Rejection};
+use vaultaire_proto::{Consistency, ObjectKey, Operation, Rejection};
 
-use crate::accesses::{PREFIX, upkeep};
 use crate::catalog::commands::rejected;
 use crate::catalog::queries;
 use crate::error::Error;
-use crate::grpc::streams::{self, Answers};
 use crate::grpc::{buckets, names, tiers};
 use crate::learning::planner::{self, PlanOptions, Planner};
-use crate::learning::{gather, records, stock};
+use crate::learning::{gather, records};
 use crate::operator::context::AdminContext;
 
 const FRESH: Consistency = Consistency::Linearizable;
-
-/// Bytes of one message, and how many messages wait for a slow caller.
-const CHUNK_BYTES: usize = 256 << 10;
-const CHUNKS_MAX: usize = 8;
 
 /// The default loss budget: what a bucket costs in three months. With one month, a bucket whose
 /// objects may all move waits so long for its first savings that it pays a fifth more in the first
@@ -74,7 +68,7 @@ pub async fn set_tiering(
         true => (Vec::new(), former.budget_nano_usd),
         false => {
             ctx.refresh_targets().await?;
-            let book = gather::cluster_book(&ctx.planner.objects).await?;
+            let book = gather::bucket_book(&ctx.planner.objects, &bucket).await?;
             let archives = tiers::archives(ctx).await?;
             let tiers = wanted_tiers(ctx, &bucket, &request, &former, &book, &archives)?;
             for tier in &tiers {
@@ -247,15 +241,21 @@ pub async fn explain(
     held.dedup();
     let sent = version.tiered.as_ref();
     let moves_to = sent.filter(|sent| held != [sent.tier.clone()]);
-    let book = gather::cluster_book(&ctx.planner.objects).await.ok();
-    let here = held.first().and_then(|tier| book.as_ref()?.tier(tier));
-    let costs = book.as_ref().map(|book| {
-        book.tiers.iter().map(|tier| cost(book, here, tier, version.size_bytes)).collect()
+    let since = sent.map_or(version.modified, |sent| sent.since);
+    let in_log = |time| ctx.planner.notes.clock.of(time).0 / 1000;
+    // Of an object on its way it is not known when it came to where it is. It was there no
+    // earlier than it was written.
+    let at_s = in_log(if moves_to.is_none() { since } else { version.modified });
+    let book = gather::bucket_book(&ctx.planner.objects, &bucket).await.ok();
+    let costs = book.map(|book| {
+        let entered = held.first().and_then(|tier| Some(TierStep { at_s, tier: book.tier(tier)? }));
+        let now_s = in_log(ctx.proposer.clock().now());
+        costs(&book, quotes(&book, version.size_bytes, entered, now_s))
     });
     Ok(admin::ExplainObjectResponse {
         size_bytes: version.size_bytes,
         tiers: held.iter().map(|tier| format!("{}{tier}", names::TIERS)).collect(),
-        since_ms: sent.map_or(version.modified.0, |sent| sent.since.0),
+        since_ms: since.0,
         moves_to: moves_to
             .map_or_else(String::new, |sent| format!("{}{}", names::TIERS, sent.tier)),
         record_json: find_record(&ctx.planner, (bucket.name.as_str(), key.as_str()), sent).await?,
@@ -263,19 +263,14 @@ pub async fn explain(
     })
 }
 
-fn cost(book: &Book, here: Option<usize>, tier: &Priced, size_bytes: u64) -> admin::TierCost {
-    let of_bytes = |price: i128| {
-        price.saturating_mul(i128::from(size_bytes)) / i128::from(book.gigabyte.bytes())
-    };
-    let nanos = |amount: i128| i64::try_from(amount).unwrap_or(i64::MAX);
-    let from = here.and_then(|place| book.tiers.get(place)).filter(|from| from.name != tier.name);
-    let moves = from.map_or(0, |from| of_bytes(from.retrieval.0) + tier.transition.0);
-    admin::TierCost {
+fn costs(book: &Book, quotes: Vec<Quote>) -> Vec<admin::TierCost> {
+    let costs = book.tiers.iter().zip(quotes).map(|(tier, quote)| admin::TierCost {
         tier: format!("{}{}", names::TIERS, tier.name),
-        month_nano_usd: month_nano_usd(book, tier, size_bytes.max(tier.billed_bytes_min)),
-        move_nano_usd: nanos(moves),
-        read_nano_usd: nanos(of_bytes(tier.retrieval.0) + tier.requests.get.0),
-    }
+        month_nano_usd: quote.month,
+        move_nano_usd: quote.moving,
+        read_nano_usd: quote.read,
+    });
+    costs.collect()
 }
 
 /// The decision that sent the object to its tier, or else what the last plan decided about it.
@@ -294,66 +289,4 @@ async fn find_record(
         found = records::find(&planner.objects, object, (None, until_s)).await?;
     }
     Ok(found.and_then(|record| serde_json::to_string(&record).ok()).unwrap_or_default())
-}
-
-/// Streams every stored part of the access log, and then an inventory of all buckets.
-pub fn stream_log(ctx: &Arc<AdminContext>) -> Answers<admin::ReadAccessLogResponse> {
-    let shared = Arc::clone(ctx);
-    streams::start(
-        &ctx.stop,
-        CHUNKS_MAX,
-        move |chunks| async move { send_log(&shared, &chunks).await },
-    )
-}
-
-type Chunks = mpsc::Sender<Result<admin::ReadAccessLogResponse, Error>>;
-
-async fn send_log(ctx: &AdminContext, chunks: &Chunks) -> Result<(), Error> {
-    let objects = &ctx.planner.objects;
-    if let Some(bucket) = objects.bucket().await? {
-        for listed in upkeep::current(objects.all(&bucket, PREFIX).await?) {
-            let bytes = objects.get(&bucket, &listed.key).await?.ok_or_else(|| {
-                Error::Unmet("the access log was tidied up while it was read: ask again".to_owned())
-            })?;
-            let name = listed.key.as_str().replace('/', "-");
-            if !send_file(chunks, name, &bytes).await {
-                return Ok(());
-            }
-        }
-    }
-    let names = all_buckets(ctx).await?;
-    let proposer = &ctx.proposer;
-    let stock = stock::take(proposer.catalog(), proposer.shards(), &names).await?;
-    let mut inventory = Vec::new();
-    let written = stock::inventory(&stock, &names, ctx.planner.notes.clock, &mut inventory);
-    written.map_err(|error| Error::engine("the inventory", error))?;
-    send_file(chunks, INVENTORY.to_owned(), &inventory).await;
-    Ok(())
-}
-
-/// What the inventory is called among the files of `ReadAccessLog`.
-pub const INVENTORY: &str = "inventory.csv";
-
-/// Returns false if the caller has left.
-async fn send_file(chunks: &Chunks, mut name: String, bytes: &[u8]) -> bool {
-    for chunk in bytes.chunks(CHUNK_BYTES) {
-        let message =
-            admin::ReadAccessLogResponse { name: std::mem::take(&mut name), chunk: chunk.to_vec() };
-        if chunks.send(Ok(message)).await.is_err() {
-            return false;
-        }
-    }
-    true
-}
-
-async fn all_buckets(ctx: &AdminContext) -> Result<BTreeMap<BucketId, String>, Error> {
-    let (mut all, mut after) = (BTreeMap::new(), None);
-    loop {
-        let catalog = ctx.proposer.catalog();
-        let page = queries::buckets(catalog, FRESH, after, String::new(), queries::PAGE).await?;
-        let Some(last) = page.last() else { return Ok(all) };
-        after = Some(last.name.clone());
-        let there = page.iter().filter(|row| row.phase != BucketPhase::Deleted);
-        all.extend(there.map(|row| (row.id, row.name.to_string())));
-    }
 }

@@ -35,7 +35,7 @@ pub async fn preview(
         hidden: Some(amount(preview.hidden)),
         moved: Some(amount(preview.moved)),
         uploads: preview.uploads,
-        month_nano_usd: month_nano_usd(ctx, &preview).await,
+        month_nano_usd: month_nano_usd(ctx, &bucket, &preview).await,
     })
 }
 
@@ -62,9 +62,9 @@ fn no_rules(bucket: &Bucket) -> Error {
     ))
 }
 
-/// What the removed bytes cost in a month. None: the cluster has no prices.
-async fn month_nano_usd(ctx: &AdminContext, preview: &Preview) -> Option<i64> {
-    let book = gather::cluster_book(&ctx.planner.objects).await.ok()?;
+/// What the removed bytes cost in a month, with all copies. None: the cluster has no prices.
+async fn month_nano_usd(ctx: &AdminContext, bucket: &Bucket, preview: &Preview) -> Option<i64> {
+    let book = gather::bucket_book(&ctx.planner.objects, bucket).await.ok()?;
     let costs = preview.by_tier.iter().map(|(name, size_bytes)| {
         let tier = book.tier(name).and_then(|place| book.tiers.get(place));
         learning::month_nano_usd(&book, tier.unwrap_or(book.hot_tier()), *size_bytes)

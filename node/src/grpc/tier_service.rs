@@ -13,7 +13,7 @@ use vaultaire_proto::wire::admin::{
 
 use crate::grpc::call::Call;
 use crate::grpc::streams::Answers;
-use crate::grpc::{Handler, learning, sending, tiers};
+use crate::grpc::{Handler, learning, log_files, sending, tiers};
 use crate::status::Reply;
 
 #[tonic::async_trait]
@@ -99,6 +99,6 @@ impl TierService for Handler {
         &self,
         _: Request<ReadAccessLogRequest>,
     ) -> Reply<Self::ReadAccessLogStream> {
-        Call::read("ReadAccessLog").answer(Ok(learning::stream_log(&self.ctx)))
+        Call::read("ReadAccessLog").answer(Ok(log_files::stream(&self.ctx)))
     }
 }

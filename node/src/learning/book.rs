@@ -1,8 +1,11 @@
 //! The cluster's tiers as a price book. Each tier keeps its name, and costs what the tier assigned
 //! to it in the cluster's price book does.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use vaultaire_proto::NodeId;
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::row::Tier;
+use vaultaire_proto::row::{BackendRow, CopyPolicy, Tier};
 
 use crate::error::Error;
 
@@ -30,6 +33,19 @@ pub fn of_cluster(text: &str, tiers: &[Tier], hot: &str) -> Result<Book, Error> 
         ))
     })?;
     Ok(Book { tiers: priced, hot: hot_place, ..book })
+}
+
+/// How many copies an object gets in each tier where that is more than one. As in placement, only
+/// disks of different nodes hold several: a store that every node can reach holds one.
+pub fn copies(backends: &[BackendRow], policy: CopyPolicy) -> BTreeMap<String, u32> {
+    let mut nodes: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
+    for row in backends.iter().filter(|row| !row.state.is_gone()) {
+        nodes.entry(&row.name).or_default().extend(row.node);
+    }
+    let copies = nodes.into_iter().map(|(tier, nodes)| {
+        (tier.to_owned(), policy.count.min(u32::try_from(nodes.len()).unwrap_or(u32::MAX)))
+    });
+    copies.filter(|(_, copies)| *copies > 1).collect()
 }
 
 #[cfg(test)]

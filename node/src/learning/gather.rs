@@ -10,12 +10,14 @@ use std::path::{Path, PathBuf};
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::error::Error as LearnerError;
+use vaultaire_learner::live::terms::Terms;
 use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, files};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::{Bucket, Tiering};
-use vaultaire_proto::{BucketId, Consistency, TimeMs};
+use vaultaire_proto::{BucketId, Consistency};
 
+use super::moves::RecordedMoves;
 use super::stock::{self, StoredObjects};
 use crate::accesses::clock::LogClock;
 use crate::accesses::objects::{InternalBucket, ListedObject, is_lost};
@@ -53,9 +55,30 @@ pub struct PlanInputs {
 /// Reads the prices of the cluster's tiers.
 pub async fn cluster_book(objects: &InternalBucket) -> Result<Book, Error> {
     let (text, tiers) = queries::tiers(objects.proposer.catalog(), FRESH).await?;
-    let hot =
-        objects.targets.tiers().into_iter().find(|tier| objects.targets.takes_new_objects(tier));
-    book::of_cluster(&text, &tiers, &hot.unwrap_or_default())
+    book::of_cluster(&text, &tiers, &hot_tier(objects))
+}
+
+/// The tier that takes new objects. Empty: none does.
+pub fn hot_tier(objects: &InternalBucket) -> String {
+    let mut tiers = objects.targets.tiers().into_iter();
+    tiers.find(|tier| objects.targets.takes_new_objects(tier)).unwrap_or_default()
+}
+
+/// Reads how many copies the objects of a bucket have in each tier, and how fast they are restored.
+pub async fn terms(objects: &InternalBucket, bucket: &Bucket) -> Result<Terms, Error> {
+    let catalog = objects.proposer.catalog();
+    let backends = queries::backends(catalog, FRESH).await?;
+    let archive = queries::bucket_extras(catalog, FRESH, bucket.id).await?.archive;
+    Ok(Terms {
+        copies: book::copies(&backends, bucket.copies.unwrap_or_default()),
+        speed: Some(archive.unwrap_or_default().speed.name().to_owned()),
+    })
+}
+
+/// Reads the prices of the cluster's tiers for the objects of one bucket, with all their copies.
+pub async fn bucket_book(objects: &InternalBucket, bucket: &Bucket) -> Result<Book, Error> {
+    let book = cluster_book(objects).await?;
+    Ok(terms(objects, bucket).await?.applied_to(&book))
 }
 
 /// Returns the buckets whose tiering allows at least one tier.
@@ -134,7 +157,9 @@ async fn read_inputs(
             log => log?,
         };
         let known = by_name(&stock, &names);
-        let placed = tier_steps(&log, &book, &read_moves(&moves)?, &known, clock);
+        let mut recorded = read_moves(&moves)?;
+        recorded.complete((&stock, &names), &book.hot_tier().name, clock);
+        let placed = tier_steps(&log, &book, &recorded);
         let (mut gone, mut sent) = (BTreeSet::new(), BTreeMap::new());
         for number in (0_u32..).take(log.names.objects.len()) {
             match known.get(&(log.names.bucket(number), log.names.key(number))) {
@@ -234,25 +259,15 @@ fn file_name(key: &str, prefix: &str) -> String {
     key.strip_prefix(prefix).unwrap_or(key).replace('/', "-")
 }
 
-/// Moves by bucket and key, in order: the second, and the new tier.
-type RecordedMoves = HashMap<(String, String), Vec<(u64, String)>>;
-
 fn read_moves(folder: &Path) -> Result<RecordedMoves, Error> {
-    let mut recorded = RecordedMoves::new();
+    let mut recorded = RecordedMoves::default();
     let failed = |path: &Path, source| Error::file("read", path, source);
     let listed = fs::read_dir(folder).map_err(|source| failed(folder, source))?;
     let mut paths: Vec<PathBuf> = listed.flatten().map(|entry| entry.path()).collect();
     paths.sort();
     for path in paths {
         let text = fs::read_to_string(&path).map_err(|source| failed(&path, source))?;
-        for line in text.lines() {
-            let Ok((at_s, bucket, key, tier)) = serde_json::from_str(line) else { continue };
-            let steps: &mut Vec<(u64, String)> = recorded.entry((bucket, key)).or_default();
-            steps.push((at_s, tier));
-        }
-    }
-    for steps in recorded.values_mut() {
-        steps.sort();
+        recorded.add_lines(&text);
     }
     Ok(recorded)
 }
@@ -270,43 +285,15 @@ fn by_name<'a>(
     named.collect()
 }
 
-/// Returns the moves of each object of the log. The last one may only be known from the object.
-fn tier_steps(
-    log: &Log,
-    book: &Book,
-    recorded: &RecordedMoves,
-    known: &ObjectsByName<'_>,
-    clock: LogClock,
-) -> BTreeMap<u32, Vec<TierStep>> {
-    let in_log = |seconds: u64| clock.of(TimeMs(seconds.saturating_mul(1000))).0 / 1000;
-    let mut placed = BTreeMap::new();
-    for number in (0_u32..).take(log.names.objects.len()) {
-        let (bucket, key) = (log.names.bucket(number), log.names.key(number));
-        let steps = recorded.get(&(bucket.to_owned(), key.to_owned())).into_iter().flatten();
-        let steps =
-            steps.filter_map(|(at_s, tier)| Some(TierStep { at_s: *at_s, tier: book.tier(tier)? }));
-        let mut steps: Vec<TierStep> = steps.collect();
-        if let Some(object) = known.get(&(bucket, key))
-            && let Some((tier, _, since_s)) = &object.sent
-            // An object on its way has not moved yet.
-            && object.tier.as_ref() == Some(tier)
-            && let Some(tier) = book.tier(tier)
-            // Moves of earlier versions do not count.
-            && steps
-                .last()
-                .filter(|last| last.at_s >= in_log(object.written_s))
-                .map_or(book.hot, |last| last.tier)
-                != tier
-        {
-            let since_s = in_log(*since_s);
-            let at_s = steps.last().map_or(since_s, |last| last.at_s.max(since_s));
-            steps.push(TierStep { at_s, tier });
-        }
-        if !steps.is_empty() {
-            placed.insert(number, steps);
-        }
-    }
-    placed
+/// Returns the moves of each object of the log to tiers that have a price.
+fn tier_steps(log: &Log, book: &Book, recorded: &RecordedMoves) -> BTreeMap<u32, Vec<TierStep>> {
+    let priced =
+        |(at_s, tier): &(u64, String)| Some(TierStep { at_s: *at_s, tier: book.tier(tier)? });
+    let placed = (0_u32..).take(log.names.objects.len()).map(|number| {
+        let steps = recorded.of(log.names.bucket(number), log.names.key(number));
+        (number, steps.iter().filter_map(priced).collect::<Vec<_>>())
+    });
+    placed.filter(|(_, steps)| !steps.is_empty()).collect()
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use vaultaire_learner::live::savings::{Move, Savings};
 use vaultaire_learner::model::weights;
 use vaultaire_learner::progress::Progress;
 use vaultaire_proto::command::{ConfigureTiering, SendToTier, Target};
+use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_proto::row::{Bucket, Tiering, TransitionTotals};
 use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection, Response, TimeMs};
@@ -135,16 +136,18 @@ impl Planner {
         let compare = wanted.compare || month(former.until) != month(now_s);
         let work = tokio::task::spawn_blocking(move || {
             let planned = plan(&inputs, &rules, model, (now_s, planned_s), compare);
-            planned.map(|planned| (planned, inputs))
+            planned.map(|planned| (planned, inputs, rules))
         });
-        let (planned, inputs) = work
+        let (planned, inputs, rules) = work
             .await
             .map_err(|error| Error::Engine { what: "the learner", why: error.to_string() })??;
         let live::Planned { mut savings, proposals, model } = planned;
         if !compare && !is_future {
             (savings.rules, savings.least) = (former.rules, former.least);
             savings.compared = former.compared;
+            savings.rules.retain(|name, _| live::compared::is_possible(name, &inputs.book));
         }
+        savings.demonstration = clock.demonstration(now);
         let is_live =
             |of_plan: &&Move| savings.buckets.get(&of_plan.bucket).is_some_and(|own| own.live);
         let moved: Vec<Move> = savings.moves.iter().filter(is_live).cloned().collect();
@@ -153,7 +156,9 @@ impl Planner {
         if let Some(model) = model {
             self.objects.put(&bucket, MODEL, with_timestamp(now_s, &model)).await?;
         }
-        let reasons = proposals.iter().map(|proposal| proposal.record(&inputs.book));
+        let books = rules.iter().map(|(name, own)| (name, own.terms.applied_to(&inputs.book)));
+        let books: BTreeMap<&String, Book> = books.collect();
+        let reasons = proposals.iter().filter_map(|own| Some(own.record(books.get(&own.bucket)?)));
         records::store(&self.objects, &bucket, now_s, reasons).await?;
         if self.carry_out(&inputs, &savings, &proposals).await? {
             let carried_out = json(&CarriedOut { until_s: now_s, settings })?;
@@ -180,6 +185,7 @@ impl Planner {
                 live: tiering.live,
                 budget: to_i64(tiering.budget_nano_usd.saturating_add(saved)),
                 risked: to_i64(risked),
+                terms: gather::terms(&self.objects, bucket).await?,
             };
             rules.insert(bucket.name.to_string(), of_one);
         }

@@ -88,17 +88,24 @@ async fn savings(State(state): State<HttpState>, headers: HeaderMap) -> Response
         Some(planner) => savings_page(planner).await.map_err(|error| error.to_string()),
         None => Err("the node starts".to_owned()),
     };
-    page.map_or_else(|why| health_response(Err(why)), |html| Html(html).into_response())
+    // A page that reloads by itself must not come to a halt at an error that passes.
+    let again = [(header::REFRESH, savings::RELOAD_S.to_string())];
+    page.map_or_else(
+        |why| (again, health_response(Err(why))).into_response(),
+        |html| Html(html).into_response(),
+    )
 }
 
 async fn savings_page(planner: &Planner) -> Result<String, Error> {
     let savings = planner.savings().await?;
     let underway = planner.underway().await?;
+    let now = planner.objects.proposer.clock().now();
     Ok(savings::html(&SavingsPage {
         savings: savings.as_ref(),
         moving_objects: underway.objects,
         moving_bytes: underway.size_bytes,
         paused: planner.is_paused().await?,
+        running: planner.notes.clock.running_demonstration(now),
     }))
 }
 

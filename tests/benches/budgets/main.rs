@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::live::day::{BucketRules, Day};
 use vaultaire_learner::live::savings::Savings;
+use vaultaire_learner::live::terms::Terms;
 use vaultaire_learner::live::{self, Planned};
 use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, files};
@@ -145,7 +146,8 @@ impl Cluster {
             let of = |amounts: &BTreeMap<String, i64>| amounts.get(name).copied().unwrap_or(0);
             let budget = of(&self.budgets).saturating_add(saved);
             let allowed = allowed.clone();
-            (name.clone(), BucketRules { allowed, live: true, budget, risked: of(&self.risked) })
+            let (risked, terms) = (of(&self.risked), Terms::default());
+            (name.clone(), BucketRules { allowed, live: true, budget, risked, terms })
         };
         log.names.buckets.iter().map(rules).collect()
     }

@@ -19,6 +19,7 @@ use clap::Parser;
 use serde_json::{Value, json};
 use vaultaire_learner::live;
 use vaultaire_learner::live::day::{BucketRules, Day};
+use vaultaire_learner::live::terms::Terms;
 use vaultaire_learner::logs::{Log, files};
 use vaultaire_learner::model::forecaster::{Learnt, Training};
 use vaultaire_learner::model::{train, weights};
@@ -49,7 +50,13 @@ fn time_plan(log: &Log, model: Option<Vec<u8>>, seed: u64) -> Result<f64, Error>
     let model = model.map(|bytes| weights::from_bytes(&bytes)).transpose()?.map(Arc::new);
     let (book, placed) = (books::builtin(), BTreeMap::new());
     let instant = (0..book.tiers.len()).filter(|tier| book.tiers[*tier].restore.is_none());
-    let rules = BucketRules { allowed: instant.collect(), live: true, budget: i64::MAX, risked: 0 };
+    let rules = BucketRules {
+        allowed: instant.collect(),
+        live: true,
+        budget: i64::MAX,
+        risked: 0,
+        terms: Terms::default(),
+    };
     let buckets = log.names.buckets.iter().map(|name| (name.clone(), rules.clone())).collect();
     let now_s = (log.last_s / DAY_S + 1) * DAY_S;
     let day = Day {

@@ -66,13 +66,15 @@ fn row(savings: &Savings, planned_move: &Move) -> Markup {
     }
 }
 
-/// How long it takes until a move has saved the most that it can lose.
+/// How long it takes until a move has saved its fee.
 fn pays_back(planned_move: &Move) -> String {
-    let (saves, risk) = (i128::from(planned_move.saves), i128::from(planned_move.risk));
-    match (risk * YEAR_DAYS + saves - 1).checked_div(saves) {
-        _ if risk <= 0 => "at once".to_owned(),
-        Some(days) if saves > 0 => number_of(days as u64, "day"),
-        _ => "never".to_owned(),
+    let Some(fee) = planned_move.fee.map(i128::from) else { return "-".to_owned() };
+    // The fee was taken off what the move saves in a year.
+    let in_a_year = i128::from(planned_move.saves) + fee;
+    match fee {
+        ..=0 => "at once".to_owned(),
+        _ if in_a_year <= 0 => "never".to_owned(),
+        _ => number_of(((fee * YEAR_DAYS + in_a_year - 1) / in_a_year) as u64, "day"),
     }
 }
 

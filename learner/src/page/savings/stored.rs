@@ -21,7 +21,7 @@ struct Stored {
 impl Stored {
     fn sum<'a>(tiers: impl IntoIterator<Item = &'a OfTier>) -> Self {
         tiers.into_iter().fold(Self::default(), |sum, tier| Self {
-            size_bytes: sum.size_bytes + i128::from(tier.size_bytes),
+            size_bytes: sum.size_bytes + i128::from(tier.stored_bytes()),
             month: sum.month + i128::from(tier.month),
         })
     }
@@ -71,11 +71,11 @@ fn table(tiers: &[Vec<&OfTier>]) -> Markup {
     buckets.sort_by_key(|(_, parts)| Reverse(sum(parts).month));
     html! {
         table.named {
-            tr { th { "Bucket" } th { "Size" } th { "A month" } th { "Share" } }
+            tr { th { "Bucket" } th { "Stored" } th { "A month" } th { "Share" } }
             @for (bucket, parts) in buckets.iter().take(BUCKETS_MAX) {
                 tr.whole { th { bdi { (bucket) } } (cells(sum(parts), all)) }
                 @for (index, part) in parts {
-                    tr.part { th { i class={ "k" (index) } {} (part.tier) } (cells(Stored::sum([*part]), all)) }
+                    tr.part { th { i class={ "k" (index) } {} (part.tier) @if part.copies > 1 { ", " (part.copies) " copies" } } (cells(Stored::sum([*part]), all)) }
                 }
             }
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
-use crate::live::savings::{Day, Move, OfBucket, OfTier, Planned, Savings};
+use crate::live::savings::{Day, Demonstration, Move, OfBucket, OfTier, Planned, Savings};
 use crate::page::savings::{SavingsPage, html};
 
 const CENT: i64 = 10_000_000;
@@ -46,6 +46,7 @@ fn savings() -> Savings {
         tier: tier.to_owned(),
         objects,
         size_bytes: gib * GIB,
+        copies: 1,
         month: cents * CENT,
     };
     Savings {
@@ -53,6 +54,8 @@ fn savings() -> Savings {
         until: (FIRST_DAY + 60) * DAY_S,
         decides: (FIRST_DAY + 15) * DAY_S,
         owed: 0,
+        unpriced_objects: 0,
+        demonstration: None,
         book: "aws-us-east-1".to_owned(),
         days: (0..60).map(day).collect(),
         buckets: buckets.into_iter().map(|(name, of)| (name.to_owned(), of)).collect(),
@@ -88,11 +91,18 @@ fn planned(place: u64) -> Move {
         size_bytes: 190 * GIB / (place * place + 1),
         saves,
         risk: saves / (4 + place as i64 % 9),
+        fee: Some(saves / 50),
     }
 }
 
 fn page(savings: &Savings) -> String {
-    html(&SavingsPage { savings: Some(savings), moving_objects: 0, moving_bytes: 0, paused: false })
+    html(&SavingsPage {
+        savings: Some(savings),
+        moving_objects: 0,
+        moving_bytes: 0,
+        paused: false,
+        running: None,
+    })
 }
 
 fn assert_has(page: &str, texts: &[&str]) {
@@ -121,12 +131,12 @@ fn the_first_number_is_what_the_last_month_saved() {
 #[test]
 fn every_move_has_its_reason() {
     let mut savings = savings();
-    let of = |saves, risk| Move { saves, risk, ..planned(0) };
-    savings.moves = vec![of(365 * DOLLAR, 9 * DOLLAR + 1), of(DOLLAR, 0), of(0, DOLLAR)];
+    let of = |saves, fee| Move { saves, risk: 200 * DOLLAR, fee: Some(fee), ..planned(0) };
+    savings.moves = vec![of(355 * DOLLAR, 10 * DOLLAR), of(DOLLAR, 0), of(-DOLLAR, DOLLAR)];
     savings.planned.objects = 5;
     assert_has(
         &page(&savings),
-        &["cool → cold", "$365.00", "10 days", "at once", "never", "And 2 more objects."],
+        &["cool → cold", "$355.00", "<td>10 days", "at once", "never", "And 2 more objects."],
     );
     assert_has(&page(&savings), &["Moved last"]);
     savings.moves.clear();
@@ -165,8 +175,13 @@ fn a_page_needs_nothing_else() {
 
 #[test]
 fn without_figures_it_says_what_to_do() {
-    let nothing =
-        SavingsPage { savings: None, moving_objects: 1, moving_bytes: 2 * GIB, paused: false };
+    let nothing = SavingsPage {
+        savings: None,
+        moving_objects: 1,
+        moving_bytes: 2 * GIB,
+        paused: false,
+        running: None,
+    };
     let commands =
         ["vaultaire bucket tiering BUCKET ", "--tiers hot,cold", "vaultaire learner run"];
     assert_has(&html(&nothing), &commands);
@@ -175,4 +190,55 @@ fn without_figures_it_says_what_to_do() {
     let paused = SavingsPage { savings: Some(&empty), paused: true, ..nothing };
     assert_has(&html(&paused), &commands);
     assert_has(&html(&paused), &["1 object of 2.0 GiB waiting", "vaultaire tier resume"]);
+}
+
+#[test]
+fn a_ledger_of_an_older_release_is_shown() {
+    let stored = r#"{"days": [{"day": "2026-12-01", "all_hot": 9, "paid": 5}],
+        "tiers": [{"bucket": "b", "tier": "cold", "objects": 1, "size_bytes": 2048, "month": 1}],
+        "moved": [{"key": "k", "from": "hot", "to": "cold", "saves": 0, "risk": 0}]}"#;
+    let savings: Savings = serde_json::from_str(stored).expect("it still opens");
+    assert_has(&page(&savings), &["2.0 KiB", "<td>$0.00</td><td>-</td></tr>"]);
+}
+
+#[test]
+fn what_is_owed_stands_beside_the_headline() {
+    let mut savings = savings();
+    savings.days =
+        vec![Day { day: "2026-12-01".to_owned(), all_hot: 10 * DOLLAR, paid: 6 * DOLLAR }];
+    assert!(!page(&savings).contains("owed"));
+    savings.owed = DOLLAR;
+    let page = page(&savings);
+    let (header, _) = page.split_once("</header>").expect("a header");
+    assert_has(header, &["$1.00 is still owed", "$3.00 would be saved, or 30.0 %"]);
+}
+
+#[test]
+fn every_copy_is_shown() {
+    let mut savings = savings();
+    savings.tiers = vec![OfTier { size_bytes: 3 * GIB, copies: 2, ..savings.tiers[0].clone() }];
+    assert_has(&page(&savings), &["hot, 2 copies", "<td>6.0 GiB", "Every copy counts"]);
+}
+
+#[test]
+fn a_demonstration_says_so_and_reloads_while_it_runs() {
+    const RELOADS: &str = "<meta http-equiv=\"refresh\"";
+    let running = Some(Demonstration { day: 23, days: 60 });
+    let nothing = SavingsPage {
+        savings: None,
+        moving_objects: 1,
+        moving_bytes: 2048,
+        paused: false,
+        running,
+    };
+    let said = [RELOADS, "demonstration, day 23 of 60", "made up", "1 object of 1.9 GiB"];
+    assert_has(&html(&nothing), &said);
+    assert!(!html(&nothing).contains("vaultaire tier prices"));
+    let days = vec![Day { day: "2026-12-01".to_owned(), all_hot: 9_000, paid: 2_000 }];
+    let mut savings = Savings { days, ..Savings::default() };
+    assert_has(&html(&SavingsPage { savings: Some(&savings), ..nothing }), &[RELOADS, "<b>$7.00"]);
+    assert!(!page(&savings).contains("demonstration") && !page(&savings).contains(RELOADS));
+    savings.demonstration = Some(Demonstration { day: 60, days: 60 });
+    assert_has(&page(&savings), &["day 60 of 60", "<b>$7.00"]);
+    assert!(!page(&savings).contains(RELOADS));
 }

@@ -120,6 +120,7 @@ pub async fn run(
             bucket: args.bucket.clone(),
             credentials: credentials.clone(),
             data_dir: first.member.data_dir.clone(),
+            http_url: first.text("http_url").to_owned(),
             archives: args.archives,
         };
         tokio::spawn(demo.run())

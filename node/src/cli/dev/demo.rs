@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use tonic::Code;
+use vaultaire_learner::live::savings::{Demonstration, Savings};
 use vaultaire_proto::TimeMs;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::wire::admin;
@@ -17,6 +18,7 @@ use vaultaire_storage::config::secret::Secret;
 use super::ARCHIVE;
 use crate::accesses::clock::TimeLapse;
 use crate::cli::client::{Target, TierClient, refused};
+use crate::cli::output::dollars;
 use crate::config::settings::Settings;
 use crate::data_dir::secrets::Credentials;
 use crate::error::Error;
@@ -25,6 +27,9 @@ use crate::grpc::names::{BUCKETS, TIERS};
 /// The length of the demonstration, on the clock of the log and in real time.
 const SIMULATED_DAYS: u64 = 60;
 const REAL_DURATION: Duration = Duration::from_secs(120);
+
+/// How often the terminal is told how far it has come. More lines would push the credentials out of sight.
+const REPORT_EVERY_DAYS: u64 = 10;
 
 /// Half a simulated day, so that no day lacks more than its end.
 const ACCESS_LOG_EVERY: Duration = Duration::from_secs(1);
@@ -112,6 +117,8 @@ pub struct Demo {
     pub credentials: Credentials,
     /// The data directory of the node whose admin port is used.
     pub data_dir: PathBuf,
+    /// Where that node serves its pages.
+    pub http_url: String,
     /// Whether objects may go to the archive.
     pub archives: bool,
 }
@@ -119,6 +126,13 @@ pub struct Demo {
 impl Demo {
     /// Simulates the sixty days. A failure ends the demonstration, but not the node.
     pub async fn run(self) {
+        tracing::info!(
+            "{}: time and amounts are made up; a day takes {} s, and sizes and amounts are shown {} times as large as they are; watch {}/savings",
+            Demonstration { day: 1, days: SIMULATED_DAYS },
+            REAL_DURATION.as_secs() / SIMULATED_DAYS,
+            Demonstration::SCALE,
+            self.http_url
+        );
         match self.run_days().await {
             Ok(()) => tracing::info!(
                 "the demonstration is over; `vaultaire savings` and the page on the HTTP port show what came of it"
@@ -155,6 +169,9 @@ impl Demo {
             let ends = day * u32::try_from(today + 1).unwrap_or(u32::MAX);
             // A late day shortens the pause after it, so that days match those of the log.
             tokio::time::sleep(ends.saturating_sub(self.elapsed())).await;
+            if (today + 1).is_multiple_of(REPORT_EVERY_DAYS) {
+                report(&mut client, today + 1).await;
+            }
         }
         Ok(())
     }
@@ -219,6 +236,22 @@ impl Demo {
             client.set_tier_price(request).await.map_err(refused)?;
         }
         Ok(())
+    }
+}
+
+/// Says what was saved so far. The demonstration goes on if that is not known.
+async fn report(client: &mut TierClient, day: u64) {
+    let demonstration = Demonstration { day, days: SIMULATED_DAYS };
+    let found = client.get_savings(admin::GetSavingsRequest {}).await.ok();
+    let savings = found.and_then(|found| serde_json::from_str(&found.get_ref().savings_json).ok());
+    let savings: Savings = savings.unwrap_or_default();
+    match savings.enlarged(Demonstration::SCALE).saved() {
+        0 => tracing::info!("{demonstration}: nothing is saved yet"),
+        saved @ 1.. => tracing::info!("{demonstration}: a made-up {} saved so far", dollars(saved)),
+        lost => tracing::info!(
+            "{demonstration}: moves have cost a made-up {} more than they saved so far",
+            dollars(-lost)
+        ),
     }
 }
 

@@ -1,33 +1,47 @@
 //! The log that is simulated: given as files, or fetched from a running cluster first.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
+use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, files};
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::row::Tier;
 use vaultaire_proto::wire::admin;
 
 use crate::cli::client::{Target, refused};
-use crate::cli::output::Output;
+use crate::cli::output::{Output, print_note};
 use crate::cli::run_command;
 use crate::cli::simulate::to_cli_error;
 use crate::error::Error;
-use crate::grpc::learning::INVENTORY;
+use crate::grpc::log_files::{ClusterPrices, INVENTORY, MOVES, PRICES, PricedTier};
+use crate::learning::book;
+use crate::learning::moves::RecordedMoves;
 
 const READING: &str = "reading {wide_bar} {bytes}/{total_bytes}, {eta} left";
+
+/// The provider of a cluster's book. Whoever sells the storage, its lifecycle rules cannot move the
+/// objects of a cluster.
+const PROVIDER: &str = "your cluster";
 
 /// The files to read. Dropping it deletes those that were fetched.
 pub struct LogInput {
     log: PathBuf,
     inventories: Vec<PathBuf>,
+    /// None: the log is not of a cluster, or its node is of a release that tells no more.
+    cluster: Option<ClusterPrices>,
+    moves: RecordedMoves,
     _fetched: Option<TempDir>,
 }
 
 impl LogInput {
     pub fn of_files(log: &Path, inventories: &[PathBuf]) -> Self {
-        Self { log: log.to_owned(), inventories: inventories.to_vec(), _fetched: None }
+        let (log, inventories) = (log.to_owned(), inventories.to_vec());
+        Self { log, inventories, cluster: None, moves: RecordedMoves::default(), _fetched: None }
     }
 
     pub fn of_cluster(target: &Target) -> Result<Self, Error> {
@@ -38,15 +52,93 @@ impl LogInput {
         fs::create_dir(&log).map_err(|source| Error::file("create", &log, source))?;
         run_command(fetch(target, folder.path(), &log))?;
         let inventories = vec![folder.path().join(INVENTORY)];
-        Ok(Self { log, inventories, _fetched: Some(folder) })
+        let mut moves = RecordedMoves::default();
+        moves.add_lines(&read_if_sent(&log.join(MOVES))?.unwrap_or_default());
+        let cluster = read_if_sent(&log.join(PRICES))?;
+        let cluster = cluster.and_then(|text| serde_json::from_str(&text).ok());
+        if cluster.is_none() {
+            print_note(
+                "warning: the release of that node does not tell this one its prices, nor where objects are: all are taken to be in the hot tier",
+            );
+        }
+        Ok(Self { log, inventories, cluster, moves, _fetched: Some(folder) })
     }
 
-    pub fn read(&self, output: Output) -> Result<Log, Error> {
+    /// The cluster's tiers at its own prices, with all copies. None: the log is not of a cluster, or
+    /// that has no price for new objects.
+    pub fn cluster_book(&self) -> Option<Book> {
+        let cluster = self.cluster.as_ref()?;
+        let tiers = cluster.tiers.iter().map(|tier| Tier {
+            name: tier.name.clone(),
+            storage_class: tier.storage_class.clone(),
+            price: tier.price.clone(),
+        });
+        let book =
+            book::of_cluster(&cluster.book, &tiers.collect::<Vec<_>>(), &cluster.hot).ok()?;
+        let mut book = Book { provider: PROVIDER.to_owned(), ..cluster.terms.applied_to(&book) };
+        for tier in &mut book.tiers {
+            tier.name = label(cluster.tiers.iter().find(|own| own.name == tier.name)?);
+        }
+        Some(book)
+    }
+
+    /// Reads the log for pricing by `book`. The storage classes of a cluster's objects are its tiers
+    /// if that is the cluster's book, and otherwise what these are priced as.
+    pub fn read(&self, book: &Book, output: Output) -> Result<Log, Error> {
+        let is_own = self.cluster_book().as_ref() == Some(book);
+        if let Some(cluster) = self.cluster.as_ref().filter(|_| is_own) {
+            note_terms(cluster);
+        }
+        let tiers = self.cluster.iter().flat_map(|cluster| &cluster.tiers);
+        let classes = tiers.filter_map(|tier| {
+            let named =
+                [&tier.price, &tier.storage_class].into_iter().find(|name| !name.is_empty());
+            match is_own {
+                true => (!tier.price.is_empty()).then(|| (tier.name.as_str(), label(tier))),
+                false => named.map(|class| (tier.name.as_str(), class.clone())),
+            }
+        });
+        let classes: BTreeMap<&str, String> = classes.collect();
+        let moves = self.moves.all().filter_map(|(at_s, name, tier)| match classes.get(tier) {
+            Some(class) => Some((at_s, name, class.as_str())),
+            // As in the cluster's ledger, an object is charged as where it was before.
+            None if is_own => None,
+            None => Some((at_s, name, tier)),
+        });
         let bar = output.bar(READING, files::size_bytes(&self.log).map_err(to_cli_error)?);
         let (limits, progress) = (ReadLimits::default(), |read| bar.set_position(read));
-        let log = files::read_with_inventories(limits, &self.log, &self.inventories, progress);
+        let log = files::read_with_moves(limits, &self.log, &self.inventories, moves, progress);
         bar.finish_and_clear();
-        log.map_err(to_cli_error)
+        let mut log = log.map_err(to_cli_error)?;
+        // A cluster pays for its objects until now, however long ago the last access was.
+        log.last_s = log.last_s.max(self.cluster.as_ref().map_or(0, |cluster| cluster.now_s));
+        Ok(log)
+    }
+}
+
+/// What a tier is called in a simulation, such as `cold (GLACIER_IR)`. A log would take the bare name
+/// for a provider's class, as `cold` for Azure's `Cold`.
+fn label(tier: &PricedTier) -> String {
+    format!("{} ({})", tier.name, tier.price)
+}
+
+fn note_terms(cluster: &ClusterPrices) {
+    if !cluster.terms.copies.is_empty() {
+        print_note(&format!("note: {COPIES_COUNTED}"));
+    }
+    if !cluster.other_buckets.is_empty() {
+        print_note(&format!(
+            "warning: all buckets are priced with the copies and the speed of restores that most bytes have; these have others: {}",
+            cluster.other_buckets.join(", ")
+        ));
+    }
+}
+
+fn read_if_sent(path: &Path) -> Result<Option<String>, Error> {
+    match fs::read_to_string(path) {
+        Ok(text) => Ok(Some(text)),
+        Err(source) if source.kind() == ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(Error::file("read", path, source)),
     }
 }
 

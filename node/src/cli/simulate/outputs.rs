@@ -42,7 +42,7 @@ impl Outputs {
         let mut inputs = NamedFile::given(&[
             ("--log", args.log.as_deref()),
             // It may also be the name of a built-in book.
-            ("--prices", Some(Path::new(&args.prices)).filter(|path| path.exists())),
+            ("--prices", args.prices.as_deref().map(Path::new).filter(|path| path.exists())),
             ("--lifecycle", args.lifecycle.as_deref()),
             ("--model", args.model.as_deref()),
         ]);

@@ -1,0 +1,41 @@
+//! What one object would cost in a tier, for people who ask. Plans use the same prices.
+
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{DAY_S, MONTH_TICKS};
+use vaultaire_proto::prices::exact::ExactAmount;
+
+use crate::bill::pricing::TierStep;
+use crate::live::risk::retrieved;
+
+/// In nano-dollars.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Quote {
+    pub month: i64,
+    /// Moving it there now, with the rest of its minimum stay where it is.
+    pub moving: i64,
+    /// Reading all of it once, with the restore that an archive needs.
+    pub read: i64,
+}
+
+/// One quote for each tier of the book. `entered` is when the object came to its present tier, if
+/// that has a price.
+pub fn quotes(book: &Book, size_bytes: u64, entered: Option<TierStep>, now_s: u64) -> Vec<Quote> {
+    let cards = book.cards(size_bytes);
+    let leaving = entered.map_or(ExactAmount::ZERO, |TierStep { at_s, tier }| {
+        let bound_until_s = at_s + u64::from(book.tiers[tier].stay_days_min) * DAY_S;
+        let rest = book.ticks(now_s.min(bound_until_s), bound_until_s);
+        cards[tier].storage().times(rest) + retrieved(&cards[tier], size_bytes)
+    });
+    let nanos = |amount| {
+        book.rounded(amount).and_then(|amount| i64::try_from(amount.0).ok()).unwrap_or(i64::MAX)
+    };
+    let quotes = cards.iter().enumerate().map(|(tier, card)| Quote {
+        month: nanos((card.storage() + card.monitoring).times(i128::from(MONTH_TICKS))),
+        moving: match entered {
+            Some(entered) if entered.tier != tier => nanos(leaving + card.transition),
+            Some(_) | None => 0,
+        },
+        read: nanos(card.get + retrieved(card, size_bytes)),
+    });
+    quotes.collect()
+}

@@ -1,0 +1,60 @@
+//! What makes a tier cost more for one bucket than for another: how many copies its objects have
+//! there, and how fast they are restored. A price book has the prices of one copy.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::{Book, Tier};
+
+/// What is said wherever sizes and amounts of a cluster are shown.
+pub const COPIES_COUNTED: &str =
+    "Every copy counts: an object with two copies in a tier is stored and paid for twice there.";
+
+/// The default is what a book says: one copy, restored at the book's speed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Terms {
+    /// By the name of the tier. Tiers that are not named keep one copy.
+    pub copies: BTreeMap<String, u32>,
+    /// As S3 calls it. An archive that lacks this speed restores at that of the book.
+    pub speed: Option<String>,
+}
+
+impl Terms {
+    pub fn copies_in(&self, tier: &str) -> u32 {
+        self.copies.get(tier).copied().unwrap_or(1)
+    }
+
+    /// The book by which an object of the bucket is priced with all its copies.
+    pub fn applied_to(&self, book: &Book) -> Book {
+        let mut book = book.clone();
+        for tier in &mut book.tiers {
+            multiply(tier, self.copies_in(&tier.name));
+            let is_wanted = |name: &str| Some(common_name(name)) == self.speed.as_deref();
+            if let Some(place) = tier.speeds.iter().position(|speed| is_wanted(&speed.name)) {
+                // A book has the chosen speed first.
+                tier.speeds.swap(0, place);
+                tier.restore = Some(tier.speeds[0].restore);
+            }
+        }
+        book
+    }
+}
+
+/// Azure has a name of its own for the fastest restore.
+fn common_name(speed: &str) -> &str {
+    if speed == "high" { "expedited" } else { speed }
+}
+
+/// Each copy is written and stored, while a read needs only one of them.
+fn multiply(tier: &mut Tier, copies: u32) {
+    let for_all = |price: &mut NanoUsd| price.0 = price.0.saturating_mul(i128::from(copies));
+    let requests = &mut tier.requests;
+    [&mut requests.put, &mut requests.copy, &mut requests.part].into_iter().for_each(for_all);
+    [&mut tier.storage, &mut tier.transition].into_iter().for_each(for_all);
+    if let Some(native) = &mut tier.native {
+        for_all(&mut native.monitoring);
+        native.steps.iter_mut().for_each(|step| for_all(&mut step.storage));
+    }
+}

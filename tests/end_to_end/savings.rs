@@ -1,0 +1,112 @@
+//! What a cluster pays: every command that tells it says the same, and its prices can be changed.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use vaultaire_tests::cluster::{BUCKET, Cluster};
+use vaultaire_tests::server::{Options, Server};
+
+use crate::console::{on, run, texts, vaultaire};
+use crate::disk::wait_until;
+use crate::objects::{put, write};
+use crate::tiers::{add_backend, tier};
+
+const OBJECT_BYTES: usize = 1 << 20;
+
+fn row<'a>(rows: &'a Value, tier: &str) -> &'a Value {
+    let mut rows = rows.as_array().expect("a list").iter();
+    rows.find(|row| row["tier"] == tier).expect("the tier is listed")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_commands_agree_on_what_two_copies_cost_and_where_they_are() {
+    let mut cluster = Cluster::start(2);
+    add_backend(&mut cluster, &[1, 2], |node| {
+        format!(
+            "[backends.cold]\nkind = \"disk\"\npath = \"cold-{node}\"\n[access_log]\nevery = \"1s\"\n"
+        )
+    });
+    cluster.wait_until("the tier is known", |cluster| tier(cluster, 1, "cold")["backends"] == 2);
+    let ask = |line: &[&str]| cluster.run_cli(1, line);
+    ask(&["tier", "prices", "aws-us-east-1", "hot=STANDARD", "cold=GLACIER_IR"]);
+    for key in ["moved", "back", "stays"] {
+        put(&cluster, 1, key, vec![1; OBJECT_BYTES]).await;
+    }
+    ask(&["bucket", "tiering", BUCKET]);
+    let url = |key: &str| format!("s3://{BUCKET}/{key}");
+    for (key, to) in [("moved", "cold"), ("back", "cold"), ("back", "hot")] {
+        // The log tells seconds, and what happens in one of them has no order.
+        tokio::time::sleep(Duration::from_millis(1100)).await;
+        ask(&["transition", &url(key), "--to", to, "--wait"]);
+    }
+    let simulate = ["simulate", "--cluster", "--policies", "stay"];
+    cluster.wait_until("the log and the moves are stored", |cluster| {
+        let simulated = cluster.try_run_cli(1, &simulate).stdout;
+        let report: Value = serde_json::from_slice(&simulated).unwrap_or_default();
+        report["log"]["transitions"] == 3 && report["log"]["lines"] == 6
+    });
+    // Both are asked again if a midnight came between them.
+    let (savings, report) = loop {
+        let both = (ask(&["learner", "run", "--compare"]), ask(&simulate));
+        if both.0["until"] == both.1["until"] {
+            break both;
+        }
+    };
+    assert_eq!(report["today"]["total_nanousd"], savings["buckets"][BUCKET]["paid"], "{report}");
+    assert_eq!(report["all_hot"]["total_nanousd"], savings["buckets"][BUCKET]["all_hot"]);
+    assert!(savings["rules"]["stay"].is_i64() && savings["rules"]["intelligent-tiering"].is_null());
+
+    // Two copies of a 1,024th of a gigabyte, at $0.004 each.
+    let (cold, month) = (row(&savings["tiers"], "cold"), 7_813);
+    assert_eq!((&cold["copies"], &cold["month"]), (&2.into(), &month.into()), "{savings}");
+    assert_eq!(tier(&cluster, 1, "cold")["live_bytes"], 2 * OBJECT_BYTES);
+    let explained = ask(&["explain", &url("moved")]);
+    assert_eq!(row(&explained["costs"], "cold")["month_nano_usd"], month);
+    // Leaving costs nearly three months, and $0.03 a gigabyte for reading one copy.
+    let leaving = row(&explained["costs"], "hot")["move_nano_usd"].as_i64();
+    assert!(leaving > Some(29_297 + 2 * month + 10_000), "{explained}");
+
+    let other = ask(&[&simulate[..], &["--prices", "aws-eu-west-1"]].concat());
+    assert_eq!(other["today"]["transitions"], 3, "{other}");
+    assert_eq!(other["unpriced_classes"], serde_json::json!([]), "{other}");
+}
+
+#[test]
+fn a_cluster_changes_to_a_book_whose_prices_have_other_names() {
+    let server = Server::start(Options::default());
+    let prices = |line: &[&str]| on(&server, &[&["tier", "prices"], line].concat());
+    let listed = || {
+        let listed = on(&server, &["tier", "list", "--json"]).done().json();
+        let mut names = texts(&listed["tiers"], "price");
+        names.sort_unstable();
+        format!("{} {}", listed["price_book"], names.join(","))
+    };
+    prices(&["aws-us-east-1", "hot=STANDARD", "warm=STANDARD_IA", "cold=GLACIER_IR"]).done();
+    on(&server, &["bucket", "tiering", server.bucket()]).done();
+    let before = listed();
+    prices(&["azure-eastus", "hot=Hot"]).refused(1, &["cold=PRICE", "warm=PRICE"]);
+    prices(&["azure-eastus", "hot=Hot", "warm=Cool", "cold=Tepid"]).refused(1, &["has no Tepid"]);
+    prices(&["azure-eastus", "hot=", "warm=Cool", "cold=Cold"]).refused(1, &["takes new objects"]);
+    assert_eq!(listed(), before);
+    prices(&["azure-eastus", "hot=Hot", "warm=", "cold=Cold"]).done();
+    assert_eq!(listed(), "\"azure-eastus\" ,Cold,Hot");
+}
+
+/// In the image only the volume can be written, and that is the data directory.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_container_image_has_a_place_for_temporary_files() {
+    let image = include_str!("../../deploy/Dockerfile");
+    let value = |key: &str| image.lines().find_map(|line| line.strip_prefix(key));
+    assert_eq!(value("ENV TMPDIR="), value("VOLUME "));
+    let server = Server::start(Options::default());
+    write(&server.client(), server.bucket(), "k", b"hello").await;
+    wait_until("a simulation", || {
+        let mut command = vaultaire(&["simulate", "--cluster", "--policies", "stay", "--data-dir"]);
+        command.arg(server.data_dir()).env("TMPDIR", server.data_dir());
+        run(command).code == 0
+    });
+    let entries = std::fs::read_dir(server.data_dir()).expect("a folder").flatten();
+    let left: Vec<_> =
+        entries.filter(|one| one.file_name().as_encoded_bytes().starts_with(b".tmp")).collect();
+    assert!(left.is_empty(), "{left:?}");
+}
