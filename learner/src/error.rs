@@ -91,6 +91,42 @@ pub enum Error {
     #[error("{path} cannot be read while it is packed; unpack it with `{program}` first")]
     Packed { path: String, program: &'static str },
     #[error(
+        "{path} is no bill and holds none; give a Cost and Usage Report of AWS or a cost export of Azure, in CSV or Parquet, or Google's billing export, in CSV or JSON with one row a line"
+    )]
+    NoBill { path: String },
+    #[error("{path}: the bill has no column {column}; export it again with all columns")]
+    BillColumn { path: String, column: &'static str },
+    #[error(
+        "{path}: row {row} cannot be read ({why}); copy the file again, as the provider wrote it"
+    )]
+    BillRow { path: String, row: u64, why: &'static str },
+    #[error(
+        "{path}: the bill is in {currency:?}, and price books are in dollars; give a copy with its costs converted and USD as its currency"
+    )]
+    BillCurrency { path: String, currency: String },
+    #[error("{path} is a bill of {found}, and others are of {first}; give those of one provider")]
+    BillsMixed { path: String, found: &'static str, first: &'static str },
+    #[error(
+        "{path}: the bill has more than {max} days of accounts; give fewer months, or only the newest version of each"
+    )]
+    BillTooLong { path: String, max: usize },
+    #[error(
+        "{path}: the bill has no row for object storage; give that of the account that owns the bucket, with all its parts"
+    )]
+    BillWithoutStorage { path: String },
+    #[error(
+        "{path}: the bill has no row for {wanted}, only for other buckets, such as {found:?}; give that of the account that owns the bucket"
+    )]
+    BillBuckets { path: String, wanted: String, found: String },
+    #[error(
+        "the bill is one of {billed}, and {book} has prices of {priced}; choose a book of that provider with --prices"
+    )]
+    BillProvider { billed: &'static str, book: String, priced: String },
+    #[error(
+        "no day can be compared: the bill covers {billed}, and the simulation {computed}; give the bill of those days"
+    )]
+    BillTime { billed: String, computed: String },
+    #[error(
         "{bucket}/{key} ({place}) is {operation}, but this line does not tell the object's size; put it in the column `size`, or bring an inventory that lists it"
     )]
     NoSize { bucket: String, key: String, place: String, operation: &'static str },

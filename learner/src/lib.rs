@@ -11,6 +11,7 @@
 //! lifecycle a provider's own rules -> what they do with a version
 //! guard     all policies side by side, in time order -> decisions within a loss budget
 //! bill      versions and decisions -> what they cost; all policies over a whole log
+//! invoice   a provider's real bill -> how it differs from what was worked out
 //! page      a bill as a page for people
 //! live      a growing log and recorded moves -> savings so far, and what should move next
 //! ```
@@ -18,6 +19,7 @@
 pub mod bill;
 pub mod error;
 pub mod guard;
+pub mod invoice;
 pub mod lifecycle;
 pub mod live;
 pub mod logs;

@@ -57,7 +57,7 @@ pub struct Input {
 
 impl Input {
     /// The part of the beginning that is valid UTF-8.
-    pub(super) fn first_text(&self) -> &str {
+    pub(crate) fn first_text(&self) -> &str {
         let valid = match std::str::from_utf8(&self.beginning) {
             Ok(text) => return text,
             Err(error) => &self.beginning[..error.valid_up_to()],

@@ -16,7 +16,7 @@ use crate::logs::input::{Input, PROGRESS_LINES};
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
 /// How many lines may be above the header.
-const TITLE_LINES_MAX: usize = 20;
+pub const TITLE_LINES_MAX: usize = 20;
 
 /// Why a row cannot be read that has letters of an old encoding.
 pub const NO_TEXT: &str = "it is not UTF-8, as which the table has to be saved";
@@ -66,7 +66,7 @@ impl Header {
     }
 
     /// The place of a column by its name, in any letter case. Databases write `LastModifiedDate` as
-    /// `last_modified_date`.
+    /// `last_modified_date`, and `lineItem/UsageType` as `line_item_usage_type`.
     pub fn column(&self, name: &str) -> Option<usize> {
         self.names.iter().position(|one| letters(one).eq(letters(name)))
     }
@@ -109,7 +109,7 @@ impl Header {
 }
 
 fn letters(name: &str) -> impl Iterator<Item = char> {
-    let letters = name.chars().filter(|letter| !matches!(letter, ' ' | '_' | '-'));
+    let letters = name.chars().filter(|letter| !matches!(letter, ' ' | '_' | '-' | '/' | '.'));
     letters.map(|letter| letter.to_ascii_lowercase())
 }
 
