@@ -13,9 +13,21 @@ use crate::tiers::{add_backend, tier};
 
 const OBJECT_BYTES: usize = 1 << 20;
 
+const SIMULATE: [&str; 4] = ["simulate", "--cluster", "--policies", "stay"];
+
 fn row<'a>(rows: &'a Value, tier: &str) -> &'a Value {
     let mut rows = rows.as_array().expect("a list").iter();
     rows.find(|row| row["tier"] == tier).expect("the tier is listed")
+}
+
+/// Both are asked again if a midnight came between them.
+fn ledger_and_simulation(ask: impl Fn(&[&str]) -> Value) -> (Value, Value) {
+    loop {
+        let both = (ask(&["learner", "run", "--compare"]), ask(&SIMULATE));
+        if both.0["until"] == both.1["until"] {
+            return both;
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,19 +51,12 @@ async fn all_commands_agree_on_what_two_copies_cost_and_where_they_are() {
         tokio::time::sleep(Duration::from_millis(1100)).await;
         ask(&["transition", &url(key), "--to", to, "--wait"]);
     }
-    let simulate = ["simulate", "--cluster", "--policies", "stay"];
     cluster.wait_until("the log and the moves are stored", |cluster| {
-        let simulated = cluster.try_run_cli(1, &simulate).stdout;
+        let simulated = cluster.try_run_cli(1, &SIMULATE).stdout;
         let report: Value = serde_json::from_slice(&simulated).unwrap_or_default();
         report["log"]["transitions"] == 3 && report["log"]["lines"] == 6
     });
-    // Both are asked again if a midnight came between them.
-    let (savings, report) = loop {
-        let both = (ask(&["learner", "run", "--compare"]), ask(&simulate));
-        if both.0["until"] == both.1["until"] {
-            break both;
-        }
-    };
+    let (savings, report) = ledger_and_simulation(ask);
     assert_eq!(report["today"]["total_nanousd"], savings["buckets"][BUCKET]["paid"], "{report}");
     assert_eq!(report["all_hot"]["total_nanousd"], savings["buckets"][BUCKET]["all_hot"]);
     assert!(savings["rules"]["stay"].is_i64() && savings["rules"]["intelligent-tiering"].is_null());
@@ -66,9 +71,30 @@ async fn all_commands_agree_on_what_two_copies_cost_and_where_they_are() {
     let leaving = row(&explained["costs"], "hot")["move_nano_usd"].as_i64();
     assert!(leaving > Some(29_297 + 2 * month + 10_000), "{explained}");
 
-    let other = ask(&[&simulate[..], &["--prices", "aws-eu-west-1"]].concat());
+    let other = ask(&[&SIMULATE[..], &["--prices", "aws-eu-west-1"]].concat());
     assert_eq!(other["today"]["transitions"], 3, "{other}");
     assert_eq!(other["unpriced_classes"], serde_json::json!([]), "{other}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_object_whose_delete_the_log_lacks_is_not_paid_for() {
+    const GONE: &str = "gone, \"for good\"";
+    let folder = tempfile::tempdir().expect("a temporary directory can be made");
+    let options = Options { data_dir: Some(folder.path().join("data")), ..Options::default() };
+    let mut server = Server::start(options.clone());
+    for key in [GONE, "kept, \"ü\""] {
+        write(&server.client(), server.bucket(), key, vec![1; OBJECT_BYTES]).await;
+    }
+    assert!(server.stop().success());
+    let server =
+        Server::start(Options { extra_args: vec!["--no-access-log".to_owned()], ..options });
+    let delete = server.client().delete_object().bucket(server.bucket()).key(GONE);
+    delete.send().await.expect("a DELETE");
+    let ask = |line: &[&str]| on(&server, &[line, &["--json"]].concat()).done().json();
+    ask(&["tier", "prices", "aws-us-east-1", "hot=STANDARD", "cold=GLACIER_IR"]);
+    ask(&["bucket", "tiering", server.bucket()]);
+    let (savings, report) = ledger_and_simulation(ask);
+    assert_eq!(report["today"]["total_nanousd"], savings["buckets"][server.bucket()]["paid"]);
 }
 
 #[test]

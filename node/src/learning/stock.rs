@@ -104,8 +104,16 @@ pub fn inventory(
     Ok(())
 }
 
+/// The bucket and the encoded key of each object in such an inventory.
+pub fn names_in(inventory: &str) -> impl Iterator<Item = (&str, &str)> {
+    inventory.lines().skip(1).filter_map(|line| {
+        let mut fields = line.split(',');
+        fields.next().zip(fields.next())
+    })
+}
+
 /// Encodes a key like S3 inventories do.
-fn url_encoded(key: &str) -> String {
+pub fn url_encoded(key: &str) -> String {
     let mut text = String::with_capacity(key.len());
     for byte in key.bytes() {
         match byte {

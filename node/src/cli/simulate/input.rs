@@ -1,14 +1,15 @@
 //! The log that is simulated: given as files, or fetched from a running cluster first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 use vaultaire_learner::live::terms::COPIES_COUNTED;
+use vaultaire_learner::logs::access::Operation;
 use vaultaire_learner::logs::read_options::ReadLimits;
-use vaultaire_learner::logs::{Log, files};
+use vaultaire_learner::logs::{Log, csv, files};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::Tier;
 use vaultaire_proto::wire::admin;
@@ -19,14 +20,17 @@ use crate::cli::run_command;
 use crate::cli::simulate::to_cli_error;
 use crate::error::Error;
 use crate::grpc::log_files::{ClusterPrices, INVENTORY, MOVES, PRICES, PricedTier};
-use crate::learning::book;
 use crate::learning::moves::RecordedMoves;
+use crate::learning::{book, stock};
 
 const READING: &str = "reading {wide_bar} {bytes}/{total_bytes}, {eta} left";
 
 /// The provider of a cluster's book. Whoever sells the storage, its lifecycle rules cannot move the
 /// objects of a cluster.
 const PROVIDER: &str = "your cluster";
+
+/// It sorts after the parts of the log, so that its lines come last within their second.
+const MISSING_DELETES: &str = "missing-deletes.csv";
 
 /// The files to read. Dropping it deletes those that were fetched.
 pub struct LogInput {
@@ -35,13 +39,13 @@ pub struct LogInput {
     /// None: the log is not of a cluster, or its node is of a release that tells no more.
     cluster: Option<ClusterPrices>,
     moves: RecordedMoves,
-    _fetched: Option<TempDir>,
+    fetched: Option<TempDir>,
 }
 
 impl LogInput {
     pub fn of_files(log: &Path, inventories: &[PathBuf]) -> Self {
         let (log, inventories) = (log.to_owned(), inventories.to_vec());
-        Self { log, inventories, cluster: None, moves: RecordedMoves::default(), _fetched: None }
+        Self { log, inventories, cluster: None, moves: RecordedMoves::default(), fetched: None }
     }
 
     pub fn of_cluster(target: &Target) -> Result<Self, Error> {
@@ -61,7 +65,7 @@ impl LogInput {
                 "warning: the release of that node does not tell this one its prices, nor where objects are: all are taken to be in the hot tier",
             );
         }
-        Ok(Self { log, inventories, cluster, moves, _fetched: Some(folder) })
+        Ok(Self { log, inventories, cluster, moves, fetched: Some(folder) })
     }
 
     /// The cluster's tiers at its own prices, with all copies. None: the log is not of a cluster, or
@@ -99,20 +103,58 @@ impl LogInput {
             }
         });
         let classes: BTreeMap<&str, String> = classes.collect();
-        let moves = self.moves.all().filter_map(|(at_s, name, tier)| match classes.get(tier) {
-            Some(class) => Some((at_s, name, class.as_str())),
+        let class = |tier| match classes.get(tier) {
+            Some(class) => Some(class.as_str()),
             // As in the cluster's ledger, an object is charged as where it was before.
-            None if is_own => None,
-            None => Some((at_s, name, tier)),
-        });
-        let bar = output.bar(READING, files::size_bytes(&self.log).map_err(to_cli_error)?);
-        let (limits, progress) = (ReadLimits::default(), |read| bar.set_position(read));
-        let log = files::read_with_moves(limits, &self.log, &self.inventories, moves, progress);
-        bar.finish_and_clear();
-        let mut log = log.map_err(to_cli_error)?;
+            None => (!is_own).then_some(tier),
+        };
+        let read = || {
+            let moves = self.moves.all();
+            let moves = moves.filter_map(|(at_s, name, tier)| Some((at_s, name, class(tier)?)));
+            let bar = output.bar(READING, files::size_bytes(&self.log).map_err(to_cli_error)?);
+            let (limits, progress) = (ReadLimits::default(), |read| bar.set_position(read));
+            let log = files::read_with_moves(limits, &self.log, &self.inventories, moves, progress);
+            bar.finish_and_clear();
+            log.map_err(to_cli_error)
+        };
+        let mut log = read()?;
+        if self.add_missing_deletes(&log)? {
+            drop(log);
+            log = read()?;
+        }
         // A cluster pays for its objects until now, however long ago the last access was.
         log.last_s = log.last_s.max(self.cluster.as_ref().map_or(0, |cluster| cluster.now_s));
         Ok(log)
+    }
+
+    /// Lifecycle rules delete objects without a line in a cluster's log, and a crash loses lines. As
+    /// in the ledger, what the inventory lacks ends after its last access or move. Returns whether
+    /// the log has got such lines.
+    fn add_missing_deletes(&self, log: &Log) -> Result<bool, Error> {
+        let Some(folder) = &self.fetched else { return Ok(false) };
+        let inventory = read_if_sent(&folder.path().join(INVENTORY))?.unwrap_or_default();
+        let listed: HashSet<(&str, &str)> = stock::names_in(&inventory).collect();
+        let (mut deletes, mut objects) = (Vec::new(), log.accesses.whole().objects());
+        while let Some(accesses) = objects.next_object().map_err(to_cli_error)? {
+            let last = accesses.last().filter(|last| last.operation != Operation::Delete);
+            let Some(last) = last else { continue };
+            let (bucket, key) = (log.names.bucket(last.object), log.names.key(last.object));
+            if !listed.contains(&(bucket, &stock::url_encoded(key))) {
+                let moved = self.moves.of(bucket, key).iter().map(|(at_s, _)| at_s + 1);
+                deletes.push((moved.fold(last.at_s(), u64::max), bucket, key));
+            }
+        }
+        if deletes.is_empty() {
+            return Ok(false);
+        }
+        deletes.sort_unstable();
+        let lines = deletes.iter().map(|(at_s, bucket, key)| {
+            format!("{at_s},{bucket},\"{}\",DELETE,,\n", key.replace('"', "\"\""))
+        });
+        let text = format!("{}\n{}", csv::HEADER, lines.collect::<String>());
+        let path = self.log.join(MISSING_DELETES);
+        fs::write(&path, text).map_err(|source| Error::file("write", &path, source))?;
+        Ok(true)
     }
 }
 
