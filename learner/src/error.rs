@@ -158,10 +158,20 @@ pub enum Error {
         "all of the log is held out: {class} is never tuned on; name other classes too, or do not exclude what is held out"
     )]
     AllHeldOut { class: &'static str },
+    #[error("this is no lifecycle configuration ({why}); write one with `{command}`")]
+    Lifecycle { why: String, command: String },
+    #[error("{book} has the prices of {provider}, which moves no objects by lifecycle rules")]
+    NoRules { book: String, provider: String },
     #[error(
-        "this is no lifecycle configuration ({why}); write one with `aws s3api get-bucket-lifecycle-configuration --bucket BUCKET`"
+        "--lifecycle is the configuration of one bucket, and the log or the inventory has {buckets}: bring only what is of that bucket, or a file with a configuration under the name of each"
     )]
-    Lifecycle { why: String },
+    RulesOfOne { buckets: usize },
+    #[error("the inventory is empty: it lists no object")]
+    NothingListed,
+    #[error(
+        "at least {objects} objects are listed twice; give only the newest inventory of each bucket"
+    )]
+    ListedTwice { objects: u64 },
     #[error("what was found cannot be written: {source}; is there room for it?")]
     Unwritten { source: io::Error },
     #[error(

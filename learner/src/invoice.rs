@@ -33,8 +33,8 @@ use vaultaire_proto::prices::Book;
 use crate::bill::pricing::ChargeKind;
 use crate::error::Error;
 use crate::invoice::sums::{Day, Reports};
+use crate::lifecycle::provider::Provider;
 use crate::logs::folders;
-use crate::logs::listings::Provider;
 
 /// What a provider charged for object storage.
 #[derive(Debug)]

@@ -9,13 +9,15 @@
 //! planner   a forecast and prices -> the best tier, in integer arithmetic
 //! policies  a version, step by step -> decisions       optimum   a whole version -> decisions
 //! lifecycle a provider's own rules -> what they do with a version
-//! guard     all policies side by side, in time order -> decisions within a loss budget
+//! advice    a log or an inventory -> what is paid today, the rules to set, and one list to act on
+//! guard     the planner's moves in time order -> those that a cluster's budget covers
 //! bill      versions and decisions -> what they cost; all policies over a whole log
 //! invoice   a provider's real bill -> how it differs from what was worked out
 //! page      a bill as a page for people
 //! live      a growing log and recorded moves -> savings so far, and what should move next
 //! ```
 
+pub mod advice;
 pub mod bill;
 pub mod error;
 pub mod guard;

@@ -1,5 +1,5 @@
 //! Lifecycle rules, which a provider carries out by itself: objects of some age, counted from their
-//! creation, move to a colder tier, whether they are read or not.
+//! creation, move to a colder tier or expire, whether they are read or not.
 //!
 //! The rules are those of S3 (Amazon S3 User Guide, "Transitioning objects using Amazon S3
 //! Lifecycle" and "How S3 Lifecycle interacts with other bucket configurations"): an age is rounded
@@ -8,17 +8,15 @@
 //!
 //! ```text
 //! mod       rules, and what they do with a version       provider   who carries them out, and how
-//! folders   what rules can tell apart                    advice     the rules that save most
-//! file      the rules that a bucket has                  table      what folders cost and save
-//! json      the best rules for command lines             terraform  the same for Terraform
+//! file      the rules that buckets have                  commands   what fetches and sets them
+//! change    the rules to add and to drop                 json, terraform   the files that do so
 //! ```
 
-pub mod advice;
+pub mod change;
+pub mod commands;
 pub mod file;
-pub mod folders;
 pub mod json;
 pub mod provider;
-pub mod table;
 pub mod terraform;
 
 use vaultaire_proto::prices::Book;
@@ -51,28 +49,49 @@ pub struct Rule {
     pub larger_than: Option<u64>,
     pub smaller_than: Option<u64>,
     pub transitions: Vec<Transition>,
+    /// The age at which objects are deleted.
+    pub expires_days: Option<u32>,
+    /// Its place among the rules of its file.
+    pub origin: usize,
 }
 
 /// All rules of a bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lifecycle {
     pub rules: Vec<Rule>,
+    /// Objects below the provider's minimum move to archives all the same. Amazon does so where the
+    /// rules were not changed since September 2024.
+    pub archives_small: bool,
 }
 
 impl Rule {
-    pub fn applies_to(&self, key: &str, size_bytes: u64, bytes_min: u64) -> bool {
-        let is_named = self.larger_than.is_some() || self.smaller_than.is_some();
+    /// Whether its prefix and its own sizes admit an object.
+    pub fn admits(&self, key: &str, size_bytes: u64) -> bool {
         key.starts_with(&self.prefix)
             && self.larger_than.is_none_or(|limit| size_bytes > limit)
             && self.smaller_than.is_none_or(|limit| size_bytes < limit)
-            && (is_named || size_bytes >= bytes_min)
+    }
+
+    /// Its transitions for an object that it admits.
+    pub fn transitions_for(
+        &self,
+        book: &Book,
+        size_bytes: u64,
+        archives_small: bool,
+    ) -> impl Iterator<Item = Transition> {
+        let names_sizes = self.larger_than.is_some() || self.smaller_than.is_some();
+        let moves = names_sizes || size_bytes >= bytes_min(book);
+        let is_made = move |transition: &Transition| {
+            moves || (archives_small && book.tiers[transition.tier].restore.is_some())
+        };
+        self.transitions.iter().copied().filter(is_made)
     }
 }
 
 impl Lifecycle {
     /// The same transitions for all objects.
     pub fn of_all(transitions: Vec<Transition>) -> Self {
-        Self { rules: vec![Rule { transitions, ..Rule::default() }] }
+        Self { rules: vec![Rule { transitions, ..Rule::default() }], archives_small: false }
     }
 
     /// The rule called [`NAME`], with the tiers that objects may use.
@@ -82,34 +101,51 @@ impl Lifecycle {
         Self::of_all(transitions.map(|(days, tier)| Transition { days, tier }).collect())
     }
 
-    /// What happens to an object: it begins in the hot tier or where it was, and moves.
-    pub fn steps(&self, book: &Book, life: &Life, key: &str) -> Vec<TierStep> {
-        let bytes_min = bytes_min(book);
-        let rules = self.rules.iter();
-        let rules = rules.filter(|rule| rule.applies_to(key, life.size_bytes, bytes_min));
-        let due = rules.flat_map(|rule| &rule.transitions);
-        let mut due: Vec<TierStep> = due
-            .map(|transition| TierStep {
-                at_s: due_s(life, transition.days),
-                tier: transition.tier,
-            })
-            .filter(|step| step.at_s < life.until_s)
-            .collect();
-        due.sort_by_key(|step| step.at_s);
-        let mut tier = life.present.unwrap_or(book.hot);
-        let put = life.is_new.then_some(TierStep { at_s: life.from_s, tier });
-        let mut steps: Vec<TierStep> = put.into_iter().collect();
-        for at_once in due.chunk_by(|one, next| one.at_s == next.at_s) {
-            let from = tier;
-            for step in at_once.iter().filter(|step| step.tier != book.hot) {
-                if is_colder(&book.tiers[tier], &book.tiers[step.tier]) {
-                    tier = step.tier;
-                }
-            }
-            steps.extend((tier != from).then_some(TierStep { at_s: at_once[0].at_s, tier }));
-        }
-        steps
+    /// The places of the rules that admit an object.
+    pub fn admitting(&self, key: &str, size_bytes: u64) -> impl Iterator<Item = usize> {
+        (0..self.rules.len()).filter(move |place| self.rules[*place].admits(key, size_bytes))
     }
+
+    /// All transitions that the rules have for an object, by age.
+    pub fn transitions(&self, book: &Book, key: &str, size_bytes: u64) -> Vec<Transition> {
+        let rules = self.rules.iter().filter(|rule| rule.admits(key, size_bytes));
+        let all =
+            rules.flat_map(|rule| rule.transitions_for(book, size_bytes, self.archives_small));
+        let mut all: Vec<Transition> = all.collect();
+        all.sort_unstable();
+        all
+    }
+
+    pub fn expires_days(&self, key: &str, size_bytes: u64) -> Option<u32> {
+        let rules = self.rules.iter().filter(|rule| rule.admits(key, size_bytes));
+        rules.filter_map(|rule| rule.expires_days).min()
+    }
+
+    /// What happens to an object if the rules come into force when its life begins: it is in the hot
+    /// tier or where it was, and moves. Older objects move at the first midnight.
+    pub fn steps(&self, book: &Book, life: &Life, key: &str) -> Vec<TierStep> {
+        let tier = life.present.unwrap_or(book.hot);
+        let due = self.transitions(book, key, life.size_bytes).into_iter().map(|transition| {
+            let at_s = due_s(life.created_s, transition.days).max(end_of_day(life.from_s));
+            TierStep { at_s, tier: transition.tier }
+        });
+        let put = life.is_new.then_some(TierStep { at_s: life.from_s, tier });
+        let moves = descent(book, tier, due.filter(|step| step.at_s < life.until_s));
+        put.into_iter().chain(moves).collect()
+    }
+}
+
+/// The steps that an object in `tier` makes of those that are due, which come in time order.
+pub fn descent(book: &Book, tier: usize, due: impl Iterator<Item = TierStep>) -> Vec<TierStep> {
+    let mut steps: Vec<TierStep> = Vec::new();
+    for step in due.filter(|step| step.tier != book.hot) {
+        let here = steps.last().map_or(tier, |last| last.tier);
+        if is_colder(&book.tiers[here], &book.tiers[step.tier]) {
+            steps.pop_if(|last| last.at_s == step.at_s);
+            steps.push(step);
+        }
+    }
+    steps
 }
 
 /// Smaller objects stay where they are. Where no provider moves them, the most common minimum holds.
@@ -117,10 +153,9 @@ pub fn bytes_min(book: &Book) -> u64 {
     Provider::of(book).unwrap_or(Provider::Amazon).bytes_min()
 }
 
-/// The midnight at which an object has reached an age. Older objects move when the rules begin.
-fn due_s(life: &Life, days: u32) -> u64 {
-    let aged_s = (life.created_s + u64::from(days) * DAY_S).next_multiple_of(DAY_S);
-    aged_s.max(end_of_day(life.from_s))
+/// The midnight at which an object has reached an age.
+pub fn due_s(created_s: u64, days: u32) -> u64 {
+    (created_s + u64::from(days) * DAY_S).next_multiple_of(DAY_S).max(end_of_day(created_s))
 }
 
 #[cfg(test)]

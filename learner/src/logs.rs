@@ -10,7 +10,8 @@
 //! inventory             an inventory or a listing -> stored objects, some of which the log may not contain
 //! parquet               a Parquet file -> rows of text
 //! builder, names        accesses of all files -> a log
-//! duplicates            requests that are told twice
+//! duplicates, copies    requests that are told twice; files that are there twice
+//! requests              what is paid for besides accesses: lists, parts of uploads
 //! stored, sizes         inventory objects and missing sizes; ranges: range requests -> one read
 //! classes               the storage class that each object is in, and when it changed
 //! access, accesses      one access; all of a log, in memory or in a temporary file
@@ -26,6 +27,7 @@ pub mod builder;
 pub mod classes;
 pub mod cloudtrail;
 pub mod cloudwatch;
+pub mod copies;
 pub mod csv;
 pub mod duplicates;
 pub mod encodings;
@@ -48,6 +50,7 @@ pub mod ranges;
 pub mod read_options;
 pub mod read_stats;
 pub mod reasons;
+pub mod requests;
 pub mod s3;
 pub mod sizes;
 pub mod stored;
@@ -60,6 +63,7 @@ mod tests;
 use crate::logs::accesses::Accesses;
 use crate::logs::classes::StorageClasses;
 use crate::logs::read_stats::ReadStats;
+use crate::logs::requests::OtherRequests;
 
 /// The latest time accepted, in 2106. Larger numbers are taken for milliseconds.
 pub const TIME_MAX_S: u64 = u32::MAX as u64;
@@ -103,6 +107,9 @@ pub struct Log {
     /// By object, then by time, then in the order of files and lines.
     pub accesses: Accesses,
     pub classes: StorageClasses,
+    pub requests: OtherRequests,
+    /// Objects from before the log of which it tells nothing but their deletion, not even a size.
+    pub vanished: Vec<u32>,
     pub first_s: u64,
     pub last_s: u64,
     pub stats: ReadStats,
@@ -114,19 +121,6 @@ impl Log {
     /// The storage class in which an inventory lists an object. None: no inventory tells it.
     pub fn storage_class(&self, object: u32) -> Option<&str> {
         self.classes.listed(object)
-    }
-
-    /// The storage class that an object is in at a time, and each later one with the time from which
-    /// it holds. They have the names that AWS and the price books use, so that the tier of a class is
-    /// `book.tier(name)`. None: nothing tells the class, which is then the provider's default.
-    ///
-    /// Ask with the beginning of a version, and leave out what comes after its end.
-    pub fn storage_classes(
-        &self,
-        object: u32,
-        from_s: u64,
-    ) -> impl Iterator<Item = (u64, Option<&str>)> {
-        self.classes.since(object, from_s)
     }
 
     /// The file and line of an access, for messages.

@@ -31,10 +31,6 @@ impl Policy for Stay {
     fn decide(&self, view: ObjectView<'_>) -> usize {
         view.tier
     }
-
-    fn returns_cold_objects(&self) -> bool {
-        false
-    }
 }
 
 /// What a policy may learn from. It must use only what lies before each decision.
@@ -78,10 +74,15 @@ pub fn in_words(name: &str) -> &'static str {
             "Predicts the next read of each object, and moves it to where it costs least until then."
         }
         guard::NAME => {
-            "Follows the policy learned or a cheaper one, but never risks more than a budget."
+            "Is what a Vaultaire cluster does: the moves of learned, as far as a budget covers their risk."
         }
         _ => "",
     }
+}
+
+/// Whether a policy takes a cluster to carry it out, and not only the provider.
+pub fn needs_vaultaire(name: &str) -> bool {
+    NAMES.contains(&name) && !["stay", lifecycle::NAME, "intelligent-tiering"].contains(&name)
 }
 
 /// Whether this policy needs forecasts.
@@ -89,7 +90,7 @@ pub fn needs_forecasts(name: &str) -> bool {
     name == learned::NAME || name == guard::NAME
 }
 
-/// Creates a policy. None for `guarded`, which follows one of the others, and for what the provider
+/// Creates a policy. None for `guarded`, which needs all objects at once, and for what the provider
 /// does by itself, which decides nothing.
 pub fn by_name(name: &str, world: PolicyContext<'_>) -> Result<Option<Box<dyn Policy>>, Error> {
     let PolicyContext { log, book, window, allowed } = world;

@@ -1,7 +1,7 @@
 //! Tests of whole logs: errors, warnings, and what must hold for every result.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod old_objects;
+pub mod old_objects;
 mod provided;
 mod today;
 
@@ -12,6 +12,7 @@ use std::num::NonZeroUsize;
 use std::path::Path;
 
 use proptest::prelude::*;
+use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::prices::{Book, books};
@@ -48,7 +49,9 @@ pub fn read(lines: &str) -> Log {
 }
 
 fn options() -> Options {
-    Options { threads: NonZeroUsize::new(3).unwrap(), ..Options::default() }
+    // The default budget follows from the whole log, so that a longer one would change earlier decisions.
+    let budget = Some(NanoUsd(100_000_000));
+    Options { threads: NonZeroUsize::new(3).unwrap(), budget, ..Options::default() }
 }
 
 const KEEP: RecordingOptions<'_> = RecordingOptions { decisions: true, records: None };
@@ -127,7 +130,8 @@ fn what_was_not_seen_written_was_there_when_the_log_began() {
     assert!(!found[1].is_new && !found[2].is_new);
     assert_eq!((found[1].from_s, found[1].until_s, found[1].size_bytes), (100, DAY_S, 5));
     assert_eq!((found[2].from_s, found[2].until_s, found[2].size_bytes), (100, 300, 9));
-    let log = read("200,b,k,GET,,3\n");
+    assert_eq!(lives(&read("200,b,k,GET,,3\n"), None)[0].size_bytes, 3, "what was sent stands in");
+    let log = read("200,b,k,GET,,\n");
     let window = Window::of(&log, None).unwrap();
     let error =
         history::lives(&log, window.until_s, &log.accesses.to_vec()).unwrap_err().to_string();
@@ -265,7 +269,7 @@ fn assert_sums(report: &Report) {
         assert_eq!(bill.total_nanousd, bill.by_bucket.values().sum::<i128>());
         assert_eq!(bill.total_nanousd, bill.by_day.values().sum::<i128>());
     }
-    assert_eq!(report.policies["stay"], report.all_hot);
+    assert_eq!(Bill { owed_nanousd: 0, ..report.policies["stay"].clone() }, report.all_hot);
 }
 
 /// Prices objects that grow cold, and others that do not, with every built-in price book.
@@ -365,8 +369,8 @@ proptest! {
             }
             let bill = Bill::of(&ledger, &log.names).unwrap();
             let expected = report.policies.get(*name).unwrap_or(&report.optimum);
-            // The guard's own figures are not in the ledger.
-            let bill = Bill { guard: expected.guard.clone(), ..bill };
+            // The guard's own figures and what is owed are in no line of the ledger.
+            let bill = Bill { guard: expected.guard.clone(), owed_nanousd: expected.owed_nanousd, ..bill };
             prop_assert_eq!(&bill, expected, "{}", name);
         }
     }

@@ -137,7 +137,7 @@ enum Command {
     /// Plan now where objects should be, and tell what that saves.
     Learner(savings::LearnerArgs),
     /// Show what an access log would have cost under each policy, and at best.
-    Simulate(simulate::Args),
+    Simulate(Box<simulate::args::Args>),
     /// Tell where an object is and why; or repeat decisions of a simulation from their records.
     Explain(explain::Args),
     /// Generate an access log of known kinds of workload.

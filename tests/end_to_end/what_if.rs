@@ -41,7 +41,7 @@ fn a_log_is_simulated_and_its_decisions_are_written() {
     let found =
         json(&["simulate", "--log", &log, "--json", "--decisions", &decisions, "--report", &page]);
     let page = fs::read_to_string(page).expect("it was written");
-    assert!(page.contains("<h1>What would you save?</h1>") && page.contains("<svg"), "{page}");
+    assert!(page.contains("<h2>What to do</h2>") && page.contains("<svg"), "{page}");
     let guarded = &found["policies"]["guarded"];
     for told in ["budget_nanousd", "excess_nanousd", "switching_nanousd"] {
         assert!(guarded[told].is_object(), "{told}: {guarded}");
@@ -150,7 +150,12 @@ fn a_book_that_is_shown_is_a_book_that_is_read() {
     let own = own.display().to_string();
     let shown = run(vaultaire(&["prices", "show", "builtin"])).stdout;
     fs::write(&own, &shown).expect("the folder takes files");
-    let by = |book: &str| json(&["simulate", "--log", &log, "--json", "--prices", book]);
+    let by = |book: &str| {
+        let mut found = json(&["simulate", "--log", &log, "--json", "--prices", book]);
+        // Their commands repeat how the book was named.
+        found["actions"].take();
+        found
+    };
     assert_eq!(by(&own), by("builtin"));
     let differences =
         || json(&["prices", "diff", "builtin", &own, "--json"])["differences"].clone();
@@ -231,7 +236,7 @@ fn savings_are_against_today_and_come_with_rules() {
     let written = &written["Rules"];
     // One rule does for the bucket, as none moves a film out of its archive.
     assert_eq!(written[0]["Filter"]["Prefix"], "", "{written}");
-    assert_eq!(written[0]["Transitions"][0]["StorageClass"], "GLACIER_IR", "{written}");
+    assert_eq!(written[0]["Transitions"][0]["StorageClass"], "INTELLIGENT_TIERING", "{written}");
     assert!(texts(written, "ID").contains(&"uploads"), "{written}");
     let written = fs::read_to_string(&folders).expect("it was written");
     assert!(
@@ -244,8 +249,8 @@ fn savings_are_against_today_and_come_with_rules() {
     let rows = "Bucket,Key,IsLatest,Size,LastModifiedDate\n".to_owned() + &row(true) + &row(false);
     fs::write(&versions, rows).expect("the folder takes files");
     let text = run(vaultaire(&[&line[..], &["--inventory", &versions]].concat())).done().stdout;
-    assert!(text.contains("1 former versions (931.3 GiB) cost $21.42 a month"), "{text}");
-    for told in ["today costs", "A MONTH", "A YEAR", "photos/old/", "GLACIER_IR at once"] {
+    assert!(text.contains("1 former versions (931.3 GiB): $21.42 a month"), "{text}");
+    for told in ["today costs", "A YEAR", "--keep-versions 30", "INTELLIGENT_TIERING at once"] {
         assert!(text.contains(told), "{told}: {text}");
     }
     refused(&[&line[..], &["--rules", &file("rules.txt")]].concat(), 2, "has to end in .json");
@@ -274,6 +279,28 @@ fn savings_are_against_today_and_come_with_rules() {
     run(vaultaire(&[&line[..], &["--rules", &terraform]].concat())).done();
     let written = fs::read_to_string(&terraform).expect("it was written");
     assert!(written.contains("aws_s3_bucket_lifecycle_configuration"), "{written}");
+}
+
+/// A month in which 100 GiB cost $2.30, and a bill that has half as much again.
+#[test]
+fn the_real_bill_stands_beside_today() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = |name: &str, text: &str| {
+        let path = folder.path().join(name);
+        fs::write(&path, text).expect("the folder takes files");
+        path.display().to_string()
+    };
+    let log = "timestamp,bucket,key,operation,size,bytes\n2026-01-01,b,k,GET,107374182400,1\n2026-01-31T12:00:00Z,b,k,GET,,1\n";
+    let bill = "lineItem/LineItemType,lineItem/ProductCode,lineItem/UsageType,lineItem/Operation,lineItem/UsageStartDate,lineItem/UsageEndDate,lineItem/UsageAmount,lineItem/UnblendedCost,lineItem/CurrencyCode\n\
+        Usage,AmazonS3,TimedStorage-ByteHrs,StandardStorage,2026-01-01T00:00:00Z,2026-02-01T00:00:00Z,150,3.45,USD\n";
+    let (log, bill) = (file("log.csv", log), file("bill.csv", bill));
+    let line = ["simulate", "--log", &log, "--bill", &bill, "--policies", "none"];
+    let storage = &json(&[&line[..], &["--json"]].concat())["bill"]["lines"][0];
+    assert_eq!(storage["billed_nanousd"], 3_450_000_000_u64, "{storage}");
+    assert_eq!(storage["computed_nanousd"], 2_300_000_000_u64, "{storage}");
+    let text = run(vaultaire(&line)).done().stdout;
+    let why = storage["why"].as_str().expect("the difference is explained");
+    assert!(text.contains("Beside the real bill") && text.contains(why), "{text}");
 }
 
 #[test]

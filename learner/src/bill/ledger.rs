@@ -39,7 +39,10 @@ pub struct Ledger<'a> {
     bucket: u32,
     accounts: BTreeMap<(u32, usize, ChargeKind), ChargeHistory>,
     pub transitions: u64,
-    pub restores: u64,
+    /// How many restores there were in each tier.
+    pub restores: BTreeMap<usize, u64>,
+    /// The rest of the minimum stays at the end, which is in no line.
+    pub owed: ExactAmount,
 }
 
 /// One kind of charge in one tier of one bucket on one day.
@@ -62,7 +65,8 @@ impl<'a> Ledger<'a> {
             bucket: 0,
             accounts: BTreeMap::new(),
             transitions: 0,
-            restores: 0,
+            restores: BTreeMap::new(),
+            owed: ExactAmount::ZERO,
         }
     }
 
@@ -72,9 +76,16 @@ impl<'a> Ledger<'a> {
         self
     }
 
+    pub fn owe(&mut self, amount: ExactAmount) {
+        self.owed += amount;
+    }
+
     pub fn merge(&mut self, other: Self) {
         self.transitions += other.transitions;
-        self.restores += other.restores;
+        self.owed += other.owed;
+        for (tier, count) in other.restores {
+            *self.restores.entry(tier).or_default() += count;
+        }
         for (index, theirs) in other.accounts {
             self.accounts.entry(index).or_default().merge(theirs);
         }
@@ -167,7 +178,9 @@ impl Meter for Ledger<'_> {
     }
 
     fn charge_rent(&mut self, kind: ChargeKind, tier: usize, time: Range<u64>, tick: ExactAmount) {
-        self.restores += u64::from(kind == ChargeKind::RestoreCopy);
+        if kind == ChargeKind::RestoreCopy {
+            *self.restores.entry(tier).or_default() += 1;
+        }
         // A restored copy may outlive the window but is paid for within it.
         let end_s = (self.first_day + self.days as u64) * DAY_S;
         if time.end > end_s {

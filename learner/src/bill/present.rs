@@ -1,15 +1,21 @@
-//! Where objects are today, in the tiers of a price book, as far as an inventory tells it.
+//! Where objects are today and how they came there, in the tiers of a price book. Three things tell
+//! it: the moves in the log, the rules that the bucket has, and an inventory with its date.
 
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::prices::exact::ExactAmount;
+use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::pricing::TierStep;
-use crate::error::Error;
+use crate::bill::pricing::{TierStep, is_colder};
+use crate::lifecycle::file::LifecycleFile;
+use crate::lifecycle::{Lifecycle, descent, due_s};
 use crate::logs::Log;
 use crate::objects::history::Life;
+use crate::objects::points::end_of_day;
 
 /// The class that is priced in place of one that the book lacks. Both are read and charged alike.
 const ALIKE: [(&str, &str); 1] = [("ONEZONE_IA", "STANDARD_IA")];
+
+/// Providers carry out a rule up to this long after its midnight, and list objects as late.
+const RULES_LATE_S: u64 = 2 * DAY_S;
 
 /// A storage class that the price book lacks.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -20,95 +26,178 @@ pub struct UnpricedClass {
     pub priced_as: String,
 }
 
-/// Former versions that an inventory lists. They are paid for, and no policy moves them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
-pub struct FormerVersions {
-    pub versions: u64,
-    pub bytes: u64,
-    pub month_nanousd: i128,
-}
-
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Present<'a> {
     log: &'a Log,
     book: &'a Book,
+    /// The rules of each bucket of the log.
+    pub rules: Vec<Lifecycle>,
+}
+
+/// The tier that a version was written to, and its moves since, also those before the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Course {
+    pub uploaded: usize,
+    moves: Vec<TierStep>,
+}
+
+impl Course {
+    pub fn tier_at(&self, at_s: u64) -> usize {
+        self.moves.iter().rfind(|step| step.at_s <= at_s).map_or(self.uploaded, |step| step.tier)
+    }
+
+    /// The steps by which a part of the version is charged. For one from before they begin with its
+    /// last move before that part.
+    pub fn steps(&self, life: &Life) -> Vec<TierStep> {
+        let (before, after) =
+            self.moves.split_at(self.moves.partition_point(|step| step.at_s <= life.from_s));
+        let first = match life.is_new {
+            true => Some(TierStep { at_s: life.from_s, tier: self.tier_at(life.from_s) }),
+            false => before.last().copied().filter(|step| step.at_s < life.from_s),
+        };
+        first.into_iter().chain(after.iter().copied()).collect()
+    }
 }
 
 impl<'a> Present<'a> {
-    pub fn new(log: &'a Log, book: &'a Book) -> Self {
-        Self { log, book }
+    pub fn new(log: &'a Log, book: &'a Book, file: &LifecycleFile) -> Self {
+        let rules = log.names.buckets.iter().map(|bucket| file.of_bucket(bucket)).collect();
+        Self { log, book, rules }
     }
 
-    /// Sets the tier that each version of an object is in when it is charged from `from_s` on.
-    pub fn place(&self, lives: &mut [Life], from_s: u64) {
-        for life in lives {
-            let (_, tier) = self.tiers(life.object, life.from_s.max(from_s)).next().unzip();
-            life.present = tier.filter(|tier| *tier != self.book.hot);
+    pub fn rules_of(&self, object: u32) -> &Lifecycle {
+        &self.rules[self.log.names.bucket_of(object) as usize]
+    }
+
+    /// Ends the versions of an object that expire, sets the tier that each is in when it is charged
+    /// from `from_s` on, and returns their courses.
+    pub fn place(&self, lives: &mut [Life], from_s: u64) -> Vec<Course> {
+        let listed_s = self.log.classes.listed_s.unwrap_or(self.log.classes.written_last_s);
+        let listed = lives.iter().rposition(|life| life.created_s <= listed_s);
+        let listed = listed.unwrap_or(lives.len().saturating_sub(1));
+        let place = |(version, life): (usize, &mut Life)| {
+            let is_listed = version == listed && self.log.storage_class(life.object).is_some();
+            let listed_s = is_listed.then_some(listed_s);
+            self.expire(life, listed_s);
+            let course = self.course(life, listed_s);
+            let tier = course.tier_at(life.from_s.max(from_s));
+            life.present = (tier != self.book.hot).then_some(tier);
+            course
+        };
+        lives.iter_mut().enumerate().map(place).collect()
+    }
+
+    /// Most logs do not tell what a rule deletes. What was read or listed later has lived that long.
+    fn expire(&self, life: &mut Life, listed_s: Option<u64>) {
+        let key = self.log.names.key(life.object);
+        let Some(days) = self.rules_of(life.object).expires_days(key, life.size_bytes) else {
+            return;
+        };
+        let read_s = life.reads.last().map(|read| read.at_s);
+        let seen_s = read_s.max(listed_s).unwrap_or(0).max(self.log.first_s);
+        let ends_s = due_s(life.created_s, days).max(end_of_day(seen_s));
+        if ends_s < life.until_s {
+            (life.until_s, life.has_ended) = (ends_s, true);
         }
     }
 
-    /// The tier of an object at a time, and each later one with its time.
-    fn tiers(&self, object: u32, from_s: u64) -> impl Iterator<Item = (u64, usize)> {
-        let classes = self.log.storage_classes(object, from_s);
-        let tier = move |class: Option<&str>| class.map_or(self.book.hot, |class| self.tier(class));
-        classes.map(move |(at_s, class)| (at_s, tier(class)))
-    }
-
-    /// The tier of a class, or the one that is most like it.
-    fn tier(&self, class: &str) -> usize {
-        let alike = || ALIKE.iter().find(|(name, _)| *name == class).map(|(_, alike)| *alike);
-        let tier = self.book.tier(class).or_else(|| self.book.tier(alike()?));
-        tier.unwrap_or(self.book.hot)
-    }
-
-    /// What happens to a version today: it stays where it is, or moves as the log tells.
-    pub fn steps(&self, life: &Life) -> Vec<TierStep> {
-        let mut steps: Vec<TierStep> = Vec::new();
-        let mut tier = None;
-        let tiers =
-            self.tiers(life.object, life.from_s).take_while(|(at_s, _)| *at_s < life.until_s);
-        for (at_s, next) in tiers {
-            // An object from before is in its first tier already.
-            if tier != Some(next) && (tier.is_some() || life.is_new) {
-                steps.push(TierStep { at_s, tier: next });
+    /// `listed_s` is when an inventory listed this version, at the earliest.
+    fn course(&self, life: &Life, listed_s: Option<u64>) -> Course {
+        let (book, log) = (self.book, self.log);
+        let transitions = self.rules_of(life.object).transitions(
+            book,
+            log.names.key(life.object),
+            life.size_bytes,
+        );
+        let due = transitions
+            .iter()
+            .map(|one| TierStep { at_s: due_s(life.created_s, one.days), tier: one.tier });
+        let due: Vec<TierStep> = due.collect();
+        let told = || {
+            log.classes
+                .moves(life.object)
+                .map(|(at_s, class)| TierStep { at_s, tier: tier_of(book, class) })
+        };
+        let listed = log.storage_class(life.object).map(|class| tier_of(book, class));
+        let is_moved_there = |tier: usize| {
+            let dated_s = log.classes.listed_s.filter(|_| listed_s.is_some());
+            let is_in_time =
+                |step: &TierStep| dated_s.is_none_or(|at_s| step.at_s <= at_s + RULES_LATE_S);
+            told().any(|step| step.tier == tier)
+                || due.iter().any(|step| step.tier == tier && is_in_time(step))
+        };
+        // If nothing moves objects to the class of the inventory, they are written there.
+        let uploaded = listed.filter(|tier| !is_moved_there(*tier)).unwrap_or(book.hot);
+        // An object that no inventory dates may have moved before the log.
+        let is_first = !life.is_new;
+        let is_own =
+            |step: &TierStep| (is_first || step.at_s >= life.created_s) && step.at_s < life.until_s;
+        let told: Vec<TierStep> = told().filter(is_own).collect();
+        // A rule has not moved the version beyond where it is known to have been later.
+        let is_beyond =
+            |step: &TierStep, tier: usize| is_colder(&book.tiers[tier], &book.tiers[step.tier]);
+        let waits = |step: TierStep| match listed.zip(listed_s) {
+            Some((tier, at_s)) if is_beyond(&step, tier) => {
+                TierStep { at_s: step.at_s.max(end_of_day(at_s)), ..step }
             }
-            tier = Some(next);
-        }
-        steps
+            _ => step,
+        };
+        // A log that tells moves tells all of them.
+        let ruled_until_s = if log.stats.transitions > 0 { log.first_s } else { life.until_s };
+        let is_open = |step: &TierStep| {
+            let is_overtaken = |next: &TierStep| {
+                step.at_s >= next.at_s || step.tier == next.tier || is_beyond(step, next.tier)
+            };
+            let is_later =
+                told.last().is_some_and(|last| step.at_s > last.at_s && is_beyond(step, last.tier));
+            step.at_s < ruled_until_s && (is_later || !told.first().is_some_and(is_overtaken))
+        };
+        let mut ruled: Vec<TierStep> = due.into_iter().map(waits).filter(is_open).collect();
+        ruled.sort_by_key(|step| step.at_s);
+        let mut moves = descent(book, uploaded, ruled.into_iter());
+        moves.extend(told);
+        moves.sort_by_key(|step| step.at_s);
+        let mut tier = uploaded;
+        moves.retain(|step| std::mem::replace(&mut tier, step.tier) != step.tier);
+        Course { uploaded, moves }
     }
 
-    /// What former versions cost in a month, each where it is.
-    pub fn former_versions(&self) -> Result<FormerVersions, Error> {
-        let stats = &self.log.stats.inventory;
-        let classes = stats.former_classes.iter();
-        let month = classes.fold(ExactAmount::ZERO, |sum, (class, bytes)| {
-            sum + self.book.for_bytes(self.book.tiers[self.tier(class)].storage, *bytes)
-        });
-        Ok(FormerVersions {
-            versions: stats.former_versions,
-            bytes: stats.former_bytes,
-            month_nanousd: self.book.rounded(month).ok_or(Error::TooLarge)?.0,
-        })
-    }
-
-    /// The number of objects whose class is known, and all classes that the book lacks.
-    pub fn classes(&self) -> (u64, Vec<UnpricedClass>) {
+    /// The number of objects in each class that an inventory names.
+    pub fn classes(&self) -> Vec<(&'a str, u64)> {
         let mut classes: Vec<(&str, u64)> = Vec::new();
         for object in 0..u32::try_from(self.log.names.objects.len()).unwrap_or(u32::MAX) {
-            let mut known = self.log.storage_classes(object, self.log.last_s);
-            let Some((_, Some(class))) = known.next() else { continue };
+            let moved = self.log.classes.moves(object).last().map(|(_, class)| class);
+            let Some(class) = self.log.storage_class(object).or(moved) else { continue };
             match classes.iter_mut().find(|(name, _)| *name == class) {
                 Some((_, count)) => *count += 1,
                 None => classes.push((class, 1)),
             }
         }
-        let known = classes.iter().map(|(_, count)| count).sum();
-        let lacking = classes.into_iter().filter(|(name, _)| self.book.tier(name).is_none());
-        let unpriced = lacking.map(|(name, objects)| UnpricedClass {
-            name: name.to_owned(),
-            objects,
-            priced_as: self.book.tiers[self.tier(name)].name.clone(),
-        });
-        (known, unpriced.collect())
+        classes
     }
+}
+
+/// The tier of a class, or the one that is most like it.
+pub fn tier_of(book: &Book, class: &str) -> usize {
+    let alike = || ALIKE.iter().find(|(name, _)| *name == class).map(|(_, alike)| *alike);
+    known_tier(book, class).or_else(|| book.tier(alike()?)).unwrap_or(book.hot)
+}
+
+fn known_tier(book: &Book, class: &str) -> Option<usize> {
+    let in_any_case = || book.tiers.iter().position(|tier| tier.name.eq_ignore_ascii_case(class));
+    book.tier(class).or_else(in_any_case)
+}
+
+/// Those of some classes with their numbers of objects that the book lacks.
+pub fn unpriced<'a>(
+    book: &Book,
+    classes: impl Iterator<Item = (&'a str, u64)>,
+) -> Vec<UnpricedClass> {
+    let lacking = classes.filter(|(name, _)| known_tier(book, name).is_none());
+    let unpriced = lacking.map(|(name, objects)| UnpricedClass {
+        name: name.to_owned(),
+        objects,
+        priced_as: book.tiers[tier_of(book, name)].name.clone(),
+    });
+    unpriced.collect()
 }

@@ -100,7 +100,8 @@ pub fn charge_moves(
     charge_from(life.present.unwrap_or(prices.book.hot), mover, prices, life, steps, meter)
 }
 
-/// Charges a version as if it had been in the tier `start` before.
+/// Charges a version as if it had been in the tier `start` before. A step before its beginning is not
+/// charged, but its minimum stay holds.
 pub fn charge_from(
     start: usize,
     mover: Mover,
@@ -115,7 +116,11 @@ pub fn charge_from(
             let tier = steps.next().map_or(prices.book.hot, |step| step.tier);
             TierState::put(prices, life, tier, meter)
         }
-        false => TierState::existing(start, life),
+        false => {
+            let before = std::iter::from_fn(|| steps.next_if(|step| step.at_s < life.from_s));
+            let state = TierState::existing(start, life);
+            before.last().map_or(state, |step| state.since(prices, step))
+        }
     };
     state.mover = mover;
     for read in &life.reads {
@@ -128,7 +133,7 @@ pub fn charge_from(
         state.move_to(prices, step, meter);
     }
     state.end(prices, meter);
-    if life.has_ended { ExactAmount::ZERO } else { state.early_delete_fee(prices) }
+    state.owed(prices)
 }
 
 /// The tier of an object, and all that later charges depend on.
@@ -163,6 +168,16 @@ impl TierState {
             until_s: life.until_s,
             has_ended: life.has_ended,
             mover: Mover::Worker,
+        }
+    }
+
+    /// The same object, which made a step before charging began.
+    fn since(self, prices: Prices<'_>, step: TierStep) -> Self {
+        Self {
+            tier: step.tier,
+            bound_until_s: step.at_s + prices.cards[step.tier].stay_min_s,
+            idle_since_s: self.idle_since_s.max(step.at_s),
+            ..self
         }
     }
 
@@ -254,6 +269,11 @@ impl TierState {
         if fee > ExactAmount::ZERO {
             meter.charge_once(ChargeKind::EarlyDelete, self.tier, self.charged_until_s, fee);
         }
+    }
+
+    /// What is owed after the end: by an object that goes on, the rest of its minimum stay.
+    pub fn owed(&self, prices: Prices<'_>) -> ExactAmount {
+        if self.has_ended { ExactAmount::ZERO } else { self.early_delete_fee(prices) }
     }
 
     /// The rest of the minimum stay, which is due if the object leaves its tier now.

@@ -3,47 +3,50 @@
 use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
-use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::Date;
+use vaultaire_proto::prices::{Book, Tier};
 
+use crate::advice::Advice;
 use crate::bill::calibration::Calibration;
 use crate::bill::ledger::Ledger;
-use crate::bill::present::{FormerVersions, UnpricedClass};
 use crate::bill::pricing::ChargeKind;
 use crate::bill::series::Series;
 use crate::error::Error;
 use crate::guard::{self, GuardOutcome};
-use crate::lifecycle::advice::FolderRule;
+use crate::lifecycle;
 use crate::logs::Names;
-use crate::logs::read_stats::ReadStats;
 use crate::objects::history::Window;
-use crate::policies::{idle, learned};
+use crate::page::text::{days, money, share};
+use crate::policies::{idle, learned, needs_vaultaire};
 
+/// All that `simulate` has found, as one JSON object.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Findings<'a> {
+    #[serde(flatten)]
+    pub advice: &'a Advice,
+    /// None: there is no log, or no policy was asked for.
+    #[serde(flatten)]
+    pub report: Option<&'a Report>,
+}
+
+/// The policies side by side. Its time and today's bill are serialized with the advice.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    pub book: String,
-    pub provider: String,
+    #[serde(skip)]
     pub charge_from: u64,
+    #[serde(skip)]
     pub until: u64,
-    pub objects: u64,
     pub versions: u64,
-    pub log: ReadStats,
     /// The hash of the last network's weights. None: no policy used forecasts.
     pub model: Option<String>,
     /// The tiers that objects may use.
     pub tiers: Vec<String>,
     /// How often forecasts came true. None: there were none.
     pub calibration: Option<Calibration>,
-    /// The tier that objects without a known one are taken to be in.
-    pub hot: String,
-    /// How many objects have a storage class in an inventory. All others count as hot.
-    pub known_classes: u64,
-    pub unpriced_classes: Vec<UnpricedClass>,
-    /// Besides what is paid today for the newest ones.
-    pub former_versions: FormerVersions,
     /// After this many days a log shows what moves save.
     pub days_enough: u64,
-    /// What is paid if objects stay where they are.
+    /// What is paid if nothing changes.
+    #[serde(skip)]
     pub today: Bill,
     pub optimum: Bill,
     pub all_hot: Bill,
@@ -51,10 +54,6 @@ pub struct Report {
     pub policies: BTreeMap<String, Bill>,
     /// Against what is paid today: of each policy, of `optimum` and of `all_hot`.
     pub savings: BTreeMap<String, Saving>,
-    /// The lifecycle rules that would have saved most, with the largest saving first.
-    pub rules: Vec<FolderRule>,
-    /// The best rule of each folder, also where one for the whole bucket is as good.
-    pub folders: Vec<FolderRule>,
 }
 
 /// How much less than today something costs.
@@ -72,6 +71,11 @@ pub struct Saving {
 
 /// Days of a year of the calendar, in hundredths.
 const YEAR_DAYS_100: i128 = 36_525;
+
+/// What an amount of some days is in a month.
+pub fn per_month(amount: i128, days: u64) -> i128 {
+    amount * YEAR_DAYS_100 / (100 * i128::from(days)) / 12
+}
 
 /// Rules wait this long before an object moves to the coldest tier.
 const LAST_MOVE_DAYS: u64 = 90;
@@ -111,15 +115,52 @@ impl Report {
     pub fn recommended(&self) -> Option<(&str, &Bill)> {
         let saves = |bill: &Bill| bill.total_nanousd < self.today.total_nanousd;
         let of = |name: &str| self.policies.get_key_value(name).filter(|(_, bill)| saves(bill));
-        let others = || self.policies.iter().filter(|(name, _)| *name != "stay");
+        let others = || {
+            self.policies
+                .iter()
+                .filter(|(name, _)| !["stay", lifecycle::PRESENT].contains(&name.as_str()))
+        };
         let cheapest = || others().min_by_key(|(_, bill)| bill.total_nanousd);
         let found = of(guard::NAME).or_else(|| of(learned::NAME)).or_else(cheapest);
         found.map(|(name, bill)| (name.as_str(), bill))
     }
 
-    /// What the provider's own lifecycle rules save in the whole time.
-    pub fn saved_by_rules(&self) -> i128 {
-        self.rules.iter().map(|rule| rule.saving_nanousd).sum()
+    /// What the recommended policy and the optimum save, in sentences for people.
+    pub fn in_words(&self) -> Vec<String> {
+        let (today, mut sentences) = (self.today.total_nanousd, Vec::new());
+        let saves = |saving: Saving| {
+            format!(
+                "{} a month ({})",
+                money(saving.month_nanousd),
+                share(saving.total_nanousd, today)
+            )
+        };
+        if let Some((name, bill)) = self.recommended() {
+            let saving = self.saving(bill);
+            let who = if needs_vaultaire(name) {
+                format!("With Vaultaire, the policy {name}")
+            } else {
+                format!("The policy {name}")
+            };
+            sentences.push(match (saving.total_nanousd, saving.pays_back_after_days) {
+                (..=0, _) => format!("{who} would have saved nothing."),
+                (_, Some(after @ 1..)) => format!(
+                    "{who} would have saved {}, and paid for its moves after {}.",
+                    saves(saving),
+                    days(after)
+                ),
+                _ => format!("{who} would have saved {}.", saves(saving)),
+            });
+            if bill.slow_restores_saving_nanousd > 0 {
+                let more = money(per_month(bill.slow_restores_saving_nanousd, self.days()));
+                sentences.push(format!("If readers can wait for the slowest restores (`vaultaire bucket archive BUCKET --speed bulk`), that is {more} a month more."));
+            }
+        }
+        sentences.push(format!(
+            "With everything known beforehand, {} is the most.",
+            saves(self.saving(&self.optimum))
+        ));
+        sentences
     }
 
     pub fn savings_by_name(&self) -> BTreeMap<String, Saving> {
@@ -131,13 +172,7 @@ impl Report {
 
     /// What the reader of the results should know. Empty: they are as good as they look.
     pub fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.log.warnings();
-        for class in &self.unpriced_classes {
-            warnings.push(format!(
-                "{} objects are in {}, which {} does not have; they are priced as in {}",
-                class.objects, class.name, self.book, class.priced_as
-            ));
-        }
+        let mut warnings = Vec::new();
         if self.days() < self.days_enough {
             warnings.push(format!(
                 "{} days are too short for a conclusion: moves are paid at once and save later; {} days show what they save",
@@ -168,6 +203,10 @@ pub struct Bill {
     pub by_day: BTreeMap<String, i128>,
     pub transitions: u64,
     pub restores: u64,
+    /// The rest of the minimum stays at the end, which is not in the total.
+    pub owed_nanousd: i128,
+    /// How much less the same restores would have cost at the slowest speed.
+    pub slow_restores_saving_nanousd: i128,
     /// Only in the bill of `guarded`.
     #[serde(flatten)]
     pub guard: Option<GuardFigures>,
@@ -176,11 +215,12 @@ pub struct Bill {
 /// What the guard reports for each bucket besides its bill.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct GuardFigures {
-    /// The loss budget: what storing the bucket in the hot tier costs in `BUDGET_MONTHS`.
+    /// The loss budget: by default what three months of hot storage cost, when the bucket held most.
     pub budget_nanousd: BTreeMap<String, i128>,
-    /// The cost of repeated reads before the next decision, which the budget does not cover.
+    /// What objects lost beyond the risks of their moves, mainly by being read more than once before
+    /// they were back. The budget does not cover it.
     pub excess_nanousd: BTreeMap<String, i128>,
-    /// The cost of moving objects that another policy had placed.
+    /// Always zero, for programs that look for it.
     pub switching_nanousd: BTreeMap<String, i128>,
 }
 
@@ -226,20 +266,14 @@ impl ByKind {
 }
 
 impl Bill {
-    /// The most that a policy with a budget can cost more than leaving everything where it is.
-    pub fn risk_nanousd(&self) -> Option<i128> {
-        let guard = self.guard.as_ref()?;
-        Some(guard.budget_nanousd.values().chain(guard.excess_nanousd.values()).sum())
-    }
-
     pub fn guarded(guarded: &GuardOutcome<'_>, names: &Names) -> Result<Self, Error> {
         let (book, mut guard) = (guarded.ledger.book, GuardFigures::default());
-        for (number, name) in (0..).zip(&names.buckets) {
-            let rounded = |amount| Ok(book.rounded(amount).ok_or(Error::TooLarge)?.0);
-            let (account, switching) = guarded.accounts.get(&number).cloned().unwrap_or_default();
-            guard.budget_nanousd.insert(name.clone(), rounded(account.budget())?);
-            guard.excess_nanousd.insert(name.clone(), rounded(account.excess)?);
-            guard.switching_nanousd.insert(name.clone(), rounded(switching)?);
+        for (name, (budget, excess)) in names.buckets.iter().zip(&guarded.accounts) {
+            guard.budget_nanousd.insert(name.clone(), *budget);
+            guard
+                .excess_nanousd
+                .insert(name.clone(), book.rounded(*excess).ok_or(Error::TooLarge)?.0);
+            guard.switching_nanousd.insert(name.clone(), 0);
         }
         Ok(Self { guard: Some(guard), ..Self::of(&guarded.ledger, names)? })
     }
@@ -249,21 +283,41 @@ impl Bill {
             // Buckets without charges are listed too.
             by_bucket: names.buckets.iter().map(|name| (name.clone(), 0)).collect(),
             transitions: ledger.transitions,
-            restores: ledger.restores,
+            restores: ledger.restores.values().sum(),
+            owed_nanousd: ledger.book.rounded(ledger.owed).ok_or(Error::TooLarge)?.0,
             ..Self::default()
         };
         let mut by_day: BTreeMap<u64, i128> = BTreeMap::new();
+        let mut retrieval = vec![0; ledger.book.tiers.len()];
         ledger.lines(|line| {
             let amount = line.amount.0;
             bill.total_nanousd += amount;
             *bill.by_kind.get_mut(line.kind) += amount;
+            retrieval[line.tier] += if line.kind == ChargeKind::Retrieval { amount } else { 0 };
             *by_day.entry(line.day).or_default() += amount;
             if let Some(sum) = bill.by_bucket.get_mut(&names.buckets[line.bucket as usize]) {
                 *sum += amount;
             }
         })?;
+        let slower = |(tier, count): (&usize, &u64)| {
+            slow_saving(&ledger.book.tiers[*tier], *count, retrieval[*tier])
+        };
+        bill.slow_restores_saving_nanousd = ledger.restores.iter().filter_map(slower).sum();
         bill.by_day =
             by_day.into_iter().map(|(day, sum)| (Date::of_day(day).to_string(), sum)).collect();
         Ok(bill)
     }
+}
+
+/// How much less some restores cost at a tier's slowest speed. What their requests did not cost was
+/// paid for their bytes.
+fn slow_saving(tier: &Tier, count: u64, paid: i128) -> Option<i128> {
+    let (used, slowest) = (
+        tier.restore?,
+        tier.speeds.iter().map(|speed| speed.restore).max_by_key(|speed| speed.hours)?,
+    );
+    let for_bytes = paid - used.request.0 * i128::from(count);
+    let bytes_saving = (for_bytes * (used.retrieval.0 - slowest.retrieval.0))
+        .checked_div(used.retrieval.0 + tier.retrieval.0);
+    Some((used.request.0 - slowest.request.0) * i128::from(count) + bytes_saving.unwrap_or(0))
 }

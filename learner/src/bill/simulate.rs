@@ -3,18 +3,21 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 
+use crate::advice::actions::Invocation;
 use crate::bill::decisions::{Decision, DecisionLog, RecordingOptions};
 use crate::bill::present::Present;
+use crate::bill::pricing::Mover;
 use crate::bill::report::{self, Bill, Report};
 use crate::bill::simulation::Simulation;
 use crate::error::Error;
 use crate::guard::{self, GuardResources};
-use crate::lifecycle::advice::Advisor;
+use crate::lifecycle::file::LifecycleFile;
 use crate::lifecycle::{self, Lifecycle};
 use crate::logs::Log;
 use crate::model::forecaster::{Learnt, Training};
@@ -38,8 +41,17 @@ pub struct Options {
     pub policies: Vec<String>,
     /// Also use tiers whose objects must be restored before they can be read.
     pub allow_archive: bool,
-    /// The lifecycle rules that the buckets have now, to be priced too.
-    pub present_rules: Option<Lifecycle>,
+    /// The lifecycle rules that the buckets have now, which are part of what is paid today.
+    pub present_rules: LifecycleFile,
+    /// Who moves objects today: the provider, or the workers of a cluster, for which no rules are written.
+    pub mover: Mover,
+    /// New rules delete former versions after this many days. None: they delete none.
+    pub versions_days: Option<u32>,
+    /// The budget of each bucket under `guarded`. None: a cluster's default.
+    pub budget: Option<NanoUsd>,
+    /// The files of a real bill, to be put beside what is paid today.
+    pub bills: Vec<PathBuf>,
+    pub invocation: Invocation,
     /// What it costs to send a gigabyte to its reader. None: nothing.
     pub egress: Option<NanoUsd>,
     pub seed: u64,
@@ -50,6 +62,14 @@ pub struct Options {
     pub events_max: usize,
 }
 
+impl Options {
+    /// The tiers that objects may use.
+    pub fn allowed(&self, book: &Book) -> Vec<usize> {
+        let is_allowed = |tier: &usize| self.allow_archive || book.tiers[*tier].restore.is_none();
+        (0..book.tiers.len()).filter(is_allowed).collect()
+    }
+}
+
 /// What tests change as far as they need to.
 #[cfg(test)]
 impl Default for Options {
@@ -58,7 +78,12 @@ impl Default for Options {
             charge_from_s: None,
             policies: Vec::new(),
             allow_archive: true,
-            present_rules: None,
+            present_rules: LifecycleFile::default(),
+            mover: Mover::Provider,
+            versions_days: None,
+            budget: None,
+            bills: Vec::new(),
+            invocation: Invocation::default(),
             egress: None,
             seed: 1,
             model: None,
@@ -115,20 +140,15 @@ pub fn run_with_forecaster(
     progress: &Progress,
 ) -> Result<Outcome, Error> {
     let window = Window::of(log, options.charge_from_s)?;
-    let is_allowed = |tier: &usize| options.allow_archive || book.tiers[*tier].restore.is_none();
-    let allowed: Vec<usize> = (0..book.tiers.len()).filter(is_allowed).collect();
+    let allowed = options.allowed(book);
     let world = PolicyContext { log, book, window, allowed: &allowed };
     let chosen = selected_policies(&options.policies)?;
     let is_guarded = chosen.contains(&guard::NAME);
-    // The guard chooses among all policies that decide about objects, so it needs all of them.
-    let tried = if is_guarded { &policies::NAMES[..] } else { &chosen };
-    let tried = tried.iter().filter_map(|name| policies::by_name(name, world).transpose());
+    let tried = chosen.iter().filter_map(|name| policies::by_name(name, world).transpose());
     let tried: Vec<Box<dyn Policy>> = tried.collect::<Result<_, Error>>()?;
     let common = chosen.contains(&lifecycle::NAME);
-    let common = common.then(|| (lifecycle::NAME, Lifecycle::common(book, &allowed)));
-    let own = options.present_rules.clone().map(|rules| (lifecycle::PRESENT, rules));
-    let advisor = Advisor::new(&log.names, book, &allowed);
-    let present = Present::new(log, book);
+    let common = common.then(|| (lifecycle::NAME, Some(Lifecycle::common(book, &allowed))));
+    let own = options.present_rules.is_given.then_some((lifecycle::PRESENT, None));
     let ticks = history::ticks(book, window);
     let decision_log = DecisionLog::new(keep, options.events_max);
     let simulation = Simulation {
@@ -140,55 +160,41 @@ pub fn run_with_forecaster(
         egress: options.egress.unwrap_or_default(),
         policies: tried,
         provided: common.into_iter().chain(own).collect(),
-        present,
-        advisor: &advisor,
-        chosen: &chosen,
+        present: Present::new(log, book, &options.present_rules),
+        mover: options.mover,
         is_guarded,
         forecaster,
         decision_log: &decision_log,
         progress,
     };
-    let threads = options.threads.get();
-    let mut whole = simulation.simulate_all(threads)?;
+    let mut whole = simulation.simulate_all(options.threads.get())?;
     let mut bills_by_policy = BTreeMap::new();
-    if is_guarded {
-        let resources = GuardResources { threads, events_max: options.events_max, progress };
-        let guarded = simulation.run_guard(std::mem::take(&mut whole.guard_inputs), resources)?;
+    if let Some(all_hot) = whole.ledgers.last().filter(|_| is_guarded) {
+        let mut budgets = guard::budgets(all_hot, &log.names)?;
+        options.budget.into_iter().for_each(|budget| budgets.fill(budget.0));
+        let resources = GuardResources { events_max: options.events_max, progress };
+        let guarded =
+            simulation.run_guard((std::mem::take(&mut whole.guard_inputs), &budgets), resources)?;
         bills_by_policy.insert(guard::NAME.to_owned(), Bill::guarded(&guarded, &log.names)?);
     }
     let mut bills = whole.ledgers.iter().map(|ledger| Bill::of(ledger, &log.names));
     let mut next = || bills.next().unwrap_or_else(|| Ok(Bill::default()));
     for name in simulation.names() {
-        let bill = next()?;
-        if chosen.contains(&name) || name == lifecycle::PRESENT {
-            bills_by_policy.insert(name.to_owned(), bill);
-        }
+        bills_by_policy.insert(name.to_owned(), next()?);
     }
-    let (known_classes, unpriced_classes) = present.classes();
-    let advice = advisor.advice(whole.advice, &log.names, book)?;
     let mut report = Report {
-        book: book.name.clone(),
-        provider: book.provider.clone(),
         charge_from: window.from_s,
         until: window.until_s,
-        objects: log.names.objects.len() as u64,
         versions: whole.versions,
         model: None,
-        log: log.stats.clone(),
         tiers: simulation.allowed.iter().map(|tier| book.tiers[*tier].name.clone()).collect(),
         calibration: forecaster.map(|_| whole.calibration),
-        hot: book.hot_tier().name.clone(),
-        known_classes,
-        unpriced_classes,
-        former_versions: present.former_versions()?,
         days_enough: report::days_enough(book, &allowed),
         today: next()?,
         optimum: next()?,
         all_hot: next()?,
         policies: bills_by_policy,
         savings: BTreeMap::new(),
-        rules: advice.rules,
-        folders: advice.folders,
     };
     report.savings = report.savings_by_name();
     let names = simulation.names().chain(is_guarded.then_some(guard::NAME)).chain([OPTIMUM]);
@@ -197,7 +203,7 @@ pub fn run_with_forecaster(
 }
 
 /// The policies asked for, in the order of `policies::NAMES`.
-fn selected_policies(names: &[String]) -> Result<Vec<&'static str>, Error> {
+pub fn selected_policies(names: &[String]) -> Result<Vec<&'static str>, Error> {
     let known = policies::NAMES;
     let names = names.iter().map(|name| match name.as_str() {
         idle::FORMER_NAME => idle::NAME,

@@ -10,22 +10,21 @@ use vaultaire_proto::prices::exact::ExactAmount;
 use crate::bill::calibration::Calibration;
 use crate::bill::decisions::{Decision, DecisionBatch, DecisionLog};
 use crate::bill::ledger::Ledger;
-use crate::bill::present::Present;
+use crate::bill::present::{Course, Present};
 use crate::bill::pricing::{Mover, Prices, TierStep, Total, charge_from, charge_moves};
 use crate::error::Error;
+use crate::guard::event_log::EventLog;
 use crate::guard::replay::ReplayConfig;
-use crate::guard::shadow::{Tee, WindowCosts};
-use crate::guard::{self, GuardInput, GuardOutcome, GuardResources};
-use crate::lifecycle::Lifecycle;
-use crate::lifecycle::advice::{AdviceCosts, Advisor};
+use crate::guard::{self, GuardOutcome, GuardResources};
+use crate::lifecycle::{Lifecycle, Transition};
 use crate::logs::Log;
 use crate::logs::accesses::AccessShare;
 use crate::objects::forecasts::{Forecaster, Object, Subject};
 use crate::objects::hazards::Forecast;
 use crate::objects::history::{self, Life, Window};
 use crate::optimum;
+use crate::policies;
 use crate::policies::policy::{ObjectView, Policy};
-use crate::policies::{self, learned};
 use crate::progress::Progress;
 use crate::shares;
 
@@ -37,13 +36,12 @@ pub struct Simulation<'a> {
     pub window: Window,
     pub allowed: &'a [usize],
     pub egress: NanoUsd,
-    /// Every policy that is simulated; `chosen` names the ones that were asked for.
     pub policies: Vec<Box<dyn Policy>>,
-    /// Rules that the provider carries out by itself, with their names.
-    pub provided: Vec<(&'static str, Lifecycle)>,
+    /// Rules that the provider carries out by itself, with their names. None: the present ones.
+    pub provided: Vec<(&'static str, Option<Lifecycle>)>,
     pub present: Present<'a>,
-    pub advisor: &'a Advisor,
-    pub chosen: &'a [&'static str],
+    /// Who moves objects today.
+    pub mover: Mover,
     pub is_guarded: bool,
     pub forecaster: Option<&'a dyn Forecaster>,
     pub decision_log: &'a DecisionLog<'a>,
@@ -62,10 +60,9 @@ pub struct ShareResult<'a> {
     /// One for each policy, then one for what is paid today, the optimum and everything hot.
     pub ledgers: Vec<Ledger<'a>>,
     pub versions: u64,
-    pub advice: AdviceCosts,
     pub calibration: Calibration,
     /// Input of the guard: one item for each thread.
-    pub guard_inputs: Vec<GuardInput>,
+    pub guard_inputs: Vec<EventLog>,
 }
 
 impl<'a> Simulation<'a> {
@@ -81,7 +78,6 @@ impl<'a> Simulation<'a> {
         let mut whole = self.empty_result();
         for result in shares::map_shares(&shares, |share| self.simulate_share(share))? {
             whole.versions += result.versions;
-            whole.advice.merge(result.advice);
             whole.calibration.merge(&result.calibration);
             whole.guard_inputs.extend(result.guard_inputs);
             for (own, theirs) in whole.ledgers.iter_mut().zip(result.ledgers) {
@@ -91,26 +87,27 @@ impl<'a> Simulation<'a> {
         Ok(whole)
     }
 
-    /// Runs the policy `guarded`, which needs the results of all others.
+    /// Runs the policy `guarded`, which needs the events of all objects.
     pub fn run_guard(
-        &'a self,
-        inputs: Vec<GuardInput>,
+        &self,
+        (logs, budgets): (Vec<EventLog>, &[i128]),
         resources: GuardResources<'_>,
     ) -> Result<GuardOutcome<'a>, Error> {
-        let first = self.policies.iter().position(|policy| policy.name() == learned::NAME);
-        let is_kept = self.decision_log.keep.decisions && self.chosen.contains(&guard::NAME);
         let config = ReplayConfig {
             book: self.book,
             ticks: self.ticks,
             from_s: self.window.from_s,
             allowed: self.allowed,
             egress_byte: self.book.for_bytes(self.egress, 1),
-            policies: &self.policies,
-            recorded_as: is_kept.then_some(self.names().count()),
+            recorded_as: self.decision_log.keep.decisions.then_some(self.names().count()),
         };
         let empty = Ledger::new(self.book, self.ticks, self.window);
-        let means = (resources, self.decision_log);
-        guard::run(config, &self.log.names, first.unwrap_or(0), &empty, inputs, means)
+        guard::run(
+            (config, &self.log.names),
+            (&empty, budgets),
+            logs,
+            (resources, self.decision_log),
+        )
     }
 
     fn empty_result(&self) -> ShareResult<'a> {
@@ -121,47 +118,55 @@ impl<'a> Simulation<'a> {
     fn simulate_share(&self, share: &AccessShare<'_>) -> Result<ShareResult<'a>, Error> {
         let mut result = self.empty_result();
         if self.is_guarded {
-            result.guard_inputs.push(GuardInput::new(self.window)?);
+            result.guard_inputs.push(EventLog::new(self.window)?);
         }
-        let (mut objects, mut points, mut accesses) = (Vec::new(), 0, 0);
+        let (mut objects, mut courses, mut points, mut accesses) = (Vec::new(), Vec::new(), 0, 0);
         let mut share = share.objects();
         while let Some(object_accesses) = share.next_object()? {
             let mut lives = history::lives(self.log, self.window.until_s, object_accesses)?;
-            self.present.place(&mut lives, self.window.from_s);
+            courses.push(self.present.place(&mut lives, self.window.from_s));
             let number = object_accesses[0].object;
             let object = Object::new((number, self.log.names.key(number)), lives, self.window);
             points += object.subjects.iter().map(|subject| subject.points.len() + 1).sum::<usize>();
             objects.push(object);
             accesses += object_accesses.len();
             if points >= BATCH_POINTS || accesses >= BATCH_ACCESSES {
-                self.price_batch(&std::mem::take(&mut objects), &mut result)?;
+                self.price_batch(
+                    &std::mem::take(&mut objects),
+                    &std::mem::take(&mut courses),
+                    &mut result,
+                )?;
                 (points, accesses) = (0, 0);
             }
             self.progress.accesses.fetch_add(object_accesses.len() as u64, Ordering::Relaxed);
         }
-        self.price_batch(&objects, &mut result)?;
+        self.price_batch(&objects, &courses, &mut result)?;
         Ok(result)
     }
 
-    fn price_batch(&self, objects: &[Object], result: &mut ShareResult<'a>) -> Result<(), Error> {
+    fn price_batch(
+        &self,
+        objects: &[Object],
+        courses: &[Vec<Course>],
+        result: &mut ShareResult<'a>,
+    ) -> Result<(), Error> {
         let forecasts = self.forecaster.map(|forecaster| forecaster.forecasts(objects));
         let mut forecasts = forecasts.transpose()?.unwrap_or_default().into_iter();
         let mut batch = DecisionBatch::default();
-        for object in objects {
-            let costs = if self.is_guarded { self.policies.len() } else { 0 };
-            let mut costs: Vec<WindowCosts<'_>> =
-                (0..costs).map(|_| WindowCosts::new(self.window, self.ticks)).collect();
+        for (object, courses) in objects.iter().zip(courses) {
             for subject in &object.subjects {
                 result.versions += 1;
                 let forecasts = forecasts.next().unwrap_or_default();
                 result.calibration.add(subject, &forecasts, self.window.until_s);
-                self.simulate_version(subject, &forecasts, result, (&mut costs, &mut batch));
-                for input in &mut result.guard_inputs {
-                    input.event_log.record(subject, &forecasts)?;
+                self.simulate_version(
+                    (subject, &courses[subject.place]),
+                    &forecasts,
+                    result,
+                    &mut batch,
+                );
+                for log in &mut result.guard_inputs {
+                    log.record(subject, &forecasts)?;
                 }
-            }
-            for input in &mut result.guard_inputs {
-                input.add_object(self.log.names.bucket_of(object.number), &costs);
             }
         }
         self.decision_log.add(batch)
@@ -170,10 +175,10 @@ impl<'a> Simulation<'a> {
     /// Prices one object version under every policy.
     fn simulate_version(
         &self,
-        subject: &Subject,
+        (subject, course): (&Subject, &Course),
         forecasts: &[Option<Forecast>],
         result: &mut ShareResult<'a>,
-        (costs, batch): (&mut [WindowCosts<'a>], &mut DecisionBatch),
+        batch: &mut DecisionBatch,
     ) {
         let life = &subject.life;
         let cards = self.book.cards(life.size_bytes);
@@ -184,9 +189,8 @@ impl<'a> Simulation<'a> {
         let mut provided = Vec::new();
         for (index, policy) in self.policies.iter().enumerate() {
             let policy = policy.as_ref();
-            let is_chosen = self.chosen.contains(&policy.name());
             let mut decided = |view: ObjectView<'_>, step: TierStep| {
-                if self.decision_log.keep.records.is_some() && is_chosen {
+                if self.decision_log.keep.records.is_some() {
                     batch.records.extend(policy.record(view, step, &self.log.names));
                 }
             };
@@ -194,29 +198,28 @@ impl<'a> Simulation<'a> {
             let steps =
                 policies::steps(policy, prices, self.allowed, of_life, forecasts, &mut decided);
             let ledger = result.ledgers[index].for_bucket(bucket);
-            match costs.get_mut(index) {
-                Some(cost) => {
-                    let both = &mut Tee(ledger, cost.of_version(life));
-                    charge_moves(policy.mover(), prices, life, &steps, both)
-                }
-                None => charge_moves(policy.mover(), prices, life, &steps, ledger),
-            };
-            if is_chosen {
-                self.record(index, life, &steps, batch);
-            }
+            let owed = charge_moves(policy.mover(), prices, life, &steps, ledger);
+            ledger.owe(owed);
+            self.record(index, life, &steps, batch);
             provided.extend((policy.mover() == Mover::Provider).then_some(steps));
         }
         let key = self.log.names.key(life.object);
         for (place, (_, rules)) in self.provided.iter().enumerate() {
-            let (index, steps) = (self.policies.len() + place, rules.steps(self.book, life, key));
+            let steps = rules
+                .as_ref()
+                .map_or_else(|| course.steps(life), |rules| rules.steps(self.book, life, key));
+            let index = self.policies.len() + place;
             let ledger = result.ledgers[index].for_bucket(bucket);
-            charge_moves(Mover::Provider, prices, life, &steps, ledger);
+            let owed = charge_moves(Mover::Provider, prices, life, &steps, ledger);
+            ledger.owe(owed);
             self.record(index, life, &steps, batch);
             provided.push(steps);
         }
-        let today = self.present.steps(life);
-        let advised = self.advisor.add(prices, (life, &today), (bucket, key), &mut result.advice);
-        provided.extend([advised, today]);
+        // A provider takes an object out of a colder tier without reading it.
+        let at_once = |tier: &usize| Lifecycle::of_all(vec![Transition { days: 0, tier: *tier }]);
+        let colder = self.allowed.iter().filter(|_| life.present.is_some()).map(at_once);
+        provided.extend(colder.map(|rules| rules.steps(self.book, life, key)));
+        provided.push(course.steps(life));
         self.simulate_references(prices, life, &provided, (result, batch));
     }
 
@@ -232,7 +235,7 @@ impl<'a> Simulation<'a> {
         let (bucket, count) = (self.log.names.bucket_of(life.object), self.names().count());
         let [.., today, optimum, all_hot] = &mut result.ledgers[..] else { return };
         if let Some(steps) = provided.last() {
-            charge_moves(Mover::Provider, prices, life, steps, today.for_bucket(bucket));
+            charge_moves(self.mover, prices, life, steps, today.for_bucket(bucket));
         }
         let (best, cost) = optimum::steps(prices, self.allowed, life);
         let mut least = (cost, &best, Mover::Worker);
@@ -260,7 +263,7 @@ impl<'a> Simulation<'a> {
             return;
         }
         let mut from = (!life.is_new).then(|| life.present.unwrap_or(self.book.hot));
-        for step in steps {
+        for step in steps.iter().filter(|step| step.at_s >= life.from_s) {
             batch.decisions.push(Decision { object: life.object, policy, from, step: *step });
             from = Some(step.tier);
         }

@@ -6,8 +6,9 @@
 use std::fs::File;
 use std::io::{self, Read as _, Seek, SeekFrom, Write};
 
+use vaultaire_proto::prices::calendar::DAY_S;
+
 use crate::error::Error;
-use crate::guard::windows::window_of;
 use crate::objects::forecasts::Subject;
 use crate::objects::hazards::{Forecast, Hazards, SPANS};
 use crate::objects::history::{Life, Read, Window};
@@ -23,10 +24,7 @@ pub struct Event {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EventKind {
     /// The object was created, or existed when charging began.
-    Begin {
-        life: Box<LifeStart>,
-        forecast: Option<Box<Forecast>>,
-    },
+    Begin(Box<LifeStart>),
     Read {
         bytes: u64,
         requests: u32,
@@ -51,8 +49,6 @@ pub struct LifeStart {
     /// The tier that it is in today. None: the hot one.
     pub present: Option<usize>,
     pub is_index: bool,
-    /// Nobody knows of the object until it is read or deleted.
-    pub is_unseen: bool,
 }
 
 impl LifeStart {
@@ -62,7 +58,7 @@ impl LifeStart {
             object,
             size_bytes: self.size_bytes,
             from_s: self.from_s,
-            // No policy that the guard may follow asks for it.
+            // The planner does not ask for it.
             created_s: self.from_s,
             seen_s: self.from_s,
             is_new: self.is_new,
@@ -73,6 +69,15 @@ impl LifeStart {
             reads: Vec::new(),
         }
     }
+}
+
+/// Events are written and sorted in windows of this many days.
+const WINDOW_DAYS: u64 = 30;
+
+/// The index of the window that contains a time.
+pub fn window_of(window: Window, at_s: u64) -> usize {
+    let days = (at_s / DAY_S).saturating_sub(window.from_s / DAY_S);
+    usize::try_from(days / WINDOW_DAYS).unwrap_or(usize::MAX)
 }
 
 /// Each window buffers this much in memory before it is written to the file.
@@ -108,7 +113,8 @@ impl EventLog {
     /// Records all events of an object version. `given` are the forecasts for its decision points.
     pub fn record(&mut self, subject: &Subject, given: &[Option<Forecast>]) -> Result<(), Error> {
         let Subject { life, points, is_index, .. } = subject;
-        let mut forecasts = given.iter().copied();
+        // A cluster writes new objects to the hot tier, whatever is forecast for them.
+        let mut forecasts = given.iter().copied().skip(usize::from(life.is_new));
         let mut next_forecast = || forecasts.next().flatten().map(Box::new);
         let start = LifeStart {
             from_s: life.from_s,
@@ -119,11 +125,9 @@ impl EventLog {
             is_new: life.is_new,
             present: life.present,
             is_index: *is_index,
-            is_unseen: life.known_s() > life.from_s,
         };
-        let forecast = if life.is_new { next_forecast() } else { None };
         let mut write = |at_s, kind| self.write(&Event { at_s, object: life.object, kind });
-        write(life.from_s, EventKind::Begin { life: Box::new(start), forecast })?;
+        write(life.from_s, EventKind::Begin(Box::new(start)))?;
         let mut points = points.iter().peekable();
         for (index, read) in life.reads.iter().map(Some).chain([None]).enumerate() {
             while let Some(point) = points.next_if(|point| point.reads == index) {
@@ -186,29 +190,28 @@ const END: u8 = 3;
 const HAS_FORECAST: u8 = 4;
 const IS_NEW: u8 = 8;
 const IS_INDEX: u8 = 16;
-const IS_UNSEEN: u8 = 32;
-const HAS_ENDED: u8 = 64;
+const HAS_ENDED: u8 = 32;
 
 impl Record for Event {
-    /// Simultaneous events are ordered by object, so the result does not depend on the threads.
-    type Key = (u64, u32);
+    /// The plan of a midnight comes before all else in that second. Simultaneous events are ordered by
+    /// object, so the result does not depend on the threads.
+    type Key = (u64, bool, u32);
 
     fn key(&self) -> Self::Key {
-        (self.at_s, self.object)
+        (self.at_s, !matches!(self.kind, EventKind::Point { .. }), self.object)
     }
 
     fn write(&self, out: &mut Vec<u8>) {
         let flag = |is: bool, flag: u8| if is { flag } else { 0 };
         let (tag, numbers, forecast) = match &self.kind {
-            EventKind::Begin { life, forecast } => {
+            EventKind::Begin(life) => {
                 let is = flag(life.is_new, IS_NEW) | flag(life.is_index, IS_INDEX);
-                let is = is | flag(life.is_unseen, IS_UNSEEN) | flag(life.has_ended, HAS_ENDED);
-                let tag = BEGIN | is;
+                let tag = BEGIN | is | flag(life.has_ended, HAS_ENDED);
                 // Zero means that it is in the hot tier.
                 let present = life.present.map_or(0, |tier| tier as u64 + 1);
                 let times = [life.from_s, life.until_s, life.idle_since_s];
                 let numbers = times.into_iter().chain([life.size_bytes, present]).collect();
-                (tag, numbers, forecast)
+                (tag, numbers, &None)
             }
             EventKind::Read { bytes, requests } => {
                 (READ, vec![*bytes, u64::from(*requests)], &None)
@@ -245,10 +248,9 @@ impl Record for Event {
                     present: present.checked_sub(1).and_then(|tier| usize::try_from(tier).ok()),
                     is_new: tag & IS_NEW != 0,
                     is_index: tag & IS_INDEX != 0,
-                    is_unseen: tag & IS_UNSEEN != 0,
                     has_ended: tag & HAS_ENDED != 0,
                 };
-                EventKind::Begin { life: Box::new(life), forecast: None }
+                EventKind::Begin(Box::new(life))
             }
             READ => {
                 let (bytes, requests) = (number()?, number()?);
@@ -257,7 +259,7 @@ impl Record for Event {
             POINT => EventKind::Point { idle_since_s: number()?, forecast: None },
             _ => EventKind::End,
         };
-        if let EventKind::Begin { forecast, .. } | EventKind::Point { forecast, .. } = &mut kind
+        if let EventKind::Point { forecast, .. } = &mut kind
             && tag & HAS_FORECAST != 0
         {
             *forecast = Some(Box::new(read_forecast(bytes)?));

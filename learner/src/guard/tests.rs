@@ -7,17 +7,12 @@ use std::num::NonZeroUsize;
 use proptest::prelude::*;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::calendar::DAY_S;
-use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::prices::{Book, books};
 
-use crate::bill::decisions::Decision;
 use crate::bill::report::Report;
 use crate::bill::simulate::{Options, Outcome};
 use crate::error::Error;
-use crate::guard::breaker::Breaker;
-use crate::guard::choice;
 use crate::guard::event_log::{Event, EventKind, EventLog};
-use crate::guard::shadow::PolicyCosts;
 use crate::logs::Log;
 use crate::objects::forecasts::{Forecaster, Object};
 use crate::objects::hazards::{CERTAIN, Forecast, Hazards, SPANS};
@@ -77,6 +72,7 @@ fn simulated(log: &Log, book: &Book, charge_from_s: u64, wrong: WrongForecaster)
     let options = Options {
         charge_from_s: Some(charge_from_s),
         egress: Some(NanoUsd(90_000_000)),
+        policies: vec!["guarded".to_owned()],
         threads: NonZeroUsize::new(2).unwrap(),
         ..Options::default()
     };
@@ -138,12 +134,9 @@ proptest! {
     }
 }
 
-/// Checks the bound for whole workloads in every scenario. Forecasts that are always wrong are left
-/// so early that all scenarios together cost no more than a hundredth above doing nothing.
+/// Checks the bound for whole workloads in every scenario.
 #[test]
 fn no_workload_loses_more_than_a_budget() {
-    // What was paid, and the cost of doing nothing.
-    let mut bills = [(0, 0); 2];
     for scenario in Scenario::ALL {
         let made = traces::options::Options {
             objects: 2_000,
@@ -153,16 +146,11 @@ fn no_workload_loses_more_than_a_budget() {
             ..Default::default()
         };
         let log = read_text(&traces::tests::text(&made));
-        let forecasters = [WrongForecaster::Inverted, WrongForecaster::NeverRead];
-        for (wrong, bills) in forecasters.into_iter().zip(&mut bills) {
-            let from_s = made.start_s + 100 * DAY_S;
-            let report = guarded(&log, &books::builtin(), from_s, wrong);
+        for wrong in [WrongForecaster::Inverted, WrongForecaster::NeverRead] {
+            let report = guarded(&log, &books::builtin(), made.start_s + 100 * DAY_S, wrong);
             assert_bounded(&report, &format!("{wrong:?}, {}", scenario.name()));
-            bills.0 += report.policies["guarded"].total_nanousd;
-            bills.1 += report.all_hot.total_nanousd;
         }
     }
-    assert!(bills.iter().all(|(paid, hot)| *paid < hot + hot / 100), "{bills:?}");
 }
 
 /// An adversary who reads each object right after it moved, deletes it and puts it again, must not
@@ -185,38 +173,30 @@ fn objects_that_come_back_without_end_lose_no_more_than_a_budget() {
     let report = guarded(&log, &books::builtin(), log.first_s, WrongForecaster::NeverRead);
     assert_bounded(&report, "put again without end");
     assert!(report.policies["guarded"].transitions > 0, "nothing moved, so nothing was tried");
+    let figures = report.policies["guarded"].guard.as_ref().unwrap();
+    assert_eq!(figures.excess_nanousd["b"], 0, "a single read is within the risk of a move");
 }
 
-/// An object whose first log entry is a read existed before without being known. Until then it must
-/// not influence decisions about others, and has a budget of its own.
+/// Without a limit every planned move is made, and without any budget none.
 #[test]
-fn what_nobody_knew_decides_nothing_about_others() {
-    const LATE: u32 = 40;
-    let day = |day: u64| START_S + day * DAY_S;
-    let mut lines: Vec<String> = (0..LATE)
-        .map(|object| format!("{},b,known/{object},PUT,900000000,\n", day(object.into())))
-        .collect();
-    lines.push(format!("{},b,known/0,GET,900000000,\n", day(95)));
-    let late = format!("{},b,late,GET,90000000000,\n", day(100));
-    let book = books::builtin();
-    let decisions = |lines: &[String]| -> Vec<Decision> {
-        let outcome = simulated(&read(&lines.concat()), &book, day(0), WrongForecaster::NeverRead);
-        let is_guarded = |one: &Decision| outcome.names[one.policy] == crate::guard::NAME;
-        let all = outcome.decisions.map(Result::unwrap);
-        all.filter(|one| is_guarded(one) && one.step.at_s < day(95)).collect()
+fn the_budget_alone_keeps_guarded_from_what_is_learned() {
+    let line = |object: u64| format!("{},b,old/{object},GET,900000000,1\n", START_S + object);
+    let lines: String = (0..40).map(line).collect();
+    let log = read(&format!("{lines}{},b,last,PUT,1,\n", START_S + 200 * DAY_S));
+    let bills = |budget: i128| {
+        let options = Options { budget: Some(NanoUsd(budget)), ..Options::default() };
+        let report =
+            forecast(&log, &books::builtin(), &options, &WrongForecaster::NeverRead).report;
+        ["stay", "guarded", "learned"].map(|name| report.policies[name].total_nanousd)
     };
-    let without = decisions(&lines);
-    lines.push(late);
-    let (late, known): (Vec<_>, Vec<_>) =
-        decisions(&lines).into_iter().partition(|one| one.object == LATE);
-    assert!(without.iter().any(|one| one.from.is_some()), "nothing moves in {without:?}");
-    assert_eq!(known, without);
-    assert!(!late.is_empty(), "it has a budget of its own");
+    let ([stay, none, learned], [_, some, _], [_, all, _]) =
+        (bills(0), bills(1_000_000_000), bills(1 << 50));
+    assert_eq!((none, all), (stay, learned));
+    assert!(learned < some && some < stay, "{learned} {some} {stay}");
 }
 
 /// The budget does not cover all objects at once, but the storage saved by the first ones makes
-/// room for the others. That has to work for objects without decisions of their own, and for those
-/// that had to wait in another tier.
+/// room for the others. That has to work for objects without decisions of their own.
 #[test]
 fn what_nobody_reads_is_in_an_archive_in_the_end() {
     const OBJECTS: u64 = 200;
@@ -256,7 +236,7 @@ fn what_is_recorded_comes_back_window_by_window() {
     let mut events: Vec<Event> = Vec::new();
     for place in 0..log.windows() {
         log.drain_window(place, |event| {
-            assert_eq!(crate::guard::windows::window_of(window, event.at_s), place);
+            assert_eq!(crate::guard::event_log::window_of(window, event.at_s), place);
             events.push(event);
             Ok(())
         })
@@ -267,16 +247,14 @@ fn what_is_recorded_comes_back_window_by_window() {
     let sum: u64 = reads.map(|event| event.at_s).sum();
     assert_eq!(sum, TIMES as u64 * life.reads.iter().map(|read| read.at_s).sum::<u64>());
     let begun = events.iter().find_map(|event| match &event.kind {
-        EventKind::Begin { life, .. } => Some(life.life(event.object)),
+        EventKind::Begin(life) => Some(life.life(event.object)),
         _ => None,
     });
     assert_eq!(begun, Some(Life { reads: Vec::new(), ..life }));
     let mut told: Vec<Forecast> = events
         .iter()
         .filter_map(|event| match &event.kind {
-            EventKind::Begin { forecast, .. } | EventKind::Point { forecast, .. } => {
-                forecast.as_deref()
-            }
+            EventKind::Point { forecast, .. } => forecast.as_deref(),
             _ => None,
         })
         .copied()
@@ -285,48 +263,4 @@ fn what_is_recorded_comes_back_window_by_window() {
     assert_eq!(told.len(), TIMES * all);
     told.dedup();
     assert!(forecasts.iter().flatten().all(|forecast| told.contains(forecast)));
-}
-
-/// The costs of ten objects under three policies.
-fn window(costs: [i128; 3]) -> PolicyCosts {
-    let mut window = PolicyCosts::new(costs.len());
-    for object in 0..10 {
-        window.add(|policy| ExactAmount::of_units(costs[policy] + object % 3).times(1 << 80));
-    }
-    window
-}
-
-#[test]
-fn a_policy_is_chosen_where_it_was_much_cheaper_or_cheaper_twice() {
-    let cheap = || window([100, 90, 80]);
-    let dear = || window([100, 120, 80]);
-    let near = || window([100, 96, 97]);
-    assert_eq!(choice::policies_by_window(0, &[]), [0]);
-    assert_eq!(choice::policies_by_window(0, &[cheap(), cheap(), cheap()]), [0, 0, 2, 2]);
-    assert_eq!(choice::policies_by_window(1, &[dear(), cheap(), near(), near()]), [1, 2, 2, 2, 2]);
-    // A smaller saving than a twentieth is not enough.
-    assert_eq!(choice::policies_by_window(0, &[near(), near(), near()]), [0, 0, 0, 0]);
-    // One object that saves everything is no proof for the other nine.
-    let mut lucky = PolicyCosts::new(2);
-    for object in 0..10 {
-        let costs = if object == 0 { [1_000, 0] } else { [10, 12] };
-        lucky.add(|policy| ExactAmount::of_units(costs[policy]).times(1 << 80));
-    }
-    assert!(!lucky.is_dearer(0, 1, 20));
-}
-
-#[test]
-fn a_breaker_looks_at_a_week() {
-    let (fee, week) = (ExactAmount::of_units(10), ExactAmount::of_units(15));
-    let mut breaker = Breaker::default();
-    let none = ExactAmount::ZERO;
-    for (day, fee, is_open) in
-        [(100, fee, false), (103, fee, true), (106, none, true), (107, none, false)]
-    {
-        breaker.advance_to(day);
-        breaker.record_fee(fee);
-        assert_eq!(breaker.is_open(week), is_open, "{day}");
-    }
-    breaker.advance_to(1_000);
-    assert!(!breaker.is_open(ExactAmount::ZERO));
 }

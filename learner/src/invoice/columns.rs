@@ -5,8 +5,8 @@ use std::ops::Range;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
+use crate::lifecycle::provider::Provider;
 use crate::logs::TIME_MAX_S;
-use crate::logs::listings::Provider;
 use crate::logs::tables::Header;
 use crate::logs::times::{self, TimeColumn};
 

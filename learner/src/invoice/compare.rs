@@ -12,7 +12,7 @@ use crate::invoice::causes::{self, Sides};
 use crate::invoice::items::Item;
 use crate::invoice::sums::{Amount, Day};
 use crate::invoice::{Charge, Comparison, Invoice, Line};
-use crate::logs::listings::Provider;
+use crate::lifecycle::provider::Provider;
 use crate::page::text::{days, money};
 
 /// The days that are compared, counted from 1970.

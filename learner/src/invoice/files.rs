@@ -10,9 +10,9 @@ use crate::error::Error;
 use crate::invoice::columns::{Columns, FIELDS, GOOGLE, MARKS, Row};
 use crate::invoice::google;
 use crate::invoice::sums::{FileSums, Reports};
+use crate::lifecycle::provider::Provider;
 use crate::logs::input::{FileOpener, Input, Origin};
 use crate::logs::lines::{self, Line};
-use crate::logs::listings::Provider;
 use crate::logs::parquet::{ParquetRows, is_parquet};
 use crate::logs::tables::{self, Header, RowKind, Rows, TITLE_LINES_MAX};
 

@@ -1,170 +1,159 @@
-//! The lifecycle configuration that a bucket has, as the command line of AWS prints it.
+//! The lifecycle rules that buckets have, as each provider's command line prints them or as
+//! `simulate --rules` wrote them.
 
-use serde::Deserialize;
-use serde_json::{Map, Value};
+mod amazon;
+mod azure;
+mod google;
+
+#[cfg(test)]
+mod tests;
+
+use std::io::Read;
+use std::path::Path;
+
+use serde_json::Value;
 use vaultaire_proto::prices::Book;
 
 use crate::error::Error;
+use crate::lifecycle::provider::Provider;
 use crate::lifecycle::{Lifecycle, Rule, Transition};
+use crate::logs::input::{FileOpener, Input};
 
-/// A configuration as `aws s3api get-bucket-lifecycle-configuration` prints it.
+/// A thousand long rules for each of many buckets fit.
+const BYTES_MAX: u64 = 64 << 20;
+
+/// The default is that of buckets whose rules nobody has named.
 #[derive(Clone, Debug, Default)]
 pub struct LifecycleFile {
-    pub lifecycle: Lifecycle,
-    /// What cannot be priced, for people.
+    pub is_given: bool,
+    /// It is the configuration of one bucket, and does not say of which.
+    pub is_of_one: bool,
+    pub rules: Vec<FileRule>,
+    /// The configurations by which small objects move to archives. None: the only one.
+    archiving_small: Vec<Option<String>>,
+}
+
+/// A rule of a file, and what of it can be priced.
+#[derive(Clone, Debug, Default)]
+pub struct FileRule {
+    pub name: String,
+    /// The bucket in whose configuration it stands, if the file has several.
+    pub configuration: Option<String>,
+    /// As it is written into a new file, and the same without its transitions if that does anything.
+    pub written: Value,
+    pub without_transitions: Option<Value>,
+    /// What it does, for each of its prefixes. At Azure these name a bucket.
+    pub parts: Vec<(Option<String>, Rule)>,
+    /// What it does that is in no figure.
     pub unpriced: Vec<String>,
-    /// What other rules do not replace: disabled ones, those for tagged objects, and the others
-    /// without their transitions.
-    pub others: Vec<Value>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct FileRule {
-    #[serde(rename = "ID")]
-    id: String,
-    status: String,
-    /// Former configurations have it here.
-    prefix: Option<String>,
-    filter: Option<Filter>,
-    transitions: Vec<FileTransition>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct Filter {
-    prefix: Option<String>,
-    object_size_greater_than: Option<u64>,
-    object_size_less_than: Option<u64>,
-    tag: Option<Value>,
-    tags: Option<Value>,
-    and: Option<Box<Filter>>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct FileTransition {
-    days: Option<u32>,
-    storage_class: String,
+    /// After how many days it deletes all former versions, and gives up all uploads.
+    pub versions_days: Option<u32>,
+    pub uploads_days: Option<u32>,
 }
 
 impl LifecycleFile {
+    pub fn read(path: &Path, book: &Book) -> Result<Self, Error> {
+        let Input { origin, reader, .. } = FileOpener::new(|_| {}).open(path)?;
+        let mut text = String::new();
+        reader.take(BYTES_MAX).read_to_string(&mut text).map_err(|source| origin.failed(source))?;
+        Self::parse(&text, book)
+    }
+
     pub fn parse(text: &str, book: &Book) -> Result<Self, Error> {
-        let refused = |why: String| Error::Lifecycle { why };
+        let no_rules =
+            || Error::NoRules { book: book.name.clone(), provider: book.provider.clone() };
+        let provider = Provider::of(book).ok_or_else(no_rules)?;
+        let refused =
+            |why: String| Error::Lifecycle { why, command: provider.fetch_command("BUCKET") };
+        let mut read = Self { is_given: true, ..Self::default() };
+        // The command of a bucket without rules fails, and leaves an empty file.
+        if matches!(text.trim(), "" | "null" | "{}") {
+            return Ok(read);
+        }
         let file: Value = serde_json::from_str(text).map_err(|error| refused(error.to_string()))?;
-        let rules = file.get("Rules").and_then(Value::as_array);
-        let rules = rules.ok_or_else(|| refused("it has no list `Rules`".to_owned()))?;
-        let mut read = Self::default();
-        for value in rules {
-            let rule = serde_json::from_value(value.clone());
-            let rule: FileRule = rule.map_err(|error| refused(error.to_string()))?;
-            let filter = rule.filter.clone().unwrap_or_default();
-            let filter = filter.and.clone().map_or(filter, |and| *and);
-            let is_tagged = filter.tag.is_some() || filter.tags.is_some();
-            let is_enabled = rule.status == "Enabled";
-            read.others.extend(match is_enabled && !is_tagged {
-                true => without_transitions(value),
-                false => Some(value.clone()),
-            });
-            match is_tagged {
-                _ if !is_enabled || rule.transitions.is_empty() => {}
-                true => read
-                    .unpriced
-                    .push(format!("{} is for objects with tags, which no log tells", rule.id)),
-                false => read.add(rule, filter, book),
+        let configurations = match (rules_of(provider, &file), file.as_object()) {
+            (None, Some(by_name)) => by_name.iter().map(|(name, one)| (Some(name), one)).collect(),
+            _ => vec![(None, &file)],
+        };
+        for (name, configuration) in configurations {
+            let why = format!(
+                "it has no list of rules as {} writes it, whose prices are used",
+                book.provider
+            );
+            for value in rules_of(provider, configuration).ok_or_else(|| refused(why))? {
+                let rule = match provider {
+                    Provider::Amazon => amazon::rule(value, book),
+                    Provider::Azure => azure::rule(value, book),
+                    Provider::Google => google::rule(value, book),
+                };
+                let rule = rule.map_err(|error| refused(error.to_string()))?;
+                read.rules.push(FileRule { configuration: name.cloned(), ..rule });
             }
+            read.is_of_one = name.is_none() && provider != Provider::Azure;
+            read.archiving_small
+                .extend(amazon::archives_small(configuration).then(|| name.cloned()));
         }
         Ok(read)
     }
 
-    fn add(&mut self, rule: FileRule, filter: Filter, book: &Book) {
-        let mut transitions = Vec::new();
-        for FileTransition { days, storage_class } in rule.transitions {
-            match (days, book.tier(&storage_class)) {
-                (Some(days), Some(tier)) => transitions.push(Transition { days, tier }),
-                (None, _) => {
-                    self.unpriced.push(format!("{} moves objects on one day only", rule.id))
-                }
-                (_, None) => self.unpriced.push(format!(
-                    "{} moves objects to {storage_class}, which {} does not have",
-                    rule.id, book.name
-                )),
-            }
-        }
-        self.lifecycle.rules.push(Rule {
-            prefix: filter.prefix.or(rule.prefix).unwrap_or_default(),
-            larger_than: filter.object_size_greater_than,
-            smaller_than: filter.object_size_less_than,
-            transitions,
+    /// The rules that stand in the configuration of a bucket, with their places in the file.
+    pub fn configuration(&self, bucket: &str) -> impl Iterator<Item = (usize, &FileRule)> {
+        self.rules.iter().enumerate().filter(move |(_, rule)| is_meant(&rule.configuration, bucket))
+    }
+
+    pub fn of_bucket(&self, bucket: &str) -> Lifecycle {
+        let rules = self.configuration(bucket).flat_map(|(origin, rule)| {
+            let parts = rule.parts.iter().filter(|(name, _)| is_meant(name, bucket));
+            parts.map(move |(_, part)| Rule { origin, ..part.clone() })
         });
+        let archives_small = self.archiving_small.iter().any(|name| is_meant(name, bucket));
+        Lifecycle { rules: rules.collect(), archives_small }
+    }
+
+    /// After how many days a bucket's former versions are deleted.
+    pub fn versions_days(&self, bucket: &str) -> Option<u32> {
+        self.configuration(bucket).filter_map(|(_, rule)| rule.versions_days).min()
+    }
+
+    /// After how many days a bucket's unfinished uploads are given up.
+    pub fn uploads_days(&self, bucket: &str) -> Option<u32> {
+        self.configuration(bucket).filter_map(|(_, rule)| rule.uploads_days).min()
+    }
+
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let empty = (self.is_given && self.rules.is_empty()).then(|| {
+            "--lifecycle has no rules: if fetching them failed for another reason than that there are none, new rules would replace unknown ones".to_owned()
+        });
+        empty.into_iter().chain(self.rules.iter().flat_map(|rule| {
+            let told =
+                |what| format!("of the present rules, {} {what}: that is in no figure", rule.name);
+            rule.unpriced.iter().map(told)
+        }))
     }
 }
 
-/// A rule without its transitions, if it still does something: it may expire objects or former
-/// versions, or give up uploads.
-fn without_transitions(rule: &Value) -> Option<Value> {
-    let mut rule: Map<String, Value> = rule.as_object()?.clone();
-    rule.remove("Transitions");
-    let actions =
-        rule.keys().filter(|key| !["ID", "Status", "Filter", "Prefix"].contains(&key.as_str()));
-    (actions.count() > 0).then_some(Value::Object(rule))
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-    use vaultaire_proto::prices::books;
-
-    use super::*;
-    use crate::lifecycle::json;
-    use crate::lifecycle::provider::Provider;
-    use crate::lifecycle::tests::folder_rule;
-
-    const PRESENT: &str = r#"{ "TransitionDefaultMinimumObjectSize": "all_storage_classes_128K", "Rules": [
-        { "ID": "logs", "Status": "Enabled", "Filter": { "And": { "Prefix": "logs/", "ObjectSizeGreaterThan": 5 } },
-          "Transitions": [{ "Days": 30, "StorageClass": "STANDARD_IA" }, { "Days": 60, "StorageClass": "ONEZONE_IA" }],
-          "Expiration": { "Days": 400 } },
-        { "ID": "off", "Status": "Disabled", "Prefix": "", "Transitions": [{ "Days": 1, "StorageClass": "GLACIER" }] },
-        { "ID": "tagged", "Status": "Enabled", "Filter": { "Tag": { "Key": "a", "Value": "b" } },
-          "Transitions": [{ "Days": 1, "StorageClass": "GLACIER" }] },
-        { "ID": "uploads", "Status": "Enabled", "Filter": {}, "AbortIncompleteMultipartUpload": { "DaysAfterInitiation": 7 } }
-    ] }"#;
-
-    #[test]
-    fn present_rules_are_read_and_what_they_delete_is_kept() {
-        let book = books::builtin();
-        let file = LifecycleFile::parse(PRESENT, &book).unwrap();
-        let warm = Transition { days: 30, tier: book.tier("STANDARD_IA").unwrap() };
-        let logs = Rule {
-            prefix: "logs/".to_owned(),
-            larger_than: Some(5),
-            smaller_than: None,
-            transitions: vec![warm],
-        };
-        assert_eq!(file.lifecycle.rules, [logs]);
-        let unpriced = file.unpriced.join("\n");
-        assert!(
-            unpriced.contains("ONEZONE_IA") && unpriced.contains("tagged is for objects with tags")
-        );
-        let written =
-            json::configuration(Provider::Amazon, &[folder_rule("b", "")], Some(&file)).unwrap();
-        let written: Value = serde_json::from_str(&written).unwrap();
-        let ids: Vec<&str> = written["Rules"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|rule| rule["ID"].as_str().unwrap())
-            .collect();
-        assert_eq!(ids, ["colder: everything", "logs", "off", "tagged", "uploads"]);
-        assert!(written["Rules"][1].get("Transitions").is_none());
-        assert_eq!(written["Rules"][1]["Expiration"]["Days"], 400);
-        // What was written can be read again.
-        let again = LifecycleFile::parse(&written.to_string(), &book).unwrap();
-        assert_eq!(again.lifecycle.rules[0].transitions[0].days, 30);
-        for bad in ["", "[]", "{\"Rules\": [{\"Transitions\": 5}]}"] {
-            let told = LifecycleFile::parse(bad, &book).unwrap_err().to_string();
-            assert!(told.contains("get-bucket-lifecycle-configuration"), "{told}");
+impl FileRule {
+    /// A transition, unless the book lacks its class.
+    fn transition(&mut self, book: &Book, days: u32, class: &str) -> Option<Transition> {
+        let tier = book.tiers.iter().position(|tier| tier.name.eq_ignore_ascii_case(class));
+        if tier.is_none() {
+            self.unpriced
+                .push(format!("moves objects to {class}, which {} does not have", book.name));
         }
+        Some(Transition { days, tier: tier? })
     }
+}
+
+fn is_meant(name: &Option<String>, bucket: &str) -> bool {
+    name.as_deref().is_none_or(|name| name == bucket)
+}
+
+/// The list of rules, wherever the provider's commands put it.
+fn rules_of(provider: Provider, configuration: &Value) -> Option<&Vec<Value>> {
+    let places: &[&str] = match provider {
+        Provider::Amazon => &["/Rules"],
+        Provider::Azure => &["/rules", "/policy/rules", "/properties/policy/rules"],
+        Provider::Google => &["/rule", "/lifecycle/rule", "/lifecycle_config/rule"],
+    };
+    places.iter().find_map(|place| configuration.pointer(place)?.as_array())
 }

@@ -1,4 +1,4 @@
-//! The best lifecycle rules as JSON for each provider's own command line: `aws s3api
+//! Lifecycle rules as JSON for each provider's own command line: `aws s3api
 //! put-bucket-lifecycle-configuration`, `az storage account management-policy create` and `gcloud
 //! storage buckets update --lifecycle-file`.
 
@@ -6,171 +6,208 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::error::Error;
-use crate::lifecycle::advice::FolderRule;
-use crate::lifecycle::file::LifecycleFile;
-use crate::lifecycle::provider::Provider;
+use crate::lifecycle::change::{Change, NamedTransition, NewRule, UPLOAD_DAYS, UPLOADS, VERSIONS};
+use crate::lifecycle::provider::{
+    AZURE_PREFIXES_MAX, AZURE_RESTORED_DAYS, GOOGLE_PREFIXES_MAX, Provider,
+};
 
-/// The longest name of a rule.
-const ID_CHARS_MAX: usize = 255;
-
-/// After this many days an unfinished upload is given up. Its parts are paid for, though no listing
-/// shows them.
-pub const UPLOAD_DAYS: u32 = 7;
-
-/// The name of the rule that does so.
-pub const UPLOADS: &str = "unfinished uploads";
-
-const ABORT: &str = "AbortIncompleteMultipartUpload";
-
-/// The configuration of the bucket, or one for each by its name. Azure has one for all of them. A
-/// configuration replaces the one before, so what `present` does besides moving objects is taken over.
-pub fn configuration(
-    provider: Provider,
-    rules: &[FolderRule],
-    present: Option<&LifecycleFile>,
-) -> Result<String, Error> {
-    let value = match provider {
-        Provider::Amazon => by_bucket(rules, |rules| amazon(rules, present)),
-        Provider::Azure => azure(rules),
-        Provider::Google => by_bucket(rules, google),
+/// The configuration of the bucket, or one for each by its name. Azure has one for all of them.
+/// None: there is no rule and none to drop, so that a file could only remove unknown ones.
+pub fn configuration(provider: Provider, change: &Change) -> Option<String> {
+    let of_bucket = |bucket: &str| match provider {
+        Provider::Amazon => json!({ "Rules": rules(provider, change, bucket) }),
+        Provider::Azure => json!({ "rules": rules(provider, change, bucket) }),
+        Provider::Google => json!({ "lifecycle": { "rule": rules(provider, change, bucket) } }),
     };
-    let text = serde_json::to_string_pretty(&value);
-    text.map(|text| text + "\n").map_err(|error| Error::Unwritten { source: error.into() })
+    let has_rules = |bucket: &String| !rules(provider, change, bucket).is_empty();
+    let value = match &change.buckets[..] {
+        all if !all.iter().any(has_rules) && change.dropped.is_empty() => return None,
+        [first, others @ ..] if others.is_empty() || provider == Provider::Azure => {
+            of_bucket(first)
+        }
+        all => all.iter().map(|bucket| (bucket.as_str(), of_bucket(bucket))).collect(),
+    };
+    Some(format!("{value:#}\n"))
 }
 
-fn by_bucket(rules: &[FolderRule], configuration: impl Fn(&[&FolderRule]) -> Value) -> Value {
-    let mut buckets: BTreeMap<&str, Vec<&FolderRule>> = BTreeMap::new();
-    for rule in rules {
-        buckets.entry(&rule.bucket).or_default().extend(rule.moves_objects().then_some(rule));
-    }
-    match buckets.len() {
-        1 => buckets.values().map(|rules| configuration(rules)).next().unwrap_or_default(),
-        _ => buckets.iter().map(|(name, rules)| (*name, configuration(rules))).collect(),
-    }
+/// Whether the provider takes the configuration of a bucket.
+pub fn fits(provider: Provider, change: &Change, bucket: &str) -> bool {
+    let rules = rules(provider, change, bucket);
+    let prefixes = rules.iter().filter_map(|rule| rule["condition"]["matchesPrefix"].as_array());
+    rules.len() <= provider.rules_max()
+        && prefixes.map(Vec::len).sum::<usize>() <= GOOGLE_PREFIXES_MAX
 }
 
-fn amazon(rules: &[&FolderRule], present: Option<&LifecycleFile>) -> Value {
-    let taken_over = present.map_or(&[][..], |present| &present.others[..]);
-    let gives_up = taken_over.iter().any(|rule| rule.get(ABORT).is_some());
-    let uploads = json!({
-        "ID": UPLOADS,
-        "Status": "Enabled",
-        "Filter": { "Prefix": "" },
-        ABORT: { "DaysAfterInitiation": UPLOAD_DAYS },
-    });
-    let room = Provider::Amazon.rules_max().saturating_sub(taken_over.len() + 1);
-    let moving = rules.iter().take(room).map(|rule| {
-        let transitions = rule.transitions.iter().map(|transition| {
+/// The new rules, then those that stay, then those that clean up.
+fn rules(provider: Provider, change: &Change, bucket: &str) -> Vec<Value> {
+    let (mut rules, cleaning) = match provider {
+        Provider::Amazon => amazon(change, bucket),
+        Provider::Azure => azure(change, bucket),
+        Provider::Google => google(change, bucket),
+    };
+    rules.extend(change.kept(bucket).cloned().chain(cleaning));
+    rules
+}
+
+fn amazon(change: &Change, bucket: &str) -> (Vec<Value>, Vec<Value>) {
+    let mut namer = change.namer(bucket);
+    let mut rule = |name: &str, filter: Value, action: &str, what: Value| json!({ "ID": namer(name), "Status": "Enabled", "Filter": filter, action: what });
+    let moving = change.rules_of(bucket).map(|new| {
+        let filter = match new.larger_than {
+            Some(bytes) if new.prefix.is_empty() => json!({ "ObjectSizeGreaterThan": bytes }),
+            Some(bytes) => {
+                json!({ "And": { "Prefix": new.prefix, "ObjectSizeGreaterThan": bytes } })
+            }
+            None => json!({ "Prefix": new.prefix }),
+        };
+        let transitions = new.transitions.iter().map(|transition| {
             json!({ "Days": transition.days, "StorageClass": transition.storage_class })
         });
-        json!({
-            "ID": id(rule),
-            "Status": "Enabled",
-            "Filter": { "Prefix": rule.prefix },
-            "Transitions": transitions.collect::<Value>(),
-        })
+        rule(&new.name(), filter, "Transitions", transitions.collect())
     });
-    let others = taken_over.iter().cloned().chain((!gives_up).then_some(uploads));
-    json!({ "Rules": moving.chain(others).collect::<Value>() })
+    let moving = moving.collect();
+    let (all, mut cleaning) = (|| json!({ "Prefix": "" }), Vec::new());
+    if let Some(days) = change.new_versions_days(bucket) {
+        let when = json!({ "NoncurrentDays": days });
+        cleaning.push(rule(VERSIONS, all(), "NoncurrentVersionExpiration", when));
+    }
+    if change.needs_uploads_rule(bucket) {
+        let when = json!({ "DaysAfterInitiation": UPLOAD_DAYS });
+        cleaning.push(rule(UPLOADS, all(), "AbortIncompleteMultipartUpload", when));
+    }
+    (moving, cleaning)
 }
 
-/// The rules are for an account, and prefixes begin with the container.
-fn azure(rules: &[FolderRule]) -> Value {
-    let moving = rules.iter().filter(|rule| rule.moves_objects());
-    let moving = moving.take(Provider::Azure.rules_max()).enumerate().map(|(index, rule)| {
-        let action = |days| json!({ "daysAfterModificationGreaterThan": days });
-        let actions = rule.transitions.iter().map(|transition| {
-            (format!("tierTo{}", transition.storage_class), action(transition.days))
+fn azure(change: &Change, bucket: &str) -> (Vec<Value>, Vec<Value>) {
+    let mut namer = change.namer(bucket);
+    // Azure takes only letters and digits in a name.
+    let mut rule = |name: &str, paths: &[String], actions: Value| {
+        let filters = json!({ "blobTypes": ["blockBlob"], "prefixMatch": paths });
+        let definition = json!({ "filters": filters, "actions": actions });
+        json!({ "name": namer(name), "enabled": true, "type": "Lifecycle", "definition": definition })
+    };
+    let moving = azure_rules(&change.rules).into_iter().map(|(transitions, paths)| {
+        let actions = transitions.iter().map(|NamedTransition { days, storage_class }| {
+            let mut when = json!({ "daysAfterModificationGreaterThan": days });
+            if storage_class == "Archive" {
+                when["daysAfterLastTierChangeGreaterThan"] = AZURE_RESTORED_DAYS.into();
+            }
+            (format!("tierTo{storage_class}"), when)
         });
-        json!({
-            "name": azure_name(index),
-            "enabled": true,
-            "type": "Lifecycle",
-            "definition": {
-                "filters": {
-                    "blobTypes": ["blockBlob"],
-                    "prefixMatch": [format!("{}/{}", rule.bucket, rule.prefix)],
-                },
-                "actions": { "baseBlob": actions.collect::<Value>() },
-            },
-        })
+        rule("colder", &paths, json!({ "baseBlob": actions.collect::<Value>() }))
     });
-    json!({ "rules": moving.collect::<Value>() })
+    let moving = moving.collect();
+    let cleaning = azure_versions(change).into_iter().map(|(days, paths)| {
+        let delete = json!({ "delete": { "daysAfterCreationGreaterThan": days } });
+        rule("formerVersions", &paths, json!({ "version": delete }))
+    });
+    (moving, cleaning.collect())
+}
+
+/// Folders with the same transitions share a rule, as an account has few. Paths begin with the container.
+pub fn azure_rules(rules: &[NewRule]) -> Vec<(&[NamedTransition], Vec<String>)> {
+    let mut paths: BTreeMap<&[NamedTransition], Vec<String>> = BTreeMap::new();
+    for rule in rules {
+        paths
+            .entry(&rule.transitions)
+            .or_default()
+            .push(format!("{}/{}", rule.bucket, rule.prefix));
+    }
+    let shared = paths.iter().flat_map(|(transitions, paths)| {
+        paths.chunks(AZURE_PREFIXES_MAX).map(|paths| (*transitions, paths.to_vec()))
+    });
+    shared.collect()
+}
+
+/// The days and paths of the rules for former versions. Other containers of the account keep theirs.
+pub fn azure_versions(change: &Change) -> Vec<(u32, Vec<String>)> {
+    let buckets = change.buckets.iter().filter(|bucket| change.new_versions_days(bucket).is_some());
+    let paths: Vec<String> = buckets.map(|bucket| format!("{bucket}/")).collect();
+    let rules = paths.chunks(AZURE_PREFIXES_MAX);
+    rules.filter_map(|paths| Some((change.versions_days?, paths.to_vec()))).collect()
 }
 
 /// Each transition is a rule.
-fn google(rules: &[&FolderRule]) -> Value {
-    let transitions = rules.iter().take(Provider::Google.rules_max()).flat_map(|rule| {
+fn google(change: &Change, bucket: &str) -> (Vec<Value>, Vec<Value>) {
+    let moving = change.rules_of(bucket).flat_map(|rule| {
         rule.transitions.iter().map(move |transition| {
             let mut condition = json!({ "age": transition.days });
             if !rule.prefix.is_empty() {
                 condition["matchesPrefix"] = json!([rule.prefix]);
             }
-            json!({
-                "action": {
-                    "type": "SetStorageClass",
-                    "storageClass": transition.storage_class,
-                },
-                "condition": condition,
-            })
+            let action =
+                json!({ "type": "SetStorageClass", "storageClass": transition.storage_class });
+            json!({ "action": action, "condition": condition })
         })
     });
-    json!({ "lifecycle": { "rule": transitions.collect::<Value>() } })
-}
-
-/// Rules need different names, and their folders are different.
-pub fn id(rule: &FolderRule) -> String {
-    let prefix = if rule.prefix.is_empty() { "everything" } else { rule.prefix.as_str() };
-    format!("colder: {prefix}").chars().take(ID_CHARS_MAX).collect()
-}
-
-/// Azure takes only letters and digits.
-pub fn azure_name(index: usize) -> String {
-    format!("colder{}", index + 1)
+    let cleaning = change.new_versions_days(bucket).map(|days| {
+        json!({ "action": { "type": "Delete" }, "condition": { "daysSinceNoncurrentTime": days } })
+    });
+    (moving.collect(), cleaning.into_iter().collect())
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-    use super::*;
-    use crate::lifecycle::tests::folder_rule;
+    use vaultaire_proto::prices::books;
 
-    fn written(provider: Provider, rules: &[FolderRule]) -> Value {
-        serde_json::from_str(&configuration(provider, rules, None).unwrap()).unwrap()
+    use super::*;
+    use crate::lifecycle::file::LifecycleFile;
+    use crate::lifecycle::tests::new_rule;
+
+    fn change(buckets: &[&str], rules: Vec<NewRule>) -> Change {
+        let buckets = buckets.iter().map(|name| (*name).to_owned()).collect();
+        Change { buckets, rules, ..Change::default() }
+    }
+
+    fn written(provider: Provider, change: &Change) -> Value {
+        serde_json::from_str(&configuration(provider, change).unwrap()).unwrap()
     }
 
     #[test]
     fn each_bucket_has_rules_of_its_own() {
-        let still = FolderRule { transitions: Vec::new(), ..folder_rule("still", "") };
-        let rules = [folder_rule("one", "logs/"), folder_rule("two", ""), still];
-        let amazon = written(Provider::Amazon, &rules);
+        let change =
+            change(&["one", "two", "still"], vec![new_rule("one", "logs/"), new_rule("two", "")]);
+        let amazon = written(Provider::Amazon, &change);
         assert_eq!(amazon["one"]["Rules"][0]["Filter"]["Prefix"], "logs/");
         assert_eq!(amazon["two"]["Rules"][0]["Transitions"][0]["Days"], 30);
         for (bucket, last) in [("one", 1), ("two", 1), ("still", 0)] {
             assert_eq!(amazon[bucket]["Rules"][last]["ID"], UPLOADS);
-            assert_eq!(amazon[bucket]["Rules"][last][ABORT]["DaysAfterInitiation"], 7);
         }
-        let google = written(Provider::Google, &rules);
+        let google = written(Provider::Google, &change);
         let condition = |bucket: &str| &google[bucket]["lifecycle"]["rule"][0]["condition"];
         assert_eq!(*condition("one"), json!({ "age": 30, "matchesPrefix": ["logs/"] }));
         assert_eq!(*condition("two"), json!({ "age": 30 }));
-        assert_eq!(
-            written(Provider::Google, &rules[1..2])["lifecycle"]["rule"][0]["action"]["storageClass"],
-            "GLACIER_IR"
-        );
     }
 
     #[test]
-    fn an_azure_account_has_one_policy() {
-        let mut cool = folder_rule("one", "logs/");
-        cool.transitions[0].storage_class = "Cool".to_owned();
-        let policy = written(Provider::Azure, &[cool, folder_rule("two", "")]);
-        let definition = |rule: usize| &policy["rules"][rule]["definition"];
-        assert_eq!(definition(0)["filters"]["prefixMatch"][0], "one/logs/");
-        assert_eq!(definition(1)["filters"]["prefixMatch"][0], "two/");
-        let days = &definition(0)["actions"]["baseBlob"]["tierToCool"];
-        assert_eq!(days["daysAfterModificationGreaterThan"], 30);
+    fn an_azure_account_has_one_policy_that_leaves_restored_blobs_alone() {
+        let mut rules: Vec<_> =
+            (0..12).map(|folder| new_rule("one", &format!("{folder}/"))).collect();
+        rules.iter_mut().for_each(|rule| rule.transitions[0].storage_class = "Archive".to_owned());
+        let policy = written(Provider::Azure, &change(&["one", "two"], rules));
+        let definition = &policy["rules"][1]["definition"];
+        assert_eq!(definition["filters"]["prefixMatch"], json!(["one/10/", "one/11/"]));
+        let when = json!({ "daysAfterModificationGreaterThan": 30, "daysAfterLastTierChangeGreaterThan": 7 });
+        assert_eq!(definition["actions"]["baseBlob"]["tierToArchive"], when);
+        assert_ne!(policy["rules"][0]["name"], policy["rules"][1]["name"]);
+        assert_eq!(configuration(Provider::Azure, &change(&["one"], Vec::new())), None);
+    }
+
+    #[test]
+    fn present_rules_stay_and_former_versions_go_only_on_request() {
+        let text = r#"{ "Rules": [{ "ID": "colder: everything", "Status": "Enabled", "Prefix": "",
+            "Transitions": [{ "Days": 9, "StorageClass": "GLACIER" }], "Expiration": { "Days": 400 } }] }"#;
+        let present = LifecycleFile::parse(text, &books::builtin()).unwrap();
+        let change =
+            Change { present, dropped: [0].into(), ..change(&["b"], vec![new_rule("b", "")]) };
+        let names = |change: &Change| {
+            let rules = rules(Provider::Amazon, change, "b");
+            assert!(rules[1].get("Transitions").is_none() && rules[1]["Expiration"]["Days"] == 400);
+            rules.iter().map(|rule| rule["ID"].as_str().unwrap()).collect::<Vec<_>>().join("; ")
+        };
+        assert_eq!(names(&change), "colder: everything2; colder: everything; unfinished uploads");
+        assert!(names(&Change { versions_days: Some(30), ..change }).contains(VERSIONS));
     }
 }

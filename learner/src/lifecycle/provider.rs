@@ -2,7 +2,7 @@
 
 use vaultaire_proto::prices::{Book, Tier};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Provider {
     Amazon,
     Azure,
@@ -15,14 +15,30 @@ const AMAZON_BYTES_MIN: u64 = 128 << 10;
 /// Amazon moves no object to an infrequent-access class before this age.
 const AMAZON_WARM_DAYS_MIN: u32 = 30;
 
+/// The most prefixes of one of Azure's rules.
+pub const AZURE_PREFIXES_MAX: usize = 10;
+
+/// The most prefixes in all of a bucket's rules at Google.
+pub const GOOGLE_PREFIXES_MAX: usize = 50;
+
+/// Azure archives a blob no sooner after its last change of tier. Otherwise one that was restored in
+/// place would go back the next day.
+pub const AZURE_RESTORED_DAYS: u32 = 7;
+
 impl Provider {
     /// None: nobody moves the objects of this book by rules.
     pub fn of(book: &Book) -> Option<Self> {
-        match book.provider.as_str() {
-            "Amazon S3" => Some(Self::Amazon),
-            "Azure Blob Storage" => Some(Self::Azure),
-            "Google Cloud Storage" => Some(Self::Google),
-            _ => None,
+        [Self::Amazon, Self::Azure, Self::Google]
+            .into_iter()
+            .find(|one| one.name() == book.provider)
+    }
+
+    /// As price books name it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Amazon => "Amazon S3",
+            Self::Azure => "Azure Blob Storage",
+            Self::Google => "Google Cloud Storage",
         }
     }
 
@@ -51,13 +67,11 @@ impl Provider {
         }
     }
 
-    /// The most rules for a bucket. Azure counts all containers of an account together, and Google
-    /// needs one for each transition.
+    /// The most rules of a file. Azure has one file for all containers of an account.
     pub fn rules_max(self) -> usize {
         match self {
             Self::Amazon => 1_000,
-            Self::Azure => 100,
-            Self::Google => 50,
+            Self::Azure | Self::Google => 100,
         }
     }
 }

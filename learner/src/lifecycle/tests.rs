@@ -4,20 +4,12 @@
 use vaultaire_proto::prices::books;
 
 use super::*;
-use crate::lifecycle::advice::{FolderRule, NamedTransition};
+use crate::lifecycle::change::{NamedTransition, NewRule};
 
-/// The best rule of a folder, which moves everything after 30 days.
-pub fn folder_rule(bucket: &str, prefix: &str) -> FolderRule {
+/// A rule that moves everything in a folder after 30 days.
+pub fn new_rule(bucket: &str, prefix: &str) -> NewRule {
     let transitions = vec![NamedTransition { days: 30, storage_class: "GLACIER_IR".to_owned() }];
-    FolderRule {
-        bucket: bucket.to_owned(),
-        prefix: prefix.to_owned(),
-        objects: 1,
-        bytes: 2,
-        today_nanousd: 9,
-        saving_nanousd: 5,
-        transitions,
-    }
+    NewRule { bucket: bucket.to_owned(), prefix: prefix.to_owned(), larger_than: None, transitions }
 }
 
 /// 2025-01-01.
@@ -61,7 +53,8 @@ fn the_coldest_of_overlapping_rules_wins() {
         ..Rule::default()
     };
     let logs = Rule { larger_than: Some(100), ..rule("logs/", named(30, "GLACIER")) };
-    let rules = Lifecycle { rules: vec![logs, rule("", named(30, "STANDARD_IA"))] };
+    let rules =
+        Lifecycle { rules: vec![logs, rule("", named(30, "STANDARD_IA"))], archives_small: false };
     let life = Life::lasting(1 << 20, (BEGAN_S, BEGAN_S + 99 * DAY_S), Vec::new());
     let hot = (0, "STANDARD");
     assert_eq!(names(&rules, &life, "logs/a"), expected(&[hot, (30, "GLACIER")]));
@@ -70,4 +63,12 @@ fn the_coldest_of_overlapping_rules_wins() {
     let small = Life { size_bytes: 101, ..life };
     assert_eq!(names(&rules, &small, "logs/a"), expected(&[hot, (30, "GLACIER")]));
     assert_eq!(names(&rules, &small, "a"), expected(&[hot]));
+}
+
+#[test]
+fn former_buckets_send_small_objects_to_archives_only() {
+    let rules = Lifecycle::of_all(vec![named(30, "GLACIER_IR"), named(90, "GLACIER")]);
+    let rules = Lifecycle { archives_small: true, ..rules };
+    let life = Life::lasting(5_000, (BEGAN_S, BEGAN_S + 99 * DAY_S), Vec::new());
+    assert_eq!(names(&rules, &life, "k"), expected(&[(0, "STANDARD"), (90, "GLACIER")]));
 }

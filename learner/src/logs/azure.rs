@@ -5,6 +5,8 @@
 //! - A read tells what was sent and a write what was received, but none the size of a blob. Other
 //!   sizes come from an inventory or from reads.
 
+use std::net::SocketAddr;
+
 use serde::Deserialize;
 
 use crate::logs::access::Operation;
@@ -12,6 +14,7 @@ use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::json::LogRecord;
 use crate::logs::json::fields::{Count, or_nothing, text};
+use crate::logs::requests::ParsedRequest;
 use crate::logs::times;
 
 #[derive(Debug, Default, Deserialize)]
@@ -23,6 +26,9 @@ pub struct ResourceRecord {
     operation: Option<String>,
     #[serde(rename = "statusCode")]
     status: Count,
+    /// An address and a port.
+    #[serde(rename = "callerIpAddress", deserialize_with = "text")]
+    client: Option<String>,
     #[serde(rename = "correlationId", deserialize_with = "text")]
     request: Option<String>,
     #[serde(deserialize_with = "or_nothing")]
@@ -61,6 +67,9 @@ impl LogRecord for ResourceRecord {
             "PutBlockList" | "CopyBlob" => (Operation::Put, None, None),
             "DeleteBlob" => (Operation::Delete, None, None),
             name if OPERATIONS_WITHOUT_EFFECT.split(' ').any(|known| known == name) => {
+                let request =
+                    ParsedRequest::named(name, self.time.as_deref(), self.request.as_deref());
+                request.into_iter().for_each(|request| log.add_request(request));
                 log.count_ignored();
                 return Ok(());
             }
@@ -72,6 +81,10 @@ impl LogRecord for ResourceRecord {
         if !self.status.0.is_some_and(|status| (200..300).contains(&status)) {
             log.count_ignored();
             return Ok(());
+        }
+        let client = self.client.as_deref().and_then(|client| client.parse::<SocketAddr>().ok());
+        if let Some((bytes, client)) = sent_bytes.zip(client) {
+            log.count_sent(bytes, Some(client.ip()));
         }
         let path = self.properties.key.as_deref().ok_or("it has no objectKey")?;
         let mut parts = path.trim_matches('"').trim_start_matches('/').splitn(3, '/').skip(1);

@@ -1,5 +1,7 @@
 //! Builds a log from the accesses that the readers of each format find.
 
+use std::net::IpAddr;
+
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
@@ -12,6 +14,7 @@ use crate::logs::listings::{Listing, Listings};
 use crate::logs::names::{NameIndex, next_number};
 use crate::logs::read_options::{LogDialect, ReadLimits};
 use crate::logs::read_stats::ReadStats;
+use crate::logs::requests::{OtherRequests, ParsedRequest, RequestSorter};
 use crate::logs::{Log, SIZE_MAX, Source, TIME_MAX_S};
 use crate::logs::{ranges, sizes, stored};
 use crate::spill::sorter::Sorter;
@@ -40,10 +43,13 @@ pub struct LogBuilder {
     index: NameIndex,
     bounds: ReadLimits,
     accesses: Sorter<IdentifiedAccess>,
+    requests: RequestSorter,
+    request_sums: OtherRequests,
     /// The first error while storing accesses. `check_storage` reports it.
     unkept: Option<Error>,
-    /// The earliest and the latest time so far.
+    /// The earliest and the latest time of an access so far, and of another request that is paid for.
     times_s: Option<(u64, u64)>,
+    request_times_s: Option<(u64, u64)>,
     listed: Vec<stored::ListedObject>,
     /// How many buckets the log itself has. None: no inventory was begun.
     logged_buckets: Option<usize>,
@@ -62,8 +68,11 @@ impl LogBuilder {
             index: NameIndex::default(),
             bounds,
             accesses: Sorter::new(bounds.in_memory_max),
+            requests: RequestSorter::new(bounds.in_memory_max),
+            request_sums: OtherRequests::default(),
             unkept: None,
             times_s: None,
+            request_times_s: None,
             listed: Vec::new(),
             logged_buckets: None,
             classes: StorageClasses::default(),
@@ -101,8 +110,7 @@ impl LogBuilder {
         let access = access.with_bytes(found.size_bytes, found.sent_bytes);
         let access = Access { is_part: found.is_part, ..access };
         self.keep(IdentifiedAccess { access, request: found.request });
-        let (first_s, last_s) = self.times_s.unwrap_or((found.at_s, found.at_s));
-        self.times_s = Some((first_s.min(found.at_s), last_s.max(found.at_s)));
+        self.times_s = Some(spanning(self.times_s, (found.at_s, found.at_s)));
         self.last_line = self.last_line.max(line);
         self.stats.lines += 1;
         if self.dialect == LogDialect::Contract {
@@ -141,6 +149,36 @@ impl LogBuilder {
         self.stats.ignored += 1;
     }
 
+    /// Adds what a request costs apart from any access. Its line is counted by itself.
+    pub fn add_request(&mut self, request: ParsedRequest<'_>) {
+        let is_named = request.upload.is_none_or(|upload| !upload.bucket.is_empty());
+        if request.at_s >= self.bounds.until_s.min(TIME_MAX_S) || !is_named || self.unkept.is_some()
+        {
+            return;
+        }
+        let bucket = request.upload.map_or(0, |upload| self.index.bucket_number(upload.bucket));
+        self.unkept = self.requests.push(request, bucket).err();
+        self.request_times_s = Some(spanning(self.request_times_s, (request.at_s, request.at_s)));
+    }
+
+    /// Counts what a read sent to an address, or within the provider if there is none.
+    pub fn count_sent(&mut self, bytes: u64, to: Option<IpAddr>) {
+        let is_inside = to.is_none_or(|address| match address {
+            IpAddr::V4(address) => address.is_private() || address.is_loopback(),
+            IpAddr::V6(address) => address.is_unique_local() || address.is_loopback(),
+        });
+        self.request_sums.sent_bytes += u128::from(bytes);
+        self.request_sums.sent_inside_bytes += u128::from(if is_inside { bytes } else { 0 });
+    }
+
+    /// The bucket of the log, if it has only one.
+    pub fn only_bucket(&self) -> Option<&str> {
+        match &self.index.names.buckets[..] {
+            [only] => Some(only),
+            _ => None,
+        }
+    }
+
     /// Adds a move to another storage class by the provider's own rules.
     pub fn add_transition(&mut self, at_s: u64, (bucket, key): (&str, &str), class: &str) {
         self.stats.lines += 1;
@@ -171,9 +209,12 @@ impl LogBuilder {
         self.check_storage()?;
         let Self { dialect, accesses, bounds, listed, sources, logged_buckets, .. } = self;
         let (names, mut classes, mut stats) = (self.index.names, self.classes, self.stats);
-        let Some((first_s, last_s)) = self.times_s else {
+        let Some(times_s) = self.times_s else {
             return Err(no_access_error(path, stats, self.first_garbage_reason));
         };
+        let (first_s, last_s) = spanning(self.request_times_s, times_s);
+        let mut requests = self.request_sums;
+        self.requests.sum_up(&mut requests)?;
         if is_most(stats.garbage, stats.lines) {
             return Err(garbage_error(path, stats, self.first_garbage_reason));
         }
@@ -188,7 +229,8 @@ impl LogBuilder {
         let mut sorted = accesses.finish()?;
         let mut next = sorted.next().transpose()?;
         let mut builder = AccessesBuilder::new(bounds.in_memory_max);
-        let (mut accesses, mut copies) = (Vec::new(), CopyFinder::default());
+        let (mut accesses, mut vanished, mut copies) =
+            (Vec::new(), Vec::new(), CopyFinder::default());
         for object in 0..next_number(&names.objects) {
             accesses.clear();
             copies.begin_object();
@@ -197,8 +239,12 @@ impl LogBuilder {
                 copies.add(one, &mut accesses);
                 next = sorted.next().transpose()?;
             }
-            classes.add_object(object, (names.bucket(object), names.key(object)), &accesses);
+            classes.add_object(object, (names.bucket(object), names.key(object)));
             stored.add(object, &mut accesses);
+            let is_unsized = |first: &Access| {
+                first.operation == Operation::Delete && first.size_bytes().is_none()
+            };
+            vanished.extend(accesses.first().is_some_and(is_unsized).then_some(object));
             sizes::fill_in(&mut accesses, stored.size_bytes(object), dialect, &mut stats);
             stats.count_oddities(&accesses);
             if dialect == LogDialect::Provider {
@@ -211,7 +257,7 @@ impl LogBuilder {
         if accesses.is_empty() {
             return Err(Error::NoSizes { path, accesses: stats.sizeless });
         }
-        Ok(Log { names, accesses, classes, first_s, last_s, stats, sources })
+        Ok(Log { names, accesses, classes, requests, vanished, first_s, last_s, stats, sources })
     }
 }
 
@@ -221,19 +267,24 @@ impl Listings for LogBuilder {
         &mut self.stats.inventory
     }
 
-    fn begin_table(&mut self, _listed_s: Option<u64>) {
+    fn begin_table(&mut self, listed_s: Option<u64>) {
+        self.classes.listed_s = self.classes.listed_s.max(listed_s);
         self.stats.inventory.tables += 1;
         self.logged_buckets.get_or_insert(self.index.names.buckets.len());
     }
 
     fn add_current(&mut self, listing: Listing<'_>) {
-        let Listing { bucket, key, size_bytes, written_s, class, .. } = listing;
+        let Listing { bucket, key, size_bytes, written_s, class, moved_s } = listing;
         let object = self.index.object_number(bucket, key);
         let number = class.and_then(|name| self.classes.number(name));
         if let Some(name) = class.filter(|_| !self.classes.is_known(number)) {
             self.stats.unknown_classes += 1;
             self.stats.first_unknown_class.get_or_insert_with(|| excerpt(name));
         }
+        if let Some((at_s, name)) = moved_s.filter(|at_s| Some(*at_s) > written_s).zip(class) {
+            self.classes.add_step(at_s, (bucket, key), name);
+        }
+        self.classes.written_last_s = self.classes.written_last_s.max(written_s.unwrap_or(0));
         self.listed.push(stored::ListedObject { object, size_bytes, written_s, class: number });
     }
 
@@ -242,6 +293,11 @@ impl Listings for LogBuilder {
         let name = self.classes.name(number).unwrap_or_default();
         self.stats.inventory.count_former(listing.size_bytes, name);
     }
+}
+
+/// The time that covers two others.
+fn spanning(one: Option<(u64, u64)>, (first_s, last_s): (u64, u64)) -> (u64, u64) {
+    one.map_or((first_s, last_s), |one| (one.0.min(first_s), one.1.max(last_s)))
 }
 
 /// Whether so much was skipped that the rest tells nothing: more than two of three.

@@ -6,8 +6,6 @@ use std::num::NonZeroU8;
 use vaultaire_proto::prices::books;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::logs::access::{Access, Operation};
-
 /// The storage classes that an S3 Inventory can name. The price books lack some of them.
 const AWS_NAMES: [&str; 12] = [
     "STANDARD",
@@ -37,6 +35,10 @@ pub struct StorageClasses {
     told: Vec<ToldStep>,
     /// By object and then by time.
     steps: Vec<ClassStep>,
+    /// When the inventory was made. None: it does not say.
+    pub listed_s: Option<u64>,
+    /// When the newest of its objects was written. It was not made before that.
+    pub written_last_s: u64,
 }
 
 /// A change of an object's class. The object goes by the hash of its name, as most objects that move
@@ -52,7 +54,6 @@ struct ToldStep {
 struct ClassStep {
     object: u32,
     at_s: u32,
-    /// None: the object was written, and is in the class of its uploads again.
     class: ClassNumber,
 }
 
@@ -69,20 +70,11 @@ impl StorageClasses {
         self.name(self.of_objects.get(object as usize).copied().flatten())
     }
 
-    /// The class of an object at a time, and each later change with its time.
-    pub fn since(&self, object: u32, from_s: u64) -> impl Iterator<Item = (u64, Option<&str>)> {
+    /// The changes of an object's class that the log or an inventory tells, with their times.
+    pub fn moves(&self, object: u32) -> impl Iterator<Item = (u64, &str)> {
         let begin = self.steps.partition_point(|step| step.object < object);
-        let of_object = &self.steps[begin..];
-        let of_object = &of_object[..of_object.partition_point(|step| step.object == object)];
-        // If a change led to the class of the inventory, uploads are in the provider's default.
-        let listed = self.of_objects.get(object as usize).copied().flatten();
-        let uploaded = listed.filter(|_| of_object.iter().all(|step| step.class != listed));
-        let before = of_object.partition_point(|step| u64::from(step.at_s) <= from_s);
-        let present = before.checked_sub(1).and_then(|last| of_object[last].class).or(uploaded);
-        let later = of_object[before..].iter();
-        let later = later.map(move |step| (u64::from(step.at_s), step.class.or(uploaded)));
-        let all = std::iter::once((from_s, present)).chain(later);
-        all.map(move |(at_s, class)| (at_s, self.name(class)))
+        let steps = self.steps[begin..].iter().take_while(move |step| step.object == object);
+        steps.filter_map(|step| Some((u64::from(step.at_s), self.name(step.class)?)))
     }
 
     /// Adds a change that the log tells.
@@ -97,25 +89,19 @@ impl StorageClasses {
         self.told.sort_by_key(|step| (step.name, step.at_s));
     }
 
-    /// Finds the changes of the next object among those that were told. Its accesses say when it was
-    /// written again.
-    pub(super) fn add_object(&mut self, object: u32, name: (&str, &str), accesses: &[Access]) {
+    /// Finds the changes of the next object among those that were told.
+    pub(super) fn add_object(&mut self, object: u32, name: (&str, &str)) {
         if self.told.is_empty() {
             return;
         }
         let name = hash(name.0, name.1);
         let begin = self.told.partition_point(|step| step.name < name);
         let told = self.told[begin..].iter().take_while(|step| step.name == name);
-        let told = told.map(|step| ClassStep { object, at_s: step.at_s, class: step.class });
-        let first = self.steps.len();
-        self.steps.extend(told);
-        if let Some(first_s) = self.steps.get(first).map(|step| step.at_s) {
-            let puts = accesses.iter().filter(|access| access.operation == Operation::Put);
-            let puts = puts.filter(|put| put.at_s > first_s);
-            self.steps.extend(puts.map(|put| ClassStep { object, at_s: put.at_s, class: None }));
-            // An upload that tells its class comes after the bare one of the same second.
-            self.steps[first..].sort_by_key(|step| (step.at_s, step.class.is_some()));
-        }
+        self.steps.extend(told.map(|step| ClassStep {
+            object,
+            at_s: step.at_s,
+            class: step.class,
+        }));
     }
 
     pub(super) fn is_known(&self, class: ClassNumber) -> bool {

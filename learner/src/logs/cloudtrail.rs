@@ -17,6 +17,7 @@ use crate::logs::cloudtrail::record::EventRecord;
 use crate::logs::duplicates::RequestId;
 use crate::logs::json::LogRecord;
 use crate::logs::keys::{self, Plus};
+use crate::logs::requests::{self, ParsedRequest, ParsedUpload, RequestKind};
 use crate::logs::times;
 
 /// What an event does to an object.
@@ -101,6 +102,9 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
         })
     };
     let (size_bytes, sent_bytes) = (record.additional.bytes_in.0, record.additional.bytes_out.0);
+    if is_s3 && record.error.is_none() {
+        add_other_costs(record, (event, effect), log);
+    }
     match effect {
         EventEffect::Unknown => log.count_unknown(event),
         EventEffect::Nothing => log.count_ignored(),
@@ -122,6 +126,38 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
         EventEffect::CopyPart => add_copied(record, found(Operation::Get)?, log)?,
     }
     Ok(())
+}
+
+/// Adds what a successful request costs besides its access, if it is one.
+fn add_other_costs(
+    record: &EventRecord,
+    (event, effect): (&str, EventEffect),
+    log: &mut LogBuilder,
+) {
+    if effect == EventEffect::Read {
+        // Other services of AWS have their name in place of an address.
+        let client = record.client.as_deref().map(|client| client.parse().ok());
+        client
+            .into_iter()
+            .for_each(|to| log.count_sent(record.additional.bytes_out.0.unwrap_or(0), to));
+    }
+    let kind = match effect {
+        EventEffect::Nothing => requests::kind_by_name(event),
+        EventEffect::Assemble => Some(RequestKind::Complete),
+        _ => None,
+    };
+    let Some((kind, at_s)) = kind.zip(record.time.as_deref().and_then(times::of_iso_8601)) else {
+        return;
+    };
+    let parameters = &record.parameters;
+    let upload = parameters.upload.as_deref().map(|id| ParsedUpload {
+        bucket: parameters.bucket.as_deref().unwrap_or_default(),
+        key: parameters.key.as_deref().unwrap_or_default(),
+        id: id.as_bytes(),
+        part_bytes: record.additional.bytes_in.0.unwrap_or(0),
+    });
+    let id = record.request.as_deref().map(RequestId::of).unwrap_or_default();
+    log.add_request(ParsedRequest { at_s, kind, id, upload });
 }
 
 /// Adds the read of the source of a copy.

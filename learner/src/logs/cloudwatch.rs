@@ -27,6 +27,10 @@ pub struct AccessRecord {
     #[serde(deserialize_with = "text")]
     version_id: Option<String>,
     http_status: Count,
+    #[serde(deserialize_with = "text")]
+    remote_ip: Option<String>,
+    bytes_sent_size: Count,
+    /// The name in tables that people make of the text format.
     bytes_sent: Count,
     object_size: Count,
 }
@@ -41,12 +45,13 @@ impl LogRecord for AccessRecord {
         let request = Request {
             at_s: at_s.ok_or("its request_time is no time")?,
             bucket: self.bucket_name.as_deref().ok_or("it names no bucket")?,
+            client: self.remote_ip.as_deref().and_then(|client| client.parse().ok()),
             id: self.request_id.as_deref().unwrap_or_default(),
             operation: self.operation.as_deref().ok_or("it has no operation")?,
             key: key.as_deref(),
             uri: self.request_uri.as_deref().unwrap_or_default().as_bytes(),
             status: self.http_status.0.and_then(|status| u16::try_from(status).ok()),
-            sent_bytes: self.bytes_sent.0,
+            sent_bytes: self.bytes_sent_size.0.or(self.bytes_sent.0),
             size_bytes: self.object_size.0,
             version: version.as_deref().filter(|version| *version != "null").map(str::as_bytes),
         };

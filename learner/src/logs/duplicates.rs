@@ -20,8 +20,8 @@ const SAME_WITHIN_S: u64 = 3_600;
 const PLACES_KEPT_MAX: usize = 1_024;
 
 /// The hash of a request's id. Zero: it has none, and is never a copy.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RequestId(u64);
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RequestId(pub(super) u64);
 
 impl RequestId {
     pub fn of(text: &str) -> Self {

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use crate::error::Error;
 use crate::logs::builder::{LogBuilder, excerpt};
+use crate::logs::copies::Tables;
 use crate::logs::formats::Format;
 use crate::logs::input::{FileOpener, Input};
-use crate::logs::read_options::ReadLimits;
+use crate::logs::read_options::{LogDialect, ReadLimits};
 use crate::logs::{Log, csv, folders, inventory};
 
 /// Reads a log, and an inventory if there is one. `report` is called now and then with the number
@@ -24,34 +25,37 @@ pub fn read_within(
     inventory: Option<&Path>,
     progress: impl FnMut(u64),
 ) -> Result<Log, Error> {
-    let inventory = inventory.map(Path::to_owned);
-    read_with_inventories(bounds, path, inventory.as_slice(), progress)
+    let inventories = Vec::from_iter(inventory.map(Path::to_owned));
+    read_all(
+        bounds,
+        Sources { log: path, inventories: &inventories, may_have_copies: false },
+        [],
+        progress,
+    )
 }
 
-/// Like [`read_within`], with any number of inventories.
-pub fn read_with_inventories(
-    bounds: ReadLimits,
-    path: &Path,
-    inventories: &[PathBuf],
-    progress: impl FnMut(u64),
-) -> Result<Log, Error> {
-    read_with_moves(bounds, path, inventories, [], progress)
+#[derive(Clone, Copy, Debug)]
+pub struct Sources<'a> {
+    pub log: &'a Path,
+    pub inventories: &'a [PathBuf],
+    /// People have gathered the files, so two equal tables are one. Two nodes may well log the same.
+    pub may_have_copies: bool,
 }
 
-/// Like [`read_with_inventories`], with moves that are recorded beside the log, as a cluster does:
-/// the second, the bucket and key, and the new storage class.
-pub fn read_with_moves<'a>(
+/// Like [`read_within`], with any number of inventories, and with moves that are recorded beside the
+/// log, as a cluster does: the second, the bucket and key, and the new storage class.
+pub fn read_all<'a>(
     bounds: ReadLimits,
-    path: &Path,
-    inventories: &[PathBuf],
+    Sources { log: path, inventories, may_have_copies }: Sources<'_>,
     moves: impl IntoIterator<Item = (u64, (&'a str, &'a str), &'a str)>,
     progress: impl FnMut(u64),
 ) -> Result<Log, Error> {
     let mut opener = FileOpener::new(progress);
     let mut known: Option<(Format, String, LogBuilder)> = None;
     let (mut foreign_files, mut first_foreign) = (0, None);
-    for file in folders::files(path)? {
-        let input = opener.open(&file)?;
+    let (files, mut tables) = (folders::files(path)?, Tables::default());
+    for file in &files {
+        let input = opener.open(file)?;
         // S3 writes no empty files, but copying may leave some.
         if input.beginning.trim_ascii().is_empty() {
             continue;
@@ -69,6 +73,11 @@ pub fn read_with_moves<'a>(
             let (kind, other_kind) = (format.name(), first.name());
             return Err(Error::Mixed { path, kind, other_path: first_path.clone(), other_kind });
         }
+        if may_have_copies && format.dialect() == LogDialect::Contract && tables.is_copy(file)? {
+            builder.stats.copied_files += 1;
+            builder.stats.first_copied_file.get_or_insert(path);
+            continue;
+        }
         format.read_into(input, builder, &mut || opener.report_progress())?;
         builder.check_storage()?;
         opener.report_progress();
@@ -85,7 +94,10 @@ pub fn read_with_moves<'a>(
         (None, None) => return Err(Error::Empty { path: path.display().to_string() }),
     };
     moves.into_iter().for_each(|(at_s, name, class)| builder.add_transition(at_s, name, class));
-    inventories.iter().try_for_each(|inventory| inventory::read(inventory, None, &mut builder))?;
+    let bucket = builder.only_bucket().map(str::to_owned);
+    inventories
+        .iter()
+        .try_for_each(|inventory| inventory::read(inventory, bucket.as_deref(), &mut builder))?;
     builder.finish(path.display().to_string())
 }
 

@@ -14,6 +14,7 @@ use crate::logs::duplicates::RequestId;
 use crate::logs::input::Input;
 use crate::logs::keys::{self, Plus};
 use crate::logs::numbers;
+use crate::logs::requests::{ParsedRequest, RequestKind};
 use crate::logs::tables::{self, Header};
 
 /// In small letters, as tables are recognized by them.
@@ -50,17 +51,17 @@ pub fn read_into(
 ) -> Result<(), Error> {
     let places = COLUMNS_NEEDED.map(|name| header.column(name).unwrap_or_default());
     let request = header.column("s_request_id");
-    let agent = header.column("cs_user_agent");
+    let (agent, client) = (header.column("cs_user_agent"), header.column("c_ip"));
     tables::read_rows(file, header, log, report, &mut |row, log| {
         let of = |column: Option<usize>| column.map_or("", |column| &row[column]);
-        take_row(row, places, (of(request), of(agent)), log)
+        take_row(row, places, [request, agent, client].map(of), log)
     })
 }
 
 fn take_row(
     row: &StringRecord,
     places: [usize; COLUMNS_NEEDED.len()],
-    (request, agent): (&str, &str),
+    [request, agent, client]: [&str; 3],
     log: &mut LogBuilder,
 ) -> Result<(), &'static str> {
     let [time, method, uri, status, received, sent, bucket, object] =
@@ -79,10 +80,18 @@ fn take_row(
         RequestEffect::Assemble => (Operation::Put, None, None),
         RequestEffect::Delete => (Operation::Delete, None, None),
         RequestEffect::Nothing => {
+            let kind = other_kind(method, uri, object).filter(|_| is_done && agent != RULES_AGENT);
+            if let Some((kind, at_us)) = kind.zip(number(time).ok().flatten()) {
+                let (at_s, id) = (at_us / 1_000_000, RequestId::of(request));
+                log.add_request(ParsedRequest { at_s, kind, id, upload: None });
+            }
             log.count_ignored();
             return Ok(());
         }
     };
+    if let Some((bytes, client)) = sent_bytes.zip(client.parse().ok()) {
+        log.count_sent(bytes, Some(client));
+    }
     log.add_access(ParsedAccess {
         at_s: number(time)?.ok_or("it has no time")? / 1_000_000,
         bucket,
@@ -123,5 +132,18 @@ fn effect(method: &str, uri: &str) -> RequestEffect {
         // With a generation, a former version is deleted.
         "DELETE" if !has("generation") && !has("uploadId") => RequestEffect::Delete,
         _ => RequestEffect::Nothing,
+    }
+}
+
+/// What a request that is no access is paid for as. The JSON API lists at `/b/BUCKET/o`, the XML API
+/// at the bucket itself.
+fn other_kind(method: &str, uri: &str, object: &str) -> Option<RequestKind> {
+    let path = uri.split('?').next().unwrap_or_default();
+    let lists = object.is_empty() && (path.ends_with("/o") || !path.contains("/storage/v1/"));
+    match method {
+        "GET" if lists => Some(RequestKind::List),
+        "GET" | "HEAD" => Some(RequestKind::Look),
+        "PUT" | "POST" | "PATCH" => Some(RequestKind::Change),
+        _ => None,
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::lifecycle::provider::Provider;
 use crate::logs::Names;
-use crate::logs::listings::Provider;
 use crate::logs::reasons::SkipReasons;
 use crate::page::text::size;
 
@@ -68,7 +68,7 @@ impl InventoryStats {
         self.first_garbage.get_or_insert_with(|| text.to_owned());
     }
 
-    pub(super) fn count_former(&mut self, size_bytes: u64, class: &str) {
+    pub fn count_former(&mut self, size_bytes: u64, class: &str) {
         self.former_versions += 1;
         self.former_bytes = self.former_bytes.saturating_add(size_bytes);
         match self.former_classes.get_mut(class) {

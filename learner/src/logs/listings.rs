@@ -5,25 +5,6 @@ use crate::logs::inventory_stats::InventoryStats;
 /// The bucket of a listing that names none, unless its reader is told one.
 pub const UNNAMED_BUCKET: &str = "BUCKET";
 
-/// Those whose inventories and bills can be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Provider {
-    Amazon,
-    Azure,
-    Google,
-}
-
-impl Provider {
-    /// As price books name it.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Amazon => "Amazon S3",
-            Self::Azure => "Azure Blob Storage",
-            Self::Google => "Google Cloud Storage",
-        }
-    }
-}
-
 /// A version of an object as an inventory lists it.
 #[derive(Clone, Copy, Debug)]
 pub struct Listing<'a> {

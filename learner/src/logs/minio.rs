@@ -12,6 +12,7 @@ use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::json::LogRecord;
 use crate::logs::json::fields::{Count, or_nothing, text};
+use crate::logs::requests::ParsedRequest;
 use crate::logs::times;
 
 #[derive(Debug, Default, Deserialize)]
@@ -101,6 +102,9 @@ impl LogRecord for AuditRecord {
         let is_done = self.api.status.0.is_some_and(|status| (200..300).contains(&status));
         match name {
             name if CALLS_WITHOUT_EFFECT.split(' ').any(|known| known == name) => {
+                let request =
+                    ParsedRequest::named(name, self.time.as_deref(), self.request.as_deref());
+                request.into_iter().for_each(|request| log.add_request(request));
                 log.count_ignored();
             }
             "GetObject"

@@ -19,8 +19,8 @@ pub struct NameIndex {
 }
 
 impl NameIndex {
-    pub fn object_number(&mut self, bucket: &str, key: &str) -> u32 {
-        let bucket = match self.buckets.get(bucket) {
+    pub fn bucket_number(&mut self, bucket: &str) -> u32 {
+        match self.buckets.get(bucket) {
             Some(known) => *known,
             None => {
                 let fresh = next_number(&self.names.buckets);
@@ -28,7 +28,11 @@ impl NameIndex {
                 self.buckets.insert(bucket.to_owned(), fresh);
                 fresh
             }
-        };
+        }
+    }
+
+    pub fn object_number(&mut self, bucket: &str, key: &str) -> u32 {
+        let bucket = self.bucket_number(bucket);
         let hash = self.hashes.hash_one((bucket, key));
         let newest = self.newest.get(&hash).copied();
         if let Some(known) = newest.and_then(|newest| self.find_by_name(newest, (bucket, key))) {

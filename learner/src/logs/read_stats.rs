@@ -18,6 +18,12 @@ pub struct ReadStats {
     pub first_foreign_file: Option<String>,
     /// Requests that were told more than once and are counted once.
     pub copies: u64,
+    /// Tables that are there twice and were read once.
+    pub copied_files: u64,
+    pub first_copied_file: Option<String>,
+    /// All reads, and those of objects with bytes that sent none.
+    pub reads: u64,
+    pub empty_reads: u64,
     /// Lines with an earlier time than the line before, in formats where that should not happen.
     pub backwards: u64,
     /// Whether all times are on the first day of 1970, where the day numbers of spreadsheets lead.
@@ -57,6 +63,9 @@ impl ReadStats {
                 size_bytes = access.size_bytes();
             }
             if access.operation == Operation::Get {
+                self.reads += 1;
+                self.empty_reads +=
+                    u64::from(access.sent_bytes() == Some(0) && size_bytes > Some(0));
                 self.revived += u64::from(is_gone);
                 self.oversent +=
                     u64::from(size_bytes.is_some() && access.sent_bytes() > size_bytes);
@@ -84,6 +93,18 @@ impl ReadStats {
             warnings.push(format!(
                 "{} requests were told more than once, by their ids, and are counted once",
                 self.copies
+            ));
+        }
+        if let Some(path) = &self.first_copied_file {
+            warnings.push(format!(
+                "{} files are copies of others and count once; the first is {path}",
+                self.copied_files
+            ));
+        }
+        if self.empty_reads * 2 > self.reads {
+            warnings.push(format!(
+                "{} of {} reads sent no bytes, so that reading seems to be free in every tier: does the log lack the bytes that were sent?",
+                self.empty_reads, self.reads
             ));
         }
         if self.backwards > 0 {

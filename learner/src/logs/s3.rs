@@ -1,11 +1,11 @@
 //! Reads S3 server access logs (Amazon S3 User Guide, "Amazon S3 server access log format"): one
 //! request per line, fields separated by spaces, `-` for an empty field, new fields at the end.
 //!
-//! - Only successful requests are accesses. Others, such as 304 and 404, cost the backend nothing.
+//! - Only successful requests are accesses. Of the others, 304 and 404 are paid for as requests.
 //! - Quotes inside a quoted field are not escaped. It ends where the following fields make sense.
 //! - A DELETE with a version id deletes an old version, which changes nothing here. A DELETE
 //!   without one writes a delete marker, which ends the object.
-//! - Uploads of parts are not charged; the completed object counts as one PUT.
+//! - Uploads of parts are no accesses; the completed object counts as one PUT.
 //!
 //! Ceph's gateway writes the same fields with other names of operations; see `ceph`.
 
@@ -15,6 +15,7 @@ pub mod operations;
 #[cfg(test)]
 mod tests;
 
+use std::net::IpAddr;
 use std::str;
 
 use crate::error::Error;
@@ -23,6 +24,7 @@ use crate::logs::builder::{LogBuilder, ParsedAccess};
 use crate::logs::duplicates::RequestId;
 use crate::logs::input::{Input, PROGRESS_LINES};
 use crate::logs::lines::{Line, next};
+use crate::logs::requests::{ParsedRequest, ParsedUpload, RequestKind};
 use crate::logs::s3::operations::{RequestEffect, effect};
 use crate::logs::{keys, times};
 
@@ -31,6 +33,8 @@ use crate::logs::{keys, times};
 pub struct Request<'a> {
     pub at_s: u64,
     pub bucket: &'a str,
+    /// None: the log does not tell the client's address.
+    pub client: Option<IpAddr>,
     pub id: &'a str,
     pub operation: &'a str,
     /// URL-encoded. None: the operation has no key.
@@ -101,6 +105,7 @@ pub fn take_request(
     };
     // The log has `-` for zero bytes, sent or in an empty object.
     let (size, sent) = (request.size_bytes, request.sent_bytes);
+    add_other_costs(&request, (effect, key.as_deref()), log);
     match effect {
         RequestEffect::Transition(class) => {
             let key = key.as_deref().ok_or("it names no key")?;
@@ -119,6 +124,47 @@ pub fn take_request(
         RequestEffect::Delete => log.add_access(found(Operation::Delete, size, None)?)?,
     }
     Ok(())
+}
+
+/// Adds what a request costs besides its access, if it is one.
+fn add_other_costs(
+    request: &Request<'_>,
+    (effect, key): (RequestEffect, Option<&str>),
+    log: &mut LogBuilder,
+) {
+    let is_done = succeeded(request);
+    match (effect, request.client) {
+        (RequestEffect::Read | RequestEffect::ReadUntold, Some(client)) if is_done => {
+            log.count_sent(request.sent_bytes.unwrap_or(0), Some(client));
+        }
+        (RequestEffect::ReadAll, _) if is_done => {
+            log.count_sent(request.size_bytes.unwrap_or(0), None);
+        }
+        _ => {}
+    }
+    let kind = match operations::kind(request.operation, effect) {
+        kind if is_done => kind,
+        Some(RequestKind::List) => None,
+        _ => {
+            let is_read =
+                request.operation.contains(".GET.") || request.operation.contains(".HEAD.");
+            (is_read && matches!(request.status, Some(304 | 404))).then_some(RequestKind::Look)
+        }
+    };
+    let Some(kind) = kind else { return };
+    let mut fields = query(request.uri).split(|byte| *byte == b'&');
+    let upload = key.filter(|_| kind >= RequestKind::Part).map(|key| ParsedUpload {
+        bucket: request.bucket,
+        key,
+        id: fields.find_map(|field| field.strip_prefix(b"uploadId=")).unwrap_or_default(),
+        part_bytes: request.size_bytes.unwrap_or(0),
+    });
+    log.add_request(ParsedRequest {
+        at_s: request.at_s,
+        kind,
+        id: RequestId::of(request.id),
+        upload,
+    });
 }
 
 /// Whether the request succeeded. A form upload may be answered with a redirect.
@@ -150,7 +196,7 @@ pub fn request(line: &[u8]) -> Result<Request<'_>, &'static str> {
     let (_, rest) = next(line)?;
     let (bucket, rest) = next(rest)?;
     let (at_s, rest) = time(rest).ok_or("its third field is no time in brackets")?;
-    let (_, rest) = next(rest)?;
+    let (client, rest) = next(rest)?;
     let (_, rest) = next(rest)?;
     let (id, rest) = next(rest)?;
     let (operation, rest) = next(rest)?;
@@ -161,7 +207,20 @@ pub fn request(line: &[u8]) -> Result<Request<'_>, &'static str> {
     let key = Some(text(key)?).filter(|key| *key != "-");
     let FieldsAfterUri { status, sent_bytes, size_bytes, rest } = after;
     let version = version(rest);
-    Ok(Request { at_s, bucket, id, operation, key, uri, status, sent_bytes, size_bytes, version })
+    let client = text(client).ok().and_then(|client| client.parse().ok());
+    Ok(Request {
+        at_s,
+        bucket,
+        client,
+        id,
+        operation,
+        key,
+        uri,
+        status,
+        sent_bytes,
+        size_bytes,
+        version,
+    })
 }
 
 /// Parses `[06/Feb/2019:00:00:38 +0000]`. Returns the rest of the line too.

@@ -48,7 +48,17 @@ fn complete_version(
     let is_needed = is_first || version[0].operation != Operation::Delete;
     let size_bytes = match (known, dialect) {
         (Some(known), _) => known,
-        (None, LogDialect::Contract) => return,
+        // An object that is gone is in no inventory, and one such line must not refuse a whole table.
+        (None, LogDialect::Contract) => match version[0].sent_bytes() {
+            Some(sent)
+                if version[0].operation == Operation::Get && version[0].size_bytes().is_none() =>
+            {
+                let told = size_bytes(version);
+                stats.guessed += u64::from(told.is_none());
+                told.or_else(|| version.iter().filter_map(Access::sent_bytes).max()).unwrap_or(sent)
+            }
+            _ => return,
+        },
         (None, LogDialect::Provider) if !is_needed => return,
         (None, LogDialect::Provider) => match version.iter().filter_map(Access::sent_bytes).max() {
             Some(most) => {

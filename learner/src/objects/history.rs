@@ -111,11 +111,6 @@ impl Life {
         }
     }
 
-    /// The time from which the log shows the version within its window.
-    pub fn known_s(&self) -> u64 {
-        self.from_s.max(self.seen_s)
-    }
-
     /// The version with a known end.
     #[must_use]
     pub fn ending(self, at_s: u64) -> Self {

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
+use crate::advice::actions::{Action, ActionKind};
+use crate::advice::{Advice, Logged};
 use crate::bill::calibration::{Bin, Calibration};
-use crate::bill::present::FormerVersions;
-use crate::bill::report::{Bill, Report};
+use crate::bill::report::{Bill, Findings, Report};
 use crate::bill::series::Series;
-use crate::logs::read_stats::ReadStats;
-use crate::page::html;
+use crate::page;
 use crate::page::text::{dollars, money, rounded, size};
 
 /// A bill with these amounts from 2026-01-01 on.
@@ -27,29 +27,40 @@ fn report() -> Report {
     calibration.0[3] = Bin { told: 1_000, chances: 500_000, came: 9 };
     let policies = [("learned", bill(&[50, 2, 2, 2])), ("adaptive-ttl", bill(&[5, 20, 20, 20]))];
     Report {
-        book: "book".to_owned(),
-        provider: "Amazon S3".to_owned(),
         charge_from: 20_454 * DAY_S,
         until: 20_458 * DAY_S,
-        objects: 12_345,
         versions: 23_456,
         model: None,
-        log: ReadStats { garbage: 3, lines: 9, ..ReadStats::default() },
         tiers: vec!["HOT".to_owned(), "COLD".to_owned()],
         calibration: Some(calibration),
-        hot: "HOT".to_owned(),
-        known_classes: 0,
-        unpriced_classes: Vec::new(),
-        former_versions: FormerVersions::default(),
         days_enough: 3,
         today: bill(&[20, 20, 20, 20]),
         optimum: bill(&[3, 2, 2, 2]),
         all_hot: bill(&[20, 20, 20, 20]),
         policies: policies.into_iter().map(|(name, bill)| (name.to_owned(), bill)).collect(),
         savings: BTreeMap::new(),
-        rules: Vec::new(),
-        folders: Vec::new(),
     }
+}
+
+fn html(report: &Report) -> String {
+    let action = Action {
+        what: ActionKind::Rules,
+        title: "Set a rule for a<b>".to_owned(),
+        month_nanousd: 42_000_000_000,
+        is_at_most: false,
+        details: String::new(),
+        commands: vec!["get > a<b>".to_owned()],
+        needs_vaultaire: false,
+    };
+    let logged =
+        Logged { charge_from: report.charge_from, until: report.until, ..Logged::default() };
+    let advice = Advice {
+        objects: 12_345,
+        logged: Some(logged),
+        actions: vec![action],
+        ..Advice::default()
+    };
+    page::html(Findings { advice: &advice, report: Some(report) })
 }
 
 #[test]
@@ -71,7 +82,10 @@ fn a_page_needs_nothing_else_and_believes_no_name() {
     }
     assert!(page.contains("a&lt;b&gt;&amp;&quot;c&quot;") && !page.contains("a<b>"));
     for there in [
-        "23,456 versions of 12,345 objects from 2026-01-01 until 2026-01-04",
+        "<b>$42.00</b> a month less",
+        "from 2026-01-01 until 2026-01-04",
+        "get &gt; a&lt;b&gt;",
+        "It needs Vaultaire.",
         "learned has paid for itself after 2 days",
         "adaptive-ttl saves from the first day on",
         "told 0.76 %, came 0.90 %, 1,000 times",

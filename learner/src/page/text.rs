@@ -16,7 +16,8 @@ pub fn escaped(text: &str) -> String {
 }
 
 pub fn dollars(nanos: i128) -> String {
-    let (sign, cents) = (if nanos < 0 { "-" } else { "" }, (nanos.abs() + 5_000_000) / 10_000_000);
+    let cents = (nanos.abs() + 5_000_000) / 10_000_000;
+    let sign = if nanos < 0 && cents > 0 { "-" } else { "" };
     format!("{sign}${}.{:02}", grouped(cents / 100), cents % 100)
 }
 

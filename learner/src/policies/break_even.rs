@@ -47,7 +47,7 @@ fn full_read_cost(view: ObjectView<'_>, tier: usize) -> ExactAmount {
 }
 
 /// The hot tier, if reads in the present tier have cost as much as returning would.
-pub fn return_to_hot(view: ObjectView<'_>) -> Option<usize> {
+fn return_to_hot(view: ObjectView<'_>) -> Option<usize> {
     let hot = view.prices.book.hot;
     let (here, back) = (view.card(view.tier), view.card(hot));
     if view.tier == hot || view.reads_there.count == 0 {

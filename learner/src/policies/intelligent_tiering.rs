@@ -30,8 +30,4 @@ impl Policy for IntelligentTiering {
     fn mover(&self) -> Mover {
         Mover::Provider
     }
-
-    fn returns_cold_objects(&self) -> bool {
-        false
-    }
 }

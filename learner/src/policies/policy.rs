@@ -74,10 +74,6 @@ pub trait Policy: Sync {
     }
     /// The tier that an existing object should be in from now on.
     fn decide(&self, view: ObjectView<'_>) -> usize;
-    /// Whether the policy moves objects back that another policy has made cold.
-    fn returns_cold_objects(&self) -> bool {
-        true
-    }
     /// Who moves the objects of a bucket that follows the policy.
     fn mover(&self) -> Mover {
         Mover::Worker

@@ -5,10 +5,13 @@
 use std::fmt::Write as _;
 
 use proptest::prelude::*;
+use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
 
+use crate::advice::Advice;
 use crate::bill::report::Report;
 use crate::bill::simulate::Options;
+use crate::logs::Log;
 use crate::tests::old_objects::read_with_inventory;
 use crate::tests::{ROUNDING_MAX, run};
 
@@ -18,7 +21,7 @@ const BEGAN_S: u64 = 20_089 * DAY_S;
 const HEADER: &str = "Bucket,Key,Size,LastModifiedDate,StorageClass\n";
 
 /// A terabyte of old films in one class, beside a new one that is read once in a year.
-fn films(class: &str, policies: &[&str]) -> Report {
+fn log_of_films(class: &str) -> Log {
     let log = format!(
         "{BEGAN_S},media,today.mp4,PUT,1000000000,\n{},media,today.mp4,GET,1000000000,1000000000\n",
         BEGAN_S + 365 * DAY_S
@@ -28,9 +31,17 @@ fn films(class: &str, policies: &[&str]) -> Report {
         let written = "2023-03-01T10:00:00.000Z";
         writeln!(inventory, "media,archive/film{film}.mov,107374182400,{written},{class}").unwrap();
     }
+    read_with_inventory(&log, &inventory)
+}
+
+fn films(class: &str, policies: &[&str]) -> Report {
     let policies = policies.iter().map(|name| (*name).to_owned()).collect();
     let options = Options { policies, allow_archive: false, ..Options::default() };
-    run(&read_with_inventory(&log, &inventory), &options).report
+    run(&log_of_films(class), &options).report
+}
+
+fn advice(log: &Log) -> Advice {
+    Advice::of_log(log, &books::builtin(), &Options::default()).unwrap()
 }
 
 fn cents(nanos: i128) -> i128 {
@@ -49,7 +60,9 @@ fn what_is_in_an_archive_costs_what_an_archive_does() {
         assert!(is_hot || cents(saving.total_nanousd).abs() < 30, "{name}: {saving:?}");
     }
     assert!(report.savings["all_hot"].year_nanousd < -260_000_000_000);
-    assert_eq!((report.known_classes, report.unpriced_classes.len()), (10, 0));
+    let advice = advice(&log_of_films("DEEP_ARCHIVE"));
+    assert_eq!((advice.known_classes, advice.unpriced_classes.len()), (10, 0));
+    assert_eq!(advice.logged.unwrap().today, report.today);
 }
 
 /// In Intelligent-Tiering, a gigabyte of infrequent access costs $0.0105 a month more for 30 days, the
@@ -69,13 +82,18 @@ fn intelligent_tiering_pays_back_late_for_what_is_in_infrequent_access() {
 #[test]
 fn a_class_that_the_book_lacks_is_told() {
     let report = films("ONEZONE_IA", &["stay"]);
-    let warnings = report.warnings().join("\n");
+    let warnings = advice(&log_of_films("ONEZONE_IA")).warnings().join("\n");
     let told = "10 objects are in ONEZONE_IA, which aws-us-east-1 does not have; they are priced as in STANDARD_IA";
     assert!(warnings.contains(told), "{warnings}");
     assert_eq!(report.today, films("STANDARD_IA", &["stay"]).today);
     let reduced = films("REDUCED_REDUNDANCY", &["stay"]);
     assert_eq!(reduced.today.total_nanousd, reduced.all_hot.total_nanousd);
-    assert!(reduced.warnings().join("\n").contains("priced as in STANDARD"));
+    assert!(
+        advice(&log_of_films("REDUCED_REDUNDANCY"))
+            .warnings()
+            .join("\n")
+            .contains("priced as in STANDARD")
+    );
 }
 
 #[test]
@@ -88,8 +106,7 @@ fn former_versions_are_priced_where_they_are() {
         + &row("v3", true, "STANDARD")
         + &row("v2", false, "STANDARD")
         + &row("v1", false, "Deep_Archive");
-    let options = Options { policies: vec!["stay".to_owned()], ..Options::default() };
-    let former = run(&read_with_inventory(&log, &inventory), &options).report.former_versions;
+    let former = advice(&read_with_inventory(&log, &inventory)).former_versions;
     assert_eq!((former.versions, former.bytes), (2, 2 * 107_374_182_400));
     // 100 GiB at 0.023 dollars and 100 GiB at 0.00099.
     assert_eq!(former.month_nanousd, 2_300_000_000 + 99_000_000);
@@ -104,30 +121,6 @@ fn a_short_log_says_how_long_it_should_be() {
     assert!(told(20).contains("21 days are too short for a conclusion"), "{}", told(20));
     assert!(told(20).contains("180 days show what they save"), "{}", told(20));
     assert_eq!(told(180), "");
-}
-
-#[test]
-fn the_best_rule_of_each_folder_is_found() {
-    let mut log = String::new();
-    for day in 0..400 {
-        let at_s = BEGAN_S + day * DAY_S;
-        writeln!(log, "{at_s},b,logs/{day}.gz,PUT,2000000000,").unwrap();
-        for hot in 0..20 {
-            writeln!(log, "{},b,site/{hot}.jpg,GET,200000000,", at_s + 60 + hot).unwrap();
-        }
-    }
-    let options =
-        Options { policies: vec!["stay".to_owned()], allow_archive: false, ..Options::default() };
-    let report = run(&crate::tests::read(&log), &options).report;
-    let found: Vec<(&str, String)> =
-        report.rules.iter().map(|rule| (rule.prefix.as_str(), rule.in_words())).collect();
-    assert_eq!(found, [("logs/", "GLACIER_IR at once".to_owned()), ("site/", String::new())]);
-    let today: i128 = report.rules.iter().map(|rule| rule.today_nanousd).sum();
-    assert!((today - report.today.total_nanousd).abs() < 1_000, "{today}");
-    assert_eq!(report.folders, report.rules);
-    let saving = report.rules[0].saving_nanousd;
-    let most = report.today.total_nanousd - report.optimum.total_nanousd;
-    assert!(saving <= most && saving > most * 9 / 10, "{saving} of {most}");
 }
 
 /// Objects in any class, and accesses to them.

@@ -13,10 +13,13 @@ use std::time::Instant;
 
 use clap::Parser;
 use serde_json::{Value, json};
+use vaultaire_learner::advice::actions::Invocation;
 use vaultaire_learner::bill::decisions::RecordingOptions;
+use vaultaire_learner::bill::pricing::Mover;
 use vaultaire_learner::bill::report::Report;
 use vaultaire_learner::bill::simulate::{self, Options};
 use vaultaire_learner::guard;
+use vaultaire_learner::lifecycle::file::LifecycleFile;
 use vaultaire_learner::logs::{Log, files};
 use vaultaire_learner::model::Model;
 use vaultaire_learner::model::forecaster::{Learnt, Train, Training};
@@ -96,7 +99,12 @@ impl Comparison<'_> {
             charge_from_s: self.args.charge_from,
             policies: vec![learned::NAME.to_owned()],
             allow_archive: archives,
-            present_rules: None,
+            present_rules: LifecycleFile::default(),
+            mover: Mover::Provider,
+            versions_days: None,
+            budget: None,
+            bills: Vec::new(),
+            invocation: Invocation::default(),
             egress: None,
             seed: self.args.seed,
             model: None,

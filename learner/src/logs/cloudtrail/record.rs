@@ -15,6 +15,8 @@ pub struct EventRecord {
     pub name: Option<String>,
     #[serde(rename = "errorCode", deserialize_with = "text")]
     pub error: Option<String>,
+    #[serde(rename = "sourceIPAddress", deserialize_with = "text")]
+    pub client: Option<String>,
     #[serde(rename = "requestID", deserialize_with = "text")]
     pub request: Option<String>,
     #[serde(rename = "requestParameters", deserialize_with = "or_nothing")]
@@ -30,6 +32,8 @@ pub struct Parameters {
     pub bucket: Option<String>,
     #[serde(deserialize_with = "text")]
     pub key: Option<String>,
+    #[serde(rename = "uploadId", deserialize_with = "text")]
+    pub upload: Option<String>,
     #[serde(rename = "versionId", deserialize_with = "text")]
     pub version: Option<String>,
     #[serde(rename = "x-amz-copy-source", deserialize_with = "text")]

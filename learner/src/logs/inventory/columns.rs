@@ -7,8 +7,9 @@ use std::borrow::Cow;
 use csv::StringRecord;
 
 use crate::error::Error;
+use crate::lifecycle::provider::Provider;
 use crate::logs::keys::{self, Plus};
-use crate::logs::listings::{Listing, Listings, Provider};
+use crate::logs::listings::{Listing, Listings};
 use crate::logs::tables::Header;
 use crate::logs::times::TimeColumn;
 use crate::logs::{SIZE_MAX, TIME_MAX_S, numbers};

@@ -8,10 +8,10 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use crate::error::Error;
+use crate::lifecycle::provider::Provider;
 use crate::logs::input::{FileOpener, Input};
 use crate::logs::inventory::columns::{Columns, Keys};
 use crate::logs::inventory::table::Context;
-use crate::logs::listings::Provider;
 use crate::logs::tables::Header;
 
 /// Amazon's whole name. Azure puts the rule and `-` before it, Google the report and `_`.

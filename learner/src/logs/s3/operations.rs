@@ -5,6 +5,8 @@
 //! `WEBSITE.method.resource`, `SOAP.operation`, `BATCH.DELETE.OBJECT` and `S3.action.resource`. The
 //! guide does not list the resources; these were found in real logs.
 
+use crate::logs::requests::RequestKind;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestEffect {
     /// Reads as much of an object as was sent.
@@ -60,6 +62,29 @@ pub fn effect(operation: &str, is_select: bool) -> RequestEffect {
         "S3.EXPIRE.OBJECT" | "S3.CREATE.DELETEMARKER" => RequestEffect::Delete,
         "S3.DELETE.UPLOAD" | "S3.COMPUTE.OBJECT.CHECKSUM" => RequestEffect::Nothing,
         _ => effect_by_parts(operation),
+    }
+}
+
+/// What a successful request is paid for as, apart from any access. None: nothing.
+pub fn kind(operation: &str, effect: RequestEffect) -> Option<RequestKind> {
+    let method = operation.split('.').nth(1).unwrap_or_default();
+    match operation {
+        "REST.GET.BUCKET"
+        | "REST.GET.BUCKETVERSIONS"
+        | "REST.GET.VERSIONS"
+        | "REST.GET.UPLOADS"
+        | "REST.GET.UPLOAD"
+        | "REST.GET.list_bucket"
+        | "SOAP.ListBucket" => Some(RequestKind::List),
+        "REST.PUT.PART" | "REST.COPY.PART" => Some(RequestKind::Part),
+        "REST.POST.UPLOAD" => Some(RequestKind::Complete),
+        "REST.DELETE.UPLOAD" | "S3.DELETE.UPLOAD" => Some(RequestKind::Abort),
+        // Deletions are free, and restores are priced with the reads that they serve.
+        "REST.POST.MULTI_OBJECT_DELETE" | "REST.POST.RESTORE" => None,
+        _ if effect != RequestEffect::Nothing => None,
+        _ if matches!(method, "GET" | "HEAD") => Some(RequestKind::Look),
+        _ if matches!(method, "PUT" | "POST") => Some(RequestKind::Change),
+        _ => None,
     }
 }
 

@@ -44,7 +44,11 @@ fn the_example_of_the_guide_is_one_put_and_four_requests_that_do_not_matter() {
     let log = read_text(EXAMPLE);
     assert_eq!((log.stats.lines, log.stats.ignored, log.stats.garbage), (5, 4, 0));
     assert_eq!(accesses(&log), [(Operation::Put, Some(4_406_583), None)]);
-    assert_eq!((log.first_s, log.last_s), (1_549_411_317, 1_549_411_317));
+    assert_eq!(
+        (log.first_s, log.last_s),
+        (1_549_411_238, 1_549_411_317),
+        "other requests are paid for too"
+    );
     assert_eq!((log.names.bucket(0), log.names.key(0)), ("amzn-s3-demo-bucket1", "s3-dg.pdf"));
     assert_eq!(log.stats.warnings(), [""; 0]);
     let old = r#"314159b66967d86f031c7249d1d9a80249109428335cd0ef1cdc487b4566cb1b mybucket [04/Aug/2006:22:34:02 +0000] 72.21.206.5 - 3E57427F33A59F07 REST.GET.OBJECT photos/2006/08/puppy.jpg "GET /mybucket/photos/2006/08/puppy.jpg?x-foo=bar" 200 - 2662992 3462992 70 10 "http://www.amazon.com/webservices" "curl/7.15.1""#;

@@ -7,7 +7,16 @@ fn read_folder(folder: &Folder, log: &str, inventories: &[&str]) -> Result<Log, 
     let inventories: Vec<PathBuf> =
         inventories.iter().map(|path| folder.path().join(path)).collect();
     let bounds = read_options::ReadLimits::default();
-    files::read_with_inventories(bounds, &folder.path().join(log), &inventories, |_| {})
+    files::read_all(
+        bounds,
+        files::Sources {
+            log: &folder.path().join(log),
+            inventories: &inventories,
+            may_have_copies: true,
+        },
+        [],
+        |_| {},
+    )
 }
 
 fn warnings(log: &Log) -> String {

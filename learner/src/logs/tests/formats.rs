@@ -70,7 +70,7 @@ fn what_aws_writes_as_json_is_read() {
     let access = |place: usize, operation: &str, time: &str| {
         let sent = if place == 0 { 0 } else { SIZE };
         format!(
-            r#"{{"schema_version_id": "V_1_0", "bucket_arn": "arn:aws:s3:::photos", "bucket_name": "photos", "request_time": "{time}.000Z", "request_id": "R{place}", "operation": "REST.{operation}.OBJECT", "key_name": "a.raw", "http_status": 200, "bytes_sent": {sent}, "object_size": {SIZE}}}"#
+            r#"{{"schema_version_id": "V_1_0", "bucket_arn": "arn:aws:s3:::photos", "bucket_name": "photos", "request_time": "{time}.000Z", "request_id": "R{place}", "operation": "REST.{operation}.OBJECT", "key_name": "a.raw", "http_status": 200, "bytes_sent_size": {sent}, "object_size": {SIZE}}}"#
         )
     };
     tells_the_story(&lines(access));

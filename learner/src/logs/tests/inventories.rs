@@ -1,5 +1,10 @@
 //! Tests of inventories.
 
+use vaultaire_proto::prices::books;
+
+use crate::bill::present::Present;
+use crate::lifecycle::file::LifecycleFile;
+use crate::logs::access::Access;
 use std::collections::HashMap;
 
 use super::*;
@@ -196,12 +201,10 @@ fn objects_are_in_the_storage_class_that_the_inventory_tells() {
         row("untold", 5, "2025-06-01T00:00:00.000Z").replace("STANDARD", ""),
     ];
     let log = both(&log(), &rows.concat()).unwrap();
-    let classes = |object| log.storage_classes(object, START_S).collect::<Vec<_>>();
     let classes: HashMap<&str, _> =
-        (0..5).map(|object| (log.names.key(object), classes(object))).collect();
-    let told = ["film", "read", "odd", "untold", "written"].map(|key| classes[key][0].1);
+        (0..5).map(|object| (log.names.key(object), log.storage_class(object))).collect();
+    let told = ["film", "read", "odd", "untold", "written"].map(|key| classes[key]);
     assert_eq!(told, [Some("DEEP_ARCHIVE"), Some("STANDARD"), Some("SHELF"), None, None]);
-    assert!((0..5).all(|object| log.storage_class(object) == classes[log.names.key(object)][0].1));
     let warnings = log.stats.warnings();
     assert!(warnings[0].contains("the first is \"SHELF\": does your own book"), "{warnings:?}");
     assert_eq!((warnings.len(), log.stats.unknown_classes), (1, 1));
@@ -212,11 +215,20 @@ fn transition(second: u64, class: &str, key: &str) -> String {
     line(second, &format!("S3.TRANSITION{class}.OBJECT"), key, 0, 9)
 }
 
-/// All classes of an object since a second of 2026, with the seconds at which they begin.
-fn classes<'a>(log: &'a Log, key: &str, from: u64) -> Vec<(u64, Option<&'a str>)> {
-    let object = (0..).find(|object| log.names.key(*object) == key).unwrap();
-    let since = log.storage_classes(object, START_S + from);
-    since.map(|(at_s, class)| (at_s - START_S, class)).collect()
+/// The class that an object is written to, and each later one with its second of 2026.
+fn classes(log: &Log, key: &str, version: usize) -> Vec<(u64, String)> {
+    let book = books::builtin();
+    let of_key = |access: &Access| log.names.key(access.object) == key;
+    let accesses: Vec<Access> = log.accesses.to_vec().into_iter().filter(of_key).collect();
+    let mut lives = history::lives(log, START_S + 900_000, &accesses).unwrap();
+    let courses =
+        Present::new(log, &book, &LifecycleFile::default()).place(&mut lives, log.first_s);
+    let (life, course) = (&lives[version], &courses[version]);
+    let moves = course.steps(life).into_iter().skip(usize::from(life.is_new));
+    let all = [(0, course.uploaded)]
+        .into_iter()
+        .chain(moves.map(|step| (step.at_s - START_S, step.tier)));
+    all.map(|(second, tier)| (second, book.tiers[tier].name.clone())).collect()
 }
 
 #[test]
@@ -234,13 +246,17 @@ fn objects_change_their_class_as_the_rules_of_the_bucket_moved_them() {
     let rows = [listed("read", "GLACIER"), listed("direct", "GLACIER_IR"), listed("written", "X")];
     let log = both(&lines.concat(), &rows.concat()).unwrap();
     assert_eq!((log.names.objects.len(), log.stats.transitions), (3, 4));
-    let [warm, cold] = [(86_400, Some("STANDARD_IA")), (500_000, Some("GLACIER"))];
+    let at = |second: u64, class: &str| (second, class.to_owned());
     // The inventory is from after the last change, so that it does not tell the first class.
-    assert_eq!(classes(&log, "read", 0), [(0, None), warm, cold]);
-    assert_eq!(classes(&log, "read", 90_000), [(90_000, Some("STANDARD_IA")), cold]);
-    assert_eq!(classes(&log, "read", 500_000), [cold]);
-    assert_eq!(classes(&log, "direct", 0), [(0, Some("GLACIER_IR"))]);
+    assert_eq!(
+        classes(&log, "read", 0),
+        [at(0, "STANDARD"), at(86_400, "STANDARD_IA"), at(500_000, "GLACIER")]
+    );
+    assert_eq!(classes(&log, "direct", 0), [at(0, "GLACIER_IR")]);
     // A new upload is in the class of uploads again.
-    let moved = (200_000, Some("INTELLIGENT_TIERING"));
-    assert_eq!(classes(&log, "written", 0), [(0, Some("X")), moved, (300_000, Some("X"))]);
+    assert_eq!(
+        classes(&log, "written", 0),
+        [at(0, "STANDARD"), at(200_000, "INTELLIGENT_TIERING")]
+    );
+    assert_eq!(classes(&log, "written", 1), [at(0, "STANDARD")]);
 }

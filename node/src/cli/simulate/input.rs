@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_learner::logs::access::Operation;
+use vaultaire_learner::logs::files::Sources;
 use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, csv, files};
 use vaultaire_proto::prices::Book;
@@ -113,7 +114,10 @@ impl LogInput {
             let moves = moves.filter_map(|(at_s, name, tier)| Some((at_s, name, class(tier)?)));
             let bar = output.bar(READING, files::size_bytes(&self.log).map_err(to_cli_error)?);
             let (limits, progress) = (ReadLimits::default(), |read| bar.set_position(read));
-            let log = files::read_with_moves(limits, &self.log, &self.inventories, moves, progress);
+            let may_have_copies = self.fetched.is_none();
+            let sources =
+                Sources { log: &self.log, inventories: &self.inventories, may_have_copies };
+            let log = files::read_all(limits, sources, moves, progress);
             bar.finish_and_clear();
             log.map_err(to_cli_error)
         };

@@ -4,20 +4,21 @@ use std::fs::File;
 use std::io::{self, BufWriter, Seek};
 use std::path::{Path, PathBuf};
 
+use vaultaire_learner::advice::{Advice, table};
 use vaultaire_learner::bill::decision_files;
+use vaultaire_learner::bill::report::Findings;
 use vaultaire_learner::bill::simulate::Outcome;
 use vaultaire_learner::error::Error as LearnerError;
-use vaultaire_learner::lifecycle::advice::FolderRule;
-use vaultaire_learner::lifecycle::file::LifecycleFile;
 use vaultaire_learner::lifecycle::provider::Provider;
-use vaultaire_learner::lifecycle::{json, table, terraform};
+use vaultaire_learner::lifecycle::terraform;
 use vaultaire_learner::logs::Log;
 use vaultaire_learner::page;
 use vaultaire_proto::prices::Book;
 
 use crate::cli::output::print_note;
 use crate::cli::output_files::{NamedFile, OutputFile, refuse_overlaps};
-use crate::cli::simulate::{Args, to_cli_error};
+use crate::cli::simulate::args::Args;
+use crate::cli::simulate::to_cli_error;
 use crate::error::Error;
 
 pub struct Outputs {
@@ -48,6 +49,7 @@ impl Outputs {
         ]);
         let inventories = args.inventory.iter();
         inputs.extend(inventories.map(|path| NamedFile { option: "--inventory", path }));
+        inputs.extend(args.bill.iter().map(|path| NamedFile { option: "--bill", path }));
         let outputs = NamedFile::given(&[
             ("--decisions", args.decisions.as_deref()),
             ("--write-model", args.write_model.as_deref()),
@@ -57,6 +59,10 @@ impl Outputs {
             ("--records", args.records.as_deref()),
         ]);
         refuse_overlaps(&inputs, &outputs)?;
+        if args.cluster && args.rules.is_some() {
+            let why = "--rules: no provider's rules move the objects of a cluster; `vaultaire bucket tiering` lets it move them";
+            return Err(Error::Usage(why.to_owned()));
+        }
         let rules = args.rules.as_deref().map(|path| rules(path, book)).transpose()?;
         let file = |path: &Option<PathBuf>| path.as_deref().map(OutputFile::new).transpose();
         let records = file(&args.records)?;
@@ -75,13 +81,39 @@ impl Outputs {
         self.decisions.is_some()
     }
 
-    /// Writes everything but the planned decisions. `present` are the rules that the buckets have.
-    pub fn write(
+    /// Writes the rules and the table of folders.
+    pub fn write_advice(&self, advice: &Advice) -> Result<(), Error> {
+        if let Some(file) = &self.folders {
+            file.write(|out| {
+                table::write_folders(out, advice).map_err(|error| unwritten(file, error))
+            })?;
+        }
+        let Some((file, language, provider)) = &self.rules else { return Ok(()) };
+        let Some(json) = advice.rules_json() else {
+            print_note("note: no lifecycle rule would save anything, so --rules wrote no file");
+            return Ok(());
+        };
+        match language {
+            Language::Terraform => {
+                file.write_all(terraform::resources(*provider, &advice.change).as_bytes())
+            }
+            Language::Json => {
+                if !advice.change.present.is_given {
+                    print_note(
+                        "note: these rules replace those that there are: name those with --lifecycle, and the file keeps them",
+                    );
+                }
+                file.write_all(json.as_bytes())
+            }
+        }
+    }
+
+    /// Writes what policies did and the weights, but not the planned decisions.
+    pub fn write_policies(
         &self,
         log: &Log,
         book: &Book,
         outcome: &mut Outcome,
-        present: Option<&LifecycleFile>,
     ) -> Result<(), Error> {
         if let Some(file) = &self.decisions {
             file.write(|out| {
@@ -89,46 +121,12 @@ impl Outputs {
                 written.map_err(|error| unwritten(file, error))
             })?;
         }
-        if let Some(file) = &self.model {
-            file.write_all(outcome.model.as_deref().unwrap_or_default())?;
-        }
-        if let Some(file) = &self.page {
-            file.write_all(page::html(&outcome.report).as_bytes())?;
-        }
-        if let Some(file) = &self.folders {
-            let report = &outcome.report;
-            file.write(|out| {
-                table::write_folders(out, report).map_err(|error| unwritten(file, error))
-            })?;
-        }
-        match &self.rules {
-            None => Ok(()),
-            // Without rules, the file would only delete those that there are.
-            Some((_, _, Provider::Azure | Provider::Google))
-                if !outcome.report.rules.iter().any(FolderRule::moves_objects) =>
-            {
-                print_note("note: no lifecycle rule would save anything, so --rules wrote no file");
-                Ok(())
-            }
-            Some((file, Language::Terraform, provider)) => {
-                let text = terraform::resources(*provider, &outcome.report.rules);
-                file.write_all(text.as_bytes())
-            }
-            Some((file, Language::Json, provider)) => {
-                if present.is_none() {
-                    print_note(match provider {
-                        Provider::Amazon => {
-                            "note: a lifecycle configuration replaces the one that the bucket has: name that one with --lifecycle, and what it deletes is taken over"
-                        }
-                        Provider::Azure | Provider::Google => {
-                            "note: these rules replace those that there are: add what else those do"
-                        }
-                    });
-                }
-                let text = json::configuration(*provider, &outcome.report.rules, present);
-                file.write_all(text.map_err(to_cli_error)?.as_bytes())
-            }
-        }
+        let model = outcome.model.as_deref().unwrap_or_default();
+        self.model.as_ref().map_or(Ok(()), |file| file.write_all(model))
+    }
+
+    pub fn write_page(&self, findings: Findings<'_>) -> Result<(), Error> {
+        self.page.as_ref().map_or(Ok(()), |file| file.write_all(page::html(findings).as_bytes()))
     }
 
     /// Writes the planned decisions from their draft.

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::lifecycle::provider::Provider;
 use crate::logs::inventory::manifest::{Manifest, State};
-use crate::logs::listings::Provider;
 use crate::logs::tables::Header;
 use crate::logs::times::TimeColumn;
 

@@ -1,0 +1,337 @@
+//! What an owner pays today and what to do about it, without Vaultaire: lifecycle rules for what is
+//! there and what comes, and what is paid besides. It takes a log, an inventory or both.
+//!
+//! ```text
+//! survey     a log -> today's bill and sums       census     an inventory alone -> sums
+//! folders    keys -> folders                      tree       folders as rules can name them
+//! usage      the sums, by age and size            habits     sums -> what objects of an age do
+//! tariff     prices by the day                    forecast   habits and rules -> the coming year
+//! schedules  the rules that are tried             appraisal  what one is worth, and what bars it
+//! choice     finds the rules of the file: plan    outlook    what they are promised to save
+//! besides    lists, egress, versions, uploads     unread     what tiers save if nobody reads
+//! actions    all of it as one list                table      folders for a spreadsheet
+//! ```
+
+pub mod actions;
+pub mod appraisal;
+pub mod besides;
+pub mod census;
+pub mod choice;
+pub mod folders;
+pub mod forecast;
+pub mod habits;
+pub mod outlook;
+pub mod plan;
+pub mod schedules;
+pub mod survey;
+pub mod table;
+pub mod tariff;
+pub mod tree;
+pub mod unread;
+pub mod usage;
+
+#[cfg(test)]
+mod tests;
+
+use serde::Serialize;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::DAY_S;
+
+use crate::advice::actions::Action;
+use crate::advice::appraisal::Evidence;
+use crate::advice::besides::{Beside, Besides, FormerVersions};
+use crate::advice::census::Census;
+use crate::advice::choice::Chooser;
+use crate::advice::outlook::Outlook;
+use crate::advice::plan::{Bucket, Plan};
+use crate::advice::survey::Survey;
+use crate::advice::table::{FolderCosts, FolderRule};
+use crate::advice::unread::Unread;
+use crate::advice::usage::Period;
+use crate::bill::ledger::{BillLine, Ledger};
+use crate::bill::present::{self, UnpricedClass};
+use crate::bill::pricing::Mover;
+use crate::bill::report::{Bill, per_month};
+use crate::bill::simulate::Options;
+use crate::error::Error;
+use crate::invoice::{Charge, Comparison, Invoice};
+use crate::lifecycle::change::Change;
+use crate::lifecycle::json;
+use crate::lifecycle::provider::Provider;
+use crate::logs::Log;
+use crate::logs::read_stats::ReadStats;
+use crate::objects::history::Window;
+
+/// Without a log, nothing younger goes where reads are paid for: new objects are those that are read.
+const UNLOGGED_DAYS_MIN: u32 = 30;
+
+/// Money is in nano-dollars.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Advice {
+    pub book: String,
+    pub provider: String,
+    pub objects: u64,
+    pub log: ReadStats,
+    /// The tier that objects without a known one are taken to be in.
+    pub hot: String,
+    /// How many objects have a known storage class. All others count as hot.
+    pub known_classes: u64,
+    pub unpriced_classes: Vec<UnpricedClass>,
+    /// None: there is no log.
+    #[serde(flatten)]
+    pub logged: Option<Logged>,
+    pub paid: Paid,
+    /// What is paid and is not in `today`, the dearest first.
+    pub besides: Vec<Beside>,
+    pub former_versions: FormerVersions,
+    /// Everything to do, with the largest saving first.
+    pub actions: Vec<Action>,
+    /// The rules that the file adds, with the largest saving first, and those that it drops.
+    pub rules: Vec<FolderRule>,
+    pub dropped_rules: Vec<String>,
+    /// Each folder with the new rule that covers it.
+    pub folders: Vec<FolderRule>,
+    pub outlook: Outlook,
+    /// Empty if there is a log.
+    pub unread: Vec<Unread>,
+    /// None: no bill was given.
+    pub bill: Option<Comparison>,
+    /// Objects are in colder tiers, and no rules were named that could have moved them.
+    pub lacks_present_rules: bool,
+    #[serde(skip)]
+    pub change: Change,
+    /// Who carries out rules. None: nobody.
+    #[serde(skip)]
+    pub mover: Option<Provider>,
+}
+
+/// What the time of a log has cost.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Logged {
+    pub charge_from: u64,
+    pub until: u64,
+    /// With the rules that the buckets have.
+    pub today: Bill,
+    /// What the file would have saved of that, had it been in force from the beginning.
+    pub rules_saving_nanousd: i128,
+    /// Its last days have read far more than those before.
+    pub ends_in_burst: bool,
+}
+
+/// What the objects cost in a month: on average in the time of a log, or as an inventory lists them.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct Paid {
+    pub month_nanousd: i128,
+}
+
+impl Logged {
+    pub fn days(&self) -> u64 {
+        Window { from_s: self.charge_from, until_s: self.until }.days()
+    }
+}
+
+impl Advice {
+    pub fn of_log(log: &Log, book: &Book, options: &Options) -> Result<Self, Error> {
+        let survey = Survey::new(log, book, options)?;
+        let mut advice =
+            Self::new(book, options, &log.names.buckets, &log.stats, &survey.present.classes())?;
+        let (buckets, mut found) = survey.sum_up()?;
+        let evidence = Evidence { book, period: survey.period };
+        let schedules = advice.schedules(book, options, 0);
+        let plan = advice.plan(evidence, &schedules, &buckets);
+        let rules_saving_nanousd = survey.backtest(&buckets, &plan, &mut found.folders)?;
+        advice.foresee(evidence, (&buckets, &plan), &mut found.folders)?;
+        let (window, today) = (survey.window, Bill::of(&found.today, &log.names)?);
+        advice.objects = log.names.objects.len() as u64;
+        advice.paid.month_nanousd = per_month(today.total_nanousd, window.days());
+        advice.logged = Some(Logged {
+            charge_from: window.from_s,
+            until: window.until_s,
+            today,
+            rules_saving_nanousd,
+            ends_in_burst: found.ends_in_burst(window),
+        });
+        let besides = Besides::new(&survey, &found.sent_bytes);
+        advice.besides = besides.listed()?;
+        advice.bill =
+            against_bill(&survey, std::iter::once(&found.today).chain(besides.ledgers()))?;
+        advice.actions = actions::all(&advice, options, log.requests.sent_bytes > 0);
+        Ok(advice)
+    }
+
+    pub fn of_inventory(census: Census<'_>, book: &Book, options: &Options) -> Result<Self, Error> {
+        let (stats, classes) = (census.checked_stats()?, census.classes.clone());
+        let classes: Vec<(&str, u64)> =
+            classes.iter().map(|(name, count)| (name.as_str(), *count)).collect();
+        let (buckets, mut folders) = census.sum_up();
+        let names: Vec<String> = buckets.iter().map(|bucket| bucket.name.clone()).collect();
+        let mut advice = Self::new(book, options, &names, &stats, &classes)?;
+        let evidence = Evidence { book, period: Period::new(book, 0, 0) };
+        let schedules = advice.schedules(book, options, UNLOGGED_DAYS_MIN);
+        let plan = advice.plan(evidence, &schedules, &buckets);
+        advice.foresee(evidence, (&buckets, &plan), &mut folders)?;
+        advice.objects = folders.iter().map(|folder| folder.objects).sum();
+        advice.paid.month_nanousd = unread::month(book, &buckets);
+        advice.unread = unread::by_tier(book, &options.allowed(book), &buckets);
+        advice.besides = advice.former_versions.beside().into_iter().collect();
+        advice.actions = actions::all(&advice, options, false);
+        Ok(advice)
+    }
+
+    fn new(
+        book: &Book,
+        options: &Options,
+        buckets: &[String],
+        stats: &ReadStats,
+        classes: &[(&str, u64)],
+    ) -> Result<Self, Error> {
+        let present = options.present_rules.clone();
+        if present.is_of_one && buckets.len() > 1 {
+            return Err(Error::RulesOfOne { buckets: buckets.len() });
+        }
+        let mover = Provider::of(book).filter(|_| options.mover == Mover::Provider);
+        let is_cold = |(class, _): &(&str, u64)| present::tier_of(book, class) != book.hot;
+        Ok(Self {
+            book: book.name.clone(),
+            provider: book.provider.clone(),
+            log: stats.clone(),
+            hot: book.hot_tier().name.clone(),
+            known_classes: classes.iter().map(|(_, count)| count).sum(),
+            unpriced_classes: present::unpriced(book, classes.iter().copied()),
+            former_versions: FormerVersions::of(book, &stats.inventory)?,
+            lacks_present_rules: mover.is_some()
+                && !present.is_given
+                && classes.iter().any(is_cold),
+            change: Change {
+                buckets: buckets.to_vec(),
+                present,
+                versions_days: options.versions_days,
+                ..Change::default()
+            },
+            mover,
+            ..Self::default()
+        })
+    }
+
+    fn schedules(&self, book: &Book, options: &Options, days_min: u32) -> Vec<schedules::Schedule> {
+        let of = |provider| schedules::all(provider, book, &options.allowed(book), days_min);
+        self.mover.map(of).unwrap_or_default()
+    }
+
+    /// Chooses the rules, and makes them those of the file.
+    fn plan<'a>(
+        &mut self,
+        evidence: Evidence<'a>,
+        schedules: &'a [schedules::Schedule],
+        buckets: &'a [Bucket],
+    ) -> Plan<'a> {
+        let Some(provider) = self.mover else { return Plan::default() };
+        let plan = Chooser { evidence, provider, schedules, base: &self.change }.plan(buckets);
+        self.change.rules = plan.picks.iter().map(|pick| pick.rule(evidence.book)).collect();
+        self.change.dropped.clone_from(&plan.dropped);
+        self.dropped_rules = self.change.dropped_names().map(str::to_owned).collect();
+        plan
+    }
+
+    fn foresee(
+        &mut self,
+        evidence: Evidence<'_>,
+        (buckets, plan): (&[Bucket], &Plan<'_>),
+        folders: &mut [FolderCosts],
+    ) -> Result<(), Error> {
+        self.outlook = Outlook::of(evidence, buckets, plan, folders);
+        (self.rules, self.folders) = table::rows(evidence.book, buckets, plan, folders)?;
+        Ok(())
+    }
+
+    /// The file of rules as JSON. None: there is none to write.
+    pub fn rules_json(&self) -> Option<String> {
+        json::configuration(self.mover?, &self.change)
+    }
+
+    /// What the actions save in a month for certain: those that only may, and a cluster, are left out.
+    pub fn saving_month_nanousd(&self) -> i128 {
+        let certain =
+            self.actions.iter().filter(|action| !action.is_at_most && !action.needs_vaultaire);
+        certain.map(|action| action.month_nanousd).sum()
+    }
+
+    /// What switches on a log. None: there is one, or no provider that is known.
+    pub fn log_command(&self) -> Option<String> {
+        let bucket = self.change.buckets.first().filter(|_| self.logged.is_none())?;
+        Some(self.mover?.log_command(bucket))
+    }
+
+    /// Says where objects are taken to be, if nothing tells it.
+    pub fn assumed_classes(&self) -> Option<String> {
+        let is_untold =
+            self.known_classes == 0 && self.change.present.rules.is_empty() && self.mover.is_some();
+        is_untold.then(|| {
+            format!("nothing tells storage classes, so everything is taken to be in {}", self.hot)
+        })
+    }
+
+    /// Why there is no action, for people.
+    pub fn nothing_to_do(&self) -> &'static str {
+        match (self.mover, self.change.present.rules.is_empty()) {
+            (None, _) => "No lifecycle rules can be set here.",
+            (_, false) => "The present rules are good: no change of them is sure to save anything.",
+            (_, true) => "No lifecycle rule is sure to save anything.",
+        }
+    }
+
+    /// What the reader should know. Empty: the figures are as good as they look.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.log.warnings();
+        warnings.extend(self.change.present.warnings());
+        for class in &self.unpriced_classes {
+            warnings.push(format!(
+                "{} objects are in {}, which {} does not have; they are priced as in {}",
+                class.objects, class.name, self.book, class.priced_as
+            ));
+        }
+        if let Some(listing) = self
+            .log
+            .inventory
+            .provider
+            .as_ref()
+            .filter(|name| **name != self.provider && self.mover.is_some())
+        {
+            warnings.push(format!(
+                "the inventory is one of {listing}, and the prices and rules are those of {}: `vaultaire prices show` lists the books for --prices",
+                self.provider
+            ));
+        }
+        if self.logged.as_ref().is_some_and(|logged| logged.ends_in_burst) {
+            warnings.push(
+                "the log ends in a burst of reads: tiers without retrieval fees pay for it by dearer storage after the end, which is in no bill, so they look better than they are".to_owned(),
+            );
+        }
+        if self.lacks_present_rules {
+            warnings.push(format!(
+                "some objects are not in {}: if a lifecycle rule moves them, name it with --lifecycle, or what it saves already is promised again",
+                self.hot
+            ));
+        }
+        warnings
+    }
+}
+
+/// Puts the real bill beside all that was worked out. None: there is none.
+fn against_bill<'a>(
+    survey: &Survey<'_>,
+    ledgers: impl Iterator<Item = &'a Ledger<'a>>,
+) -> Result<Option<Comparison>, Error> {
+    if survey.options.bills.is_empty() {
+        return Ok(None);
+    }
+    let invoice = Invoice::read(&survey.options.bills, &survey.log.names.buckets)?;
+    let mut charges = Vec::new();
+    for ledger in ledgers {
+        ledger.lines(|BillLine { day, kind, tier, amount, .. }| {
+            charges.push(Charge { day, kind, tier, nanousd: amount.0 })
+        })?;
+    }
+    let days = survey.window.from_s / DAY_S..survey.window.until_s / DAY_S;
+    invoice.compare(survey.book, days, &charges).map(Some)
+}

@@ -1,0 +1,282 @@
+//! Everything that an owner can do, as one list with the largest saving first: what it brings in a
+//! month, and the commands that do it.
+
+use std::cmp::Reverse;
+
+use serde::Serialize;
+
+use crate::advice::Advice;
+use crate::advice::besides::{Beside, BesideKind};
+use crate::bill::report::{Report, per_month};
+use crate::bill::simulate::Options;
+use crate::guard;
+use crate::lifecycle::change::UPLOAD_DAYS;
+use crate::lifecycle::commands::quoted;
+use crate::lifecycle::provider::Provider;
+use crate::page::text::{money, share};
+
+/// The days after which former versions are proposed to be deleted.
+const VERSION_DAYS: u32 = 30;
+
+/// Commands are spelt out for this many buckets.
+const BUCKETS_MAX: usize = 3;
+
+/// What saves less than this part of the bill is not worth a line.
+const WORTHWHILE_PART: i128 = 200;
+
+/// The files that commands name if the owner has named none.
+const RULES_PATH: &str = "rules.json";
+const PRESENT_PATH: &str = "present.json";
+
+/// A book without a price for sending.
+const FREE_EGRESS_BOOK: &str = "cloudflare-r2";
+
+/// How `simulate` was called, so that commands can be pasted as they are.
+#[derive(Clone, Debug, Default)]
+pub struct Invocation {
+    /// The command with its log and inventories, and the options that rules depend on.
+    pub inputs: String,
+    pub options: String,
+    /// The file that `--rules` has written.
+    pub rules_path: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ActionKind {
+    Rules,
+    FormerVersions,
+    UnfinishedUploads,
+    Lists,
+    Egress,
+    Vaultaire,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Action {
+    pub what: ActionKind,
+    pub title: String,
+    pub month_nanousd: i128,
+    /// All of this is at stake, and how much of it is saved depends on the owner's programs.
+    pub is_at_most: bool,
+    pub details: String,
+    pub commands: Vec<String>,
+    pub needs_vaultaire: bool,
+}
+
+impl Action {
+    /// For example `up to $4.20`.
+    pub fn amount_in_words(&self) -> String {
+        let most = if self.is_at_most { "up to " } else { "" };
+        format!("{most}{}", money(self.month_nanousd))
+    }
+
+    fn new(what: ActionKind, title: String, month_nanousd: i128, details: String) -> Self {
+        let is_at_most = matches!(what, ActionKind::Lists | ActionKind::Egress);
+        let needs_vaultaire = what == ActionKind::Vaultaire;
+        Self {
+            what,
+            title,
+            month_nanousd,
+            is_at_most,
+            details,
+            commands: Vec::new(),
+            needs_vaultaire,
+        }
+    }
+}
+
+/// What needs nothing but the provider. Sending is among it only if the log `has_addresses`, as all
+/// readers may well be in the bucket's own region.
+pub fn all(advice: &Advice, options: &Options, has_addresses: bool) -> Vec<Action> {
+    let Some(provider) = advice.mover else { return Vec::new() };
+    let writer = Writer { advice, provider, invocation: &options.invocation };
+    let besides = advice
+        .besides
+        .iter()
+        .filter(|beside| beside.month_nanousd * WORTHWHILE_PART > advice.paid.month_nanousd);
+    let besides = besides.filter(|beside| has_addresses || beside.what != BesideKind::Egress);
+    let besides = besides.filter_map(|beside| writer.beside(beside));
+    let mut actions: Vec<Action> = writer.rules().into_iter().chain(besides).collect();
+    actions.sort_by_key(|action| Reverse(action.month_nanousd));
+    actions
+}
+
+impl Advice {
+    /// Adds what a cluster would have saved beyond the provider's rules, if that is worth a line.
+    pub fn add_cluster(&mut self, report: &Report) {
+        let (Some(bill), Some(logged)) = (report.policies.get(guard::NAME), &self.logged) else {
+            return;
+        };
+        let saved = report.today.total_nanousd - bill.total_nanousd;
+        let more = per_month(saved - logged.rules_saving_nanousd.max(0), logged.days());
+        let Some(figures) =
+            bill.guard.as_ref().filter(|_| more * WORTHWHILE_PART > self.paid.month_nanousd)
+        else {
+            return;
+        };
+        let details = format!(
+            "A cluster moves each object by a forecast of its next read, also back. In the time of the log it would have saved {} of today's bill{}. Its moves risk {} at most.",
+            share(saved, report.today.total_nanousd),
+            if self.rules.is_empty() {
+                ""
+            } else {
+                "; the amount is what that is more than the rules save"
+            },
+            money(figures.budget_nanousd.values().sum()),
+        );
+        let live = |(bucket, budget): (&String, &i128)| {
+            format!(
+                "vaultaire bucket tiering {} --live --risk {:.2}usd",
+                quoted(bucket),
+                (*budget as f64 / 1e9).max(0.01)
+            )
+        };
+        let title = "Serve the bucket by Vaultaire, and let it move objects".to_owned();
+        let commands = figures.budget_nanousd.iter().take(BUCKETS_MAX).map(live).collect();
+        self.actions
+            .push(Action { commands, ..Action::new(ActionKind::Vaultaire, title, more, details) });
+        self.actions.sort_by_key(|action| Reverse(action.month_nanousd));
+    }
+}
+
+struct Writer<'a> {
+    advice: &'a Advice,
+    provider: Provider,
+    invocation: &'a Invocation,
+}
+
+impl Writer<'_> {
+    fn rules(&self) -> Option<Action> {
+        let (advice, month) = (self.advice, self.advice.outlook.month());
+        let title = match (&advice.rules[..], &advice.dropped_rules[..]) {
+            ([], []) if month.saving_nanousd <= 0 => return None,
+            ([], []) => {
+                "Set the present lifecycle rules anew, so that small objects stop moving".to_owned()
+            }
+            ([], dropped) => format!("Stop the moves of {}", dropped.join(", ")),
+            ([only], _) => format!(
+                "Set a lifecycle rule for {}/{}: {}",
+                only.rule.bucket,
+                only.rule.prefix,
+                only.rule.in_words()
+            ),
+            (rules, _) => format!("Set lifecycle rules for {} folders", rules.len()),
+        };
+        let (low, high) = (money(month.saving_low_nanousd), money(month.saving_high_nanousd));
+        let mut details = match &advice.logged {
+            Some(_) => format!("Between {low} and {high} a month in the coming year"),
+            None => format!(
+                "In the coming year if nobody reads, and {low} a month if everything is read once a month"
+            ),
+        };
+        details += &format!(
+            ", of {} a month if nothing changes. All fees are counted",
+            money(month.cost_nanousd)
+        );
+        details += &match advice.outlook.pays_back_months() {
+            1 => ".".to_owned(),
+            months => format!("; the moves have paid for themselves within {months} months."),
+        };
+        if !advice.rules.is_empty() && !advice.dropped_rules.is_empty() {
+            details += &format!(" The moves of {} end.", advice.dropped_rules.join(", "));
+        }
+        Some(Action {
+            commands: self.set_rules(None),
+            ..Action::new(ActionKind::Rules, title, month.saving_nanousd, details)
+        })
+    }
+
+    fn beside(&self, beside: &Beside) -> Option<Action> {
+        let change = &self.advice.change;
+        let has_all = |days: &dyn Fn(&str) -> Option<u32>| {
+            change.buckets.iter().all(|bucket| days(bucket).is_some())
+        };
+        let (what, verb, details, commands) = match beside.what {
+            BesideKind::OtherRequests => return None,
+            BesideKind::FormerVersions
+                if has_all(&|bucket| change.present.versions_days(bucket)) =>
+            {
+                return None;
+            }
+            BesideKind::UnfinishedUploads
+                if has_all(&|bucket| change.present.uploads_days(bucket)) =>
+            {
+                return None;
+            }
+            BesideKind::FormerVersions => {
+                let days = change.versions_days.unwrap_or(VERSION_DAYS);
+                let details = format!(
+                    "They are what overwritten and deleted objects can be brought back from. The rule deletes each for good when it has been a former version for {days} days."
+                );
+                (
+                    ActionKind::FormerVersions,
+                    "Delete",
+                    details,
+                    self.set_rules(change.versions_days.is_none().then_some(days)),
+                )
+            }
+            BesideKind::UnfinishedUploads => {
+                let details = format!(
+                    "No listing of objects shows their parts. The file of rules gives them up after {UPLOAD_DAYS} days."
+                );
+                (ActionKind::UnfinishedUploads, "Give up", details, self.set_rules(None))
+            }
+            BesideKind::Lists => {
+                let details = "A program that lists again and again can list less often, or read a daily inventory in the bucket LISTS instead.".to_owned();
+                let commands =
+                    self.buckets().map(|bucket| self.provider.inventory_command(bucket)).take(1);
+                (ActionKind::Lists, "Do without", details, commands.collect())
+            }
+            BesideKind::Egress => {
+                let details = "Readers in the bucket's own region pay nothing, and no log tells where a public address is. A cache before the bucket sends less, and some providers send for free. The command prices the log at one.".to_owned();
+                let command = format!(
+                    "{} --prices {FREE_EGRESS_BOOK} --egress-to internet --policies none",
+                    self.invocation.inputs
+                );
+                (ActionKind::Egress, "Pay less for", details, vec![command])
+            }
+        };
+        let title = format!("{verb} {}", beside.in_words());
+        Some(Action { commands, ..Action::new(what, title, beside.month_nanousd, details) })
+    }
+
+    fn buckets(&self) -> impl Iterator<Item = &str> {
+        self.advice.change.buckets.iter().map(String::as_str)
+    }
+
+    /// Writes the file unless that was done, and puts it in force. A file replaces all rules, so those
+    /// that a bucket has are fetched first.
+    fn set_rules(&self, versions_days: Option<u32>) -> Vec<String> {
+        let (change, Invocation { inputs, options, rules_path }) =
+            (&self.advice.change, self.invocation);
+        let is_one_file = change.buckets.len() == 1 || self.provider == Provider::Azure;
+        let path = rules_path.as_deref().unwrap_or(RULES_PATH);
+        let (mut commands, mut more) = (Vec::new(), String::new());
+        if !change.present.is_given {
+            let fetch = self.buckets().map(|bucket| self.provider.fetch_command(bucket));
+            match is_one_file {
+                true => {
+                    commands.extend(fetch.take(1).map(|command| format!("{command} > {PRESENT_PATH}")));
+                    more += &format!(" --lifecycle {PRESENT_PATH}");
+                }
+                false => commands.push("# These replace the rules that each bucket has: name those with --lifecycle to keep them.".to_owned()),
+            }
+        }
+        more.extend(versions_days.map(|days| format!(" --keep-versions {days}")));
+        if rules_path.is_none() || !more.is_empty() {
+            commands
+                .push(format!("{inputs}{options}{more} --policies none --rules {}", quoted(path)));
+        }
+        match (path.ends_with(".tf"), is_one_file) {
+            (true, _) => commands.push("terraform apply".to_owned()),
+            (false, true) => commands.extend(self.buckets().take(1).map(|bucket| self.provider.put_command(bucket, path))),
+            (false, false) => commands.push(format!(
+                "for bucket in $(jq -r 'keys[]' {path}); do jq --arg name \"$bucket\" '.[$name]' {path} > one.json && {}; done",
+                self.provider.put_command("BUCKET", "one.json").replace("BUCKET", "\"$bucket\""),
+                path = quoted(path),
+            )),
+        }
+        commands
+    }
+}

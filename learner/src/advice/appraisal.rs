@@ -1,0 +1,206 @@
+//! What a change of rules is worth for a group of objects in the coming year. It is worked out by the
+//! earlier part of the log and by its last third, and only what both bear out counts.
+
+use std::collections::BTreeSet;
+use std::ops::{Add, Sub};
+
+use vaultaire_proto::prices::Book;
+
+use crate::advice::forecast::{self, Fate, MONTHS, acts_days};
+use crate::advice::habits::{Habits, Like};
+use crate::advice::tree::Folder;
+use crate::advice::usage::{Group, PARTS, Period, SIZES_BYTES, Usage};
+use crate::lifecycle::{Lifecycle, Transition};
+
+/// A log that shows no read has not proved that none comes. Each rule has to bear this many reads of
+/// every object in each stretch of the log's length. No log counts for less than two months.
+const DOUBTED_READS: f64 = 1.0;
+const DOUBTED_DAYS_MIN: f64 = 61.0;
+
+/// A shorter log proves too little for a tier that needs restores.
+const ARCHIVE_LOG_DAYS_MIN: f64 = 90.0;
+
+/// An amount in nano-dollars, by the earlier part of the log and by the later one.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Worth([f64; 2]);
+
+/// What is known of all buckets alike.
+#[derive(Clone, Copy, Debug)]
+pub struct Evidence<'a> {
+    pub book: &'a Book,
+    /// It is empty if there is no log.
+    pub period: Period,
+}
+
+/// A group of a folder, ready to be priced.
+pub struct Subject<'a> {
+    evidence: Evidence<'a>,
+    rules: &'a Lifecycle,
+    pub group: &'a Group,
+    usage: &'a Usage,
+    /// The highest age that an object of its folder has reached.
+    oldest_days: u64,
+    habits: [Habits; 2],
+    present: Fate,
+}
+
+impl Worth {
+    /// Of a rule that must not be written, whatever it saves elsewhere.
+    const BARRED: Self = Self([f64::NEG_INFINITY; 2]);
+
+    pub fn proved(self) -> f64 {
+        self.0[0].min(self.0[1])
+    }
+}
+
+impl Add for Worth {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self([self.0[0] + other.0[0], self.0[1] + other.0[1]])
+    }
+}
+
+impl Sub for Worth {
+    type Output = Self;
+
+    fn sub(self, other: Self) -> Self {
+        Self([self.0[0] - other.0[0], self.0[1] - other.0[1]])
+    }
+}
+
+impl<'a> Evidence<'a> {
+    pub fn has_log(self) -> bool {
+        self.period.until_s > self.period.from_s
+    }
+
+    /// The reads of each object in a day that no log announces.
+    fn doubted_reads(self) -> f64 {
+        DOUBTED_READS / self.period.days().max(DOUBTED_DAYS_MIN)
+    }
+
+    /// The groups of the objects that lie directly in a folder.
+    pub fn subjects(
+        self,
+        rules: &'a Lifecycle,
+        folder: &'a Folder,
+    ) -> impl Iterator<Item = Subject<'a>> {
+        let (oldest_days, retention_days) =
+            (folder.usage.oldest_days(), folder.usage.retention_days(self.period));
+        let likes =
+            if self.has_log() { [Like::Earlier, Like::Part(PARTS - 1)] } else { [Like::Unread; 2] };
+        folder.usage.groups.iter().map(move |(group, usage)| {
+            let habits = likes.map(|like| Habits::of(usage, self.period, like));
+            let mut present = fate(self.book, (rules, group), |_| true, rules.archives_small);
+            present.expires_days = present.expires_days.or(retention_days);
+            Subject { evidence: self, rules, group, usage, oldest_days, habits, present }
+        })
+    }
+}
+
+/// What those of the present rules that go on moving do with a group.
+fn fate(
+    book: &Book,
+    (rules, group): (&Lifecycle, &Group),
+    moves: impl Fn(usize) -> bool,
+    archives_small: bool,
+) -> Fate {
+    let rules = || group.rules.iter().map(|place| &rules.rules[*place]);
+    let moving = rules().filter(|rule| moves(rule.origin));
+    let transitions = moving
+        .flat_map(|rule| rule.transitions_for(book, SIZES_BYTES[group.sizes], archives_small));
+    let mut transitions: Vec<Transition> = transitions.collect();
+    transitions.sort_unstable();
+    Fate { transitions, expires_days: rules().filter_map(|rule| rule.expires_days).min() }
+}
+
+impl Subject<'_> {
+    pub fn present(&self) -> &Fate {
+        &self.present
+    }
+
+    /// Its fate under a new file, which moves no small objects unless a rule names their size.
+    pub fn fate(&self, dropped: &BTreeSet<usize>, added: &[Transition]) -> Fate {
+        let kept = |origin| !dropped.contains(&origin);
+        let mut fate = fate(self.evidence.book, (self.rules, self.group), kept, false);
+        fate.transitions.extend(added);
+        fate.transitions.sort_unstable();
+        Fate { expires_days: self.present.expires_days, ..fate }
+    }
+
+    /// The places in their file of the present rules that move its objects.
+    pub fn movers(&self) -> impl Iterator<Item = usize> {
+        let rules = self.group.rules.iter().map(|place| &self.rules.rules[*place]);
+        rules.filter(|rule| !rule.transitions.is_empty()).map(|rule| rule.origin)
+    }
+
+    pub fn year(&self, like: Like, fate: &Fate) -> forecast::Year {
+        let habits = Habits::of(self.usage, self.evidence.period, like);
+        forecast::year(self.evidence.book, (self.usage, &habits), &self.present, fate)
+    }
+
+    /// What a year costs with all that is owed at its end. Fees count twice, so that a move has to
+    /// pay for itself in half of it.
+    pub fn cost(&self, fate: &Fate) -> Worth {
+        Worth(self.habits.each_ref().map(|habits| {
+            let year =
+                forecast::year(self.evidence.book, (self.usage, habits), &self.present, fate);
+            let costs = year[MONTHS - 1];
+            costs.paid + costs.owed + costs.fees + costs.read_daily * self.evidence.doubted_reads()
+        }))
+    }
+
+    /// What a year costs with everything in the hot tier. It is the same before and after a change.
+    pub fn unruled(&self) -> f64 {
+        let (book, mut hot) = (self.evidence.book, Usage::default());
+        for ((_, ages), stock) in &self.usage.stock {
+            hot.stock.entry((book.hot, *ages)).or_default().add(*stock);
+        }
+        let fate = Fate { transitions: Vec::new(), expires_days: self.present.expires_days };
+        forecast::year(book, (&hot, &self.habits[1]), &fate, &fate)[MONTHS - 1].paid
+    }
+
+    /// What a schedule saves besides the present rules that stay, by which the group costs `rest`.
+    pub fn gain(
+        &self,
+        (dropped, rest): (&BTreeSet<usize>, Worth),
+        schedule: &[Transition],
+    ) -> Worth {
+        if schedule.iter().any(|transition| self.may_lock_out(*transition)) {
+            return Worth::BARRED;
+        }
+        let fate = self.fate(dropped, schedule);
+        let gain = rest - self.cost(&fate);
+        if schedule.iter().all(|transition| self.is_outlived(*transition)) {
+            return gain;
+        }
+        // Objects may be deleted just beyond the highest age that anybody has seen.
+        let oldest_days = u32::try_from(self.oldest_days).unwrap_or(u32::MAX);
+        let expires_days =
+            Some(fate.expires_days.map_or(oldest_days, |days| days.min(oldest_days)));
+        let short = |fate| self.cost(&Fate { expires_days, ..fate });
+        let least = short(self.fate(dropped, &[])) - short(fate);
+        Worth([0, 1].map(|part| gain.0[part].min(least.0[part])))
+    }
+
+    /// Whether objects are known to live until a move has had its time.
+    fn is_outlived(&self, transition: Transition) -> bool {
+        let tier = &self.evidence.book.tiers[transition.tier];
+        let idle_days = tier.native.as_ref().and_then(|native| native.steps.first());
+        let days = idle_days.map_or(tier.stay_days_min, |step| step.idle_days);
+        self.oldest_days >= u64::from(transition.days + days)
+    }
+
+    /// Whether a move may leave readers before an object that has to be restored. It does not if
+    /// nobody reads, or if reads end before the move and objects have rested as long again.
+    fn may_lock_out(&self, transition: Transition) -> bool {
+        let has_rested = |read_days: u64| {
+            let rested_days = self.usage.oldest_days.saturating_sub(read_days);
+            let has_ended = rested_days >= read_days.max(ARCHIVE_LOG_DAYS_MIN as u64);
+            has_ended && read_days < acts_days(transition.days) && !self.group.is_undated
+        };
+        let is_proved = self.evidence.period.days() >= ARCHIVE_LOG_DAYS_MIN
+            && self.usage.oldest_read_days.is_none_or(has_rested);
+        self.evidence.book.tiers[transition.tier].restore.is_some() && !is_proved
+    }
+}

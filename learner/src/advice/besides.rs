@@ -1,0 +1,245 @@
+//! What is on a bill whatever tier the objects are in: lists and other requests, sending to the
+//! internet, former versions and the parts of unfinished uploads.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_proto::prices::exact::ExactAmount;
+
+use crate::advice::survey::Survey;
+use crate::bill::ledger::Ledger;
+use crate::bill::present::tier_of;
+use crate::bill::pricing::{ChargeKind, Meter};
+use crate::bill::report::per_month;
+use crate::error::Error;
+use crate::lifecycle::change::UPLOAD_DAYS;
+use crate::logs::inventory_stats::InventoryStats;
+use crate::logs::requests::RequestKind;
+use crate::page::text::{grouped, size};
+
+/// The destination in a price book that readers are taken to be in.
+const INTERNET: &str = "internet";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BesideKind {
+    Lists,
+    OtherRequests,
+    Egress,
+    FormerVersions,
+    UnfinishedUploads,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Beside {
+    pub what: BesideKind,
+    /// Requests, versions or uploads, and their bytes.
+    pub count: u64,
+    pub bytes: u64,
+    /// In the time that is charged.
+    pub total_nanousd: i128,
+    /// For what is stored, in a month from now on. For the rest, in an average month of the log.
+    pub month_nanousd: i128,
+}
+
+/// Former versions that an inventory lists. They are paid for, and no policy moves them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct FormerVersions {
+    pub versions: u64,
+    pub bytes: u64,
+    pub month_nanousd: i128,
+}
+
+/// The charges of each kind in the time of a log.
+pub struct Besides<'a> {
+    survey: &'a Survey<'a>,
+    kinds: BTreeMap<BesideKind, (Ledger<'a>, Beside)>,
+}
+
+impl Beside {
+    /// For example `1,000 LIST requests`.
+    pub fn in_words(&self) -> String {
+        let (count, bytes) = (grouped(self.count.into()), size(self.bytes.into()));
+        match self.what {
+            BesideKind::Lists => format!("{count} LIST requests"),
+            BesideKind::OtherRequests => format!("{count} HEAD and other requests"),
+            BesideKind::Egress => {
+                format!("sending {bytes} to the internet, if that is where it went")
+            }
+            BesideKind::FormerVersions => format!("{count} former versions ({bytes})"),
+            BesideKind::UnfinishedUploads => format!("{count} unfinished uploads ({bytes})"),
+        }
+    }
+}
+
+impl FormerVersions {
+    /// What they cost in a month, each where it is.
+    pub fn of(book: &Book, stats: &InventoryStats) -> Result<Self, Error> {
+        let month = |(class, bytes): (&String, &u64)| {
+            book.for_bytes(book.tiers[tier_of(book, class)].storage, *bytes)
+        };
+        let month: ExactAmount = stats.former_classes.iter().map(month).sum();
+        let month_nanousd = book.rounded(month).ok_or(Error::TooLarge)?.0;
+        Ok(Self { versions: stats.former_versions, bytes: stats.former_bytes, month_nanousd })
+    }
+
+    pub fn beside(self) -> Option<Beside> {
+        let Self { versions: count, bytes, month_nanousd } = self;
+        let what = BesideKind::FormerVersions;
+        (count > 0).then_some(Beside { what, count, bytes, total_nanousd: 0, month_nanousd })
+    }
+}
+
+impl<'a> Besides<'a> {
+    /// `sent_bytes` is what reads sent on each day.
+    pub fn new(survey: &'a Survey<'a>, sent_bytes: &BTreeMap<u64, u128>) -> Self {
+        let mut besides = Self { survey, kinds: BTreeMap::new() };
+        besides.add_requests();
+        besides.add_egress(sent_bytes);
+        besides.add_former_versions();
+        besides.add_uploads();
+        besides
+    }
+
+    pub fn ledgers(&self) -> impl Iterator<Item = &Ledger<'a>> {
+        self.kinds.values().map(|(ledger, _)| ledger)
+    }
+
+    /// The dearest comes first.
+    pub fn listed(&self) -> Result<Vec<Beside>, Error> {
+        let (book, mut listed) = (self.survey.book, Vec::new());
+        for (ledger, beside) in self.kinds.values() {
+            let mut total_nanousd = 0;
+            ledger.lines(|line| total_nanousd += line.amount.0)?;
+            let month_nanousd = match beside.what {
+                BesideKind::FormerVersions => {
+                    FormerVersions::of(book, &self.survey.log.stats.inventory)?.month_nanousd
+                }
+                BesideKind::UnfinishedUploads => {
+                    let month = book.for_bytes(book.hot_tier().storage, beside.bytes);
+                    book.rounded(month).ok_or(Error::TooLarge)?.0
+                }
+                BesideKind::Lists | BesideKind::OtherRequests | BesideKind::Egress => {
+                    per_month(total_nanousd, self.survey.window.days())
+                }
+            };
+            listed.extend((total_nanousd > 0).then_some(Beside {
+                total_nanousd,
+                month_nanousd,
+                ..*beside
+            }));
+        }
+        listed.sort_by_key(|beside| Reverse(beside.month_nanousd));
+        Ok(listed)
+    }
+
+    /// Counts something of a kind, and returns the ledger for its charges.
+    fn count(&mut self, what: BesideKind, count: u64, bytes: u64) -> &mut Ledger<'a> {
+        let nothing = Beside { what, count: 0, bytes: 0, total_nanousd: 0, month_nanousd: 0 };
+        let (ledger, beside) =
+            self.kinds.entry(what).or_insert_with(|| (self.survey.ledger(), nothing));
+        (beside.count, beside.bytes) = (beside.count + count, beside.bytes.saturating_add(bytes));
+        ledger
+    }
+
+    fn add_requests(&mut self) {
+        let Survey { log, book, window, .. } = *self.survey;
+        let prices = book.hot_tier().requests;
+        for ((day, kind), count) in
+            log.requests.counts.range((window.from_s / DAY_S, RequestKind::List)..)
+        {
+            let (what, price) = match kind {
+                RequestKind::List => (BesideKind::Lists, prices.list),
+                RequestKind::Look => (BesideKind::OtherRequests, prices.get),
+                RequestKind::Change => (BesideKind::OtherRequests, prices.put),
+                RequestKind::Part => (BesideKind::OtherRequests, prices.part),
+                RequestKind::Complete | RequestKind::Abort => continue,
+            };
+            let amount = book.once(price).times(i128::from(*count));
+            self.count(what, *count, 0).charge_once(
+                ChargeKind::Requests,
+                book.hot,
+                day * DAY_S,
+                amount,
+            );
+        }
+    }
+
+    /// What went to private addresses has stayed at the provider. Where the owner has named a
+    /// destination, sending is in today's bill.
+    fn add_egress(&mut self, sent_bytes: &BTreeMap<u64, u128>) {
+        let Survey { log, book, options, .. } = *self.survey;
+        let price = book.egress.iter().find(|(name, _)| name == INTERNET);
+        let Some((_, price)) = price.filter(|_| options.egress.is_none()) else { return };
+        let outside =
+            1.0 - log.requests.sent_inside_bytes as f64 / log.requests.sent_bytes.max(1) as f64;
+        let (mut sent, mut counted) = (0, 0);
+        for (day, bytes) in sent_bytes {
+            sent += bytes;
+            let until_now = (sent as f64 * outside).round() as u64;
+            let bytes = until_now - std::mem::replace(&mut counted, until_now);
+            let amount = book.for_bytes(*price, bytes);
+            self.count(BesideKind::Egress, 0, bytes).charge_once(
+                ChargeKind::Egress,
+                book.hot,
+                day * DAY_S,
+                amount,
+            );
+        }
+    }
+
+    /// Nothing tells since when they are former ones, so they count for all of the time.
+    fn add_former_versions(&mut self) {
+        let Survey { log, book, window, .. } = *self.survey;
+        let mut versions = log.stats.inventory.former_versions;
+        for (class, bytes) in &log.stats.inventory.former_classes {
+            let (tier, time) = (tier_of(book, class), window.from_s..window.until_s);
+            let ledger =
+                self.count(BesideKind::FormerVersions, std::mem::take(&mut versions), *bytes);
+            ledger.charge_rent(
+                ChargeKind::Storage,
+                tier,
+                time,
+                book.rent(book.tiers[tier].storage, *bytes),
+            );
+        }
+    }
+
+    /// Only those are counted that are left at the end and are too old to be still under way.
+    fn add_uploads(&mut self) {
+        let Survey { log, book, window, options, .. } = *self.survey;
+        let given_up_s = |(bucket, begun_s): (u32, u64)| {
+            let days = options.present_rules.uploads_days(&log.names.buckets[bucket as usize])?;
+            Some(begun_s + u64::from(days) * DAY_S)
+        };
+        let is_left = |upload: (u32, u64)| {
+            given_up_s(upload).is_none_or(|at_s| at_s > window.until_s)
+                && upload.1 + u64::from(UPLOAD_DAYS) * DAY_S <= window.until_s
+        };
+        for (parts, bytes) in &log.requests.loose_bytes {
+            let upload = (parts.bucket, parts.begun_s);
+            let ends_s = parts
+                .aborted_s
+                .into_iter()
+                .chain(given_up_s(upload))
+                .fold(window.until_s, u64::min);
+            let left_bytes = if parts.aborted_s.is_none() && is_left(upload) { *bytes } else { 0 };
+            let (time, rent) = (
+                parts.from_s.max(window.from_s)..ends_s,
+                book.rent(book.hot_tier().storage, *bytes),
+            );
+            self.count(BesideKind::UnfinishedUploads, 0, left_bytes).charge_rent(
+                ChargeKind::Storage,
+                book.hot,
+                time,
+                rent,
+            );
+        }
+        for (_, count) in log.requests.open_uploads.iter().filter(|(upload, _)| is_left(**upload)) {
+            self.count(BesideKind::UnfinishedUploads, *count, 0);
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Sums the rows of an inventory by folder as they are read, for an owner who has no log. No object is
+//! kept, so the memory does not grow with the bucket.
+
+use std::collections::{HashMap, HashSet};
+
+use vaultaire_proto::prices::Book;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::advice::folders::Folders;
+use crate::advice::plan::Bucket;
+use crate::advice::table::FolderCosts;
+use crate::advice::tree::Folder;
+use crate::advice::usage::FolderUsage;
+use crate::bill::present::tier_of;
+use crate::error::Error;
+use crate::lifecycle::Lifecycle;
+use crate::lifecycle::file::LifecycleFile;
+use crate::logs::inventory_stats::InventoryStats;
+use crate::logs::listings::{Listing, Listings};
+use crate::logs::read_stats::ReadStats;
+
+/// How many names are remembered to find objects that are listed twice.
+const NAMES_MAX: usize = 1 << 20;
+
+/// A column with more names is not one of storage classes.
+const CLASSES_MAX: usize = 255;
+
+/// Objects of unknown age count as this old, so that rules move them.
+const UNDATED_S: u64 = 365 * 86_400;
+
+pub struct Census<'a> {
+    book: &'a Book,
+    present: &'a LifecycleFile,
+    today_s: u64,
+    /// The time at which the present table tells ages.
+    listed_s: u64,
+    buckets: Vec<(String, Lifecycle)>,
+    bucket_numbers: HashMap<String, u32>,
+    folders: Folders,
+    usages: Vec<FolderUsage>,
+    /// The number of objects in each class, and its tier.
+    pub classes: Vec<(String, u64)>,
+    tiers: Vec<usize>,
+    names: HashSet<u64>,
+    repeated: u64,
+    stats: InventoryStats,
+}
+
+impl<'a> Census<'a> {
+    /// Ages count until `today_s`, unless an inventory tells its own date.
+    pub fn new(book: &'a Book, present: &'a LifecycleFile, today_s: u64) -> Self {
+        Self {
+            book,
+            present,
+            today_s,
+            listed_s: today_s,
+            buckets: Vec::new(),
+            bucket_numbers: HashMap::new(),
+            folders: Folders::default(),
+            usages: Vec::new(),
+            classes: Vec::new(),
+            tiers: Vec::new(),
+            names: HashSet::new(),
+            repeated: 0,
+            stats: InventoryStats::default(),
+        }
+    }
+
+    /// Fails if the sums cannot be trusted.
+    pub(super) fn checked_stats(&self) -> Result<ReadStats, Error> {
+        match (self.buckets.len(), self.repeated) {
+            (0, _) => Err(Error::NothingListed),
+            (_, objects @ 1..) if self.names.len() >= NAMES_MAX => {
+                Err(Error::ListedTwice { objects })
+            }
+            _ => Ok(ReadStats { inventory: self.stats.clone(), ..ReadStats::default() }),
+        }
+    }
+
+    /// The buckets, and the objects and bytes of each folder by its number.
+    pub(super) fn sum_up(mut self) -> (Vec<Bucket>, Vec<FolderCosts>) {
+        let costs = self.usages.iter().map(|usage| FolderCosts {
+            objects: usage.stock().map(|stock| stock.objects).sum(),
+            bytes: u64::try_from(usage.stock().map(|stock| stock.bytes).sum::<u128>())
+                .unwrap_or(u64::MAX),
+            ..FolderCosts::default()
+        });
+        let costs = costs.collect();
+        let buckets =
+            self.buckets.into_iter().zip(&self.folders.roots).map(|((name, rules), root)| {
+                let root =
+                    Folder::new((&self.folders, *root), &mut self.usages, (&rules, self.listed_s));
+                Bucket { name, root, rules }
+            });
+        (buckets.collect(), costs)
+    }
+
+    /// The numbers of an object's bucket and folder.
+    fn place(&mut self, bucket: &str, key: &str) -> (u32, usize) {
+        let number = self.bucket_numbers.get(bucket).copied().unwrap_or_else(|| {
+            let number = u32::try_from(self.buckets.len()).unwrap_or(u32::MAX);
+            self.buckets.push((bucket.to_owned(), self.present.of_bucket(bucket)));
+            self.bucket_numbers.insert(bucket.to_owned(), number);
+            number
+        });
+        let folder = self.folders.add(number, key);
+        self.usages.resize_with(self.folders.all.len(), FolderUsage::default);
+        (number, folder)
+    }
+
+    /// Counts an object of a class, and returns its tier.
+    fn count_class(&mut self, class: &str) -> usize {
+        let place = match self.classes.iter().position(|(name, _)| name == class) {
+            Some(place) => place,
+            None if self.classes.len() >= CLASSES_MAX => return self.book.hot,
+            None => {
+                self.classes.push((class.to_owned(), 0));
+                self.tiers.push(tier_of(self.book, class));
+                self.classes.len() - 1
+            }
+        };
+        self.classes[place].1 += 1;
+        self.tiers[place]
+    }
+}
+
+impl Listings for Census<'_> {
+    fn stats(&mut self) -> &mut InventoryStats {
+        &mut self.stats
+    }
+
+    fn begin_table(&mut self, listed_s: Option<u64>) {
+        self.stats.tables += 1;
+        self.listed_s = listed_s.unwrap_or(self.today_s);
+    }
+
+    fn add_current(&mut self, listing: Listing<'_>) {
+        let Listing { key, size_bytes, written_s, .. } = listing;
+        let (bucket, folder) = self.place(listing.bucket, key);
+        let name = xxh3_64_with_seed(key.as_bytes(), bucket.into());
+        let has_room = self.names.len() < NAMES_MAX;
+        if if has_room { !self.names.insert(name) } else { self.names.contains(&name) } {
+            self.repeated += 1;
+            return;
+        }
+        let tier = listing.class.map_or(self.book.hot, |class| self.count_class(class));
+        let created_s = written_s.unwrap_or(self.listed_s.saturating_sub(UNDATED_S));
+        let (rules, rest) =
+            (&self.buckets[bucket as usize].1, &key[self.folders.all[folder].prefix.len()..]);
+        let usage = self.usages[folder].of_object(
+            rules,
+            (key, rest),
+            size_bytes,
+            (created_s, written_s.is_none()),
+        );
+        usage.add_stock(tier, size_bytes, (created_s, self.listed_s));
+    }
+
+    fn add_former(&mut self, listing: Listing<'_>) {
+        self.place(listing.bucket, "");
+        let is_known = |class: &&str| {
+            self.stats.former_classes.len() < CLASSES_MAX
+                || self.stats.former_classes.contains_key(*class)
+        };
+        let class = listing.class.filter(is_known).unwrap_or_default();
+        self.stats.count_former(listing.size_bytes, class);
+    }
+}

@@ -1,0 +1,284 @@
+//! Chooses the rules of a file: for each folder one schedule or rules for its children, which of the
+//! present rules stay, and all that within the provider's limits.
+
+use std::collections::BTreeSet;
+
+use crate::advice::appraisal::{Evidence, Subject, Worth};
+use crate::advice::plan::{Bucket, Pick, Plan};
+use crate::advice::schedules::Schedule;
+use crate::advice::tree::Folder;
+use crate::advice::usage::SIZES_BYTES;
+use crate::lifecycle::change::Change;
+use crate::lifecycle::json;
+use crate::lifecycle::provider::Provider;
+
+/// What a change must save, as a share of what its objects cost without any rule: a new rule, and any
+/// change of what present rules do. The second keeps advice from changing with each new log.
+const NEW_SHARE: f64 = 0.02;
+const CHANGE_SHARE: f64 = 0.04;
+
+/// How much more than one rule for a folder those for its children must save, and a later schedule
+/// than a simpler one.
+const SPLIT_SHARE: f64 = 0.03;
+const SCHEDULE_SHARE: f64 = 0.005;
+
+/// A rule that makes a child dearer by this share is left to the other children where that costs nothing.
+const HARM_SHARE: f64 = 0.5;
+
+#[derive(Clone, Copy)]
+pub struct Chooser<'a, 'b> {
+    pub evidence: Evidence<'a>,
+    pub provider: Provider,
+    pub schedules: &'a [Schedule],
+    /// The change without new rules for moves.
+    pub base: &'b Change,
+}
+
+/// What each schedule saves in a folder and all within it, and the best rules there.
+struct Appraised<'a> {
+    /// By schedule and range of sizes.
+    gains: Vec<[Worth; SIZES_BYTES.len()]>,
+    /// What it costs without any rule.
+    unruled: f64,
+    /// Whether present rules that stay move some of it.
+    is_ruled: bool,
+    picks: Vec<Pick<'a>>,
+}
+
+impl<'a> Chooser<'a, '_> {
+    pub fn plan(self, buckets: &'a [Bucket]) -> Plan<'a> {
+        let sharing = if self.provider == Provider::Azure { buckets.len().max(1) } else { 1 };
+        let mut whole = Plan::default();
+        for plan in buckets.chunks(sharing).map(|of_file| self.plan_file(of_file)) {
+            whole.picks.extend(plan.picks);
+            whole.dropped.extend(plan.dropped);
+        }
+        whole.picks.sort_by(|one, other| other.worth.total_cmp(&one.worth));
+        whole
+    }
+
+    /// Adds to the present rules that do no harm, or replaces those that better ones would cover.
+    fn plan_file(self, buckets: &'a [Bucket]) -> Plan<'a> {
+        let droppable = self.droppable(buckets);
+        let adding = self.plan_without(buckets, self.harmful(buckets, &droppable));
+        if adding.dropped == droppable {
+            return adding;
+        }
+        // A rule whose objects have all moved seems to save nothing more, and has to stay for new ones.
+        let mut replaced = adding.dropped.clone();
+        for pick in self.plan_without(buckets, droppable.clone()).picks {
+            let subjects = pick
+                .folder
+                .all()
+                .flat_map(|folder| self.evidence.subjects(&pick.bucket.rules, folder));
+            let movers = subjects.flat_map(|subject| subject.movers().collect::<Vec<_>>());
+            replaced.extend(movers.filter(|origin| droppable.contains(origin)));
+        }
+        if replaced == adding.dropped {
+            return adding;
+        }
+        let replacing = self.plan_without(buckets, replaced);
+        let unruled: f64 = self.subjects(buckets).map(|subject| subject.unruled()).sum();
+        let overlaps = |pick: &Pick<'_>| {
+            pick.folder.all().any(|folder| self.is_ruled(pick.bucket, folder, &adding.dropped))
+        };
+        // Where a rule has to be overruled anyway, fewer rules are easier to read.
+        let margin = if adding.picks.iter().any(overlaps) { -SCHEDULE_SHARE } else { CHANGE_SHARE };
+        if replacing.worth > adding.worth + margin * unruled { replacing } else { adding }
+    }
+
+    fn subjects(self, buckets: &'a [Bucket]) -> impl Iterator<Item = Subject<'a>> {
+        buckets.iter().flat_map(move |bucket| {
+            bucket.root.all().flat_map(move |folder| self.evidence.subjects(&bucket.rules, folder))
+        })
+    }
+
+    /// Whether a present rule that stays is for a folder, if only for objects of other sizes.
+    fn is_ruled(self, bucket: &Bucket, folder: &Folder, dropped: &BTreeSet<usize>) -> bool {
+        let admits =
+            |place: &usize| folder.usage.groups.keys().any(|group| group.rules.contains(place));
+        bucket.rules.rules.iter().enumerate().any(|(place, rule)| {
+            let moves = !rule.transitions.is_empty() && !dropped.contains(&rule.origin);
+            moves && (folder.prefix.starts_with(&rule.prefix) || admits(&place))
+        })
+    }
+
+    /// The present rules of which everything is known: what they do, and to which objects. Without a
+    /// log nothing speaks against any.
+    fn droppable(self, buckets: &'a [Bucket]) -> BTreeSet<usize> {
+        let is_seen = |name: &Option<String>| match name {
+            Some(name) => buckets.iter().any(|bucket| bucket.name == *name),
+            None => self.provider != Provider::Azure,
+        };
+        let is_known = |origin: &usize| {
+            let rule = &self.base.present.rules[*origin];
+            rule.unpriced.is_empty() && rule.parts.iter().all(|(name, _)| is_seen(name))
+        };
+        let movers =
+            self.subjects(buckets).flat_map(|subject| subject.movers().collect::<Vec<_>>());
+        movers.filter(|origin| self.evidence.has_log() && is_known(origin)).collect()
+    }
+
+    /// The present rules that cost more than they save.
+    fn harmful(self, buckets: &'a [Bucket], droppable: &BTreeSet<usize>) -> BTreeSet<usize> {
+        let ruled = self.subjects(buckets).filter(|subject| subject.movers().next().is_some());
+        let (ruled, mut dropped): (Vec<Subject<'_>>, _) = (ruled.collect(), BTreeSet::new());
+        for origin in droppable.iter().copied() {
+            let without: BTreeSet<usize> = dropped.iter().copied().chain([origin]).collect();
+            let moved = ruled.iter().filter(|subject| subject.movers().any(|own| own == origin));
+            let (gain, whole) = moved.fold((Worth::default(), 0.0), |(gain, whole), subject| {
+                let cost = |dropped| subject.cost(&subject.fate(dropped, &[]));
+                (gain + cost(&dropped) - cost(&without), whole + subject.unruled())
+            });
+            if gain.proved() > CHANGE_SHARE * whole {
+                dropped = without;
+            }
+        }
+        dropped
+    }
+
+    /// The best new rules if some present ones are dropped.
+    fn plan_without(self, buckets: &'a [Bucket], dropped: BTreeSet<usize>) -> Plan<'a> {
+        let (mut split, mut whole, mut rest) = (Vec::new(), Vec::new(), Worth::default());
+        for bucket in buckets {
+            let mut of_bucket = 0.0;
+            for subject in self.subjects(std::slice::from_ref(bucket)) {
+                of_bucket += subject.unruled();
+                rest = rest - subject.cost(&subject.fate(&dropped, &[]));
+            }
+            let appraised = self.appraise((bucket, &bucket.root), &dropped, of_bucket);
+            whole.extend(self.pick((bucket, &bucket.root), &appraised, of_bucket));
+            split.extend(appraised.picks);
+        }
+        let worth = |picks: &[Pick<'_>]| picks.iter().map(|pick| pick.worth).sum::<f64>();
+        let wanted = split.len();
+        let [split, whole] = [split, whole].map(|picks| self.fitting(buckets, &dropped, picks));
+        let picks =
+            if split.len() < wanted && worth(&whole) > worth(&split) { whole } else { split };
+        Plan { worth: rest.proved() + worth(&picks), picks, dropped }
+    }
+
+    /// Those rules that save most, as many as the provider takes.
+    fn fitting(
+        self,
+        buckets: &[Bucket],
+        dropped: &BTreeSet<usize>,
+        mut picks: Vec<Pick<'a>>,
+    ) -> Vec<Pick<'a>> {
+        picks.sort_by(|one, other| other.worth.total_cmp(&one.worth));
+        let mut change = Change { dropped: dropped.clone(), ..self.base.clone() };
+        let mut fits = |picks: &[Pick<'_>]| {
+            change.rules = picks.iter().map(|pick| pick.rule(self.evidence.book)).collect();
+            buckets.first().is_none_or(|bucket| json::fits(self.provider, &change, &bucket.name))
+        };
+        let counts: Vec<usize> = (1..=picks.len()).collect();
+        let left = picks.split_off(counts.partition_point(|count| fits(&picks[..*count])));
+        // A simpler rule, or one that shares another's schedule, may still have room.
+        for pick in left
+            .into_iter()
+            .take(self.provider.rules_max())
+            .filter(|_| self.provider != Provider::Amazon)
+        {
+            picks.push(pick);
+            if !fits(&picks) {
+                picks.pop();
+            }
+        }
+        picks
+    }
+
+    fn appraise(
+        self,
+        (bucket, folder): (&'a Bucket, &'a Folder),
+        dropped: &BTreeSet<usize>,
+        of_bucket: f64,
+    ) -> Appraised<'a> {
+        let gains = vec![[Worth::default(); SIZES_BYTES.len()]; self.schedules.len()];
+        let is_ruled = self.is_ruled(bucket, folder, dropped);
+        let mut own = Appraised { gains, unruled: 0.0, is_ruled, picks: Vec::new() };
+        for subject in self.evidence.subjects(&bucket.rules, folder) {
+            own.unruled += subject.unruled();
+            let (sizes, rest) = (subject.group.sizes, subject.cost(&subject.fate(dropped, &[])));
+            for (gains, schedule) in
+                own.gains.iter_mut().zip(self.schedules).filter(|_| sizes >= self.sizes_min())
+            {
+                gains[sizes] = gains[sizes] + subject.gain((dropped, rest), schedule);
+            }
+        }
+        let children =
+            folder.children.iter().map(|child| self.appraise((bucket, child), dropped, of_bucket));
+        let children: Vec<Appraised<'a>> = children.collect();
+        for child in &children {
+            own.unruled += child.unruled;
+            own.is_ruled |= child.is_ruled;
+            own.picks.extend(child.picks.iter().cloned());
+            let gains = own.gains.iter_mut().flatten().zip(child.gains.iter().flatten());
+            gains.for_each(|(own, theirs)| *own = *own + *theirs);
+        }
+        if let Some(whole) = self.pick((bucket, folder), &own, of_bucket) {
+            let split: f64 = own.picks.iter().map(|pick| pick.worth).sum();
+            let place = self.schedules.iter().position(|one| one == whole.schedule).unwrap_or(0);
+            let is_harmed = |child: &Appraised<'_>| {
+                from_size(&child.gains[place], whole.sizes) < -HARM_SHARE * child.unruled
+            };
+            let margin = if children.iter().any(is_harmed) { -SCHEDULE_SHARE } else { SPLIT_SHARE };
+            if split <= whole.worth * (1.0 + margin) {
+                own.picks = vec![whole];
+            }
+        }
+        own
+    }
+
+    /// The best single rule for a folder, if one saves enough.
+    fn pick(
+        self,
+        (bucket, folder): (&'a Bucket, &'a Folder),
+        appraised: &Appraised<'_>,
+        of_bucket: f64,
+    ) -> Option<Pick<'a>> {
+        let enough = if appraised.is_ruled {
+            CHANGE_SHARE * of_bucket
+        } else {
+            NEW_SHARE * appraised.unruled
+        };
+        // Only Amazon's rules can name sizes.
+        let sizes_max = if self.provider == Provider::Amazon { SIZES_BYTES.len() - 1 } else { 0 };
+        let mut best: Option<Pick<'a>> = None;
+        for (gains, schedule) in
+            appraised.gains.iter().zip(self.schedules).filter(|_| !folder.is_unnamed)
+        {
+            let each = (self.sizes_min()..=sizes_max).map(|sizes| (sizes, from_size(gains, sizes)));
+            let (sizes, worth) =
+                each.reduce(|best, next| if next.1 > best.1 { next } else { best })?;
+            if worth > best.as_ref().map_or(enough, |best| best.worth * (1.0 + SCHEDULE_SHARE)) {
+                best = Some(Pick { bucket, folder: narrowed(folder), schedule, sizes, worth });
+            }
+        }
+        best
+    }
+
+    /// The first range of sizes that the provider moves.
+    fn sizes_min(self) -> usize {
+        SIZES_BYTES.partition_point(|begins| *begins < self.provider.bytes_min())
+    }
+}
+
+fn from_size(gains: &[Worth], sizes: usize) -> f64 {
+    gains[sizes..].iter().fold(Worth::default(), |sum, gain| sum + *gain).proved()
+}
+
+/// A bucket with a single folder has its rule for that, since nothing is known of others to come. A
+/// number in its name may well change.
+fn narrowed(folder: &Folder) -> &Folder {
+    let is_lasting = |only: &Folder| {
+        !only.is_unnamed && !only.prefix.contains(|letter: char| letter.is_ascii_digit())
+    };
+    match &folder.children[..] {
+        [only]
+            if folder.prefix.is_empty() && folder.usage.groups.is_empty() && is_lasting(only) =>
+        {
+            only
+        }
+        _ => folder,
+    }
+}

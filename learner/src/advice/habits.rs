@@ -1,0 +1,181 @@
+//! What objects of each age do in a day, by some parts of a log: how much of them is read, rests and is
+//! deleted. Ages that the log has not seen are taken to be like the oldest that it has.
+
+use vaultaire_proto::prices::calendar::DAY_S;
+
+use crate::advice::usage::{AGES_DAYS, AgeSums, IDLE_STEPS, MONTH_DAYS, PARTS, Period, Usage};
+
+const RANGES: usize = AGES_DAYS.len() - 1;
+
+/// The weight of a part that only fills in ages that the others have not seen.
+const FILLER: f64 = 1e-9;
+
+/// Where more than this share was deleted at the oldest ages, nothing is taken to live on.
+const ENDING_SHARE: f64 = 0.5;
+
+/// Of a range in which everything is deleted, this share is left, so that its rate is finite.
+const LEFT_MIN: f64 = 1e-4;
+
+/// Which parts of a log the future is taken to be like.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Like {
+    /// All of it, the latest most.
+    Log,
+    /// All but the last part.
+    Earlier,
+    Part(usize),
+    /// Whatever the log says, nobody reads.
+    Unread,
+    /// Every object is read once a month.
+    ReadMonthly,
+}
+
+/// For one byte of some age, in a day.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Rates {
+    pub sent: f64,
+    pub requests: f64,
+    pub fetched: f64,
+    pub deleted: f64,
+    /// The share that has not been read for each idle time.
+    pub idle: [f64; IDLE_STEPS],
+}
+
+#[derive(Clone, Debug)]
+pub struct Habits {
+    /// For each range of ages.
+    pub rates: [Rates; RANGES],
+    /// What is written in a day: the tier, how many objects, and their mean size.
+    pub written: Vec<(usize, f64, f64)>,
+}
+
+/// The sums of some ages and parts, in bytes and days.
+#[derive(Clone, Copy, Debug, Default)]
+struct Pool {
+    stored: f64,
+    unlived: f64,
+    watched: [f64; IDLE_STEPS],
+    sums: Rates,
+}
+
+impl Habits {
+    pub fn of(usage: &Usage, period: Period, like: Like) -> Self {
+        let weights: [f64; PARTS] = match like {
+            Like::Log | Like::Unread | Like::ReadMonthly => [1.0, 2.0, 3.0],
+            Like::Earlier => [1.0, 1.0, FILLER],
+            Like::Part(own) => std::array::from_fn(|part| if part == own { 1.0 } else { FILLER }),
+        };
+        let mut pools = [Pool::default(); RANGES];
+        for ((part, ages), sums) in &usage.ages {
+            pools[*ages].add(Pool::of(sums), weights[*part]);
+        }
+        let mut rates = by_age(&pools);
+        let monthly = 1.0 / MONTH_DAYS;
+        for rates in &mut rates {
+            let deleted = rates.deleted;
+            match like {
+                Like::Unread => {
+                    *rates = Rates { deleted, idle: [1.0; IDLE_STEPS], ..Rates::default() }
+                }
+                Like::ReadMonthly => {
+                    *rates = Rates { deleted, sent: monthly, fetched: monthly, ..Rates::default() }
+                }
+                Like::Log | Like::Earlier | Like::Part(_) => {}
+            }
+        }
+        Self { rates, written: written(usage, period, like) }
+    }
+}
+
+fn by_age(pools: &[Pool; RANGES]) -> [Rates; RANGES] {
+    let is_seen = |ages: usize| pools.get(ages).is_some_and(|pool| pool.stored > 0.0);
+    let (mut rates, mut beyond) = ([Rates::default(); RANGES], Rates::default());
+    for ages in 0..RANGES {
+        rates[ages] = beyond;
+        if !is_seen(ages) {
+            continue;
+        }
+        let (own, days) = (pools[ages], (AGES_DAYS[ages + 1] - AGES_DAYS[ages]) as f64);
+        let deleted_share =
+            (own.sums.deleted * days / (own.stored + own.unlived)).min(1.0 - LEFT_MIN);
+        let deleted = -(1.0 - deleted_share).ln() / days;
+        rates[ages] = Rates { deleted, ..own.rates(beyond) };
+        beyond = rates[ages];
+        if !is_seen(ages + 1) {
+            // The log may have seen only days of its oldest range, and miss what comes each month.
+            let mut oldest = Pool::default();
+            let is_near = |younger: &usize| AGES_DAYS[younger + 1] * 3 > AGES_DAYS[ages] * 2;
+            (0..=ages).filter(is_near).for_each(|younger| oldest.add(pools[younger], 1.0));
+            beyond = oldest.rates(beyond);
+            beyond.deleted = if deleted_share > ENDING_SHARE { deleted } else { beyond.deleted };
+            rates[ages] = beyond;
+        }
+    }
+    rates
+}
+
+/// A bucket that was filled at once is not filled again, so one part that differs counts little.
+fn written(usage: &Usage, period: Period, like: Like) -> Vec<(usize, f64, f64)> {
+    let mut tiers: Vec<usize> = usage.written.keys().map(|(tier, _)| *tier).collect();
+    tiers.dedup();
+    let of_tier = |tier: usize| {
+        let of_part = |part| usage.written.get(&(tier, part)).copied().unwrap_or_default();
+        let mut parts: [_; PARTS] = std::array::from_fn(of_part);
+        let last = parts[PARTS - 1];
+        parts.sort_by_key(|part| part.bytes);
+        let mut sum = match like {
+            Like::Part(part @ 1..) => of_part(part),
+            _ => parts[PARTS / 2],
+        };
+        sum.add(if matches!(like, Like::Part(_)) { sum } else { last });
+        let days = period.days().max(1.0) * 2.0 / PARTS as f64;
+        (tier, sum.objects as f64 / days, sum.mean_bytes())
+    };
+    tiers.into_iter().map(of_tier).collect()
+}
+
+impl Pool {
+    fn of(sums: &AgeSums) -> Self {
+        let days = |byte_seconds: u128| byte_seconds as f64 / DAY_S as f64;
+        Self {
+            stored: days(sums.stored),
+            unlived: days(sums.unlived),
+            watched: sums.watched.map(days),
+            sums: Rates {
+                sent: sums.sent as f64,
+                requests: sums.requests as f64,
+                fetched: sums.fetched as f64,
+                deleted: sums.deleted as f64,
+                idle: sums.idle.map(days),
+            },
+        }
+    }
+
+    fn add(&mut self, other: Self, weight: f64) {
+        self.stored += other.stored * weight;
+        self.unlived += other.unlived * weight;
+        self.sums.sent += other.sums.sent * weight;
+        self.sums.requests += other.sums.requests * weight;
+        self.sums.fetched += other.sums.fetched * weight;
+        self.sums.deleted += other.sums.deleted * weight;
+        for step in 0..IDLE_STEPS {
+            self.watched[step] += other.watched[step] * weight;
+            self.sums.idle[step] += other.sums.idle[step] * weight;
+        }
+    }
+
+    /// `younger` stands in where no rest could be seen.
+    fn rates(self, younger: Rates) -> Rates {
+        let idle = |step: usize| match self.watched[step] > 0.0 {
+            true => self.sums.idle[step] / self.watched[step],
+            false => younger.idle[step],
+        };
+        Rates {
+            sent: self.sums.sent / self.stored,
+            requests: self.sums.requests / self.stored,
+            fetched: self.sums.fetched / self.stored,
+            deleted: self.sums.deleted / self.stored,
+            idle: std::array::from_fn(idle),
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! What a plan is promised to save in the coming year, and within which range. The range is what the
+//! parts of the log would each lead one to expect.
+
+use serde::Serialize;
+
+use crate::advice::appraisal::Evidence;
+use crate::advice::forecast::{MONTHS, Year};
+use crate::advice::habits::Like;
+use crate::advice::plan::{Bucket, Plan};
+use crate::advice::table::FolderCosts;
+
+/// By how much a saving may be higher and lower than any part of the log leads one to expect. Sums by
+/// age are coarse and months uneven, and reads that no log announces only ever lower it.
+const MARGIN_SHARES: [f64; 2] = [0.08, 0.18];
+
+/// The first is what is promised.
+const WITH_LOG: [Like; 4] = [Like::Log, Like::Part(0), Like::Part(1), Like::Part(2)];
+const WITHOUT_LOG: [Like; 2] = [Like::Unread, Like::ReadMonthly];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Outlook {
+    /// From the day on which the file is put in force until the end of each of twelve months.
+    pub months: Vec<Promise>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Promise {
+    /// What the objects cost if nothing changes.
+    pub cost_nanousd: i128,
+    pub saving_nanousd: i128,
+    /// Without a log, the low end is that of objects that are all read once a month.
+    pub saving_low_nanousd: i128,
+    pub saving_high_nanousd: i128,
+}
+
+impl Outlook {
+    /// Also adds the year of each folder to its costs.
+    pub fn of(
+        evidence: Evidence<'_>,
+        buckets: &[Bucket],
+        plan: &Plan<'_>,
+        folders: &mut [FolderCosts],
+    ) -> Self {
+        let likes = if evidence.has_log() { &WITH_LOG[..] } else { &WITHOUT_LOG };
+        let (mut costs, mut savings) = (Year::default(), vec![Year::default(); likes.len()]);
+        for bucket in buckets {
+            for (folder, pick) in plan.covered(bucket) {
+                for subject in evidence.subjects(&bucket.rules, folder) {
+                    let pick = pick.filter(|pick| subject.group.sizes >= pick.sizes);
+                    let fate = subject.fate(&plan.dropped, pick.map_or(&[], |pick| pick.schedule));
+                    let present = subject.year(likes[0], subject.present());
+                    add(&mut costs, present, 1.0);
+                    let own = &mut folders[folder.numbers[0]];
+                    own.coming_cost += present[MONTHS - 1].paid;
+                    for (like, savings) in
+                        likes.iter().zip(&mut savings).filter(|_| fate != *subject.present())
+                    {
+                        let mut saved = subject.year(*like, subject.present());
+                        add(&mut saved, subject.year(*like, &fate), -1.0);
+                        add(savings, saved, 1.0);
+                        own.coming_saving +=
+                            if *like == likes[0] { saved[MONTHS - 1].paid } else { 0.0 };
+                    }
+                }
+            }
+        }
+        let promise = |month: usize| {
+            let (each, saved) = (|| savings.iter().map(|year| year[month].paid), savings[0][month]);
+            let (low, high) =
+                (each().fold(saved.paid, f64::min), each().fold(saved.paid, f64::max));
+            let [above, below] = MARGIN_SHARES
+                .map(|share| if evidence.has_log() { share * saved.paid.abs() } else { 0.0 });
+            Promise {
+                cost_nanousd: costs[month].paid as i128,
+                saving_nanousd: saved.paid as i128,
+                saving_low_nanousd: (low - below) as i128,
+                saving_high_nanousd: (high + above) as i128,
+            }
+        };
+        Self { months: (0..MONTHS).map(promise).collect() }
+    }
+
+    /// The promise for an average month of the year.
+    pub fn month(&self) -> Promise {
+        let (year, months) = (self.months.last().copied().unwrap_or_default(), MONTHS as i128);
+        Promise {
+            cost_nanousd: year.cost_nanousd / months,
+            saving_nanousd: year.saving_nanousd / months,
+            saving_low_nanousd: year.saving_low_nanousd / months,
+            saving_high_nanousd: year.saving_high_nanousd / months,
+        }
+    }
+
+    /// After how many months the sum of savings is never below zero any more.
+    pub fn pays_back_months(&self) -> usize {
+        self.months
+            .iter()
+            .rposition(|promise| promise.saving_nanousd < 0)
+            .map_or(1, |last| last + 2)
+    }
+}
+
+fn add(sum: &mut Year, year: Year, times: f64) {
+    sum.iter_mut().zip(year).for_each(|(sum, costs)| sum.add(costs, times));
+}

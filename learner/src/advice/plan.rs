@@ -1,0 +1,84 @@
+//! The rules that were chosen, and the folders that they cover.
+
+use std::collections::BTreeSet;
+
+use vaultaire_proto::prices::Book;
+
+use crate::advice::tree::Folder;
+use crate::advice::usage::SIZES_BYTES;
+use crate::lifecycle::change::{NamedTransition, NewRule};
+use crate::lifecycle::{Lifecycle, Rule, Transition, bytes_min};
+
+/// A bucket with its folders and its present rules.
+#[derive(Debug)]
+pub struct Bucket {
+    pub name: String,
+    pub root: Folder,
+    pub rules: Lifecycle,
+}
+
+/// A new rule.
+#[derive(Clone, Debug)]
+pub struct Pick<'a> {
+    pub bucket: &'a Bucket,
+    pub folder: &'a Folder,
+    pub schedule: &'a [Transition],
+    /// The first range of sizes that it is for.
+    pub sizes: usize,
+    /// What it saves in a year, in nano-dollars.
+    pub worth: f64,
+}
+
+#[derive(Debug, Default)]
+pub struct Plan<'a> {
+    /// What saves most comes first.
+    pub picks: Vec<Pick<'a>>,
+    /// The places of the present rules that move objects no longer.
+    pub dropped: BTreeSet<usize>,
+    /// Only for comparing plans with each other.
+    pub worth: f64,
+}
+
+impl Pick<'_> {
+    pub fn rule(&self, book: &Book) -> NewRule {
+        let named = |transition: &Transition| NamedTransition {
+            days: transition.days,
+            storage_class: book.tiers[transition.tier].name.clone(),
+        };
+        let from_bytes = SIZES_BYTES[self.sizes];
+        NewRule {
+            bucket: self.bucket.name.clone(),
+            prefix: self.folder.prefix.clone(),
+            larger_than: (from_bytes > bytes_min(book)).then(|| from_bytes - 1),
+            transitions: self.schedule.iter().map(named).collect(),
+        }
+    }
+}
+
+impl<'a> Plan<'a> {
+    /// All rules of a bucket under the new file.
+    pub fn rules(&self, book: &Book, bucket: &Bucket) -> Lifecycle {
+        let kept =
+            bucket.rules.rules.iter().map(|rule| match self.dropped.contains(&rule.origin) {
+                true => Rule { transitions: Vec::new(), ..rule.clone() },
+                false => rule.clone(),
+            });
+        let added =
+            self.picks.iter().filter(|pick| std::ptr::eq(pick.bucket, bucket)).map(|pick| {
+                let NewRule { prefix, larger_than, .. } = pick.rule(book);
+                Rule { prefix, larger_than, transitions: pick.schedule.to_vec(), ..Rule::default() }
+            });
+        Lifecycle { rules: kept.chain(added).collect(), archives_small: false }
+    }
+
+    /// All folders of a bucket, each with the new rule that covers it.
+    pub fn covered<'b>(&self, bucket: &'b Bucket) -> Vec<(&'b Folder, Option<&Pick<'a>>)> {
+        let (mut covered, mut left) = (Vec::new(), vec![(&bucket.root, None)]);
+        while let Some((folder, around)) = left.pop() {
+            let pick = self.picks.iter().find(|pick| std::ptr::eq(pick.folder, folder)).or(around);
+            covered.push((folder, pick));
+            left.extend(folder.children.iter().map(|child| (child, pick)));
+        }
+        covered
+    }
+}

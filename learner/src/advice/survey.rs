@@ -1,0 +1,249 @@
+//! Goes through a log, object by object: once for today's bill and the sums that rules are chosen by,
+//! and once more for what exactly those rules would have saved.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
+use vaultaire_proto::prices::exact::ExactAmount;
+
+use crate::advice::folders::Folders;
+use crate::advice::plan::{Bucket, Plan};
+use crate::advice::table::FolderCosts;
+use crate::advice::tree::Folder;
+use crate::advice::usage::{FolderUsage, Period};
+use crate::bill::ledger::Ledger;
+use crate::bill::present::{Course, Present};
+use crate::bill::pricing::{Meter, Prices, TierStep, Total, charge_moves};
+use crate::bill::simulate::Options;
+use crate::error::Error;
+use crate::lifecycle::Lifecycle;
+use crate::logs::Log;
+use crate::logs::access::Operation;
+use crate::objects::history::{self, Life, Window};
+use crate::shares;
+
+/// A log ends in a burst if its last days have read this many times as much as usual days, and this
+/// part of all bytes at least.
+const BURST_DAYS: u64 = 60;
+const BURST_TIMES: u128 = 2;
+const BURST_PART: u128 = 5;
+
+pub struct Survey<'a> {
+    pub log: &'a Log,
+    pub book: &'a Book,
+    pub options: &'a Options,
+    pub present: Present<'a>,
+    /// The time that is charged, and the time that habits are learnt from.
+    pub window: Window,
+    pub period: Period,
+    pub ticks: Ticks,
+    folders: Folders,
+}
+
+/// What the time that is charged has cost.
+pub struct Found<'a> {
+    pub today: Ledger<'a>,
+    /// By the number of each folder.
+    pub folders: Vec<FolderCosts>,
+    /// What reads sent, by day since 1970.
+    pub sent_bytes: BTreeMap<u64, u128>,
+}
+
+/// A version of an object as it lives today.
+struct Version<'a> {
+    bucket: u32,
+    key: &'a str,
+    folder: usize,
+    /// Nothing tells when it was written.
+    is_undated: bool,
+    life: &'a Life,
+    course: &'a Course,
+}
+
+impl Found<'_> {
+    pub fn ends_in_burst(&self, window: Window) -> bool {
+        let days_before = window.days().saturating_sub(BURST_DAYS);
+        let sent =
+            |days: Range<u64>| self.sent_bytes.range(days).map(|(_, bytes)| bytes).sum::<u128>();
+        let begins = window.from_s / DAY_S + days_before;
+        let (before, last) = (sent(0..begins), sent(begins..u64::MAX));
+        let stored: u128 = self.folders.iter().map(|folder| u128::from(folder.bytes)).sum();
+        let is_more =
+            last * u128::from(days_before) > BURST_TIMES * before * u128::from(BURST_DAYS);
+        days_before >= 2 * BURST_DAYS && is_more && last * BURST_PART > stored
+    }
+}
+
+impl<'a> Survey<'a> {
+    pub fn new(log: &'a Log, book: &'a Book, options: &'a Options) -> Result<Self, Error> {
+        let window = Window::of(log, options.charge_from_s)?;
+        let mut folders = Folders::default();
+        (0..).zip(&log.names.buckets).for_each(|(bucket, _)| _ = folders.add(bucket, ""));
+        log.names.objects.iter().for_each(|(bucket, key)| _ = folders.add(*bucket, key));
+        Ok(Self {
+            log,
+            book,
+            options,
+            present: Present::new(log, book, &options.present_rules),
+            window,
+            period: Period::new(
+                book,
+                log.first_s,
+                Window::of(log, None)?.until_s.max(log.first_s + 1),
+            ),
+            ticks: history::ticks(book, window),
+            folders,
+        })
+    }
+
+    pub fn ledger(&self) -> Ledger<'_> {
+        Ledger::new(self.book, &self.ticks, self.window)
+    }
+
+    pub fn sum_up(&self) -> Result<(Vec<Bucket>, Found<'_>), Error> {
+        let count = self.folders.all.len();
+        let nothing = || {
+            let found = Found {
+                today: self.ledger(),
+                folders: vec![FolderCosts::default(); count],
+                sent_bytes: BTreeMap::new(),
+            };
+            (vec![FolderUsage::default(); count], found)
+        };
+        let shares = self.each_version(nothing, |(usages, found), version| {
+            self.add_usage(&mut usages[version.folder], &version);
+            self.add_costs(found, &version);
+        })?;
+        let (mut usages, mut found) = nothing();
+        for (their_usages, theirs) in shares {
+            usages.iter_mut().zip(their_usages).for_each(|(own, theirs)| own.merge(theirs));
+            found.today.merge(theirs.today);
+            found.folders.iter_mut().zip(&theirs.folders).for_each(|(own, theirs)| own.add(theirs));
+            theirs
+                .sent_bytes
+                .into_iter()
+                .for_each(|(day, bytes)| *found.sent_bytes.entry(day).or_default() += bytes);
+        }
+        for object in self.log.vanished.iter().copied() {
+            let names = &self.log.names;
+            usages[self.folders.of(names.bucket_of(object), names.key(object))].vanished += 1;
+        }
+        let buckets =
+            self.log.names.buckets.iter().zip(&self.folders.roots).zip(&self.present.rules);
+        let buckets = buckets.map(|((name, root), rules)| Bucket {
+            name: name.clone(),
+            root: Folder::new((&self.folders, *root), &mut usages, (rules, self.period.until_s)),
+            rules: rules.clone(),
+        });
+        Ok((buckets.collect(), found))
+    }
+
+    fn add_usage(&self, usage: &mut FolderUsage, version: &Version<'_>) {
+        let Version { key, life, course, .. } = *version;
+        let rest = &key[self.folders.all[version.folder].prefix.len()..];
+        let (rules, written) =
+            (self.present.rules_of(life.object), (life.created_s, version.is_undated));
+        let tiers = (course.uploaded, course.tier_at(life.until_s));
+        usage.of_object(rules, (key, rest), life.size_bytes, written).add_version(
+            self.period,
+            life,
+            tiers,
+        );
+    }
+
+    fn add_costs(&self, found: &mut Found<'_>, version: &Version<'_>) {
+        let Some(life) = version.life.within(self.window) else { return };
+        let steps = version.course.steps(&life);
+        self.charge(&life, &steps, found.today.for_bucket(version.bucket));
+        let today = self.cost(&life, &steps);
+        found.folders[version.folder].add(&FolderCosts {
+            objects: 1,
+            bytes: life.size_bytes,
+            today,
+            ..FolderCosts::default()
+        });
+        for read in &life.reads {
+            *found.sent_bytes.entry(read.at_s / DAY_S).or_default() += u128::from(read.bytes);
+        }
+    }
+
+    /// Adds to each folder what the plan would have saved there had it come into force when charging
+    /// began, and returns the sum.
+    pub fn backtest(
+        &self,
+        buckets: &[Bucket],
+        plan: &Plan<'_>,
+        folders: &mut [FolderCosts],
+    ) -> Result<i128, Error> {
+        let planned: Vec<Lifecycle> =
+            buckets.iter().map(|bucket| plan.rules(self.book, bucket)).collect();
+        if planned == self.present.rules {
+            return Ok(0);
+        }
+        let nothing = || vec![ExactAmount::ZERO; folders.len()];
+        let shares = self.each_version(
+            nothing,
+            |savings, Version { bucket, key, folder, life, course, .. }| {
+                let Some(life) = life.within(self.window) else { return };
+                let (present, planned) =
+                    (self.present.rules_of(life.object), &planned[bucket as usize]);
+                let transitions =
+                    |rules: &Lifecycle| rules.transitions(self.book, key, life.size_bytes);
+                if transitions(present) != transitions(planned) {
+                    let today = course.steps(&life);
+                    let before = today.iter().copied().filter(|step| step.at_s < life.from_s);
+                    let steps: Vec<TierStep> =
+                        before.chain(planned.steps(self.book, &life, key)).collect();
+                    savings[folder] += self.cost(&life, &today) - self.cost(&life, &steps);
+                }
+            },
+        )?;
+        for savings in shares {
+            folders.iter_mut().zip(savings).for_each(|(folder, saving)| folder.saving += saving);
+        }
+        let saving = folders.iter().map(|folder| folder.saving).sum();
+        Ok(self.book.rounded(saving).ok_or(Error::TooLarge)?.0)
+    }
+
+    fn charge(&self, life: &Life, steps: &[TierStep], meter: &mut impl Meter) {
+        let cards = self.book.cards(life.size_bytes);
+        let egress_byte = self.book.for_bytes(self.options.egress.unwrap_or_default(), 1);
+        let prices = Prices { book: self.book, ticks: &self.ticks, cards: &cards, egress_byte };
+        charge_moves(self.options.mover, prices, life, steps, meter);
+    }
+
+    fn cost(&self, life: &Life, steps: &[TierStep]) -> ExactAmount {
+        let mut total = Total { ticks: &self.ticks, amount: ExactAmount::ZERO };
+        self.charge(life, steps, &mut total);
+        total.amount
+    }
+
+    /// Shows every version to `add`. Returns what each thread has made of its own.
+    fn each_version<T: Send>(
+        &self,
+        nothing: impl Fn() -> T + Sync,
+        add: impl Fn(&mut T, Version<'_>) + Sync,
+    ) -> Result<Vec<T>, Error> {
+        shares::map_shares(&self.log.accesses.shares(self.options.threads.get()), |share| {
+            let (mut sums, mut objects) = (nothing(), share.objects());
+            while let Some(accesses) = objects.next_object()? {
+                let mut lives = history::lives(self.log, self.window.until_s, accesses)?;
+                let courses = self.present.place(&mut lives, self.window.from_s);
+                let (object, names) = (accesses[0].object, &self.log.names);
+                let (bucket, key) = (names.bucket_of(object), names.key(object));
+                let is_listed = accesses[0].operation == Operation::Listed;
+                let folder = self.folders.of(bucket, key);
+                for (life, course) in lives.iter().zip(&courses) {
+                    let is_dated = life.is_new || (is_listed && life.created_s < self.log.first_s);
+                    add(
+                        &mut sums,
+                        Version { bucket, key, folder, is_undated: !is_dated, life, course },
+                    );
+                }
+            }
+            Ok(sums)
+        })
+    }
+}

@@ -1,0 +1,207 @@
+//! Tests of the advice for whole buckets. `tests/advice` checks its bills by a second calculation.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::fmt::Write as _;
+use std::num::NonZeroUsize;
+
+use vaultaire_proto::prices::books;
+
+use super::*;
+use crate::advice::actions::ActionKind;
+use crate::lifecycle::file::LifecycleFile;
+use crate::logs::listings::{Listing, Listings};
+use crate::tests::{read, read_text};
+use crate::traces;
+use crate::traces::options::Scenario;
+
+/// 2025-01-01.
+const BEGAN_S: u64 = 20_089 * DAY_S;
+
+/// A year in which `key` names the object of each day, which is read on the next three days.
+fn daily(key: impl Fn(u64) -> String) -> String {
+    let mut lines = String::new();
+    for day in 0..365 {
+        let (at_s, key) = (BEGAN_S + day * DAY_S + 3_600, key(day));
+        writeln!(lines, "{at_s},b,{key},PUT,2000000000,").unwrap();
+        for later in (1..4).filter(|later| day + later < 365) {
+            writeln!(lines, "{},b,{key},GET,2000000000,", at_s + later * DAY_S).unwrap();
+        }
+    }
+    lines
+}
+
+/// Pictures that are read on every day of that year.
+fn site() -> String {
+    let line = |read: u64| {
+        format!("{},b,site/{}.jpg,GET,900000000,\n", BEGAN_S + read / 5 * DAY_S + 60, read % 5)
+    };
+    (0..5 * 365).map(line).collect()
+}
+
+fn instant() -> Options {
+    Options { allow_archive: false, ..Options::default() }
+}
+
+fn advise(lines: &str, options: &Options) -> Advice {
+    Advice::of_log(&read(lines), &books::builtin(), options).unwrap()
+}
+
+fn with_rules(text: &str, options: Options) -> Options {
+    Options { present_rules: LifecycleFile::parse(text, &books::builtin()).unwrap(), ..options }
+}
+
+fn told(advice: &Advice) -> Vec<String> {
+    advice.rules.iter().map(|row| format!("{}: {}", row.rule.prefix, row.rule.in_words())).collect()
+}
+
+#[test]
+fn folders_that_come_one_after_the_other_get_one_rule() {
+    let date = |day| vaultaire_proto::prices::calendar::Date::of_day(20_089 + day);
+    let word = |day: u64| {
+        [day / 26, day % 26]
+            .map(|letter| char::from(b'a' + letter as u8))
+            .iter()
+            .collect::<String>()
+    };
+    let logs = [
+        (daily(|day| format!("events/{}/part", date(day))), "events/"),
+        (daily(|day| format!("{}/part", date(day))), "20"),
+        (daily(|day| format!("run-{day}/part")), "run-"),
+        (daily(|day| format!("runs/{}/part", word(day))), "runs/"),
+    ];
+    for (lines, prefix) in logs {
+        let advice = advise(&(lines + &site()), &instant());
+        assert_eq!(told(&advice), [format!("{prefix}: GLACIER_IR after 14 days")]);
+        let (logged, row) = (advice.logged.unwrap(), &advice.rules[0]);
+        assert_eq!(logged.rules_saving_nanousd, row.saving_nanousd, "the rule covers nothing else");
+    }
+}
+
+#[test]
+fn what_is_read_goes_to_no_archive() {
+    let old = |object| format!("{BEGAN_S},b,raw/{object},PUT,900000000000,\n");
+    let lines = (0..200).map(old).collect::<String>() + &site();
+    assert_eq!(told(&advise(&lines, &Options::default())), ["raw/: DEEP_ARCHIVE at once"]);
+    let once = format!("{lines}{},b,raw/7,GET,900000000000,1\n", BEGAN_S + 300 * DAY_S);
+    assert_eq!(told(&advise(&once, &Options::default())), ["raw/: GLACIER_IR at once"]);
+}
+
+#[test]
+fn a_short_log_gets_a_tier_in_which_reads_are_free() {
+    let log = |days: u64| {
+        format!("{BEGAN_S},b,a,PUT,900000000,\n{},b,end,PUT,1,\n", BEGAN_S + days * DAY_S)
+    };
+    assert_eq!(told(&advise(&log(40), &instant())), [": INTELLIGENT_TIERING at once"]);
+    assert_eq!(told(&advise(&log(365), &instant())), [": GLACIER_IR at once"]);
+}
+
+#[test]
+fn what_is_deleted_soon_stays() {
+    let backup = |day: u64| {
+        let at_s = BEGAN_S + day * DAY_S + 7_200;
+        let deleted = format!("{at_s},b,dumps/{},DELETE,,\n", day.wrapping_sub(14));
+        format!("{at_s},b,dumps/{day},PUT,30000000000,\n{}", if day >= 14 { &deleted } else { "" })
+    };
+    assert_eq!(told(&advise(&(0..365).map(backup).collect::<String>(), &instant())), [""; 0]);
+}
+
+/// Monthly dumps are kept for 300 days. Those from before the log are in no inventory once they are gone.
+#[test]
+fn deletions_of_unknown_objects_are_foreseen() {
+    let line = |month: u64| {
+        format!("{},b,dumps/n{month},PUT,30000000000,\n", BEGAN_S + month * 30 * DAY_S)
+    };
+    let gone = |month: u64| format!("{},b,dumps/o{month},DELETE,,\n", BEGAN_S + month * 30 * DAY_S);
+    let cost = |lines: String| advise(&lines, &instant()).outlook.month().cost_nanousd;
+    let written: String = (0..10).map(line).collect();
+    let (growing, steady) =
+        (cost(written.clone()), cost(written + &(0..10).map(gone).collect::<String>()));
+    // Ten dumps cost $6.43 a month.
+    assert!(
+        (6_000_000_000..7_500_000_000).contains(&steady) && growing > 9_000_000_000,
+        "{steady} {growing}"
+    );
+}
+
+#[test]
+fn a_rule_that_costs_money_is_dropped_and_what_it_deletes_stays() {
+    let rules = r#"{ "Rules": [{ "ID": "all", "Status": "Enabled", "Filter": {}, "Expiration": { "Days": 900 },
+        "Transitions": [{ "Days": 1, "StorageClass": "GLACIER_IR" }] }] }"#;
+    let written =
+        (0..365).map(|day| format!("{},b,new/{day},PUT,900000000,\n", BEGAN_S + day * DAY_S));
+    let reads = (0..365_u64).flat_map(|day| {
+        let read =
+            move |object| format!("{},b,new/{object},GET,900000000,\n", BEGAN_S + day * DAY_S + 9);
+        (day % 3..day).step_by(3).map(read)
+    });
+    let advice = advise(&written.chain(reads).collect::<String>(), &with_rules(rules, instant()));
+    assert_eq!((told(&advice).len(), &advice.dropped_rules[..]), (0, &["all".to_owned()][..]));
+    let file = advice.rules_json().unwrap();
+    assert!(file.contains("Expiration") && !file.contains("GLACIER_IR"), "{file}");
+    assert!(advice.actions[0].month_nanousd > 0 && advice.logged.unwrap().rules_saving_nanousd > 0);
+}
+
+#[test]
+fn advice_is_the_same_on_any_threads_and_final() {
+    for (seed, scenario) in (1..).zip(Scenario::ALL) {
+        let made = traces::options::Options {
+            objects: 1_500,
+            days: 60 * seed as u32,
+            seed,
+            scenario,
+            ..Default::default()
+        };
+        let log = read_text(&traces::tests::text(&made));
+        let advise = |options: &Options| Advice::of_log(&log, &books::builtin(), options).unwrap();
+        let first = advise(&instant());
+        let shared = advise(&Options { threads: NonZeroUsize::new(3).unwrap(), ..instant() });
+        assert_eq!((&first.rules, &first.outlook), (&shared.rules, &shared.outlook));
+        let file = first.rules_json().unwrap();
+        let again = advise(&with_rules(&file, instant()));
+        assert!(
+            !first.rules.is_empty() && again.rules.is_empty(),
+            "{}: {:?}",
+            scenario.name(),
+            told(&again)
+        );
+        assert_eq!(again.rules_json(), Some(file), "{}", scenario.name());
+    }
+}
+
+#[test]
+fn a_log_that_ends_in_a_burst_says_so() {
+    let calm = daily(|day| format!("a/{day}"));
+    let crawl =
+        |read: u64| format!("{},b,a/{},GET,2000000000,\n", BEGAN_S + 360 * DAY_S, read % 300);
+    let is_told =
+        |lines: &str| advise(lines, &instant()).warnings().concat().contains("ends in a burst");
+    assert!(!is_told(&calm) && is_told(&(calm + &(0..600).map(crawl).collect::<String>())));
+}
+
+#[test]
+fn an_inventory_alone_tells_what_nobody_reading_would_save() {
+    let (book, options) = (books::builtin(), instant());
+    let mut census = Census::new(&book, &options.present_rules, BEGAN_S + 400 * DAY_S);
+    let film = Listing {
+        bucket: "b",
+        key: "films/a",
+        size_bytes: 1_000 << 30,
+        written_s: Some(BEGAN_S),
+        class: None,
+        moved_s: None,
+    };
+    census.begin_table(None);
+    [film, film].into_iter().for_each(|listing| census.add_current(listing));
+    census.add_former(Listing { size_bytes: 2_000 << 30, ..film });
+    let advice = Advice::of_inventory(census, &book, &options).unwrap();
+    let cents = |nanos: i128| (nanos + 5_000_000) / 10_000_000;
+    assert_eq!((advice.objects, cents(advice.paid.month_nanousd)), (1, 2_300));
+    let coldest = advice.unread.iter().find(|tier| tier.storage_class == "GLACIER_IR").unwrap();
+    assert_eq!(cents(coldest.saving_month_nanousd), 1_900);
+    assert_eq!(coldest.limit_in_words(), "0.63 reads of each object a month");
+    assert_eq!(told(&advice), ["films/: INTELLIGENT_TIERING at once"]);
+    let kinds: Vec<ActionKind> = advice.actions.iter().map(|action| action.what).collect();
+    assert_eq!(kinds, [ActionKind::FormerVersions, ActionKind::Rules]);
+    assert!(advice.actions[0].commands[1].contains("--keep-versions 30"));
+    assert!(!advice.rules_json().unwrap().contains("Noncurrent"), "nothing is deleted unasked");
+}

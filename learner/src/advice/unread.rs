@@ -1,0 +1,84 @@
+//! What an inventory alone can tell: what its objects cost, what each tier would save if nobody read
+//! them, and how many reads would eat that up.
+
+use serde::Serialize;
+use vaultaire_proto::prices::Book;
+
+use crate::advice::plan::Bucket;
+use crate::advice::tariff::Tariff;
+use crate::advice::usage::Stock;
+use crate::bill::pricing::is_colder;
+use crate::lifecycle::bytes_min;
+use crate::lifecycle::provider::Provider;
+
+/// If every object moved to a tier that costs less there.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Unread {
+    pub storage_class: String,
+    pub objects: u64,
+    pub saving_month_nanousd: i128,
+    /// For the moves, once.
+    pub fee_nanousd: i128,
+    /// How often each object can be read in a month until nothing is saved. None: reads cost no more
+    /// there, but what is read does not get cheaper.
+    pub reads_a_month: Option<f64>,
+    pub needs_restores: bool,
+}
+
+/// What storing everything costs in a month.
+pub fn month(book: &Book, buckets: &[Bucket]) -> i128 {
+    let storage = |(tier, stock): (usize, &Stock)| {
+        Tariff::of(book, tier, stock.mean_bytes()).storage_after(stock.mean_days())
+            * stock.objects as f64
+    };
+    (stocks(buckets).map(storage).sum::<f64>() * Tariff::month_days(book)) as i128
+}
+
+/// The tiers that save something, the one that saves most first.
+pub fn by_tier(book: &Book, allowed: &[usize], buckets: &[Bucket]) -> Vec<Unread> {
+    let moves_from = Provider::of(book).map_or(0.0, |_| bytes_min(book) as f64);
+    let of_tier = |to: usize| {
+        let (mut objects, mut saving, mut fee, mut read) = (0, 0.0, 0.0, 0.0);
+        for (from, stock) in stocks(buckets).filter(|(_, stock)| stock.mean_bytes() >= moves_from) {
+            let [here, there] = [from, to].map(|tier| Tariff::of(book, tier, stock.mean_bytes()));
+            let saves = here.storage_after(stock.mean_days()) - there.storage_after(f64::MAX);
+            if saves > 0.0 && is_colder(&book.tiers[from], &book.tiers[to]) {
+                objects += stock.objects;
+                saving += saves * Tariff::month_days(book) * stock.objects as f64;
+                fee += there.transition * stock.objects as f64;
+                read += (there.read() - here.read()) * stock.objects as f64;
+            }
+        }
+        Unread {
+            storage_class: book.tiers[to].name.clone(),
+            objects,
+            saving_month_nanousd: saving as i128,
+            fee_nanousd: fee as i128,
+            reads_a_month: (read > 0.0).then(|| saving / read),
+            needs_restores: book.tiers[to].restore.is_some(),
+        }
+    };
+    let mut tiers: Vec<Unread> =
+        allowed.iter().copied().map(of_tier).filter(|tier| tier.objects > 0).collect();
+    tiers.sort_by_key(|tier| std::cmp::Reverse(tier.saving_month_nanousd));
+    tiers
+}
+
+impl Unread {
+    /// The reads that eat the saving up, for people.
+    pub fn limit_in_words(&self) -> String {
+        let restores = if self.needs_restores { ", each after a restore of hours" } else { "" };
+        match self.reads_a_month {
+            None => "reads are free; what is read saves nothing".to_owned(),
+            Some(reads) => format!("{reads:.2} reads of each object a month{restores}"),
+        }
+    }
+}
+
+fn stocks(buckets: &[Bucket]) -> impl Iterator<Item = (usize, &Stock)> {
+    let usages = buckets
+        .iter()
+        .flat_map(|bucket| bucket.root.all())
+        .flat_map(|folder| folder.usage.groups.values());
+    usages.flat_map(|usage| &usage.stock).map(|((tier, _), stock)| (*tier, stock))
+}

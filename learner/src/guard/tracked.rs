@@ -1,0 +1,118 @@
+//! An object under `guarded`, beside its twin that never moves. The difference of their charges is what
+//! its moves have saved.
+
+use std::ops::Range;
+
+use vaultaire_proto::prices::exact::ExactAmount;
+
+use crate::bill::ledger::Ledger;
+use crate::bill::pricing::{ChargeKind, Meter, Prices, TierState, TierStep, Total};
+use crate::guard::event_log::LifeStart;
+use crate::objects::history::Read;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Happening {
+    /// Only time has passed.
+    Rest(u64),
+    Read(Read),
+    Move(TierStep),
+    End,
+}
+
+#[derive(Debug)]
+pub struct TrackedObject {
+    pub start: LifeStart,
+    pub state: TierState,
+    twin: TierState,
+    pub entered_s: u64,
+    /// What its moves have saved until it was last charged, and at most until then.
+    pub saved: ExactAmount,
+    saved_most: ExactAmount,
+    /// The risks of its moves, and the most by which its saving has fallen beyond them.
+    pub risked: ExactAmount,
+    pub excess: ExactAmount,
+}
+
+/// Books charges to a ledger and sums them.
+struct Booked<'a, 'l>(&'a mut Ledger<'l>, Total<'a>);
+
+impl TrackedObject {
+    pub fn new(
+        prices: Prices<'_>,
+        (object, start): (u32, LifeStart),
+        ledger: &mut Ledger<'_>,
+    ) -> Self {
+        let (life, tier) = (
+            start.life(object),
+            start.present.filter(|_| !start.is_new).unwrap_or(prices.book.hot),
+        );
+        let state = match life.is_new {
+            true => TierState::put(prices, &life, tier, ledger),
+            false => TierState::existing(tier, &life),
+        };
+        let (saved, saved_most, risked, excess) = Default::default();
+        Self {
+            start,
+            state,
+            twin: state,
+            entered_s: life.idle_since_s,
+            saved,
+            saved_most,
+            risked,
+            excess,
+        }
+    }
+
+    pub fn charge(&mut self, prices: Prices<'_>, happening: Happening, ledger: &mut Ledger<'_>) {
+        let total = || Total { ticks: prices.ticks, amount: ExactAmount::ZERO };
+        let (mut paid, mut unmoved) = (Booked(ledger, total()), total());
+        match happening {
+            Happening::Rest(at_s) => {
+                self.state.advance_to(prices, at_s, &mut paid);
+                self.twin.advance_to(prices, at_s, &mut unmoved);
+            }
+            Happening::Read(read) => {
+                self.state.serve_read(prices, read, &mut paid);
+                self.twin.serve_read(prices, read, &mut unmoved);
+            }
+            Happening::Move(step) => {
+                self.state.move_to(prices, step, &mut paid);
+                self.twin.advance_to(prices, step.at_s, &mut unmoved);
+                self.entered_s = step.at_s;
+            }
+            Happening::End => {
+                self.state.end(prices, &mut paid);
+                self.twin.end(prices, &mut unmoved);
+            }
+        }
+        self.saved += unmoved.amount - paid.1.amount;
+        self.saved_most = self.saved_most.max(self.saved);
+        self.excess = self.excess.max(self.saved_most - self.saved - self.risked);
+    }
+
+    /// What it saves in each tick from now on, at least: its twin may get cheaper while it rests.
+    pub fn saving_rent(&self, prices: Prices<'_>) -> ExactAmount {
+        let (card, home) = (&prices.cards[self.state.tier], &prices.cards[self.twin.tier]);
+        if self.state.tier == self.twin.tier && card.phases.len() == 1 {
+            return ExactAmount::ZERO;
+        }
+        let idle_s = self.state.charged_until_s.saturating_sub(self.state.idle_since_s);
+        let reached = card.phases.iter().rfind(|phase| phase.idle_s <= idle_s);
+        let least = home.phases.last().map_or(ExactAmount::ZERO, |phase| phase.storage);
+        least + home.monitoring
+            - reached.map_or(card.storage(), |phase| phase.storage)
+            - card.monitoring
+    }
+}
+
+impl Meter for Booked<'_, '_> {
+    fn charge_once(&mut self, kind: ChargeKind, tier: usize, at_s: u64, amount: ExactAmount) {
+        self.0.charge_once(kind, tier, at_s, amount);
+        self.1.charge_once(kind, tier, at_s, amount);
+    }
+
+    fn charge_rent(&mut self, kind: ChargeKind, tier: usize, time: Range<u64>, tick: ExactAmount) {
+        self.0.charge_rent(kind, tier, time.clone(), tick);
+        self.1.charge_rent(kind, tier, time, tick);
+    }
+}

@@ -1,0 +1,108 @@
+//! A change to the lifecycle rules of some buckets, whatever file it is written to.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::lifecycle::file::LifecycleFile;
+use crate::page::text::size;
+
+/// After this many days an unfinished upload is given up. Its parts are paid for, though no listing
+/// shows them.
+pub const UPLOAD_DAYS: u32 = 7;
+
+/// The names of the rules that give up uploads and delete former versions.
+pub const UPLOADS: &str = "unfinished uploads";
+pub const VERSIONS: &str = "former versions";
+
+/// The longest name of a rule is 255 characters, and a number may have to follow.
+const NAME_CHARS_MAX: usize = 240;
+
+#[derive(Clone, Debug, Default)]
+pub struct Change {
+    pub buckets: Vec<String>,
+    pub rules: Vec<NewRule>,
+    pub present: LifecycleFile,
+    /// The places of the present rules that move objects no longer.
+    pub dropped: BTreeSet<usize>,
+    /// Former versions are deleted after this many days. None: that stays as it is.
+    pub versions_days: Option<u32>,
+}
+
+/// A rule that moves the objects of a folder.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct NewRule {
+    pub bucket: String,
+    /// What the keys begin with. Empty: all of the bucket.
+    pub prefix: String,
+    /// Objects up to this size stay. None: the provider's minimum holds.
+    pub larger_than: Option<u64>,
+    pub transitions: Vec<NamedTransition>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct NamedTransition {
+    pub days: u32,
+    pub storage_class: String,
+}
+
+impl NewRule {
+    /// For example `STANDARD_IA after 30 days, GLACIER_IR after 90 days`.
+    pub fn in_words(&self) -> String {
+        let named = |transition: &NamedTransition| match transition.days {
+            0 => format!("{} at once", transition.storage_class),
+            days => format!("{} after {days} days", transition.storage_class),
+        };
+        let sizes =
+            self.larger_than.map(|bytes| format!("from {} on", size(i128::from(bytes) + 1)));
+        self.transitions.iter().map(named).chain(sizes).collect::<Vec<_>>().join(", ")
+    }
+
+    pub fn name(&self) -> String {
+        let prefix = if self.prefix.is_empty() { "everything" } else { self.prefix.as_str() };
+        format!("colder: {prefix}").chars().take(NAME_CHARS_MAX).collect()
+    }
+}
+
+impl Change {
+    pub fn rules_of(&self, bucket: &str) -> impl Iterator<Item = &NewRule> {
+        self.rules.iter().filter(move |rule| rule.bucket == bucket)
+    }
+
+    /// What stays of the present rules of a bucket. A configuration replaces the one before.
+    pub fn kept(&self, bucket: &str) -> impl Iterator<Item = &Value> {
+        self.present.configuration(bucket).filter_map(|(place, rule)| {
+            match self.dropped.contains(&place) {
+                true => rule.without_transitions.as_ref(),
+                false => Some(&rule.written),
+            }
+        })
+    }
+
+    pub fn dropped_names(&self) -> impl Iterator<Item = &str> {
+        self.dropped.iter().map(|place| self.present.rules[*place].name.as_str())
+    }
+
+    /// After how many days a new rule deletes a bucket's former versions. None: none is needed.
+    pub fn new_versions_days(&self, bucket: &str) -> Option<u32> {
+        let present = self.present.versions_days(bucket);
+        self.versions_days.filter(|days| present.is_none_or(|present| present > *days))
+    }
+
+    pub fn needs_uploads_rule(&self, bucket: &str) -> bool {
+        self.present.uploads_days(bucket).is_none()
+    }
+
+    /// Hands out names for new rules that none of a bucket's rules has.
+    pub fn namer(&self, bucket: &str) -> impl FnMut(&str) -> String + use<> {
+        let kept =
+            self.kept(bucket).filter_map(|rule| rule.get("ID").or(rule.get("name"))?.as_str());
+        let mut taken: BTreeSet<String> = kept.map(str::to_owned).collect();
+        move |wanted| {
+            let numbered = (2..).map(|number| format!("{wanted}{number}"));
+            let mut names = std::iter::once(wanted.to_owned()).chain(numbered);
+            names.find(|name| taken.insert(name.clone())).unwrap_or_default()
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The commands of each provider that fetch and set rules, and that switch on logs and inventories,
+//! ready to be pasted into a shell.
+
+use crate::lifecycle::provider::Provider;
+
+const AZURE_ACCOUNT: &str = "--account-name ACCOUNT --resource-group GROUP";
+
+impl Provider {
+    /// Prints the rules that a bucket has.
+    pub fn fetch_command(self, bucket: &str) -> String {
+        match self {
+            Self::Amazon => {
+                format!("aws s3api get-bucket-lifecycle-configuration --bucket {}", quoted(bucket))
+            }
+            Self::Azure => format!("az storage account management-policy show {AZURE_ACCOUNT}"),
+            Self::Google => format!(
+                "gcloud storage buckets describe {} --format='json(lifecycle_config)'",
+                quoted(&format!("gs://{bucket}"))
+            ),
+        }
+    }
+
+    /// Puts the rules of a file in force.
+    pub fn put_command(self, bucket: &str, path: &str) -> String {
+        match self {
+            Self::Amazon => format!(
+                "aws s3api put-bucket-lifecycle-configuration --bucket {} --lifecycle-configuration {}",
+                quoted(bucket),
+                quoted(&format!("file://{path}"))
+            ),
+            Self::Azure => format!(
+                "az storage account management-policy create {AZURE_ACCOUNT} --policy {}",
+                quoted(&format!("@{path}"))
+            ),
+            Self::Google => format!(
+                "gcloud storage buckets update {} --lifecycle-file={}",
+                quoted(&format!("gs://{bucket}")),
+                quoted(path)
+            ),
+        }
+    }
+
+    /// Has the requests to a bucket logged into the bucket LOGS.
+    pub fn log_command(self, bucket: &str) -> String {
+        match self {
+            Self::Amazon => format!(
+                r#"aws s3api put-bucket-logging --bucket {} --bucket-logging-status '{{"LoggingEnabled":{{"TargetBucket":"LOGS","TargetPrefix":"access/"}}}}'"#,
+                quoted(bucket)
+            ),
+            Self::Azure => r#"az monitor diagnostic-settings create --name access --resource ACCOUNT_ID/blobServices/default --storage-account LOGS --logs '[{"categoryGroup":"allLogs","enabled":true}]'"#.to_owned(),
+            Self::Google => format!(
+                "gcloud storage buckets update {} --log-bucket=gs://LOGS",
+                quoted(&format!("gs://{bucket}"))
+            ),
+        }
+    }
+
+    /// Has a list of all objects written into the bucket LISTS every day.
+    pub fn inventory_command(self, bucket: &str) -> String {
+        match self {
+            Self::Amazon => format!(
+                r#"aws s3api put-bucket-inventory-configuration --bucket {} --id daily --inventory-configuration '{{"Id":"daily","IsEnabled":true,"IncludedObjectVersions":"All","Schedule":{{"Frequency":"Daily"}},"OptionalFields":["Size","LastModifiedDate","StorageClass"],"Destination":{{"S3BucketDestination":{{"Bucket":"arn:aws:s3:::LISTS","Format":"Parquet"}}}}}}'"#,
+                quoted(bucket)
+            ),
+            Self::Azure => format!(
+                r#"az storage account blob-inventory-policy create {AZURE_ACCOUNT} --policy '{{"enabled":true,"type":"Inventory","rules":[{{"enabled":true,"name":"daily","destination":"LISTS","definition":{{"filters":{{"blobTypes":["blockBlob"]}},"format":"Csv","schedule":"Daily","objectType":"Blob","schemaFields":["Name","Content-Length","Last-Modified","AccessTier","AccessTierChangeTime"]}}}}]}}'"#
+            ),
+            Self::Google => format!(
+                "gcloud storage insights inventory-reports create {} --destination=gs://LISTS",
+                quoted(&format!("gs://{bucket}"))
+            ),
+        }
+    }
+}
+
+/// A text as one word of a shell. Names come from logs, and may hold anything.
+pub fn quoted(text: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:@,=".contains(&byte);
+    match !text.is_empty() && text.bytes().all(is_plain) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_stays_one_word() {
+        let command = Provider::Google.put_command("a'; rm $x", "my rules.json");
+        let words = r"'gs://a'\''; rm $x' --lifecycle-file='my rules.json'";
+        assert_eq!(command, format!("gcloud storage buckets update {words}"));
+    }
+}

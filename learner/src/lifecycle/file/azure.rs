@@ -1,0 +1,93 @@
+//! A rule as `az storage account management-policy show` prints it.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Value;
+use vaultaire_proto::prices::Book;
+
+use crate::lifecycle::Rule;
+use crate::lifecycle::file::FileRule;
+
+const MOVE: &str = "tierTo";
+
+#[derive(Debug, Deserialize)]
+struct AzureRule {
+    #[serde(default)]
+    name: String,
+    enabled: Option<bool>,
+    definition: Definition,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Definition {
+    filters: Filters,
+    actions: BTreeMap<String, BTreeMap<String, Value>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Filters {
+    prefix_match: Vec<String>,
+    blob_index_match: Vec<Value>,
+}
+
+pub fn rule(value: &Value, book: &Book) -> Result<FileRule, serde_json::Error> {
+    let written = without_nulls(value);
+    let AzureRule { name, enabled, definition } = AzureRule::deserialize(&written)?;
+    let without_transitions = without_transitions(written.clone());
+    let mut rule = FileRule { name, written, without_transitions, ..FileRule::default() };
+    let Definition { filters, actions } = definition;
+    if enabled == Some(false) {
+        return Ok(rule);
+    }
+    if !filters.blob_index_match.is_empty() {
+        rule.unpriced.push("is for blobs with tags, which no log tells".to_owned());
+        return Ok(rule);
+    }
+    if filters.prefix_match.is_empty() {
+        rule.versions_days = actions.get("version").and_then(|all| age_days(all.get("delete")?));
+    }
+    let mut part = Rule::default();
+    for (action, when) in actions.get("baseBlob").into_iter().flatten() {
+        match (action.strip_prefix(MOVE), age_days(when)) {
+            _ if !when.is_object() => {}
+            (_, None) => rule.unpriced.push("goes by the last access of a blob".to_owned()),
+            (Some(class), Some(days)) => {
+                part.transitions.extend(rule.transition(book, days, class))
+            }
+            (None, days) => part.expires_days = days,
+        }
+    }
+    rule.unpriced.dedup();
+    let parts = filters.prefix_match.iter().map(|path| {
+        let (container, prefix) = path.split_once('/').unwrap_or((path, ""));
+        (Some(container.to_owned()), Rule { prefix: prefix.to_owned(), ..part.clone() })
+    });
+    rule.parts = parts.collect();
+    rule.parts.extend(filters.prefix_match.is_empty().then_some((None, part)));
+    Ok(rule)
+}
+
+fn age_days(when: &Value) -> Option<u32> {
+    let ages = ["daysAfterModificationGreaterThan", "daysAfterCreationGreaterThan"];
+    ages.iter().find_map(|age| when[age].as_f64()).map(|days| days as u32)
+}
+
+/// The command prints every field that a rule could have.
+fn without_nulls(value: &Value) -> Value {
+    let Some(fields) = value.as_object() else { return value.clone() };
+    let fields = fields.iter().filter(|(_, value)| !value.is_null());
+    fields.map(|(name, value)| (name.clone(), without_nulls(value))).collect()
+}
+
+/// None: it would do nothing.
+fn without_transitions(mut rule: Value) -> Option<Value> {
+    let actions = rule.pointer_mut("/definition/actions")?.as_object_mut()?;
+    if let Some(base) = actions.get_mut("baseBlob").and_then(Value::as_object_mut) {
+        base.retain(|action, _| action == "delete");
+    }
+    actions.retain(|_, of_kind| of_kind.as_object().is_some_and(|all| !all.is_empty()));
+    (!actions.is_empty()).then_some(rule)
+}

@@ -1,0 +1,273 @@
+//! Requests that are paid for though they access no object's data, and the parts of uploads that were
+//! never completed. No choice of a tier changes what they cost.
+
+use std::collections::{BTreeMap, HashSet};
+use std::io::{self, Read};
+
+use vaultaire_proto::prices::calendar::DAY_S;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::error::Error;
+use crate::logs::duplicates::RequestId;
+use crate::logs::times;
+use crate::spill::sorter::Sorter;
+use crate::spill::{Record, read_array};
+
+/// Parts are summed by the minute, which bounds their number by the length of the log.
+const PARTS_WITHIN_S: u64 = 60;
+
+/// How many requests are sorted in memory.
+const IN_MEMORY_MAX: usize = 1 << 20;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RequestKind {
+    List,
+    /// Is priced as a read: a HEAD, a question for tags, a GET that sent nothing.
+    Look,
+    /// Is priced as a write: the beginning of an upload, new tags.
+    Change,
+    Part,
+    /// Ends an upload. The request itself is the PUT of its object.
+    Complete,
+    Abort,
+}
+
+const KINDS: [RequestKind; 6] = [
+    RequestKind::List,
+    RequestKind::Look,
+    RequestKind::Change,
+    RequestKind::Part,
+    RequestKind::Complete,
+    RequestKind::Abort,
+];
+
+#[derive(Clone, Copy, Debug)]
+pub struct ParsedRequest<'a> {
+    pub at_s: u64,
+    pub kind: RequestKind,
+    pub id: RequestId,
+    /// None: it belongs to no upload in parts, or the log does not tell to which.
+    pub upload: Option<ParsedUpload<'a>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct ParsedUpload<'a> {
+    pub bucket: &'a str,
+    pub key: &'a str,
+    /// Empty where a lifecycle rule gives an upload up.
+    pub id: &'a [u8],
+    pub part_bytes: u64,
+}
+
+/// Parts of uploads that no object was made of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LooseParts {
+    pub bucket: u32,
+    /// The midnight after their upload began, from which a rule counts its days.
+    pub begun_s: u64,
+    pub from_s: u64,
+    /// None: they are still there.
+    pub aborted_s: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+pub struct OtherRequests {
+    /// By day since 1970.
+    pub counts: BTreeMap<(u64, RequestKind), u64>,
+    pub loose_bytes: BTreeMap<LooseParts, u64>,
+    /// How many uploads were neither completed nor given up, by bucket and the midnight after they began.
+    pub open_uploads: BTreeMap<(u32, u64), u64>,
+    /// What reads sent where the log tells to whom, and how much of it stayed in private networks.
+    pub sent_bytes: u128,
+    pub sent_inside_bytes: u128,
+}
+
+/// Sorts requests by key and time, as the files of a log come in any order and some of them twice.
+#[derive(Debug)]
+pub struct RequestSorter(Sorter<Request>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Request {
+    /// The hash of bucket and key, for requests of uploads.
+    name: u64,
+    at_s: u64,
+    kind: RequestKind,
+    id: RequestId,
+    bucket: u32,
+    /// The hash of the upload's id. Zero: there is none.
+    upload: u64,
+    bytes: u64,
+}
+
+/// The uploads to one key that have parts, the oldest first.
+#[derive(Default)]
+struct OpenUploads {
+    parts: Vec<Vec<Request>>,
+    /// A part may be logged after the end of its upload.
+    ended: HashSet<u64>,
+}
+
+impl RequestSorter {
+    pub fn new(in_memory_max: usize) -> Self {
+        Self(Sorter::new(in_memory_max.min(IN_MEMORY_MAX)))
+    }
+
+    /// `bucket` is the number of an upload's bucket.
+    pub fn push(&mut self, request: ParsedRequest<'_>, bucket: u32) -> Result<(), Error> {
+        let ParsedRequest { at_s, kind, id, upload } = request;
+        let (name, upload, bytes) = upload.map_or((0, 0, 0), |upload| {
+            let name = xxh3_64_with_seed(upload.key.as_bytes(), bucket.into());
+            (name, if upload.id.is_empty() { 0 } else { xxh3_64(upload.id) }, upload.part_bytes)
+        });
+        self.0.push(Request { name, at_s, kind, id, bucket, upload, bytes })
+    }
+
+    pub fn sum_up(self, sums: &mut OtherRequests) -> Result<(), Error> {
+        let (mut open, mut before) = (OpenUploads::default(), None::<Request>);
+        for request in self.0.finish()? {
+            let request = request?;
+            let before = before.replace(request);
+            if before == Some(request) && request.id != RequestId::default() {
+                continue;
+            }
+            if before.is_some_and(|before| before.name != request.name) {
+                std::mem::take(&mut open).leave(sums);
+            }
+            *sums.counts.entry((request.at_s / DAY_S, request.kind)).or_default() += 1;
+            open.add(request, sums);
+        }
+        open.leave(sums);
+        Ok(())
+    }
+}
+
+impl OpenUploads {
+    fn add(&mut self, request: Request, sums: &mut OtherRequests) {
+        let is_meant = |parts: &Vec<Request>| [0, parts[0].upload].contains(&request.upload);
+        match (request.kind, self.parts.iter().position(is_meant)) {
+            (RequestKind::List | RequestKind::Look | RequestKind::Change, _) => {}
+            (RequestKind::Part, _)
+                if request.bytes == 0 || self.ended.contains(&request.upload) => {}
+            (RequestKind::Part, Some(place)) => self.parts[place].push(request),
+            (RequestKind::Part, None) => self.parts.push(vec![request]),
+            (RequestKind::Complete | RequestKind::Abort, place) => {
+                self.ended.extend((request.upload != 0).then_some(request.upload));
+                let parts = place.map(|place| self.parts.remove(place));
+                if let Some(parts) = parts.filter(|_| request.kind == RequestKind::Abort) {
+                    sums.add_loose(&parts, Some(request.at_s));
+                }
+            }
+        }
+    }
+
+    fn leave(self, sums: &mut OtherRequests) {
+        for parts in self.parts {
+            *sums
+                .open_uploads
+                .entry((parts[0].bucket, parts[0].at_s.next_multiple_of(DAY_S)))
+                .or_default() += 1;
+            sums.add_loose(&parts, None);
+        }
+    }
+}
+
+impl OtherRequests {
+    fn add_loose(&mut self, parts: &[Request], aborted_s: Option<u64>) {
+        let rounded = |at_s: u64| at_s - at_s % PARTS_WITHIN_S;
+        for part in parts {
+            let loose = LooseParts {
+                bucket: part.bucket,
+                begun_s: parts[0].at_s.next_multiple_of(DAY_S),
+                from_s: rounded(part.at_s),
+                aborted_s: aborted_s.map(rounded),
+            };
+            let bytes = self.loose_bytes.entry(loose).or_default();
+            *bytes = bytes.saturating_add(part.bytes);
+        }
+    }
+}
+
+impl Record for Request {
+    type Key = (u64, u64, RequestKind, RequestId);
+
+    fn key(&self) -> Self::Key {
+        (self.name, self.at_s, self.kind, self.id)
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        let numbers = [self.name, self.at_s, self.id.0, self.upload, self.bytes];
+        numbers.into_iter().for_each(|number| out.extend(number.to_le_bytes()));
+        out.extend(self.bucket.to_le_bytes());
+        out.push(self.kind as u8);
+    }
+
+    fn read(from: &mut impl Read) -> io::Result<Self> {
+        let mut number = || read_array(from).map(u64::from_le_bytes);
+        let (name, at_s, id) = (number()?, number()?, RequestId(number()?));
+        let (upload, bytes) = (number()?, number()?);
+        let bucket = u32::from_le_bytes(read_array(from)?);
+        let [kind] = read_array(from)?;
+        let kind = *KINDS.get(usize::from(kind)).ok_or(io::ErrorKind::InvalidData)?;
+        Ok(Self { name, at_s, kind, id, bucket, upload, bytes })
+    }
+}
+
+impl ParsedRequest<'static> {
+    /// A request of a log in JSON that tells nothing of uploads. None: it is free, or has no time.
+    pub fn named(name: &str, time: Option<&str>, id: Option<&str>) -> Option<Self> {
+        let (kind, at_s) = (kind_by_name(name)?, times::of_iso_8601(time?)?);
+        Some(Self { at_s, kind, id: id.map(RequestId::of).unwrap_or_default(), upload: None })
+    }
+}
+
+/// What a request costs that is no access, by its name in CloudTrail, MinIO or Azure. None: nothing.
+pub fn kind_by_name(name: &str) -> Option<RequestKind> {
+    let begins = |words: &[&str]| words.iter().any(|word| name.starts_with(word));
+    match name {
+        "UploadPart" | "PutObjectPart" | "PutBlock" => Some(RequestKind::Part),
+        "AbortMultipartUpload" => Some(RequestKind::Abort),
+        _ if begins(&["List"]) => Some(RequestKind::List),
+        _ if begins(&["Head", "Get"]) => Some(RequestKind::Look),
+        _ if begins(&["Put", "Set"]) || name.ends_with("MultipartUpload") => {
+            Some(RequestKind::Change)
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    /// Three uploads to one key: one is completed, a rule gives up the oldest, and one stays.
+    #[test]
+    fn parts_are_loose_until_their_upload_ends() {
+        use RequestKind::{Abort, Complete, List, Part};
+        let requests = [
+            (60, Part, "old", 5),
+            (120, Part, "done", 70),
+            (180, Complete, "done", 0),
+            (181, Part, "done", 70),
+            (240, Part, "left", 9),
+            (9 * DAY_S, Abort, "", 0),
+            (9 * DAY_S, List, "", 0),
+        ];
+        // Two in memory make the others pass through a file.
+        let mut sorter = RequestSorter::new(2);
+        for (at_s, kind, upload, part_bytes) in requests.into_iter().rev().chain(requests) {
+            let upload = ParsedUpload { bucket: "b", key: "k", id: upload.as_bytes(), part_bytes };
+            let id = RequestId::of(&format!("request {at_s}"));
+            let upload = (kind != List).then_some(upload);
+            sorter.push(ParsedRequest { at_s, kind, id, upload }, 0).unwrap();
+        }
+        let mut sums = OtherRequests::default();
+        sorter.sum_up(&mut sums).unwrap();
+        let loose = |from_s, aborted_s| LooseParts { bucket: 0, begun_s: DAY_S, from_s, aborted_s };
+        let expected = [(loose(60, Some(9 * DAY_S)), 5), (loose(240, None), 9)];
+        assert_eq!(sums.loose_bytes, expected.into());
+        assert_eq!(sums.open_uploads, [((0, DAY_S), 1)].into());
+        assert_eq!((sums.counts[&(0, Part)], sums.counts[&(9, List)]), (4, 1), "copies count once");
+    }
+}
