@@ -142,22 +142,37 @@ impl Subject<'_> {
     /// What a year costs with all that is owed at its end. Fees count twice, so that a move has to
     /// pay for itself in half of it.
     pub fn cost(&self, fate: &Fate) -> Worth {
+        self.cost_of(self.usage, fate)
+    }
+
+    /// The same if no object had moved yet.
+    pub fn cost_afresh(&self, fate: &Fate) -> Worth {
+        self.cost_of(&self.all_hot(), fate)
+    }
+
+    /// What a year costs with everything in the hot tier. It is the same before and after a change.
+    pub fn unruled(&self) -> f64 {
+        let fate = Fate { transitions: Vec::new(), expires_days: self.present.expires_days };
+        forecast::year(self.evidence.book, (&self.all_hot(), &self.habits[1]), &fate, &fate)
+            [MONTHS - 1]
+            .paid
+    }
+
+    fn cost_of(&self, usage: &Usage, fate: &Fate) -> Worth {
         Worth(self.habits.each_ref().map(|habits| {
-            let year =
-                forecast::year(self.evidence.book, (self.usage, habits), &self.present, fate);
+            let year = forecast::year(self.evidence.book, (usage, habits), &self.present, fate);
             let costs = year[MONTHS - 1];
             costs.paid + costs.owed + costs.fees + costs.read_daily * self.evidence.doubted_reads()
         }))
     }
 
-    /// What a year costs with everything in the hot tier. It is the same before and after a change.
-    pub fn unruled(&self) -> f64 {
-        let (book, mut hot) = (self.evidence.book, Usage::default());
+    /// Its objects as if they were in the hot tier.
+    fn all_hot(&self) -> Usage {
+        let mut hot = Usage::default();
         for ((_, ages), stock) in &self.usage.stock {
-            hot.stock.entry((book.hot, *ages)).or_default().add(*stock);
+            hot.stock.entry((self.evidence.book.hot, *ages)).or_default().add(*stock);
         }
-        let fate = Fate { transitions: Vec::new(), expires_days: self.present.expires_days };
-        forecast::year(book, (&hot, &self.habits[1]), &fate, &fate)[MONTHS - 1].paid
+        hot
     }
 
     /// What a schedule saves besides the present rules that stay, by which the group costs `rest`.

@@ -84,7 +84,8 @@ impl<'a> Chooser<'a, '_> {
         };
         // Where a rule has to be overruled anyway, fewer rules are easier to read.
         let margin = if adding.picks.iter().any(overlaps) { -SCHEDULE_SHARE } else { CHANGE_SHARE };
-        if replacing.worth > adding.worth + margin * unruled { replacing } else { adding }
+        let is_better = replacing.worth > adding.worth + margin * unruled;
+        if is_better && !replacing.picks.is_empty() { replacing } else { adding }
     }
 
     fn subjects(self, buckets: &'a [Bucket]) -> impl Iterator<Item = Subject<'a>> {
@@ -119,18 +120,23 @@ impl<'a> Chooser<'a, '_> {
         movers.filter(|origin| self.evidence.has_log() && is_known(origin)).collect()
     }
 
-    /// The present rules that cost more than they save.
+    /// The present rules that cost more than they save, also on objects that they have not moved yet.
+    /// Otherwise a rule would be dropped for having done its work.
     fn harmful(self, buckets: &'a [Bucket], droppable: &BTreeSet<usize>) -> BTreeSet<usize> {
         let ruled = self.subjects(buckets).filter(|subject| subject.movers().next().is_some());
         let (ruled, mut dropped): (Vec<Subject<'_>>, _) = (ruled.collect(), BTreeSet::new());
         for origin in droppable.iter().copied() {
             let without: BTreeSet<usize> = dropped.iter().copied().chain([origin]).collect();
             let moved = ruled.iter().filter(|subject| subject.movers().any(|own| own == origin));
-            let (gain, whole) = moved.fold((Worth::default(), 0.0), |(gain, whole), subject| {
-                let cost = |dropped| subject.cost(&subject.fate(dropped, &[]));
-                (gain + cost(&dropped) - cost(&without), whole + subject.unruled())
-            });
-            if gain.proved() > CHANGE_SHARE * whole {
+            let (mut gain, mut afresh, mut whole) = (Worth::default(), Worth::default(), 0.0);
+            for subject in moved {
+                let [with, without] =
+                    [&dropped, &without].map(|dropped| subject.fate(dropped, &[]));
+                gain = gain + subject.cost(&with) - subject.cost(&without);
+                afresh = afresh + subject.cost_afresh(&with) - subject.cost_afresh(&without);
+                whole += subject.unruled();
+            }
+            if gain.proved() > CHANGE_SHARE * whole && afresh.proved() > 0.0 {
                 dropped = without;
             }
         }

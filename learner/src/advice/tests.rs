@@ -164,6 +164,7 @@ fn advice_is_the_same_on_any_threads_and_final() {
             scenario.name(),
             told(&again)
         );
+        assert_eq!(again.dropped_rules, [""; 0], "{}", scenario.name());
         assert_eq!(again.rules_json(), Some(file), "{}", scenario.name());
     }
 }
