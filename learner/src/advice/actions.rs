@@ -245,6 +245,18 @@ impl Writer<'_> {
         self.advice.change.buckets.iter().map(String::as_str)
     }
 
+    /// Prints the present rules as `--lifecycle` reads them: for several buckets, under each name.
+    fn fetch_rules(&self, is_one_file: bool) -> String {
+        if is_one_file {
+            return self.provider.fetch_command(self.buckets().next().unwrap_or_default());
+        }
+        format!(
+            "for bucket in {}; do {} | jq --arg name \"$bucket\" 'select(length > 0) | {{($name): .}}'; done | jq -s add",
+            self.buckets().map(quoted).collect::<Vec<_>>().join(" "),
+            self.provider.fetch_command("BUCKET").replace("BUCKET", "\"$bucket\""),
+        )
+    }
+
     /// Writes the file unless that was done, and puts it in force. A file replaces all rules, so those
     /// that a bucket has are fetched first.
     fn set_rules(&self, versions_days: Option<u32>) -> Vec<String> {
@@ -254,14 +266,8 @@ impl Writer<'_> {
         let path = rules_path.as_deref().unwrap_or(RULES_PATH);
         let (mut commands, mut more) = (Vec::new(), String::new());
         if !change.present.is_given {
-            let fetch = self.buckets().map(|bucket| self.provider.fetch_command(bucket));
-            match is_one_file {
-                true => {
-                    commands.extend(fetch.take(1).map(|command| format!("{command} > {PRESENT_PATH}")));
-                    more += &format!(" --lifecycle {PRESENT_PATH}");
-                }
-                false => commands.push("# These replace the rules that each bucket has: name those with --lifecycle to keep them.".to_owned()),
-            }
+            commands.push(format!("{} > {PRESENT_PATH}", self.fetch_rules(is_one_file)));
+            more += &format!(" --lifecycle {PRESENT_PATH}");
         }
         more.extend(versions_days.map(|days| format!(" --keep-versions {days}")));
         if rules_path.is_none() || !more.is_empty() {

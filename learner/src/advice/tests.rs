@@ -170,6 +170,15 @@ fn advice_is_the_same_on_any_threads_and_final() {
 }
 
 #[test]
+fn the_rules_of_several_buckets_are_fetched_before_they_are_replaced() {
+    let lines = daily(|day| format!("a/{day}"));
+    let advice = advise(&(lines.replace(",b,", ",c,") + &lines), &instant());
+    let [fetch, write, _] = &advice.actions[0].commands[..] else { panic!("{:?}", advice.actions) };
+    assert!(fetch.starts_with("for bucket in c b; do aws s3api get-"), "{fetch}");
+    assert!(fetch.ends_with("> present.json") && write.contains("--lifecycle present.json"));
+}
+
+#[test]
 fn a_log_that_ends_in_a_burst_says_so() {
     let calm = daily(|day| format!("a/{day}"));
     let crawl =
