@@ -102,7 +102,7 @@ pub struct Advice {
     pub change: Change,
     /// Who carries out rules. None: nobody.
     #[serde(skip)]
-    pub mover: Option<Provider>,
+    pub rules_provider: Option<Provider>,
 }
 
 /// What the time of a log has cost.
@@ -134,7 +134,7 @@ impl Advice {
     pub fn of_log(log: &Log, book: &Book, options: &Options) -> Result<Self, Error> {
         let survey = Survey::new(log, book, options)?;
         let mut advice =
-            Self::new(book, options, &log.names.buckets, &log.stats, &survey.present.classes())?;
+            Self::new(book, options, &log.names.buckets, &log.stats, &log.class_counts())?;
         let (buckets, mut found) = survey.sum_up()?;
         let evidence = Evidence { book, period: survey.period };
         let schedules = advice.schedules(book, options, 0);
@@ -142,7 +142,7 @@ impl Advice {
         let rules_saving_nanousd = survey.backtest(&buckets, &plan, &mut found.folders)?;
         advice.foresee(evidence, (&buckets, &plan), &mut found.folders)?;
         let (window, today) = (survey.window, Bill::of(&found.today, &log.names)?);
-        advice.objects = log.names.objects.len() as u64;
+        advice.objects = log.accesses.objects() + log.unlogged.objects;
         advice.paid.month_nanousd = per_month(today.total_nanousd, window.days());
         advice.logged = Some(Logged {
             charge_from: window.from_s,
@@ -189,7 +189,7 @@ impl Advice {
         if present.is_of_one && buckets.len() > 1 {
             return Err(Error::RulesOfOne { buckets: buckets.len() });
         }
-        let mover = Provider::of(book).filter(|_| options.mover == Mover::Provider);
+        let rules_provider = Provider::of(book).filter(|_| options.mover == Mover::Provider);
         let is_cold = |(class, _): &(&str, u64)| present::tier_of(book, class) != book.hot;
         Ok(Self {
             book: book.name.clone(),
@@ -199,7 +199,7 @@ impl Advice {
             known_classes: classes.iter().map(|(_, count)| count).sum(),
             unpriced_classes: present::unpriced(book, classes.iter().copied()),
             former_versions: FormerVersions::of(book, &stats.inventory)?,
-            lacks_present_rules: mover.is_some()
+            lacks_present_rules: rules_provider.is_some()
                 && !present.is_given
                 && classes.iter().any(is_cold),
             change: Change {
@@ -208,14 +208,14 @@ impl Advice {
                 versions_days: options.versions_days,
                 ..Change::default()
             },
-            mover,
+            rules_provider,
             ..Self::default()
         })
     }
 
     fn schedules(&self, book: &Book, options: &Options, days_min: u32) -> Vec<schedules::Schedule> {
         let of = |provider| schedules::all(provider, book, &options.allowed(book), days_min);
-        self.mover.map(of).unwrap_or_default()
+        self.rules_provider.map(of).unwrap_or_default()
     }
 
     /// Chooses the rules, and makes them those of the file.
@@ -225,7 +225,7 @@ impl Advice {
         schedules: &'a [schedules::Schedule],
         buckets: &'a [Bucket],
     ) -> Plan<'a> {
-        let Some(provider) = self.mover else { return Plan::default() };
+        let Some(provider) = self.rules_provider else { return Plan::default() };
         let plan = Chooser { evidence, provider, schedules, base: &self.change }.plan(buckets);
         self.change.rules = plan.picks.iter().map(|pick| pick.rule(evidence.book)).collect();
         self.change.dropped.clone_from(&plan.dropped);
@@ -246,7 +246,7 @@ impl Advice {
 
     /// The file of rules as JSON. None: there is none to write.
     pub fn rules_json(&self) -> Option<String> {
-        json::configuration(self.mover?, &self.change)
+        json::configuration(self.rules_provider?, &self.change)
     }
 
     /// What the actions save in a month for certain: those that only may, and a cluster, are left out.
@@ -259,13 +259,14 @@ impl Advice {
     /// What switches on a log. None: there is one, or no provider that is known.
     pub fn log_command(&self) -> Option<String> {
         let bucket = self.change.buckets.first().filter(|_| self.logged.is_none())?;
-        Some(self.mover?.log_command(bucket))
+        Some(self.rules_provider?.log_command(bucket))
     }
 
     /// Says where objects are taken to be, if nothing tells it.
     pub fn assumed_classes(&self) -> Option<String> {
-        let is_untold =
-            self.known_classes == 0 && self.change.present.rules.is_empty() && self.mover.is_some();
+        let is_untold = self.known_classes == 0
+            && self.change.present.rules.is_empty()
+            && self.rules_provider.is_some();
         is_untold.then(|| {
             format!("nothing tells storage classes, so everything is taken to be in {}", self.hot)
         })
@@ -273,7 +274,7 @@ impl Advice {
 
     /// Why there is no action, for people.
     pub fn nothing_to_do(&self) -> &'static str {
-        match (self.mover, self.change.present.rules.is_empty()) {
+        match (self.rules_provider, self.change.present.rules.is_empty()) {
             (None, _) => "No lifecycle rules can be set here.",
             (_, false) => "The present rules are good: no change of them is sure to save anything.",
             (_, true) => "No lifecycle rule is sure to save anything.",
@@ -295,7 +296,7 @@ impl Advice {
             .inventory
             .provider
             .as_ref()
-            .filter(|name| **name != self.provider && self.mover.is_some())
+            .filter(|name| **name != self.provider && self.rules_provider.is_some())
         {
             warnings.push(format!(
                 "the inventory is one of {listing}, and the prices and rules are those of {}: `vaultaire prices show` lists the books for --prices",

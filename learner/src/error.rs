@@ -172,6 +172,10 @@ pub enum Error {
         "at least {objects} objects are listed twice; give only the newest inventory of each bucket"
     )]
     ListedTwice { objects: u64 },
+    #[error(
+        "the inventory names more than {max} buckets; check that its first column is the bucket, or give fewer at a time"
+    )]
+    TooManyBuckets { max: usize },
     #[error("what was found cannot be written: {source}; is there room for it?")]
     Unwritten { source: io::Error },
     #[error(

@@ -41,6 +41,7 @@ use crate::live::placed::{Place, during, now};
 use crate::live::proposals::{Proposal, affordable};
 use crate::live::savings::{Move, OfBucket, OfTier, Savings, nano_usd};
 use crate::live::terms::Terms;
+use crate::logs::Renewal;
 use crate::logs::accesses::AccessShare;
 use crate::model::forecaster::{Learnt, Training};
 use crate::model::{self, train, weights};
@@ -49,7 +50,8 @@ use crate::objects::hazards::Forecast;
 use crate::objects::history::{self, Life, Window};
 use crate::objects::points::{self, Point};
 use crate::planner::profiles;
-use crate::policies::policy::{ObjectView, ReadTotals};
+use crate::policies::learned::Learned;
+use crate::policies::policy::{ObjectView, Policy, ReadTotals};
 use crate::progress::Progress;
 use crate::shares;
 
@@ -61,6 +63,8 @@ pub struct Planned {
     pub savings: Savings,
     /// Those that save most for their risk come first.
     pub proposals: Vec<Proposal>,
+    /// The restored copies that should be kept longer, by the number of each object in the log.
+    pub renewals: Vec<(u32, Renewal)>,
     /// The weights of the network if one was trained. None: one was given, or the log is too short.
     pub model: Option<Vec<u8>>,
 }
@@ -107,7 +111,8 @@ pub fn plan(day: &Day<'_>, progress: &Progress) -> Result<Planned, Error> {
     whole.all_hot.merge(whole.unmoved.clone());
     whole.paid.merge(whole.unmoved.clone());
     let proposals = affordable(std::mem::take(&mut whole.proposals), day.buckets);
-    Ok(Planned { savings: task.savings(&whole, &proposals)?, proposals, model: trained })
+    let savings = task.savings(&whole, &proposals)?;
+    Ok(Planned { savings, proposals, renewals: whole.renewals, model: trained })
 }
 
 /// What all threads share.
@@ -140,6 +145,7 @@ struct Part<'a> {
     /// By bucket and tier.
     stocks: BTreeMap<(u32, usize), Stock>,
     proposals: Vec<Proposal>,
+    renewals: Vec<(u32, Renewal)>,
 }
 
 /// Totals of the objects in one tier.
@@ -181,6 +187,7 @@ impl Part<'_> {
             self.stocks.entry(place).or_default().add(stock);
         }
         self.proposals.extend(other.proposals);
+        self.renewals.extend(other.renewals);
     }
 }
 
@@ -196,6 +203,7 @@ impl<'a> Task<'a> {
             owed: ExactAmount::ZERO,
             stocks: BTreeMap::new(),
             proposals: Vec::new(),
+            renewals: Vec::new(),
         }
     }
 
@@ -233,6 +241,10 @@ impl<'a> Task<'a> {
         self.day.placed.get(&object).map_or(&[], Vec::as_slice)
     }
 
+    fn renewals(&self, life: &Life) -> Vec<Renewal> {
+        self.day.log.facts(life.object).renewals_in(life.from_s..life.until_s)
+    }
+
     fn book(&self, rules: &BucketRules) -> &'a Book {
         self.books.get(&rules.terms).unwrap_or(self.day.book)
     }
@@ -252,11 +264,17 @@ impl<'a> Task<'a> {
             let cards = self.book(rules).cards(life.size_bytes);
             let prices = self.prices(rules, &cards);
             let moves = during(placed, lives, version);
+            let renewals = self.renewals(life);
             part.owed += if moves.is_empty() {
-                placed::charge(prices, life, &[], (window, part.unmoved.for_bucket(bucket)))
+                placed::charge(prices, life, (&[], &[]), (window, part.unmoved.for_bucket(bucket)))
             } else {
-                placed::charge(prices, life, &[], (window, part.all_hot.for_bucket(bucket)));
-                placed::charge(prices, life, moves, (window, part.paid.for_bucket(bucket)))
+                placed::charge(prices, life, (&[], &[]), (window, part.all_hot.for_bucket(bucket)));
+                placed::charge(
+                    prices,
+                    life,
+                    (moves, &renewals),
+                    (window, part.paid.for_bucket(bucket)),
+                )
             };
             if let Some(compared) = &self.rules {
                 let is_index = profiles::is_index(self.day.log.names.key(number));
@@ -264,7 +282,7 @@ impl<'a> Task<'a> {
                 compared.charge(prices, rules, version, &mut part.compared);
             }
             if life.until_s == self.day.now_s {
-                let place = now(prices, placed, lives, version);
+                let place = now(prices, (placed, &renewals), lives, version);
                 let stock = Stock::of(life, place, &cards[place.tier]);
                 part.stocks.entry((bucket, place.tier)).or_default().add(stock);
             }
@@ -297,24 +315,26 @@ impl<'a> Task<'a> {
         let Some(forecaster) = self.forecaster else { return Ok(()) };
         for (object, forecasts) in due.iter().zip(forecaster.forecasts(due)?) {
             for (subject, forecast) in object.subjects.iter().zip(&forecasts) {
-                part.proposals.extend(self.proposal(object, subject, forecast.as_ref())?);
+                self.decide((object, subject), forecast.as_ref(), part)?;
             }
         }
         Ok(())
     }
 
-    /// The move that the policy `learned` makes with this object from its present tier.
-    fn proposal(
+    /// Adds what the policy `learned` does with this object in its present tier.
+    fn decide(
         &self,
-        object: &Object,
-        subject: &Subject,
+        (object, subject): (&Object, &Subject),
         forecast: Option<&Forecast>,
-    ) -> Result<Option<Proposal>, Error> {
-        let Some(rules) = self.rules_of(object.number) else { return Ok(None) };
+        part: &mut Part<'a>,
+    ) -> Result<(), Error> {
+        let Some(rules) = self.rules_of(object.number) else { return Ok(()) };
         let (now_s, names) = (self.day.now_s, &self.day.log.names);
         let cards = self.book(rules).cards(subject.life.size_bytes);
         let prices = self.prices(rules, &cards);
-        let place = now(prices, self.placed(object.number), &object.lives, subject.place);
+        let renewals = self.renewals(&object.lives[subject.place]);
+        let place =
+            now(prices, (self.placed(object.number), &renewals), &object.lives, subject.place);
         let view = ObjectView {
             prices,
             allowed: &rules.allowed,
@@ -339,7 +359,13 @@ impl<'a> Task<'a> {
             Some(tier) => tier.is_some_and(|tier| tier != proposal.to),
             None => true,
         };
-        Ok(Proposal::new(view, names)?.filter(is_new))
+        match Proposal::new(view, names)? {
+            Some(proposal) => part.proposals.extend(Some(proposal).filter(is_new)),
+            None => {
+                part.renewals.extend(Learned.renewal(view).map(|renewal| (object.number, renewal)))
+            }
+        }
+        Ok(())
     }
 
     fn savings(&self, whole: &Part<'_>, proposals: &[Proposal]) -> Result<Savings, Error> {

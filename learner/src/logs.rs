@@ -13,6 +13,7 @@
 //! duplicates, copies    requests that are told twice; files that are there twice
 //! requests              what is paid for besides accesses: lists, parts of uploads
 //! stored, sizes         inventory objects and missing sizes; ranges: range requests -> one read
+//! unlogged              inventory objects that the log never names, in a temporary file
 //! classes               the storage class that each object is in, and when it changed
 //! access, accesses      one access; all of a log, in memory or in a temporary file
 //! read_stats, inventory_stats, reasons
@@ -56,14 +57,20 @@ pub mod sizes;
 pub mod stored;
 pub mod tables;
 pub mod times;
+pub mod unlogged;
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use crate::logs::accesses::Accesses;
 use crate::logs::classes::StorageClasses;
+use crate::logs::names::next_number;
 use crate::logs::read_stats::ReadStats;
 use crate::logs::requests::OtherRequests;
+use crate::logs::unlogged::{Unlogged, UnloggedObject};
 
 /// The latest time accepted, in 2106. Larger numbers are taken for milliseconds.
 pub const TIME_MAX_S: u64 = u32::MAX as u64;
@@ -100,13 +107,25 @@ pub struct Source {
     pub lines_before: u32,
 }
 
+/// A request at `at_s` that an archived object can be read until `until_s`. It keeps a restored copy
+/// longer, and restores one if there is none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Renewal {
+    pub at_s: u64,
+    pub until_s: u64,
+}
+
 /// A whole log. Names are always in memory, at about 100 bytes per object; accesses may not be.
 #[derive(Debug, Default)]
 pub struct Log {
     pub names: Names,
     /// By object, then by time, then in the order of files and lines.
     pub accesses: Accesses,
+    /// Empty unless `ReadLimits` asks for it. These objects have neither names nor accesses here.
+    pub unlogged: Unlogged,
     pub classes: StorageClasses,
+    /// By object, oldest first. Only a cluster records them.
+    pub renewals: BTreeMap<u32, Vec<Renewal>>,
     pub requests: OtherRequests,
     /// Objects from before the log of which it tells nothing but their deletion, not even a size.
     pub vanished: Vec<u32>,
@@ -117,7 +136,62 @@ pub struct Log {
     pub sources: Vec<Source>,
 }
 
+/// What is known of an object besides its accesses.
+#[derive(Clone, Debug)]
+pub struct ObjectFacts<'a> {
+    pub bucket: u32,
+    pub key: &'a str,
+    /// The storage class in which an inventory lists it.
+    pub class: Option<&'a str>,
+    /// The changes of its class that the log or an inventory tells, with their times.
+    pub moves: Vec<(u64, &'a str)>,
+    pub renewals: &'a [Renewal],
+}
+
+impl ObjectFacts<'_> {
+    /// The renewals within some time.
+    pub fn renewals_in(&self, time: Range<u64>) -> Vec<Renewal> {
+        self.renewals.iter().copied().filter(|renewal| time.contains(&renewal.at_s)).collect()
+    }
+}
+
 impl Log {
+    pub fn facts(&self, object: u32) -> ObjectFacts<'_> {
+        ObjectFacts {
+            bucket: self.names.bucket_of(object),
+            key: self.names.key(object),
+            class: self.storage_class(object),
+            moves: self.classes.moves(object).collect(),
+            renewals: self.renewals.get(&object).map_or(&[], Vec::as_slice),
+        }
+    }
+
+    pub fn facts_of_unlogged<'a>(&'a self, object: &'a UnloggedObject) -> ObjectFacts<'a> {
+        let (bucket, key, class) = (object.bucket, &*object.key, self.classes.name(object.class));
+        let told = self.classes.moves_by_name((&self.names.buckets[bucket as usize], key));
+        let mut moves: Vec<(u64, &str)> = told.chain(object.moved_s.zip(class)).collect();
+        moves.sort_by_key(|(at_s, _)| *at_s);
+        ObjectFacts { bucket, key, class, moves, renewals: &[] }
+    }
+
+    /// The number of objects in each class that an inventory or the log names.
+    pub fn class_counts(&self) -> Vec<(&str, u64)> {
+        let named = (0..next_number(&self.names.objects)).map(|object| {
+            let moved = || self.classes.moves(object).last().map(|(_, class)| class);
+            (self.storage_class(object).or_else(moved), 1)
+        });
+        let unlogged = self
+            .unlogged
+            .classes
+            .iter()
+            .map(|(class, objects)| (self.classes.name(*class), *objects));
+        let mut counts = BTreeMap::new();
+        for (class, objects) in named.chain(unlogged) {
+            class.into_iter().for_each(|class| *counts.entry(class).or_default() += objects);
+        }
+        counts.into_iter().collect()
+    }
+
     /// The storage class in which an inventory lists an object. None: no inventory tells it.
     pub fn storage_class(&self, object: u32) -> Option<&str> {
         self.classes.listed(object)

@@ -7,8 +7,8 @@
 //! **Search.** A path is a sequence of tiers up to some time. Its future depends only on the
 //! present tier, the end of the minimum stay, the start of the idle time and the expiry of a
 //! restored copy. A path is dropped if another one in the same tier is at least as good in all of
-//! these and costs no more, or is cheaper by enough to pay for the difference. (A copy that expires
-//! later is not better: the next restore is later too, and may just miss the second of two reads.)
+//! these and costs no more, or is cheaper by enough to pay for the difference. A copy is renewed in
+//! hindsight: when it is needed after its expiry, that is tried beside another restore.
 //! A minimum stay is charged when a tier is entered, so leaving early costs nothing more. Only the
 //! part after the end of the log is charged when a version leaves that goes on after it.
 //!
@@ -29,8 +29,12 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{Prices, TierStep, readable_until, restore_cost};
+use crate::bill::pricing::{
+    Itinerary, Prices, TierStep, readable_until, renewal_cost, restore_cost,
+};
+use crate::logs::Renewal;
 use crate::objects::history::{Life, Read};
+use crate::objects::points::end_of_day;
 use crate::optimum::lower_bound::{EventGap, LowerBound, LowerBounds};
 
 /// How many paths the first pass follows.
@@ -42,10 +46,17 @@ struct TierPath {
     tier: usize,
     bound_until_s: u64,
     idle_since_s: u64,
+    /// When its last restored copy expires or has expired. Zero: there is none worth renewing.
     readable_until_s: u64,
     cost: ExactAmount,
-    /// The index of its last step in `Search::steps`. None: it has no step.
+    /// The index of its last decision in `Search::decisions`. None: it has made none.
     last: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Decision {
+    Move(TierStep),
+    Renew(Renewal),
 }
 
 struct Search<'a> {
@@ -59,13 +70,13 @@ struct Search<'a> {
     corners: Vec<bool>,
     now_s: u64,
     paths: Vec<TierPath>,
-    /// Each step with the index of the one before it.
-    steps: Vec<(TierStep, Option<usize>)>,
+    /// Each with the index of the one before it.
+    decisions: Vec<(Decision, Option<usize>)>,
 }
 
-/// The cheapest steps, and their cost without egress. An object may always stay in the tier that it is
+/// The cheapest itinerary, and its cost without egress. An object may always stay in the tier that it is
 /// in today, and return there.
-pub fn steps(prices: Prices<'_>, allowed: &[usize], life: &Life) -> (Vec<TierStep>, ExactAmount) {
+pub fn itinerary(prices: Prices<'_>, allowed: &[usize], life: &Life) -> (Itinerary, ExactAmount) {
     let present = life.present.filter(|present| !allowed.contains(present));
     let allowed: Vec<usize> = allowed.iter().copied().chain(present).collect();
     let bounds = LowerBounds::new(prices, &allowed, life);
@@ -78,14 +89,14 @@ pub fn steps(prices: Prices<'_>, allowed: &[usize], life: &Life) -> (Vec<TierSte
         corners,
         now_s: life.from_s,
         paths: Vec::new(),
-        steps: Vec::new(),
+        decisions: Vec::new(),
     };
-    let (least, steps, cost) = search(None, Vec::new()).run();
+    let (least, itinerary, cost) = search(None, Vec::new()).run();
     if cost <= least {
-        return (steps, cost);
+        return (itinerary, cost);
     }
-    let (_, steps, cost) = search(Some(cost), corners(prices, &allowed, life)).run();
-    (steps, cost)
+    let (_, itinerary, cost) = search(Some(cost), corners(prices, &allowed, life)).run();
+    (itinerary, cost)
 }
 
 /// The corners that do not depend on earlier moves: around events and beginnings of months, and
@@ -128,8 +139,8 @@ impl Search<'_> {
         &self.prices.cards[tier]
     }
 
-    /// Returns the lower bound for the version, the best steps found, and their cost.
-    fn run(mut self) -> (ExactAmount, Vec<TierStep>, ExactAmount) {
+    /// Returns the lower bound for the version, the best itinerary found, and its cost.
+    fn run(mut self) -> (ExactAmount, Itinerary, ExactAmount) {
         self.begin();
         let least = self.paths.iter().map(|path| self.lower_bound(path, &self.bounds.begin)).min();
         let mut gaps = self.bounds.gaps.iter().rev();
@@ -145,8 +156,8 @@ impl Search<'_> {
                 self.read(*read);
             }
         }
-        let (steps, cost) = self.best();
-        (least.unwrap_or_default(), steps, cost)
+        let (itinerary, cost) = self.best();
+        (least.unwrap_or_default(), itinerary, cost)
     }
 
     fn begin(&mut self) {
@@ -173,14 +184,14 @@ impl Search<'_> {
         let bound_until_s = self.now_s + card.stay_min_s;
         let paid_until_s = self.paid_until(bound_until_s);
         let stay = card.storage().times(self.prices.ticks.between(self.now_s, paid_until_s));
-        self.steps.push((TierStep { at_s: self.now_s, tier }, before));
+        self.decisions.push((Decision::Move(TierStep { at_s: self.now_s, tier }), before));
         self.paths.push(TierPath {
             tier,
             bound_until_s,
             idle_since_s: self.now_s,
             readable_until_s: 0,
             cost: cost + stay,
-            last: Some(self.steps.len() - 1),
+            last: Some(self.decisions.len() - 1),
         });
     }
 
@@ -261,27 +272,59 @@ impl Search<'_> {
                 path.cost += phase.storage.times(ticks(begins, ends));
             }
             path.cost += card.monitoring.times(whole);
+            // Forgetting a copy that is long gone lets paths be compared.
+            if let Some(restore) = card.restore.filter(|_| path.readable_until_s > 0) {
+                let gone = ticks(path.readable_until_s + DAY_S * 2, to_s);
+                if restore.copy.times(gone) > restore.retrieval {
+                    path.readable_until_s = 0;
+                }
+            }
         }
         self.now_s = to_s;
     }
 
     fn read(&mut self, read: Read) {
+        for place in 0..self.paths.len() {
+            let path = self.paths[place];
+            if self.card(path.tier).restore.is_none() || path.readable_until_s > read.at_s {
+                continue;
+            }
+            if path.readable_until_s > 0 {
+                let until_s = end_of_day(read.at_s);
+                let cost = path.cost + self.renewal_cost(&path, until_s);
+                let last = self.renew(&path, until_s);
+                self.paths.push(TierPath { readable_until_s: until_s, cost, last, ..path });
+            }
+            self.paths[place].cost += restore_cost(self.prices, self.life, path.tier, read.at_s);
+            self.paths[place].readable_until_s = readable_until(read.at_s);
+        }
         for path in &mut self.paths {
             let card = &self.prices.cards[path.tier];
-            if card.restore.is_some() && path.readable_until_s <= read.at_s {
-                path.cost += restore_cost(self.prices, self.life, path.tier, read.at_s);
-                path.readable_until_s = readable_until(read.at_s);
-            }
             path.cost += card.get.times(i128::from(read.requests)) + card.retrieval(read.bytes);
             path.idle_since_s = read.at_s;
         }
         self.prune();
     }
 
+    fn renewal_cost(&self, path: &TierPath, until_s: u64) -> ExactAmount {
+        renewal_cost(self.prices, self.life, path.tier, path.readable_until_s..until_s)
+    }
+
+    /// Renews a path's copy in its last second, and returns the index of that decision.
+    fn renew(&mut self, path: &TierPath, until_s: u64) -> Option<usize> {
+        let renewal = Renewal { at_s: path.readable_until_s - 1, until_s };
+        self.decisions.push((Decision::Renew(renewal), path.last));
+        Some(self.decisions.len() - 1)
+    }
+
     /// Tries moving every path into every tier, and keeps only the cheapest path into each.
     fn try_transitions(&mut self) {
-        let left = |path: &TierPath| (self.leaving_cost(path), path.tier, path.last);
-        let mut leaving: Vec<_> = self.paths.iter().map(left).collect();
+        let mut leaving = Vec::with_capacity(self.paths.len());
+        for place in 0..self.paths.len() {
+            let path = self.paths[place];
+            let (cost, last) = self.leave(&path);
+            leaving.push((path.cost + self.unpaid_stay(&path) + cost, path.tier, last));
+        }
         leaving.sort_unstable_by_key(|(cost, ..)| *cost);
         for tier in self.allowed.iter().copied() {
             if let Some((cost, _, last)) = leaving.iter().find(|(_, from, _)| *from != tier) {
@@ -290,14 +333,19 @@ impl Search<'_> {
         }
     }
 
-    /// The cost of a path after leaving its tier.
-    fn leaving_cost(&self, path: &TierPath) -> ExactAmount {
-        let card = self.card(path.tier);
-        let cost = path.cost + self.unpaid_stay(path);
-        match &card.restore {
-            Some(_) if path.readable_until_s > self.now_s => cost,
-            Some(_) => cost + restore_cost(self.prices, self.life, path.tier, self.now_s),
-            None => cost + card.retrieval(self.life.size_bytes),
+    /// The cost of reading the object for a move, and the path's last decision before that move.
+    fn leave(&mut self, path: &TierPath) -> (ExactAmount, Option<usize>) {
+        let (card, now_s) = (self.card(path.tier), self.now_s);
+        if card.restore.is_none() {
+            return (card.retrieval(self.life.size_bytes), path.last);
+        }
+        if path.readable_until_s > now_s {
+            return (ExactAmount::ZERO, path.last);
+        }
+        let restored = restore_cost(self.prices, self.life, path.tier, now_s);
+        match (path.readable_until_s > 0).then(|| self.renewal_cost(path, now_s)) {
+            Some(renewed) if renewed < restored => (renewed, self.renew(path, now_s + DAY_S)),
+            _ => (restored, path.last),
         }
     }
 
@@ -330,7 +378,7 @@ impl Search<'_> {
         if better.tier != path.tier
             || better.cost > path.cost
             || self.counted_idle_s(better) < self.counted_idle_s(path)
-            || better.readable_until_s.max(self.now_s) != path.readable_until_s.max(self.now_s)
+            || (better.readable_until_s == 0 && path.readable_until_s > 0)
         {
             return false;
         }
@@ -338,7 +386,8 @@ impl Search<'_> {
         let leaving = (self.unpaid_stay(better) - self.unpaid_stay(path)).max(ExactAmount::ZERO);
         let from_s = self.paid_until(better.bound_until_s).max(self.now_s);
         let rest = self.prices.ticks.between(from_s, self.paid_until(path.bound_until_s));
-        better.cost + leaving + self.card(path.tier).storage().times(rest) <= path.cost
+        let renewing = self.renewal_cost(better, path.readable_until_s);
+        better.cost + leaving + renewing + self.card(path.tier).storage().times(rest) <= path.cost
     }
 
     /// The idle time as far as it affects prices, which stay the same after the tier's last phase.
@@ -347,18 +396,21 @@ impl Search<'_> {
         (self.now_s - path.idle_since_s).min(last)
     }
 
-    fn best(mut self) -> (Vec<TierStep>, ExactAmount) {
-        self.paths.sort_by_key(|path| path.cost);
-        let Some(best) = self.paths.first() else {
-            return (Vec::new(), ExactAmount::ZERO);
+    fn best(self) -> (Itinerary, ExactAmount) {
+        let mut itinerary = Itinerary::default();
+        let Some(best) = self.paths.iter().min_by_key(|path| path.cost) else {
+            return (itinerary, ExactAmount::ZERO);
         };
-        let mut steps = Vec::new();
         let mut last = best.last;
-        while let Some((step, before)) = last.map(|index| self.steps[index]) {
-            steps.push(step);
+        while let Some((decision, before)) = last.map(|index| self.decisions[index]) {
+            match decision {
+                Decision::Move(step) => itinerary.steps.push(step),
+                Decision::Renew(renewal) => itinerary.renewals.push(renewal),
+            }
             last = before;
         }
-        steps.reverse();
-        (steps, best.cost)
+        itinerary.steps.reverse();
+        itinerary.renewals.reverse();
+        (itinerary, best.cost)
     }
 }

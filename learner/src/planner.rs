@@ -10,7 +10,8 @@
 //!
 //! **Restored copies.** A read from an archive restores a copy that lasts until the end of the next
 //! day. Until then further reads need no other restore, and the object can leave the archive without
-//! one. So a burst of reads costs one restore, and the object can be hot for the rest of it.
+//! one. So a burst of reads costs one restore, and the object can be hot for the rest of it. Or the
+//! copy is renewed, for as long as the restores that it is expected to spare cost more than it does.
 
 pub mod costs;
 pub mod curve;
@@ -22,12 +23,15 @@ mod tests;
 
 use vaultaire_proto::prices::card::ObjectPrices;
 
-use crate::objects::hazards::{Forecast, SPANS};
+use crate::objects::hazards::{BOUNDS_DAYS, Forecast, SPANS};
 use crate::planner::costs::Costs;
 use crate::planner::curve::{Curve, bound, expected, middle};
 
 /// The number of gaps between reads that are considered after the next read.
 const SWEEPS: usize = 3;
+
+/// A copy is kept for this many spans at most, which is 30 days.
+const COPY_SPANS_MAX: usize = 5;
 
 /// The input of a plan.
 #[derive(Clone, Copy, Debug)]
@@ -40,6 +44,8 @@ pub struct Situation<'a> {
     /// None: the object is new.
     pub seat: Option<Seat>,
     pub forecast: &'a Forecast,
+    /// Whether restored copies may be renewed. Records of former releases were planned without.
+    pub renews: bool,
 }
 
 /// The present tier of an object.
@@ -74,9 +80,10 @@ const SAVING_PART: i64 = 20;
 const SAVING_FEES: i64 = 2;
 
 pub fn plan(situation: &Situation<'_>) -> Plan {
-    let Situation { cards, allowed, size_bytes, seat, forecast } = *situation;
+    let Situation { cards, allowed, size_bytes, seat, forecast, renews } = *situation;
     let (tiers, dropped_bits) = costs::of(cards, allowed, size_bytes, forecast);
-    let after = worth(&tiers, &Curve::new(&forecast.read_after, &forecast.end_after));
+    let kept = |tier: &Costs, curve: &Curve| if renews { copy_spans(tier, curve) } else { 1 };
+    let after = worth(&tiers, &Curve::new(&forecast.read_after, &forecast.end_after), kept);
     let curve = Curve::new(&forecast.read, &forecast.end);
     let ahead = Ahead::new(&tiers, &curve, &after);
     let cheapest = |costs: &[i64]| (0..costs.len()).min_by_key(|place| costs[*place]).unwrap_or(0);
@@ -88,7 +95,8 @@ pub fn plan(situation: &Situation<'_>) -> Plan {
     let Some(from) = allowed.iter().position(|tier| *tier == seat.tier) else {
         return Plan { tier: seat.tier, costs: Vec::new(), stays: None, dropped_bits };
     };
-    let here = Stay { left: seat.stay_left, idle: seat.idle, has_copy: seat.has_copy };
+    let copy_spans = if seat.has_copy { kept(&tiers[from], &curve) } else { 0 };
+    let here = Stay { left: seat.stay_left, idle: seat.idle, copy_spans };
     let leaving = here.exit(&tiers[from]) + tiers[from].rest(here.left);
     let going = |to: usize| match to == from {
         true => ahead.waiting(from, here),
@@ -102,24 +110,49 @@ pub fn plan(situation: &Situation<'_>) -> Plan {
     Plan { tier, costs, stays: Some(stays), dropped_bits }
 }
 
+/// For how many days from now an object that stays in an archive should keep its restored copy.
+pub fn copy_days(cards: &[ObjectPrices], tier: usize, size_bytes: u64, forecast: &Forecast) -> u32 {
+    let (tiers, _) = costs::of(cards, &[tier], size_bytes, forecast);
+    BOUNDS_DAYS[copy_spans(&tiers[0], &Curve::new(&forecast.read, &forecast.end))]
+}
+
+/// The number of spans for which a restored copy saves most. Its restore has paid for the first.
+fn copy_spans(tier: &Costs, curve: &Curve) -> usize {
+    let (mut best, mut saved) = ((1, 0), 0);
+    for span in 1..COPY_SPANS_MAX {
+        saved += expected(curve.reads[span], tier.restore) - copy_rent(tier, curve, span);
+        if saved > best.1 {
+            best = (span + 1, saved);
+        }
+    }
+    best.0
+}
+
+/// The cost of a copy within a span. What follows a read there is planned after that read.
+fn copy_rent(tier: &Costs, curve: &Curve, span: usize) -> i64 {
+    let waits = i64::midpoint(curve.waits[span], curve.waits[span + 1]);
+    expected(waits, tier.copy) * (bound(span + 1) - bound(span))
+}
+
 /// What the costs of an object that stays in its tier depend on.
 #[derive(Clone, Copy)]
 struct Stay {
     /// The rest of the minimum stay, and the idle time, in half days.
     left: i64,
     idle: i64,
-    has_copy: bool,
+    /// For how many spans there is a restored copy.
+    copy_spans: usize,
 }
 
 impl Stay {
     /// An object that has just come into a tier.
     fn begun(tier: &Costs) -> Self {
-        Self { left: tier.stay, idle: 0, has_copy: false }
+        Self { left: tier.stay, idle: 0, copy_spans: 0 }
     }
 
     /// The cost of reading the object before it moves now.
     fn exit(self, tier: &Costs) -> i64 {
-        if self.has_copy { tier.exit } else { tier.exit + tier.restore }
+        if self.copy_spans > 0 { tier.exit } else { tier.exit + tier.restore }
     }
 }
 
@@ -141,17 +174,16 @@ struct AfterRead {
 }
 
 /// Computes these costs backwards through equal gaps between reads.
-fn worth(tiers: &[Costs], curve: &Curve) -> Worth {
+fn worth(tiers: &[Costs], curve: &Curve, kept: impl Fn(&Costs, &Curve) -> usize) -> Worth {
     let nothing = AfterRead { stays: vec![0; tiers.len()], leaves: vec![0; tiers.len()] };
     let mut worth = Worth { copied: nothing.clone(), expired: nothing };
     for _ in 0..SWEEPS {
         let ahead = Ahead::new(tiers, curve, &worth);
-        let read = |has_copy| Stay { left: 0, idle: 0, has_copy };
-        let expired: Vec<i64> =
-            (0..tiers.len()).map(|own| ahead.waiting(own, read(false))).collect();
+        let read = |copy_spans| Stay { left: 0, idle: 0, copy_spans };
+        let expired: Vec<i64> = (0..tiers.len()).map(|own| ahead.waiting(own, read(0))).collect();
         let copied = tiers.iter().enumerate().map(|(own, tier)| match tier.restore {
             0 => expired[own],
-            _ => ahead.waiting(own, read(true)),
+            _ => ahead.waiting(own, read(kept(tier, curve))),
         });
         let copied: Vec<i64> = copied.collect();
         let elsewhere = |own: usize| {
@@ -159,14 +191,14 @@ fn worth(tiers: &[Costs], curve: &Curve) -> Worth {
             others.map(|to| tiers[to].entry + expired[to]).min()
         };
         let elsewhere: Vec<Option<i64>> = (0..tiers.len()).map(elsewhere).collect();
-        let after = |stays: Vec<i64>, has_copy| {
+        let after = |stays: Vec<i64>, copy_spans| {
             let leaves = tiers.iter().zip(&elsewhere).zip(&stays).map(|((tier, cost), stays)| {
                 // If there is no other tier, the object stays.
-                cost.map_or(*stays, |cost| read(has_copy).exit(tier) + cost)
+                cost.map_or(*stays, |cost| read(copy_spans).exit(tier) + cost)
             });
             AfterRead { leaves: leaves.collect(), stays }
         };
-        worth = Worth { copied: after(copied, true), expired: after(expired.clone(), false) };
+        worth = Worth { copied: after(copied, 1), expired: after(expired.clone(), 0) };
     }
     worth
 }
@@ -196,7 +228,7 @@ impl<'a> Ahead<'a> {
         let mut best = until[SPANS];
         for (span, until) in until.iter().enumerate().take(SPANS).skip(1) {
             // A copy has expired by then.
-            let then = Stay { has_copy: false, ..here };
+            let then = Stay { copy_spans: 0, ..here };
             let leaving =
                 then.exit(&self.tiers[own]) + self.tiers[own].rest(here.left - bound(span));
             for to in (0..self.tiers.len()).filter(|to| *to != own) {
@@ -221,11 +253,13 @@ impl<'a> Ahead<'a> {
                 + expected(reads + ends, tier.rent(here.idle + middle) - paid);
             paid = whole;
             let left = here.left - middle;
-            // The first span is the day for which a copy lasts.
-            let (read, after) = match here.has_copy && span == 0 {
-                true => (tier.read, &self.after.expired),
-                false => (tier.read + tier.restore, &self.after.copied),
+            let (read, after) = match (here.copy_spans, span) {
+                (1, 0) => (tier.read, &self.after.expired),
+                (kept, _) if span < kept => (tier.read, &self.after.copied),
+                _ => (tier.read + tier.restore, &self.after.copied),
             };
+            let is_renewed = (1..here.copy_spans).contains(&span);
+            let rent = if is_renewed { rent + copy_rent(tier, curve, span) } else { rent };
             let leaves = after.leaves[own] + tier.rest(left);
             let read = expected(reads, read + after.stays[own].min(leaves));
             sums[span + 1] = sums[span] + rent + read + expected(ends, tier.rest(left));

@@ -9,7 +9,7 @@ pub mod learned;
 
 use vaultaire_proto::prices::Book;
 
-use crate::bill::pricing::{Prices, TierStep, readable_after};
+use crate::bill::pricing::{Itinerary, Prices, TierStep, readable_after};
 use crate::error::Error;
 use crate::guard;
 use crate::lifecycle;
@@ -106,16 +106,16 @@ pub fn by_name(name: &str, world: PolicyContext<'_>) -> Result<Option<Box<dyn Po
 }
 
 /// Applies a policy to one object version. `decided` receives each step and its reasons.
-pub fn steps(
+pub fn itinerary(
     policy: &dyn Policy,
     prices: Prices<'_>,
     allowed: &[usize],
     (subject, bucket): (&Subject, u32),
     forecasts: &[Option<Forecast>],
     decided: &mut dyn FnMut(ObjectView<'_>, TierStep),
-) -> Vec<TierStep> {
+) -> Itinerary {
     let Subject { life, points, .. } = subject;
-    let mut steps = Vec::new();
+    let (mut steps, mut renewals) = (Vec::new(), Vec::new());
     let mut forecasts = forecasts.iter().map(Option::as_ref);
     let mut next_forecast = || forecasts.next().flatten();
     let mut view = ObjectView {
@@ -168,7 +168,10 @@ pub fn steps(
             view.bound_until_s = point.at_s + view.card(wanted).stay_min_s;
             view.reads_there = ReadTotals::default();
             view.readable_until_s = 0;
+        } else if let Some(renewal) = policy.renewal(view) {
+            renewals.push(renewal);
+            view.readable_until_s = renewal.until_s;
         }
     }
-    steps
+    Itinerary { steps, renewals }
 }

@@ -335,18 +335,19 @@ proptest! {
     }
 
     /// The recorded decisions must determine the whole bill. What the provider moves by itself has
-    /// other prices.
+    /// other prices, and renewals of restored copies are not recorded.
     #[test]
-    fn decisions_priced_again_cost_the_same(lines in lines()) {
+    fn decisions_priced_again_cost_the_same(lines in lines(), allow_archive: bool) {
         let (book, log) = (books::builtin(), read(&text(&lines)));
         let moved_by_workers = policies::NAMES.iter().filter(|name| **name != lifecycle::NAME);
         let policies = moved_by_workers.map(|name| (*name).to_owned()).collect();
-        let outcome = run(&log, &Options { policies, ..options() });
+        let outcome = run(&log, &Options { policies, allow_archive, ..options() });
         let window = Window::of(&log, None).unwrap();
         let ticks = history::ticks(&book, window);
         let (report, names) = (outcome.report.clone(), outcome.names.clone());
         let decisions = decisions(outcome);
-        for (policy, name) in names.iter().enumerate() {
+        let renews = |name: &str| allow_archive && (policies::needs_forecasts(name) || name == simulate::OPTIMUM);
+        for (policy, name) in names.iter().enumerate().filter(|(_, name)| !renews(name)) {
             let mut steps: BTreeMap<u32, Vec<TierStep>> = BTreeMap::new();
             for decision in decisions.iter().filter(|decision| decision.policy == policy) {
                 steps.entry(decision.object).or_default().push(decision.step);
@@ -357,7 +358,7 @@ proptest! {
                 let lives = history::lives(&log, window.until_s, accesses).unwrap();
                 for life in lives.iter().filter_map(|life| life.within(window)) {
                     let own = rest.iter().enumerate();
-                    // The steps of a version begin whefor_bucket and end with it.
+                    // The steps of a version begin and end with it.
                     let ends = own.take_while(|(place, step)| {
                         step.at_s < life.until_s || (*place == 0 && life.from_s == step.at_s)
                     });

@@ -6,7 +6,7 @@
 //! In reading order: `book` (prices of the cluster's tiers), `budgets` (what moves may lose),
 //! `stock` (objects and their tiers), `moves` (where they went, and when), `gather` (all input of
 //! a plan), `planner` (makes, stores and carries out a plan), `records` (why objects were moved),
-//! `schedule` (when to plan, and on which node).
+//! `renewals` (keeps restored copies), `schedule` (when to plan, and on which node).
 
 pub mod book;
 pub mod budgets;
@@ -14,5 +14,6 @@ pub mod gather;
 pub mod moves;
 pub mod planner;
 pub mod records;
+pub mod renewals;
 pub mod schedule;
 pub mod stock;

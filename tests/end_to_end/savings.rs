@@ -77,6 +77,29 @@ async fn all_commands_agree_on_what_two_copies_cost_and_where_they_are() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restored_copy_is_paid_for_even_if_nobody_reads_it() {
+    let mut cluster = Cluster::start(1);
+    add_backend(&mut cluster, &[1], |_| {
+        "[backends.deep]\nkind = \"disk\"\npath = \"deep\"\nacts_as = \"GLACIER\"\nrestore_seconds = 1\n[access_log]\nevery = \"1s\"\n".to_owned()
+    });
+    let ask = |line: &[&str]| cluster.run_cli(1, line);
+    ask(&["tier", "prices", "aws-us-east-1", "hot=STANDARD", "deep=GLACIER"]);
+    put(&cluster, 1, "old", vec![1; OBJECT_BYTES]).await;
+    ask(&["bucket", "archive", BUCKET, "--allow"]);
+    ask(&["bucket", "tiering", BUCKET]);
+    let url = format!("s3://{BUCKET}/old");
+    ask(&["transition", &url, "--to", "deep", "--wait"]);
+    ask(&["restore", &url, "--days", "7", "--speed", "standard"]);
+    cluster.wait_until("the restore is stored", |cluster| {
+        let simulated = cluster.try_run_cli(1, &SIMULATE).stdout;
+        let report: Value = serde_json::from_slice(&simulated).unwrap_or_default();
+        report["today"]["restores"] == 1
+    });
+    let (savings, report) = ledger_and_simulation(ask);
+    assert_eq!(report["today"]["total_nanousd"], savings["buckets"][BUCKET]["paid"], "{report}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_object_whose_delete_the_log_lacks_is_not_paid_for() {
     const GONE: &str = "gone, \"for good\"";
     let folder = tempfile::tempdir().expect("a temporary directory can be made");

@@ -89,7 +89,7 @@ impl Action {
 /// What needs nothing but the provider. Sending is among it only if the log `has_addresses`, as all
 /// readers may well be in the bucket's own region.
 pub fn all(advice: &Advice, options: &Options, has_addresses: bool) -> Vec<Action> {
-    let Some(provider) = advice.mover else { return Vec::new() };
+    let Some(provider) = advice.rules_provider else { return Vec::new() };
     let writer = Writer { advice, provider, invocation: &options.invocation };
     let besides = advice
         .besides

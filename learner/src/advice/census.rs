@@ -16,11 +16,14 @@ use crate::error::Error;
 use crate::lifecycle::Lifecycle;
 use crate::lifecycle::file::LifecycleFile;
 use crate::logs::inventory_stats::InventoryStats;
-use crate::logs::listings::{Listing, Listings};
+use crate::logs::listings::{Listing, Listings, SeenVersions};
 use crate::logs::read_stats::ReadStats;
 
 /// How many names are remembered to find objects that are listed twice.
 const NAMES_MAX: usize = 1 << 20;
+
+/// Ten times what an account of Amazon may have unless it asks for more.
+const BUCKETS_MAX: usize = 100_000;
 
 /// A column with more names is not one of storage classes.
 const CLASSES_MAX: usize = 255;
@@ -43,6 +46,8 @@ pub struct Census<'a> {
     tiers: Vec<usize>,
     names: HashSet<u64>,
     repeated: u64,
+    former: SeenVersions,
+    has_too_many_buckets: bool,
     stats: InventoryStats,
 }
 
@@ -62,6 +67,8 @@ impl<'a> Census<'a> {
             tiers: Vec::new(),
             names: HashSet::new(),
             repeated: 0,
+            former: SeenVersions::default(),
+            has_too_many_buckets: false,
             stats: InventoryStats::default(),
         }
     }
@@ -69,6 +76,7 @@ impl<'a> Census<'a> {
     /// Fails if the sums cannot be trusted.
     pub(super) fn checked_stats(&self) -> Result<ReadStats, Error> {
         match (self.buckets.len(), self.repeated) {
+            _ if self.has_too_many_buckets => Err(Error::TooManyBuckets { max: BUCKETS_MAX }),
             (0, _) => Err(Error::NothingListed),
             (_, objects @ 1..) if self.names.len() >= NAMES_MAX => {
                 Err(Error::ListedTwice { objects })
@@ -95,9 +103,14 @@ impl<'a> Census<'a> {
         (buckets.collect(), costs)
     }
 
-    /// The numbers of an object's bucket and folder.
-    fn place(&mut self, bucket: &str, key: &str) -> (u32, usize) {
-        let number = self.bucket_numbers.get(bucket).copied().unwrap_or_else(|| {
+    /// The numbers of an object's bucket and folder. None: there is no room for its bucket.
+    fn place(&mut self, bucket: &str, key: &str) -> Option<(u32, usize)> {
+        let known = self.bucket_numbers.get(bucket).copied();
+        self.has_too_many_buckets |= known.is_none() && self.buckets.len() >= BUCKETS_MAX;
+        if self.has_too_many_buckets {
+            return None;
+        }
+        let number = known.unwrap_or_else(|| {
             let number = u32::try_from(self.buckets.len()).unwrap_or(u32::MAX);
             self.buckets.push((bucket.to_owned(), self.present.of_bucket(bucket)));
             self.bucket_numbers.insert(bucket.to_owned(), number);
@@ -105,7 +118,7 @@ impl<'a> Census<'a> {
         });
         let folder = self.folders.add(number, key);
         self.usages.resize_with(self.folders.all.len(), FolderUsage::default);
-        (number, folder)
+        Some((number, folder))
     }
 
     /// Counts an object of a class, and returns its tier.
@@ -136,7 +149,7 @@ impl Listings for Census<'_> {
 
     fn add_current(&mut self, listing: Listing<'_>) {
         let Listing { key, size_bytes, written_s, .. } = listing;
-        let (bucket, folder) = self.place(listing.bucket, key);
+        let Some((bucket, folder)) = self.place(listing.bucket, key) else { return };
         let name = xxh3_64_with_seed(key.as_bytes(), bucket.into());
         let has_room = self.names.len() < NAMES_MAX;
         if if has_room { !self.names.insert(name) } else { self.names.contains(&name) } {
@@ -157,7 +170,11 @@ impl Listings for Census<'_> {
     }
 
     fn add_former(&mut self, listing: Listing<'_>) {
-        self.place(listing.bucket, "");
+        if self.place(listing.bucket, "").is_none()
+            || !self.former.is_new(listing, self.stats.tables)
+        {
+            return;
+        }
         let is_known = |class: &&str| {
             self.stats.former_classes.len() < CLASSES_MAX
                 || self.stats.former_classes.contains_key(*class)

@@ -3,7 +3,9 @@
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::advice::usage::{AGES_DAYS, AgeSums, IDLE_STEPS, MONTH_DAYS, PARTS, Period, Usage};
+use crate::advice::usage::{
+    AGES_DAYS, AgeSums, IDLE_STEPS, MONTH_DAYS, PARTS, Period, Stock, Usage,
+};
 
 const RANGES: usize = AGES_DAYS.len() - 1;
 
@@ -70,7 +72,9 @@ impl Habits {
             pools[*ages].add(Pool::of(sums), weights[*part]);
         }
         let mut rates = by_age(&pools);
-        let monthly = 1.0 / MONTH_DAYS;
+        let (monthly, mut all) = (1.0 / MONTH_DAYS, Stock::default());
+        usage.stock.values().for_each(|stock| all.add(*stock));
+        let requests = monthly / all.mean_bytes().max(1.0);
         for rates in &mut rates {
             let deleted = rates.deleted;
             match like {
@@ -78,7 +82,13 @@ impl Habits {
                     *rates = Rates { deleted, idle: [1.0; IDLE_STEPS], ..Rates::default() }
                 }
                 Like::ReadMonthly => {
-                    *rates = Rates { deleted, sent: monthly, fetched: monthly, ..Rates::default() }
+                    *rates = Rates {
+                        deleted,
+                        sent: monthly,
+                        requests,
+                        fetched: monthly,
+                        ..Rates::default()
+                    }
                 }
                 Like::Log | Like::Earlier | Like::Part(_) => {}
             }

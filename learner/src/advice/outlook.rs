@@ -1,5 +1,5 @@
-//! What a plan is promised to save in the coming year, and within which range. The range is what the
-//! parts of the log would each lead one to expect.
+//! What a plan is promised to save in the coming year, and within which range. The range follows from
+//! how much the parts of the log differ in what they lead one to expect.
 
 use serde::Serialize;
 
@@ -9,9 +9,13 @@ use crate::advice::habits::Like;
 use crate::advice::plan::{Bucket, Plan};
 use crate::advice::table::FolderCosts;
 
-/// By how much a saving may be higher and lower than any part of the log leads one to expect. Sums by
-/// age are coarse and months uneven, and reads that no log announces only ever lower it.
-const MARGIN_SHARES: [f64; 2] = [0.08, 0.18];
+/// A fourth part would lie between three others only half of the time. It does so nine times in ten if
+/// both ends move out by about this many times their distance.
+const SPREAD_TIMES: f64 = 1.25;
+
+/// By how much a saving may be higher and lower even if all parts agree. Sums by age are coarse and
+/// months uneven, and reads that no log announces only ever lower it.
+const MARGIN_SHARES: [f64; 2] = [0.05, 0.15];
 
 /// The first is what is promised.
 const WITH_LOG: [Like; 4] = [Like::Log, Like::Part(0), Like::Part(1), Like::Part(2)];
@@ -68,13 +72,18 @@ impl Outlook {
             let (each, saved) = (|| savings.iter().map(|year| year[month].paid), savings[0][month]);
             let (low, high) =
                 (each().fold(saved.paid, f64::min), each().fold(saved.paid, f64::max));
-            let [above, below] = MARGIN_SHARES
-                .map(|share| if evidence.has_log() { share * saved.paid.abs() } else { 0.0 });
+            let [above, below] = MARGIN_SHARES.map(|share| {
+                if evidence.has_log() {
+                    share * saved.paid.abs() + SPREAD_TIMES * (high - low)
+                } else {
+                    0.0
+                }
+            });
             Promise {
                 cost_nanousd: costs[month].paid as i128,
                 saving_nanousd: saved.paid as i128,
                 saving_low_nanousd: (low - below) as i128,
-                saving_high_nanousd: (high + above) as i128,
+                saving_high_nanousd: (high + above).min(costs[month].paid).max(saved.paid) as i128,
             }
         };
         Self { months: (0..MONTHS).map(promise).collect() }

@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
+use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::advice::folders::Folders;
@@ -15,12 +16,12 @@ use crate::advice::tree::Folder;
 use crate::advice::usage::{FolderUsage, Period};
 use crate::bill::ledger::Ledger;
 use crate::bill::present::{Course, Present};
-use crate::bill::pricing::{Meter, Prices, TierStep, Total, charge_moves};
+use crate::bill::pricing::{Itinerary, Meter, Prices, TierStep, Total, charge_moves};
 use crate::bill::simulate::Options;
 use crate::error::Error;
 use crate::lifecycle::Lifecycle;
-use crate::logs::Log;
 use crate::logs::access::Operation;
+use crate::logs::{Log, ObjectFacts};
 use crate::objects::history::{self, Life, Window};
 use crate::shares;
 
@@ -82,6 +83,10 @@ impl<'a> Survey<'a> {
         let mut folders = Folders::default();
         (0..).zip(&log.names.buckets).for_each(|(bucket, _)| _ = folders.add(bucket, ""));
         log.names.objects.iter().for_each(|(bucket, key)| _ = folders.add(*bucket, key));
+        for object in log.unlogged.shares(1).flat_map(|share| share.objects()) {
+            let object = object?;
+            folders.add(object.bucket, &object.key);
+        }
         Ok(Self {
             log,
             book,
@@ -144,7 +149,7 @@ impl<'a> Survey<'a> {
         let Version { key, life, course, .. } = *version;
         let rest = &key[self.folders.all[version.folder].prefix.len()..];
         let (rules, written) =
-            (self.present.rules_of(life.object), (life.created_s, version.is_undated));
+            (&self.present.rules[version.bucket as usize], (life.created_s, version.is_undated));
         let tiers = (course.uploaded, course.tier_at(life.until_s));
         usage.of_object(rules, (key, rest), life.size_bytes, written).add_version(
             self.period,
@@ -155,9 +160,10 @@ impl<'a> Survey<'a> {
 
     fn add_costs(&self, found: &mut Found<'_>, version: &Version<'_>) {
         let Some(life) = version.life.within(self.window) else { return };
-        let steps = version.course.steps(&life);
-        self.charge(&life, &steps, found.today.for_bucket(version.bucket));
-        let today = self.cost(&life, &steps);
+        let (itinerary, cards) =
+            (version.course.itinerary(&life), self.book.cards(life.size_bytes));
+        self.charge((&life, &cards), &itinerary, found.today.for_bucket(version.bucket));
+        let today = self.cost((&life, &cards), &itinerary);
         found.folders[version.folder].add(&FolderCosts {
             objects: 1,
             bytes: life.size_bytes,
@@ -188,15 +194,16 @@ impl<'a> Survey<'a> {
             |savings, Version { bucket, key, folder, life, course, .. }| {
                 let Some(life) = life.within(self.window) else { return };
                 let (present, planned) =
-                    (self.present.rules_of(life.object), &planned[bucket as usize]);
+                    (&self.present.rules[bucket as usize], &planned[bucket as usize]);
                 let transitions =
                     |rules: &Lifecycle| rules.transitions(self.book, key, life.size_bytes);
                 if transitions(present) != transitions(planned) {
-                    let today = course.steps(&life);
-                    let before = today.iter().copied().filter(|step| step.at_s < life.from_s);
+                    let today = course.itinerary(&life);
+                    let before = today.steps.iter().copied().filter(|step| step.at_s < life.from_s);
                     let steps: Vec<TierStep> =
                         before.chain(planned.steps(self.book, &life, key)).collect();
-                    savings[folder] += self.cost(&life, &today) - self.cost(&life, &steps);
+                    let priced = (&life, &self.book.cards(life.size_bytes)[..]);
+                    savings[folder] += self.cost(priced, &today) - self.cost(priced, &steps.into());
                 }
             },
         )?;
@@ -207,16 +214,20 @@ impl<'a> Survey<'a> {
         Ok(self.book.rounded(saving).ok_or(Error::TooLarge)?.0)
     }
 
-    fn charge(&self, life: &Life, steps: &[TierStep], meter: &mut impl Meter) {
-        let cards = self.book.cards(life.size_bytes);
+    fn charge(
+        &self,
+        (life, cards): (&Life, &[ObjectPrices]),
+        itinerary: &Itinerary,
+        meter: &mut impl Meter,
+    ) {
         let egress_byte = self.book.for_bytes(self.options.egress.unwrap_or_default(), 1);
-        let prices = Prices { book: self.book, ticks: &self.ticks, cards: &cards, egress_byte };
-        charge_moves(self.options.mover, prices, life, steps, meter);
+        let prices = Prices { book: self.book, ticks: &self.ticks, cards, egress_byte };
+        charge_moves(self.options.mover, prices, life, itinerary, meter);
     }
 
-    fn cost(&self, life: &Life, steps: &[TierStep]) -> ExactAmount {
+    fn cost(&self, priced: (&Life, &[ObjectPrices]), itinerary: &Itinerary) -> ExactAmount {
         let mut total = Total { ticks: &self.ticks, amount: ExactAmount::ZERO };
-        self.charge(life, steps, &mut total);
+        self.charge(priced, itinerary, &mut total);
         total.amount
     }
 
@@ -226,22 +237,32 @@ impl<'a> Survey<'a> {
         nothing: impl Fn() -> T + Sync,
         add: impl Fn(&mut T, Version<'_>) + Sync,
     ) -> Result<Vec<T>, Error> {
-        shares::map_shares(&self.log.accesses.shares(self.options.threads.get()), |share| {
-            let (mut sums, mut objects) = (nothing(), share.objects());
-            while let Some(accesses) = objects.next_object()? {
-                let mut lives = history::lives(self.log, self.window.until_s, accesses)?;
-                let courses = self.present.place(&mut lives, self.window.from_s);
-                let (object, names) = (accesses[0].object, &self.log.names);
-                let (bucket, key) = (names.bucket_of(object), names.key(object));
-                let is_listed = accesses[0].operation == Operation::Listed;
-                let folder = self.folders.of(bucket, key);
+        let (log, threads, until_s) = (self.log, self.options.threads.get(), self.window.until_s);
+        let shares: Vec<_> =
+            log.accesses.shares(threads).into_iter().zip(log.unlogged.shares(threads)).collect();
+        shares::map_shares(&shares, |(logged, unlogged)| {
+            let mut sums = nothing();
+            let mut show = |facts: ObjectFacts<'_>, lives: &mut [Life], is_listed: bool| {
+                let courses = self.present.place(&facts, lives, self.window.from_s);
+                let (bucket, key, folder) =
+                    (facts.bucket, facts.key, self.folders.of(facts.bucket, facts.key));
                 for (life, course) in lives.iter().zip(&courses) {
-                    let is_dated = life.is_new || (is_listed && life.created_s < self.log.first_s);
+                    let is_dated = life.is_new || (is_listed && life.created_s < log.first_s);
                     add(
                         &mut sums,
                         Version { bucket, key, folder, is_undated: !is_dated, life, course },
                     );
                 }
+            };
+            let mut objects = logged.objects();
+            while let Some(accesses) = objects.next_object()? {
+                let (first, mut lives) = (accesses[0], history::lives(log, until_s, accesses)?);
+                show(log.facts(first.object), &mut lives, first.operation == Operation::Listed);
+            }
+            for object in unlogged.objects() {
+                let object = object?;
+                let life = history::unlogged_life(log, until_s, &object);
+                show(log.facts_of_unlogged(&object), &mut [life], true);
             }
             Ok(sums)
         })

@@ -5,11 +5,15 @@ use std::fmt::Write as _;
 use std::num::NonZeroUsize;
 
 use vaultaire_proto::prices::books;
+use vaultaire_proto::prices::calendar::Date;
 
 use super::*;
 use crate::advice::actions::ActionKind;
 use crate::lifecycle::file::LifecycleFile;
+use crate::logs::csv;
+use crate::logs::files::{self, Sources};
 use crate::logs::listings::{Listing, Listings};
+use crate::logs::read_options::ReadLimits;
 use crate::tests::{read, read_text};
 use crate::traces;
 use crate::traces::options::Scenario;
@@ -56,7 +60,7 @@ fn told(advice: &Advice) -> Vec<String> {
 
 #[test]
 fn folders_that_come_one_after_the_other_get_one_rule() {
-    let date = |day| vaultaire_proto::prices::calendar::Date::of_day(20_089 + day);
+    let date = |day| Date::of_day(20_089 + day);
     let word = |day: u64| {
         [day / 26, day % 26]
             .map(|letter| char::from(b'a' + letter as u8))
@@ -167,6 +171,41 @@ fn advice_is_the_same_on_any_threads_and_final() {
         assert_eq!(again.dropped_rules, [""; 0], "{}", scenario.name());
         assert_eq!(again.rules_json(), Some(file), "{}", scenario.name());
     }
+}
+
+/// The inventory has objects of the log, old ones, new ones, some of after the log and some twice.
+#[test]
+fn objects_that_only_an_inventory_names_need_no_memory() {
+    let folder = tempfile::tempdir().unwrap();
+    let (log, inventories) = (folder.path().join("log.csv"), [folder.path().join("inventory.csv")]);
+    std::fs::write(&log, format!("{}\n{}", csv::HEADER, daily(|day| format!("events/{day}"))))
+        .unwrap();
+    let mut rows = "Bucket,Key,Size,LastModifiedDate,StorageClass\n".to_owned();
+    for row in 0..12_000_u64 {
+        let (number, written) = (row % 10_000, Date::of_day(19_500 + row * 7 % 1_000));
+        let (bucket, folder) = (
+            ["b", "b", "other"][number as usize % 3],
+            ["events", "old", "kept"][number as usize / 3 % 3],
+        );
+        let class = ["STANDARD", "STANDARD_IA", "", "GLACIER_IR"][row as usize % 4];
+        writeln!(
+            rows,
+            "{bucket},{folder}/{number},{},{written}T01:02:03Z,{class}",
+            1_000 << (row % 17)
+        )
+        .unwrap();
+    }
+    std::fs::write(&inventories[0], rows).unwrap();
+    let advise = |spills_unlogged| {
+        let limits = ReadLimits { in_memory_max: 1_000, spills_unlogged, ..ReadLimits::default() };
+        let sources = Sources { log: &log, inventories: &inventories, may_have_copies: false };
+        let log = files::read_all(limits, sources, [], |_| {}).unwrap();
+        let options = Options { threads: NonZeroUsize::new(3).unwrap(), ..instant() };
+        (Advice::of_log(&log, &books::builtin(), &options).unwrap(), log.names.objects.len())
+    };
+    let ((held, many), (spilled, few)) = (advise(false), advise(true));
+    assert!(many > 10_000 && few == 365 && !held.rules.is_empty(), "{many} {few}");
+    assert_eq!(serde_json::to_value(&spilled).unwrap(), serde_json::to_value(&held).unwrap());
 }
 
 #[test]

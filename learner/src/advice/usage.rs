@@ -200,29 +200,26 @@ impl Usage {
         let born_s = life.created_s - life.created_s % DAY_S;
         let age_days = |at_s: u64| at_s.saturating_sub(born_s) / DAY_S;
         let (from_s, bytes) = (life.from_s.max(period.from_s), u128::from(life.size_bytes.max(1)));
-        let mut spread = |time: Range<u64>, field: &dyn Fn(&mut AgeSums) -> &mut u128| {
-            let mut at_s = time.start;
-            while at_s < time.end {
-                let (part, ages) = (period.part_of(at_s), ages_of(age_days(at_s)));
-                let part_ends_s = period.from_s + (part as u64 + 1) * period.part_s();
-                let ends_s = time
-                    .end
-                    .min(born_s + AGES_DAYS[ages + 1] * DAY_S)
-                    .min(part_ends_s)
-                    .max(at_s + 1);
-                let sum = field(self.ages.entry((part, ages)).or_default());
-                *sum = sum.saturating_add(bytes * u128::from(ends_s - at_s));
-                at_s = ends_s;
+        // The rest after the last read goes with what is stored, so most versions take a single pass.
+        let rests_s = life.reads.last().map_or(from_s, |read| read.at_s);
+        self.spread(period, born_s, from_s..life.until_s, |sums, time| {
+            let add = |sum: &mut u128, since_s: u64| {
+                let seconds = time.end.saturating_sub(time.start.max(since_s));
+                *sum = sum.saturating_add(bytes * u128::from(seconds));
+            };
+            add(&mut sums.stored, from_s);
+            for (step, idle_s) in period.idle_s.into_iter().enumerate() {
+                add(&mut sums.watched[step], from_s + idle_s);
+                add(&mut sums.idle[step], rests_s + idle_s);
             }
-        };
-        spread(from_s..life.until_s, &|sums| &mut sums.stored);
-        for (step, idle_s) in period.idle_s.into_iter().enumerate() {
-            spread(from_s + idle_s..life.until_s, &|sums| &mut sums.watched[step]);
-            let reads = || life.reads.iter().map(|read| read.at_s);
-            for (read_s, next_s) in
-                [from_s].into_iter().chain(reads()).zip(reads().chain([life.until_s]))
-            {
-                spread(read_s + idle_s..next_s, &|sums| &mut sums.idle[step]);
+        });
+        let reads = || life.reads.iter().map(|read| read.at_s);
+        for (read_s, next_s) in [from_s].into_iter().chain(reads()).zip(reads()) {
+            for (step, idle_s) in period.idle_s.into_iter().enumerate() {
+                self.spread(period, born_s, read_s + idle_s..next_s, |sums, time| {
+                    let idle = bytes * u128::from(time.end - time.start);
+                    sums.idle[step] = sums.idle[step].saturating_add(idle);
+                });
             }
         }
         for of_day in life.reads.chunk_by(|one, next| one.at_s / DAY_S == next.at_s / DAY_S) {
@@ -249,6 +246,26 @@ impl Usage {
         sums.unlived = sums
             .unlived
             .saturating_add(bytes * u128::from(range_ends_s.saturating_sub(life.until_s)));
+    }
+
+    /// Cuts some time of an object where a part of the log or a range of ages ends, and shows each piece
+    /// with its sums to `add`.
+    fn spread(
+        &mut self,
+        period: Period,
+        born_s: u64,
+        time: Range<u64>,
+        add: impl Fn(&mut AgeSums, Range<u64>),
+    ) {
+        let mut at_s = time.start;
+        while at_s < time.end {
+            let (part, ages) = (period.part_of(at_s), ages_of(at_s.saturating_sub(born_s) / DAY_S));
+            let part_ends_s = period.from_s + (part as u64 + 1) * period.part_s();
+            let ends_s =
+                time.end.min(born_s + AGES_DAYS[ages + 1] * DAY_S).min(part_ends_s).max(at_s + 1);
+            add(self.ages.entry((part, ages)).or_default(), at_s..ends_s);
+            at_s = ends_s;
+        }
     }
 
     pub fn merge(&mut self, other: Self) {

@@ -177,10 +177,11 @@ impl Meter for Ledger<'_> {
         }
     }
 
+    fn count_restore(&mut self, tier: usize, _at_s: u64) {
+        *self.restores.entry(tier).or_default() += 1;
+    }
+
     fn charge_rent(&mut self, kind: ChargeKind, tier: usize, time: Range<u64>, tick: ExactAmount) {
-        if kind == ChargeKind::RestoreCopy {
-            *self.restores.entry(tier).or_default() += 1;
-        }
         // A restored copy may outlive the window but is paid for within it.
         let end_s = (self.first_day + self.days as u64) * DAY_S;
         if time.end > end_s {

@@ -4,10 +4,10 @@
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::bill::pricing::{TierStep, is_colder};
+use crate::bill::pricing::{Itinerary, TierStep, is_colder};
 use crate::lifecycle::file::LifecycleFile;
 use crate::lifecycle::{Lifecycle, descent, due_s};
-use crate::logs::Log;
+use crate::logs::{Log, ObjectFacts, Renewal};
 use crate::objects::history::Life;
 use crate::objects::points::end_of_day;
 
@@ -39,6 +39,7 @@ pub struct Present<'a> {
 pub struct Course {
     pub uploaded: usize,
     moves: Vec<TierStep>,
+    renewals: Vec<Renewal>,
 }
 
 impl Course {
@@ -46,16 +47,20 @@ impl Course {
         self.moves.iter().rfind(|step| step.at_s <= at_s).map_or(self.uploaded, |step| step.tier)
     }
 
-    /// The steps by which a part of the version is charged. For one from before they begin with its
-    /// last move before that part.
-    pub fn steps(&self, life: &Life) -> Vec<TierStep> {
+    /// What a part of the version is charged by. For one from before, the steps begin with its last
+    /// move before that part.
+    pub fn itinerary(&self, life: &Life) -> Itinerary {
         let (before, after) =
             self.moves.split_at(self.moves.partition_point(|step| step.at_s <= life.from_s));
         let first = match life.is_new {
             true => Some(TierStep { at_s: life.from_s, tier: self.tier_at(life.from_s) }),
             false => before.last().copied().filter(|step| step.at_s < life.from_s),
         };
-        first.into_iter().chain(after.iter().copied()).collect()
+        let renewals = self.renewals.iter().copied().filter(|renewal| renewal.at_s >= life.from_s);
+        Itinerary {
+            steps: first.into_iter().chain(after.iter().copied()).collect(),
+            renewals: renewals.collect(),
+        }
     }
 }
 
@@ -65,21 +70,17 @@ impl<'a> Present<'a> {
         Self { log, book, rules }
     }
 
-    pub fn rules_of(&self, object: u32) -> &Lifecycle {
-        &self.rules[self.log.names.bucket_of(object) as usize]
-    }
-
     /// Ends the versions of an object that expire, sets the tier that each is in when it is charged
     /// from `from_s` on, and returns their courses.
-    pub fn place(&self, lives: &mut [Life], from_s: u64) -> Vec<Course> {
+    pub fn place(&self, facts: &ObjectFacts<'_>, lives: &mut [Life], from_s: u64) -> Vec<Course> {
         let listed_s = self.log.classes.listed_s.unwrap_or(self.log.classes.written_last_s);
         let listed = lives.iter().rposition(|life| life.created_s <= listed_s);
         let listed = listed.unwrap_or(lives.len().saturating_sub(1));
         let place = |(version, life): (usize, &mut Life)| {
-            let is_listed = version == listed && self.log.storage_class(life.object).is_some();
+            let is_listed = version == listed && facts.class.is_some();
             let listed_s = is_listed.then_some(listed_s);
-            self.expire(life, listed_s);
-            let course = self.course(life, listed_s);
+            self.expire(facts, life, listed_s);
+            let course = self.course(facts, life, listed_s);
             let tier = course.tier_at(life.from_s.max(from_s));
             life.present = (tier != self.book.hot).then_some(tier);
             course
@@ -88,9 +89,9 @@ impl<'a> Present<'a> {
     }
 
     /// Most logs do not tell what a rule deletes. What was read or listed later has lived that long.
-    fn expire(&self, life: &mut Life, listed_s: Option<u64>) {
-        let key = self.log.names.key(life.object);
-        let Some(days) = self.rules_of(life.object).expires_days(key, life.size_bytes) else {
+    fn expire(&self, facts: &ObjectFacts<'_>, life: &mut Life, listed_s: Option<u64>) {
+        let Some(days) = self.rules[facts.bucket as usize].expires_days(facts.key, life.size_bytes)
+        else {
             return;
         };
         let read_s = life.reads.last().map(|read| read.at_s);
@@ -102,23 +103,21 @@ impl<'a> Present<'a> {
     }
 
     /// `listed_s` is when an inventory listed this version, at the earliest.
-    fn course(&self, life: &Life, listed_s: Option<u64>) -> Course {
+    fn course(&self, facts: &ObjectFacts<'_>, life: &Life, listed_s: Option<u64>) -> Course {
         let (book, log) = (self.book, self.log);
-        let transitions = self.rules_of(life.object).transitions(
-            book,
-            log.names.key(life.object),
-            life.size_bytes,
-        );
+        let transitions =
+            self.rules[facts.bucket as usize].transitions(book, facts.key, life.size_bytes);
         let due = transitions
             .iter()
             .map(|one| TierStep { at_s: due_s(life.created_s, one.days), tier: one.tier });
         let due: Vec<TierStep> = due.collect();
         let told = || {
-            log.classes
-                .moves(life.object)
-                .map(|(at_s, class)| TierStep { at_s, tier: tier_of(book, class) })
+            facts
+                .moves
+                .iter()
+                .map(|(at_s, class)| TierStep { at_s: *at_s, tier: tier_of(book, class) })
         };
-        let listed = log.storage_class(life.object).map(|class| tier_of(book, class));
+        let listed = facts.class.map(|class| tier_of(book, class));
         let is_moved_there = |tier: usize| {
             let dated_s = log.classes.listed_s.filter(|_| listed_s.is_some());
             let is_in_time =
@@ -159,21 +158,7 @@ impl<'a> Present<'a> {
         moves.sort_by_key(|step| step.at_s);
         let mut tier = uploaded;
         moves.retain(|step| std::mem::replace(&mut tier, step.tier) != step.tier);
-        Course { uploaded, moves }
-    }
-
-    /// The number of objects in each class that an inventory names.
-    pub fn classes(&self) -> Vec<(&'a str, u64)> {
-        let mut classes: Vec<(&str, u64)> = Vec::new();
-        for object in 0..u32::try_from(self.log.names.objects.len()).unwrap_or(u32::MAX) {
-            let moved = self.log.classes.moves(object).last().map(|(_, class)| class);
-            let Some(class) = self.log.storage_class(object).or(moved) else { continue };
-            match classes.iter_mut().find(|(name, _)| *name == class) {
-                Some((_, count)) => *count += 1,
-                None => classes.push((class, 1)),
-            }
-        }
-        classes
+        Course { uploaded, moves, renewals: facts.renewals_in(life.from_s..life.until_s) }
     }
 }
 

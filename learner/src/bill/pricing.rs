@@ -4,6 +4,7 @@
 //! A move pays the rest of the minimum stay in the old tier, the transition into the new one and,
 //! unless the provider moves the object by itself, for reading all of it. Reading an archived object
 //! first restores a copy, which lasts until the midnight (UTC) at least a day later, as S3 counts it.
+//! Keeping it longer costs its storage until it expires or the object moves; the request is left out.
 //! An object that is deleted or replaced pays the rest of its minimum stay. One that outlives the log
 //! does not: whether it will ever have to is not known.
 
@@ -14,6 +15,7 @@ use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::prices::{Book, Tier};
 
+use crate::logs::Renewal;
 use crate::objects::history::{Life, Read};
 
 /// The object is in `tier` from `at_s` on.
@@ -21,6 +23,19 @@ use crate::objects::history::{Life, Read};
 pub struct TierStep {
     pub at_s: u64,
     pub tier: usize,
+}
+
+/// All that is done with a version. Both lists are in time order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Itinerary {
+    pub steps: Vec<TierStep>,
+    pub renewals: Vec<Renewal>,
+}
+
+impl From<Vec<TierStep>> for Itinerary {
+    fn from(steps: Vec<TierStep>) -> Self {
+        Self { steps, renewals: Vec::new() }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +54,8 @@ pub trait Meter {
     fn charge_once(&mut self, kind: ChargeKind, tier: usize, at_s: u64, amount: ExactAmount);
     /// A charge of `tick` for each tick of a period, which is in seconds.
     fn charge_rent(&mut self, kind: ChargeKind, tier: usize, time: Range<u64>, tick: ExactAmount);
+    /// Comes with the charges of each restore.
+    fn count_restore(&mut self, tier: usize, at_s: u64);
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -78,14 +95,14 @@ pub fn is_colder(from: &Tier, to: &Tier) -> bool {
     to.storage < from.storage || least(to) < least(from)
 }
 
-/// Charges a version that a worker moves, as [`charge_moves`] does.
+/// Charges a version that a worker moves and never renews, as [`charge_moves`] does.
 pub fn charge(
     prices: Prices<'_>,
     life: &Life,
     steps: &[TierStep],
     meter: &mut impl Meter,
 ) -> ExactAmount {
-    charge_moves(Mover::Worker, prices, life, steps, meter)
+    charge_moves(Mover::Worker, prices, life, &steps.to_vec().into(), meter)
 }
 
 /// Charges a version. New ones start in the tier of the first step, others where they are today.
@@ -94,10 +111,10 @@ pub fn charge_moves(
     mover: Mover,
     prices: Prices<'_>,
     life: &Life,
-    steps: &[TierStep],
+    itinerary: &Itinerary,
     meter: &mut impl Meter,
 ) -> ExactAmount {
-    charge_from(life.present.unwrap_or(prices.book.hot), mover, prices, life, steps, meter)
+    charge_from(life.present.unwrap_or(prices.book.hot), mover, prices, life, itinerary, meter)
 }
 
 /// Charges a version as if it had been in the tier `start` before. A step before its beginning is not
@@ -107,10 +124,10 @@ pub fn charge_from(
     mover: Mover,
     prices: Prices<'_>,
     life: &Life,
-    steps: &[TierStep],
+    itinerary: &Itinerary,
     meter: &mut impl Meter,
 ) -> ExactAmount {
-    let mut steps = steps.iter().copied().peekable();
+    let mut steps = itinerary.steps.iter().copied().peekable();
     let mut state = match life.is_new {
         true => {
             let tier = steps.next().map_or(prices.book.hot, |step| step.tier);
@@ -123,14 +140,23 @@ pub fn charge_from(
         }
     };
     state.mover = mover;
-    for read in &life.reads {
-        while let Some(step) = steps.next_if(|step| step.at_s <= read.at_s) {
-            state.move_to(prices, step, meter);
+    let mut renewals = itinerary.renewals.iter().copied().peekable();
+    for read in life.reads.iter().map(Some).chain([None]) {
+        let until_s = read.map_or(u64::MAX, |read| read.at_s);
+        loop {
+            // Within a second, a move comes before a renewal, and both before a read.
+            let renews_s = renewals.peek().map_or(until_s, |next| next.at_s.min(until_s));
+            if let Some(step) = steps.next_if(|step| step.at_s <= renews_s) {
+                state.move_to(prices, step, meter);
+            } else if let Some(renewal) = renewals.next_if(|next| next.at_s <= until_s) {
+                state.renew(prices, renewal, meter);
+            } else {
+                break;
+            }
         }
-        state.serve_read(prices, *read, meter);
-    }
-    for step in steps {
-        state.move_to(prices, step, meter);
+        if let Some(read) = read {
+            state.serve_read(prices, *read, meter);
+        }
     }
     state.end(prices, meter);
     state.owed(prices)
@@ -148,6 +174,8 @@ pub struct TierState {
     pub idle_since_s: u64,
     /// When the restored copy expires.
     pub readable_until_s: u64,
+    /// Until when its restore has paid for that copy.
+    copy_paid_until_s: u64,
     size_bytes: u64,
     /// When the version ends, or the log does.
     until_s: u64,
@@ -164,6 +192,7 @@ impl TierState {
             bound_until_s: 0,
             idle_since_s: life.idle_since_s,
             readable_until_s: 0,
+            copy_paid_until_s: 0,
             size_bytes: life.size_bytes,
             until_s: life.until_s,
             has_ended: life.has_ended,
@@ -217,16 +246,31 @@ impl TierState {
     pub fn serve_read(&mut self, prices: Prices<'_>, read: Read, meter: &mut impl Meter) {
         self.advance_to(prices, read.at_s, meter);
         let card = &prices.cards[self.tier];
-        if card.restore.is_some() && self.readable_until_s <= read.at_s {
-            self.charge_restore(prices, meter);
-            self.readable_until_s = readable_until(read.at_s);
-        }
+        self.make_readable(prices, meter);
         let requests = card.get.times(i128::from(read.requests));
         meter.charge_once(ChargeKind::Requests, self.tier, read.at_s, requests);
         meter.charge_once(ChargeKind::Retrieval, self.tier, read.at_s, card.retrieval(read.bytes));
         let sent = prices.egress_byte.times(i128::from(read.bytes));
         meter.charge_once(ChargeKind::Egress, self.tier, read.at_s, sent);
         self.idle_since_s = read.at_s;
+    }
+
+    pub fn renew(&mut self, prices: Prices<'_>, renewal: Renewal, meter: &mut impl Meter) {
+        if prices.cards[self.tier].restore.is_some() {
+            self.advance_to(prices, renewal.at_s, meter);
+            self.make_readable(prices, meter);
+            self.readable_until_s = self.readable_until_s.max(renewal.until_s);
+        }
+    }
+
+    /// Restores an archived object that has no copy.
+    fn make_readable(&mut self, prices: Prices<'_>, meter: &mut impl Meter) {
+        let now_s = self.charged_until_s;
+        if prices.cards[self.tier].restore.is_some() && self.readable_until_s <= now_s {
+            self.charge_restore(prices, meter);
+            self.readable_until_s = readable_until(now_s);
+            self.copy_paid_until_s = self.readable_until_s;
+        }
     }
 
     pub fn end(&mut self, prices: Prices<'_>, meter: &mut impl Meter) {
@@ -251,6 +295,10 @@ impl TierState {
         if from_s < to_s && card.monitoring > ExactAmount::ZERO {
             meter.charge_rent(ChargeKind::Monitoring, self.tier, from_s..to_s, card.monitoring);
         }
+        let renewed = from_s.max(self.copy_paid_until_s)..to_s.min(self.readable_until_s);
+        if let Some(restore) = card.restore.as_ref().filter(|_| !renewed.is_empty()) {
+            meter.charge_rent(ChargeKind::RestoreCopy, self.tier, renewed, restore.copy);
+        }
         self.charged_until_s = to_s;
     }
 
@@ -259,6 +307,7 @@ impl TierState {
         let (tier, at_s) = (self.tier, self.charged_until_s);
         if let Some(restore) = &prices.cards[tier].restore {
             meter.charge_once(ChargeKind::Retrieval, tier, at_s, restore.retrieval);
+            meter.count_restore(tier, at_s);
             let kept = at_s..readable_until(at_s).min(self.until_s);
             meter.charge_rent(ChargeKind::RestoreCopy, tier, kept, restore.copy);
         }
@@ -291,6 +340,12 @@ pub fn restore_cost(prices: Prices<'_>, life: &Life, tier: usize, at_s: u64) -> 
     })
 }
 
+/// The cost of keeping a restored copy for some more time.
+pub fn renewal_cost(prices: Prices<'_>, life: &Life, tier: usize, time: Range<u64>) -> ExactAmount {
+    let ticks = prices.ticks.between(time.start, time.end.min(life.until_s));
+    prices.cards[tier].restore.map_or(ExactAmount::ZERO, |restore| restore.copy.times(ticks))
+}
+
 /// When the copy expires that serves a read. One that still exists is used again.
 pub fn readable_after(readable_until_s: u64, at_s: u64) -> u64 {
     if readable_until_s > at_s { readable_until_s } else { readable_until(at_s) }
@@ -315,4 +370,6 @@ impl Meter for Total<'_> {
     fn charge_rent(&mut self, _: ChargeKind, _: usize, time: Range<u64>, tick: ExactAmount) {
         self.amount += tick.times(self.ticks.between(time.start, time.end));
     }
+
+    fn count_restore(&mut self, _tier: usize, _at_s: u64) {}
 }

@@ -11,7 +11,7 @@ use crate::bill::calibration::Calibration;
 use crate::bill::decisions::{Decision, DecisionBatch, DecisionLog};
 use crate::bill::ledger::Ledger;
 use crate::bill::present::{Course, Present};
-use crate::bill::pricing::{Mover, Prices, TierStep, Total, charge_from, charge_moves};
+use crate::bill::pricing::{Itinerary, Mover, Prices, TierStep, Total, charge_from, charge_moves};
 use crate::error::Error;
 use crate::guard::event_log::EventLog;
 use crate::guard::replay::ReplayConfig;
@@ -124,8 +124,12 @@ impl<'a> Simulation<'a> {
         let mut share = share.objects();
         while let Some(object_accesses) = share.next_object()? {
             let mut lives = history::lives(self.log, self.window.until_s, object_accesses)?;
-            courses.push(self.present.place(&mut lives, self.window.from_s));
             let number = object_accesses[0].object;
+            courses.push(self.present.place(
+                &self.log.facts(number),
+                &mut lives,
+                self.window.from_s,
+            ));
             let object = Object::new((number, self.log.names.key(number)), lives, self.window);
             points += object.subjects.iter().map(|subject| subject.points.len() + 1).sum::<usize>();
             objects.push(object);
@@ -195,31 +199,32 @@ impl<'a> Simulation<'a> {
                 }
             };
             let of_life = (subject, bucket);
-            let steps =
-                policies::steps(policy, prices, self.allowed, of_life, forecasts, &mut decided);
+            let itinerary =
+                policies::itinerary(policy, prices, self.allowed, of_life, forecasts, &mut decided);
             let ledger = result.ledgers[index].for_bucket(bucket);
-            let owed = charge_moves(policy.mover(), prices, life, &steps, ledger);
+            let owed = charge_moves(policy.mover(), prices, life, &itinerary, ledger);
             ledger.owe(owed);
-            self.record(index, life, &steps, batch);
-            provided.extend((policy.mover() == Mover::Provider).then_some(steps));
+            self.record(index, life, &itinerary, batch);
+            provided.extend((policy.mover() == Mover::Provider).then_some(itinerary));
         }
         let key = self.log.names.key(life.object);
         for (place, (_, rules)) in self.provided.iter().enumerate() {
-            let steps = rules
-                .as_ref()
-                .map_or_else(|| course.steps(life), |rules| rules.steps(self.book, life, key));
+            let itinerary = rules.as_ref().map_or_else(
+                || course.itinerary(life),
+                |rules| rules.steps(self.book, life, key).into(),
+            );
             let index = self.policies.len() + place;
             let ledger = result.ledgers[index].for_bucket(bucket);
-            let owed = charge_moves(Mover::Provider, prices, life, &steps, ledger);
+            let owed = charge_moves(Mover::Provider, prices, life, &itinerary, ledger);
             ledger.owe(owed);
-            self.record(index, life, &steps, batch);
-            provided.push(steps);
+            self.record(index, life, &itinerary, batch);
+            provided.push(itinerary);
         }
         // A provider takes an object out of a colder tier without reading it.
         let at_once = |tier: &usize| Lifecycle::of_all(vec![Transition { days: 0, tier: *tier }]);
         let colder = self.allowed.iter().filter(|_| life.present.is_some()).map(at_once);
-        provided.extend(colder.map(|rules| rules.steps(self.book, life, key)));
-        provided.push(course.steps(life));
+        provided.extend(colder.map(|rules| rules.steps(self.book, life, key).into()));
+        provided.push(course.itinerary(life));
         self.simulate_references(prices, life, &provided, (result, batch));
     }
 
@@ -229,41 +234,41 @@ impl<'a> Simulation<'a> {
         &self,
         prices: Prices<'_>,
         life: &Life,
-        provided: &[Vec<TierStep>],
+        provided: &[Itinerary],
         (result, batch): (&mut ShareResult<'a>, &mut DecisionBatch),
     ) {
         let (bucket, count) = (self.log.names.bucket_of(life.object), self.names().count());
         let [.., today, optimum, all_hot] = &mut result.ledgers[..] else { return };
-        if let Some(steps) = provided.last() {
-            charge_moves(self.mover, prices, life, steps, today.for_bucket(bucket));
+        if let Some(itinerary) = provided.last() {
+            charge_moves(self.mover, prices, life, itinerary, today.for_bucket(bucket));
         }
-        let (best, cost) = optimum::steps(prices, self.allowed, life);
+        let (best, cost) = optimum::itinerary(prices, self.allowed, life);
         let mut least = (cost, &best, Mover::Worker);
         let without_egress = Prices { egress_byte: ExactAmount::ZERO, ..prices };
         // Where nothing moves an object out of the hot tier, the optimum has considered that already.
-        let elsewhere = |steps: &&Vec<TierStep>| {
-            life.present.is_some() || steps.iter().any(|step| step.tier != self.book.hot)
+        let elsewhere = |itinerary: &&Itinerary| {
+            life.present.is_some() || itinerary.steps.iter().any(|step| step.tier != self.book.hot)
         };
-        for steps in provided.iter().filter(elsewhere) {
+        for itinerary in provided.iter().filter(elsewhere) {
             let mut total = Total { ticks: self.ticks, amount: ExactAmount::ZERO };
-            charge_moves(Mover::Provider, without_egress, life, steps, &mut total);
+            charge_moves(Mover::Provider, without_egress, life, itinerary, &mut total);
             if total.amount < least.0 {
-                least = (total.amount, steps, Mover::Provider);
+                least = (total.amount, itinerary, Mover::Provider);
             }
         }
-        let (_, steps, mover) = least;
-        charge_moves(mover, prices, life, steps, optimum.for_bucket(bucket));
-        self.record(count + usize::from(self.is_guarded), life, steps, batch);
+        let (_, itinerary, mover) = least;
+        charge_moves(mover, prices, life, itinerary, optimum.for_bucket(bucket));
+        self.record(count + usize::from(self.is_guarded), life, itinerary, batch);
         let all_hot = all_hot.for_bucket(bucket);
-        charge_from(self.book.hot, Mover::Worker, prices, life, &[], all_hot);
+        charge_from(self.book.hot, Mover::Worker, prices, life, &Itinerary::default(), all_hot);
     }
 
-    fn record(&self, policy: usize, life: &Life, steps: &[TierStep], batch: &mut DecisionBatch) {
+    fn record(&self, policy: usize, life: &Life, itinerary: &Itinerary, batch: &mut DecisionBatch) {
         if !self.decision_log.keep.decisions {
             return;
         }
         let mut from = (!life.is_new).then(|| life.present.unwrap_or(self.book.hot));
-        for step in steps.iter().filter(|step| step.at_s >= life.from_s) {
+        for step in itinerary.steps.iter().filter(|step| step.at_s >= life.from_s) {
             batch.decisions.push(Decision { object: life.object, policy, from, step: *step });
             from = Some(step.tier);
         }

@@ -19,7 +19,8 @@ use crate::live::proposals::Stake;
 use crate::objects::hazards::Forecast;
 use crate::objects::history::Read;
 use crate::objects::points::end_of_day;
-use crate::policies::policy::{ObjectView, ReadTotals};
+use crate::policies::learned::Learned;
+use crate::policies::policy::{ObjectView, Policy, ReadTotals};
 
 #[derive(Clone, Copy)]
 pub struct ReplayConfig<'a> {
@@ -94,8 +95,7 @@ impl<'a> BucketReplay<'a> {
             }
             EventKind::Point { idle_since_s, forecast } => {
                 self.charge(object, Happening::Rest(at_s));
-                let stake = self.stake(object, idle_since_s, forecast.as_deref())?;
-                self.planned.extend(stake.map(|stake| (object, stake)));
+                self.plan(object, idle_since_s, forecast.as_deref())?;
             }
             EventKind::End => self.charge(object, Happening::End),
         }
@@ -148,21 +148,22 @@ impl<'a> BucketReplay<'a> {
                 self.ledger.owe(tracked.state.owed(prices));
                 self.objects.remove(&object);
             }
-            Happening::Rest(_) | Happening::Read(_) | Happening::Move(_) => {
+            Happening::Rest(_) | Happening::Read(_) | Happening::Move(_) | Happening::Renew(_) => {
                 self.saving_rent += tracked.saving_rent(prices)
             }
         }
     }
 
-    fn stake(
-        &self,
+    /// Plans the move of an object, or renews its restored copy.
+    fn plan(
+        &mut self,
         object: u32,
         idle_since_s: u64,
         forecast: Option<&Forecast>,
-    ) -> Result<Option<Stake>, Error> {
-        let Some(tracked) = self.objects.get(&object) else { return Ok(None) };
+    ) -> Result<(), Error> {
+        let Some(tracked) = self.objects.get(&object) else { return Ok(()) };
         let cards = self.config.book.cards(tracked.start.size_bytes);
-        Stake::of(ObjectView {
+        let view = ObjectView {
             prices: self.config.prices(&cards),
             allowed: self.config.allowed,
             object,
@@ -179,7 +180,13 @@ impl<'a> BucketReplay<'a> {
             // Only simple policies use them.
             reads_there: ReadTotals::default(),
             forecast,
-        })
+        };
+        if let Some(stake) = Stake::of(view)? {
+            self.planned.insert(object, stake);
+        } else if let Some(renewal) = Learned.renewal(view) {
+            self.charge(object, Happening::Renew(renewal));
+        }
+        Ok(())
     }
 
     /// Makes the planned moves that there is room for. One that risks too much leaves it to later ones.

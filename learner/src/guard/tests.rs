@@ -9,12 +9,13 @@ use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::{Book, books};
 
+use crate::advice::Advice;
 use crate::bill::report::Report;
 use crate::bill::simulate::{Options, Outcome};
 use crate::error::Error;
 use crate::guard::event_log::{Event, EventKind, EventLog};
 use crate::logs::Log;
-use crate::objects::forecasts::{Forecaster, Object};
+use crate::objects::forecasts::{Forecaster, Object, Subject};
 use crate::objects::hazards::{CERTAIN, Forecast, Hazards, SPANS};
 use crate::objects::history::{Life, Read, Window};
 use crate::tests::{forecast, read, read_text};
@@ -193,6 +194,58 @@ fn the_budget_alone_keeps_guarded_from_what_is_learned() {
         (bills(0), bills(1_000_000_000), bills(1 << 50));
     assert_eq!((none, all), (stay, learned));
     assert!(learned < some && some < stay, "{learned} {some} {stay}");
+}
+
+/// Knows when the next read comes, and takes it for the last one.
+struct Foresight;
+
+impl Forecaster for Foresight {
+    fn forecasts(&self, objects: &[Object]) -> Result<Vec<Vec<Option<Forecast>>>, Error> {
+        let of_subject = |object: &Object, subject: &Subject| {
+            let life = &object.lives[subject.place];
+            let moments = subject.moments(life).into_iter().map(|moment| {
+                let after_s = life.reads.get(moment.reads).map(|read| read.at_s - moment.at_s);
+                let read = Hazards::certain(after_s.map(|after_s| after_s as f64 / DAY_S as f64));
+                Some(Forecast { read, requests_q8: 256, sent_q8: 256, ..Forecast::default() })
+            });
+            moments.collect()
+        };
+        let subjects = objects
+            .iter()
+            .flat_map(|object| object.subjects.iter().map(move |subject| (object, subject)));
+        Ok(subjects.map(|(object, subject)| of_subject(object, subject)).collect())
+    }
+}
+
+/// Four reads within two weeks, of an object that rests for a year before and after.
+#[test]
+fn a_burst_of_reads_in_an_archive_costs_one_restore() {
+    let line = |day: u64| format!("{},b,old,GET,900000000,\n", START_S + day * DAY_S + 60);
+    let end = format!("{},b,last,PUT,1,\n", START_S + 800 * DAY_S);
+    let log = read(&([0, 400, 404, 408, 412].map(line).concat() + &end));
+    let options = Options { budget: Some(NanoUsd(1 << 50)), ..Options::default() };
+    let mut book = books::builtin();
+    book.tiers.retain(|tier| ["STANDARD", "DEEP_ARCHIVE"].contains(&tier.name.as_str()));
+    let report = forecast(&log, &book, &options, &Foresight).report;
+    let (guarded, learned) = (&report.policies["guarded"], &report.policies["learned"]);
+    for bill in [guarded, learned, &report.optimum] {
+        assert_eq!((bill.restores, bill.transitions), (1, 1), "{bill:?}");
+    }
+    assert_eq!(guarded.by_kind, learned.by_kind);
+    // The slowest restore costs $0.0025 for a gigabyte, and the usual one $0.02.
+    let cheaper = 17_500_000 * 900_000_000 / (1 << 30);
+    assert!(
+        (cheaper..cheaper + 100_000).contains(&guarded.slow_restores_saving_nanousd),
+        "{guarded:?}"
+    );
+
+    let mut advice = Advice::of_log(&log, &book, &options).unwrap();
+    advice.add_cluster(&report);
+    let action = advice.actions.iter().find(|action| action.needs_vaultaire).unwrap();
+    assert!(
+        action.commands[0].starts_with("vaultaire bucket tiering b --live --risk "),
+        "{action:?}"
+    );
 }
 
 /// The budget does not cover all objects at once, but the storage saved by the first ones makes

@@ -8,6 +8,7 @@ use vaultaire_proto::prices::exact::ExactAmount;
 use crate::bill::ledger::Ledger;
 use crate::bill::pricing::{ChargeKind, Meter, Prices, TierState, TierStep, Total};
 use crate::guard::event_log::LifeStart;
+use crate::logs::Renewal;
 use crate::objects::history::Read;
 
 #[derive(Clone, Copy, Debug)]
@@ -16,6 +17,7 @@ pub enum Happening {
     Rest(u64),
     Read(Read),
     Move(TierStep),
+    Renew(Renewal),
     End,
 }
 
@@ -80,6 +82,10 @@ impl TrackedObject {
                 self.twin.advance_to(prices, step.at_s, &mut unmoved);
                 self.entered_s = step.at_s;
             }
+            Happening::Renew(renewal) => {
+                self.state.renew(prices, renewal, &mut paid);
+                self.twin.advance_to(prices, renewal.at_s, &mut unmoved);
+            }
             Happening::End => {
                 self.state.end(prices, &mut paid);
                 self.twin.end(prices, &mut unmoved);
@@ -99,7 +105,11 @@ impl TrackedObject {
         let idle_s = self.state.charged_until_s.saturating_sub(self.state.idle_since_s);
         let reached = card.phases.iter().rfind(|phase| phase.idle_s <= idle_s);
         let least = home.phases.last().map_or(ExactAmount::ZERO, |phase| phase.storage);
+        let is_copied = self.state.readable_until_s > self.state.charged_until_s;
+        let copy =
+            card.restore.filter(|_| is_copied).map_or(ExactAmount::ZERO, |restore| restore.copy);
         least + home.monitoring
+            - copy
             - reached.map_or(card.storage(), |phase| phase.storage)
             - card.monitoring
     }
@@ -109,6 +119,10 @@ impl Meter for Booked<'_, '_> {
     fn charge_once(&mut self, kind: ChargeKind, tier: usize, at_s: u64, amount: ExactAmount) {
         self.0.charge_once(kind, tier, at_s, amount);
         self.1.charge_once(kind, tier, at_s, amount);
+    }
+
+    fn count_restore(&mut self, tier: usize, at_s: u64) {
+        self.0.count_restore(tier, at_s);
     }
 
     fn charge_rent(&mut self, kind: ChargeKind, tier: usize, time: Range<u64>, tick: ExactAmount) {

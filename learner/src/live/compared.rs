@@ -8,7 +8,7 @@ use std::collections::btree_map::Entry;
 use vaultaire_proto::prices::Book;
 
 use crate::bill::ledger::Ledger;
-use crate::bill::pricing::{Prices, charge};
+use crate::bill::pricing::{Mover, Prices, charge_moves};
 use crate::error::Error;
 use crate::lifecycle;
 use crate::live::day::{BucketRules, Day};
@@ -75,11 +75,24 @@ impl<'a> Rules<'a> {
         let rules =
             self.of_tiers.get(&(allowed, &of_bucket.terms)).into_iter().flatten().map(|policy| {
                 let policy = policy.as_ref();
-                policies::steps(policy, prices, allowed, (&subject, bucket), &[], &mut |_, _| {})
+                policies::itinerary(
+                    policy,
+                    prices,
+                    allowed,
+                    (&subject, bucket),
+                    &[],
+                    &mut |_, _| {},
+                )
             });
-        let least = std::iter::once_with(|| optimum::steps(prices, allowed, &subject.life).0);
-        for (steps, ledger) in rules.chain(least).zip(ledgers) {
-            charge(prices, &subject.life, &steps, ledger.for_bucket(bucket));
+        let least = std::iter::once_with(|| optimum::itinerary(prices, allowed, &subject.life).0);
+        for (itinerary, ledger) in rules.chain(least).zip(ledgers) {
+            charge_moves(
+                Mover::Worker,
+                prices,
+                &subject.life,
+                &itinerary,
+                ledger.for_bucket(bucket),
+            );
         }
     }
 }

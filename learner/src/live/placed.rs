@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{self, ChargeKind, Meter, Prices, TierStep};
+use crate::bill::pricing::{self, ChargeKind, Itinerary, Meter, Mover, Prices, TierStep};
+use crate::logs::Renewal;
 use crate::objects::history::{Life, Window};
 
 /// The present tier of an object.
@@ -35,7 +36,12 @@ pub fn during<'a>(placed: &'a [TierStep], lives: &[Life], version: usize) -> &'a
 }
 
 /// The present tier of the last version, which may have moved since the log ended.
-pub fn now(prices: Prices<'_>, placed: &[TierStep], lives: &[Life], version: usize) -> Place {
+pub fn now(
+    prices: Prices<'_>,
+    (placed, renewals): (&[TierStep], &[Renewal]),
+    lives: &[Life],
+    version: usize,
+) -> Place {
     let life = &lives[version];
     let put = TierStep { at_s: life.from_s, tier: prices.book.hot };
     let last = since(placed, lives, version).last().copied();
@@ -44,9 +50,16 @@ pub fn now(prices: Prices<'_>, placed: &[TierStep], lives: &[Life], version: usi
     let is_bound = last.is_some() || life.is_new;
     let stay_min_s = if is_bound { prices.cards[tier].stay_min_s } else { 0 };
     let since = life.reads.partition_point(|read| read.at_s < at_s);
-    let reads = life.reads[since..].iter().filter(|_| prices.cards[tier].restore.is_some());
-    let readable_until_s =
-        reads.fold(0, |until_s, read| pricing::readable_after(until_s, read.at_s));
+    let mut requests = Vec::new();
+    if prices.cards[tier].restore.is_some() {
+        requests
+            .extend(life.reads[since..].iter().map(|read| Renewal { at_s: read.at_s, until_s: 0 }));
+        requests.extend(renewals.iter().filter(|renewal| renewal.at_s >= at_s));
+        requests.sort_unstable();
+    }
+    let readable_until_s = requests.iter().fold(0, |until_s, request| {
+        pricing::readable_after(until_s, request.at_s).max(request.until_s)
+    });
     Place { tier, entered_s: at_s, bound_until_s: at_s + stay_min_s, readable_until_s }
 }
 
@@ -56,12 +69,13 @@ pub fn now(prices: Prices<'_>, placed: &[TierStep], lives: &[Life], version: usi
 pub fn charge(
     prices: Prices<'_>,
     life: &Life,
-    moves: &[TierStep],
+    (moves, renewals): (&[TierStep], &[Renewal]),
     (window, meter): (Window, &mut impl Meter),
 ) -> ExactAmount {
     let put = life.is_new.then_some(TierStep { at_s: life.from_s, tier: prices.book.hot });
-    let steps: Vec<TierStep> = put.into_iter().chain(moves.iter().copied()).collect();
-    pricing::charge(prices, life, &steps, &mut Billed { window, meter })
+    let steps = put.into_iter().chain(moves.iter().copied()).collect();
+    let itinerary = Itinerary { steps, renewals: renewals.to_vec() };
+    pricing::charge_moves(Mover::Worker, prices, life, &itinerary, &mut Billed { window, meter })
 }
 
 /// Passes on only charges within a window.
@@ -74,6 +88,12 @@ impl<M: Meter> Meter for Billed<'_, M> {
     fn charge_once(&mut self, kind: ChargeKind, tier: usize, at_s: u64, amount: ExactAmount) {
         if at_s >= self.window.from_s {
             self.meter.charge_once(kind, tier, at_s, amount);
+        }
+    }
+
+    fn count_restore(&mut self, tier: usize, at_s: u64) {
+        if at_s >= self.window.from_s {
+            self.meter.count_restore(tier, at_s);
         }
     }
 
@@ -107,11 +127,14 @@ mod tests {
         let archive = book.tier("DEEP_ARCHIVE").unwrap();
         let reads =
             [2, 5, 6, 7].map(|day| Read { at_s: day * DAY_S + DAY_S / 2, bytes: 1, requests: 1 });
-        let readable_until = |moved: u64, reads: &[Read]| {
+        let renewed_until = |moved: u64, reads: &[Read], renewals: &[Renewal]| {
             let life = Life::lasting(1 << 30, (0, 20 * DAY_S), reads.to_vec());
             let placed = [TierStep { at_s: moved * DAY_S, tier: archive }];
-            now(prices, &placed, &[life], 0).readable_until_s / DAY_S
+            now(prices, (&placed, renewals), &[life], 0).readable_until_s / DAY_S
         };
+        let readable_until = |moved, reads| renewed_until(moved, reads, &[]);
+        let renewal = [Renewal { at_s: 6 * DAY_S, until_s: 13 * DAY_S }];
+        assert_eq!([3, 8].map(|moved| renewed_until(moved, &reads, &renewal)), [13, 0]);
         assert_eq!(readable_until(3, &reads[..1]), 0);
         assert_eq!(readable_until(3, &reads[..2]), 7);
         assert_eq!(readable_until(3, &reads[..3]), 7);

@@ -74,6 +74,7 @@ pub struct Proposal {
     allowed: Vec<usize>,
     seat: Option<Seat>,
     forecast: Forecast,
+    renews: bool,
 }
 
 impl Proposal {
@@ -82,7 +83,7 @@ impl Proposal {
         let Some(Stake { to, saves, risk }) = Stake::of(view)? else { return Ok(None) };
         let allowed = learned::allowed(view);
         let Some(situation) = learned::situation(view, &allowed) else { return Ok(None) };
-        let (seat, forecast) = (situation.seat, *situation.forecast);
+        let (seat, forecast, renews) = (situation.seat, *situation.forecast, situation.renews);
         Ok(Some(Self {
             object: view.object,
             bucket: names.bucket(view.object).to_owned(),
@@ -97,6 +98,7 @@ impl Proposal {
             allowed,
             seat,
             forecast,
+            renews,
         }))
     }
 
@@ -111,6 +113,7 @@ impl Proposal {
             size_bytes: self.size_bytes,
             seat: self.seat,
             forecast: &self.forecast,
+            renews: self.renews,
         };
         Record::new(subject, book, &situation, &plan(&situation))
     }

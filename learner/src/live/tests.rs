@@ -23,7 +23,7 @@ use crate::live::proposals::{Proposal, affordable};
 use crate::live::quote::quotes;
 use crate::live::savings::Savings;
 use crate::live::terms::Terms;
-use crate::logs::access::Operation;
+use crate::logs::access::{Access, Operation};
 use crate::logs::{Log, csv};
 use crate::model::features::COUNT;
 use crate::model::grid::STEP_S;
@@ -151,7 +151,8 @@ fn recorded(decisions: &[Decision], policy: usize) -> BTreeMap<u32, Vec<TierStep
 /// `learned` also chooses a tier for new objects, while a cluster puts them all into the hot one.
 /// So objects with a version that was put elsewhere are left out here, and so are those whose PUT
 /// is not in the log: `simulate` moves them before their first access, while a cluster always knows
-/// its objects. All others must make the same moves from the same forecasts, at the midnights at
+/// its objects. So are those that are read in an archive, as `simulate` does not tell its renewals.
+/// All others must make the same moves from the same forecasts, at the midnights at
 /// which `simulate` knows as much as a cluster: it updates its statistics every ten days.
 #[test]
 fn a_log_that_goes_on_moves_what_simulate_moves() {
@@ -179,7 +180,17 @@ fn compare(text: &str, (book, allowed): (&Book, &[usize]), from_s: u64) -> usize
     let accesses = whole.accesses.to_vec();
     let firsts = accesses.chunk_by(|one, next| one.object == next.object).map(|of_one| of_one[0]);
     let unwritten = firsts.filter(|first| first.operation != Operation::Put);
-    let left_out = put_elsewhere.map(|made| made.object).chain(unwritten.map(|first| first.object));
+    let is_restored = |read: &&Access| {
+        let moves = recorded.get(&read.object).into_iter().flatten();
+        let last = moves.take_while(|step| step.at_s <= read.at_s()).last();
+        last.is_some_and(|step| book.tiers[step.tier].restore.is_some())
+    };
+    let restored =
+        accesses.iter().filter(|access| access.operation == Operation::Get).filter(is_restored);
+    let left_out = put_elsewhere
+        .map(|made| made.object)
+        .chain(restored.map(|read| read.object))
+        .chain(unwritten.map(|first| first.object));
     let left_out: BTreeSet<u32> = left_out.collect();
     let is_looked_at = |at_s: u64| at_s > from_s && (at_s - from_s).is_multiple_of(STEP_S);
     let moves = decisions.iter().filter(|made| is_looked_at(made.step.at_s)).filter_map(|made| {
@@ -299,6 +310,33 @@ fn a_bucket_moves_what_its_budget_has_room_for() {
     (back.to, back.risk) = (book.hot, 0);
     let both = vec![all.proposals[0].clone(), back.clone()];
     assert_eq!(affordable(both, &BTreeMap::from([(bucket.clone(), rules)])), [back]);
+}
+
+/// Restores are so dear here that any chance of a read is worth a copy.
+#[test]
+fn restored_copies_are_renewed_and_paid_for() {
+    let at = |day: u64| START_S + day * DAY_S;
+    let lines = [(0, "read", "PUT"), (0, "unread", "PUT"), (59, "read", "GET")];
+    let lines = lines
+        .map(|(day, key, operation)| format!("{},b,{key},{operation},{},\n", at(day) + 9, 1 << 30));
+    let (mut log, mut book) = (crate::tests::read(&lines.concat()), books::builtin());
+    let deep = book.tier("DEEP_ARCHIVE").unwrap();
+    book.tiers[deep].restore.as_mut().unwrap().retrieval.0 *= 10_000;
+    let placed =
+        (0..2).map(|object| (object, vec![TierStep { at_s: at(1), tier: deep }])).collect();
+    let buckets = rules(&log, &BucketRules { allowed: vec![deep], ..watched(&book) });
+    let [(0, renewal)] = planned(&day((&log, &book), &buckets, &placed, at(60))).renewals[..]
+    else {
+        panic!("only what was read has a copy");
+    };
+    let paid = |log: &Log| {
+        planned(&day((log, &book), &buckets, &placed, at(90))).savings.buckets["b"].paid
+    };
+    let without = paid(&log);
+    log.renewals.insert(0, vec![renewal]);
+    // The restore has paid until day 61, and March has 31 days.
+    let days = i64::try_from((renewal.until_s - at(61)) / DAY_S).unwrap();
+    assert!(days >= 2 && (paid(&log) - without).abs_diff(23_000_000 * days / 31) <= 1, "{days}");
 }
 
 /// A handmade log: one version was moved away, and another one was put over it.

@@ -56,6 +56,11 @@ impl Accesses {
         self.len
     }
 
+    /// How many objects have accesses.
+    pub fn objects(&self) -> u64 {
+        self.marks.objects
+    }
+
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }

@@ -1,5 +1,6 @@
 //! Builds a log from the accesses that the readers of each format find.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use vaultaire_proto::prices::calendar::DAY_S;
@@ -10,11 +11,12 @@ use crate::logs::accesses::AccessesBuilder;
 use crate::logs::classes::StorageClasses;
 use crate::logs::duplicates::{CopyFinder, IdentifiedAccess, RequestId};
 use crate::logs::inventory_stats::InventoryStats;
-use crate::logs::listings::{Listing, Listings};
+use crate::logs::listings::{Listing, Listings, SeenVersions};
 use crate::logs::names::{NameIndex, next_number};
 use crate::logs::read_options::{LogDialect, ReadLimits};
 use crate::logs::read_stats::ReadStats;
 use crate::logs::requests::{OtherRequests, ParsedRequest, RequestSorter};
+use crate::logs::unlogged::{self, Unlogged, UnloggedObject};
 use crate::logs::{Log, SIZE_MAX, Source, TIME_MAX_S};
 use crate::logs::{ranges, sizes, stored};
 use crate::spill::sorter::Sorter;
@@ -51,6 +53,9 @@ pub struct LogBuilder {
     times_s: Option<(u64, u64)>,
     request_times_s: Option<(u64, u64)>,
     listed: Vec<stored::ListedObject>,
+    unlogged: Sorter<UnloggedObject>,
+    listed_buckets: BTreeSet<u32>,
+    former: SeenVersions,
     /// How many buckets the log itself has. None: no inventory was begun.
     logged_buckets: Option<usize>,
     classes: StorageClasses,
@@ -74,6 +79,9 @@ impl LogBuilder {
             times_s: None,
             request_times_s: None,
             listed: Vec::new(),
+            unlogged: unlogged::sorter(bounds.in_memory_max),
+            listed_buckets: BTreeSet::new(),
+            former: SeenVersions::default(),
             logged_buckets: None,
             classes: StorageClasses::default(),
             sources: Vec::new(),
@@ -220,7 +228,7 @@ impl LogBuilder {
         }
         stats.is_of_1970 = last_s < DAY_S;
         if let Some(logged) = logged_buckets {
-            stats.inventory.count_buckets(&names, listed.iter().map(|one| one.object), logged);
+            stats.inventory.count_buckets(&names, &self.listed_buckets, logged);
         }
         let mut stored =
             stored::InventoryObjects::new(listed, &names, (first_s, last_s), &mut stats.inventory);
@@ -253,11 +261,25 @@ impl LogBuilder {
             builder.add_object(&accesses)?;
         }
         let accesses = builder.finish()?;
-        (stats.listed, stats.copies) = (stored.added, copies.copies);
-        if accesses.is_empty() {
+        let unlogged = Unlogged::new(self.unlogged, last_s, &mut stats.inventory)?;
+        (stats.listed, stats.copies) = (stored.added + unlogged.objects, copies.copies);
+        if accesses.is_empty() && unlogged.objects == 0 {
             return Err(Error::NoSizes { path, accesses: stats.sizeless });
         }
-        Ok(Log { names, accesses, classes, requests, vanished, first_s, last_s, stats, sources })
+        let renewals = BTreeMap::new();
+        Ok(Log {
+            names,
+            accesses,
+            unlogged,
+            classes,
+            renewals,
+            requests,
+            vanished,
+            first_s,
+            last_s,
+            stats,
+            sources,
+        })
     }
 }
 
@@ -275,20 +297,40 @@ impl Listings for LogBuilder {
 
     fn add_current(&mut self, listing: Listing<'_>) {
         let Listing { bucket, key, size_bytes, written_s, class, moved_s } = listing;
-        let object = self.index.object_number(bucket, key);
         let number = class.and_then(|name| self.classes.number(name));
         if let Some(name) = class.filter(|_| !self.classes.is_known(number)) {
             self.stats.unknown_classes += 1;
             self.stats.first_unknown_class.get_or_insert_with(|| excerpt(name));
         }
-        if let Some((at_s, name)) = moved_s.filter(|at_s| Some(*at_s) > written_s).zip(class) {
+        self.classes.written_last_s = self.classes.written_last_s.max(written_s.unwrap_or(0));
+        let moved_s = moved_s.filter(|at_s| Some(*at_s) > written_s);
+        let bucket_number = self.index.bucket_number(bucket);
+        self.listed_buckets.insert(bucket_number);
+        if self.bounds.spills_unlogged && !self.index.knows(bucket_number, key) {
+            let object = UnloggedObject {
+                bucket: bucket_number,
+                key: key.into(),
+                size_bytes,
+                written_s,
+                class: number,
+                moved_s,
+            };
+            if self.unkept.is_none() {
+                self.unkept = self.unlogged.push(object).err();
+            }
+            return;
+        }
+        if let Some((at_s, name)) = moved_s.zip(class) {
             self.classes.add_step(at_s, (bucket, key), name);
         }
-        self.classes.written_last_s = self.classes.written_last_s.max(written_s.unwrap_or(0));
+        let object = self.index.object_number(bucket, key);
         self.listed.push(stored::ListedObject { object, size_bytes, written_s, class: number });
     }
 
     fn add_former(&mut self, listing: Listing<'_>) {
+        if !self.former.is_new(listing, self.stats.inventory.tables) {
+            return;
+        }
         let number = listing.class.and_then(|name| self.classes.number(name));
         let name = self.classes.name(number).unwrap_or_default();
         self.stats.inventory.count_former(listing.size_bytes, name);

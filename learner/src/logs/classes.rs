@@ -77,6 +77,22 @@ impl StorageClasses {
         steps.filter_map(|step| Some((u64::from(step.at_s), self.name(step.class)?)))
     }
 
+    /// The same for an object that has no number.
+    pub(super) fn moves_by_name(&self, name: (&str, &str)) -> impl Iterator<Item = (u64, &str)> {
+        self.told(name)
+            .iter()
+            .filter_map(|step| Some((u64::from(step.at_s), self.name(step.class)?)))
+    }
+
+    fn told(&self, (bucket, key): (&str, &str)) -> &[ToldStep] {
+        if self.told.is_empty() {
+            return &[];
+        }
+        let name = hash(bucket, key);
+        let from = &self.told[self.told.partition_point(|step| step.name < name)..];
+        &from[..from.partition_point(|step| step.name == name)]
+    }
+
     /// Adds a change that the log tells.
     pub(super) fn add_step(&mut self, at_s: u64, (bucket, key): (&str, &str), name: &str) {
         let class = self.number(name);
@@ -91,17 +107,9 @@ impl StorageClasses {
 
     /// Finds the changes of the next object among those that were told.
     pub(super) fn add_object(&mut self, object: u32, name: (&str, &str)) {
-        if self.told.is_empty() {
-            return;
-        }
-        let name = hash(name.0, name.1);
-        let begin = self.told.partition_point(|step| step.name < name);
-        let told = self.told[begin..].iter().take_while(|step| step.name == name);
-        self.steps.extend(told.map(|step| ClassStep {
-            object,
-            at_s: step.at_s,
-            class: step.class,
-        }));
+        let step = |told: &ToldStep| ClassStep { object, at_s: told.at_s, class: told.class };
+        let steps: Vec<ClassStep> = self.told(name).iter().map(step).collect();
+        self.steps.extend(steps);
     }
 
     pub(super) fn is_known(&self, class: ClassNumber) -> bool {

@@ -1,6 +1,6 @@
 //! Counts what an inventory lists that is in no figure, and turns it into warnings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -82,18 +82,11 @@ impl InventoryStats {
         self.later_bytes = self.later_bytes.saturating_add(size_bytes);
     }
 
-    /// `objects` are those of the inventory. The first `logged` buckets are in the log too.
-    pub(super) fn count_buckets(
-        &mut self,
-        names: &Names,
-        objects: impl Iterator<Item = u32>,
-        logged: usize,
-    ) {
-        let mut is_listed = vec![false; names.buckets.len()];
-        objects.for_each(|object| is_listed[names.bucket_of(object) as usize] = true);
-        let count = |listed: &[bool]| listed.iter().filter(|listed| **listed).count() as u64;
-        self.buckets_in_log = count(&is_listed[..logged]);
-        self.buckets_elsewhere = count(&is_listed[logged..]);
+    /// `listed` are the buckets of the inventory. The first `logged` buckets are in the log too.
+    pub(super) fn count_buckets(&mut self, names: &Names, listed: &BTreeSet<u32>, logged: usize) {
+        self.buckets_in_log =
+            listed.iter().filter(|bucket| (**bucket as usize) < logged).count() as u64;
+        self.buckets_elsewhere = listed.len() as u64 - self.buckets_in_log;
         self.first_bucket_elsewhere = names.buckets.get(logged).cloned();
     }
 
@@ -117,7 +110,7 @@ impl InventoryStats {
         warnings.extend(self.notes.iter().map(|note| (*note).to_owned()));
         if self.untiered > 0 {
             warnings.push(format!(
-                "{} blobs ({}) are append or page blobs, which Azure moves to no other tier: nothing is saved on them unless they become block blobs",
+                "{} blobs ({}) are append or page blobs, which Azure moves to no other tier: they are in no figure unless the log names them",
                 self.untiered,
                 size(self.untiered_bytes.into())
             ));

@@ -45,6 +45,12 @@ impl NameIndex {
         fresh
     }
 
+    /// Whether an object has a number.
+    pub fn knows(&self, bucket: u32, key: &str) -> bool {
+        let newest = self.newest.get(&self.hashes.hash_one((bucket, key)));
+        newest.and_then(|newest| self.find_by_name(*newest, (bucket, key))).is_some()
+    }
+
     /// Finds a name among the objects with the same hash. There is hardly ever more than one.
     fn find_by_name(&self, newest: u32, name: (u32, &str)) -> Option<u32> {
         let mut object = newest;

@@ -18,10 +18,12 @@ pub struct ReadLimits {
     pub in_memory_max: usize,
     /// Accesses from this time on are left out.
     pub until_s: u64,
+    /// Objects that only an inventory names go to `Log::unlogged`, which nothing but the advice reads.
+    pub spills_unlogged: bool,
 }
 
 impl Default for ReadLimits {
     fn default() -> Self {
-        Self { in_memory_max: IN_MEMORY_MAX, until_s: u64::MAX }
+        Self { in_memory_max: IN_MEMORY_MAX, until_s: u64::MAX, spills_unlogged: false }
     }
 }

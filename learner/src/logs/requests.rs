@@ -19,6 +19,9 @@ const PARTS_WITHIN_S: u64 = 60;
 /// How many requests are sorted in memory.
 const IN_MEMORY_MAX: usize = 1 << 20;
 
+/// An upload counts as unfinished once so many later ones to its key are open.
+const OPEN_MAX: usize = 256;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RequestKind {
     List,
@@ -149,7 +152,12 @@ impl OpenUploads {
             (RequestKind::Part, _)
                 if request.bytes == 0 || self.ended.contains(&request.upload) => {}
             (RequestKind::Part, Some(place)) => self.parts[place].push(request),
-            (RequestKind::Part, None) => self.parts.push(vec![request]),
+            (RequestKind::Part, None) => {
+                if self.parts.len() >= OPEN_MAX {
+                    sums.add_open(&self.parts.remove(0));
+                }
+                self.parts.push(vec![request]);
+            }
             (RequestKind::Complete | RequestKind::Abort, place) => {
                 self.ended.extend((request.upload != 0).then_some(request.upload));
                 let parts = place.map(|place| self.parts.remove(place));
@@ -161,17 +169,17 @@ impl OpenUploads {
     }
 
     fn leave(self, sums: &mut OtherRequests) {
-        for parts in self.parts {
-            *sums
-                .open_uploads
-                .entry((parts[0].bucket, parts[0].at_s.next_multiple_of(DAY_S)))
-                .or_default() += 1;
-            sums.add_loose(&parts, None);
-        }
+        self.parts.iter().for_each(|parts| sums.add_open(parts));
     }
 }
 
 impl OtherRequests {
+    fn add_open(&mut self, parts: &[Request]) {
+        let begun = (parts[0].bucket, parts[0].at_s.next_multiple_of(DAY_S));
+        *self.open_uploads.entry(begun).or_default() += 1;
+        self.add_loose(parts, None);
+    }
+
     fn add_loose(&mut self, parts: &[Request], aborted_s: Option<u64>) {
         let rounded = |at_s: u64| at_s - at_s % PARTS_WITHIN_S;
         for part in parts {

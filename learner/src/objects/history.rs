@@ -6,6 +6,7 @@ use vaultaire_proto::prices::calendar::{DAY_S, Ticks};
 use crate::error::Error;
 use crate::logs::Log;
 use crate::logs::access::{Access, Operation};
+use crate::logs::unlogged::UnloggedObject;
 
 /// The longest time that is simulated.
 pub const DAYS_MAX: u64 = 36_525;
@@ -180,6 +181,18 @@ pub fn lives(log: &Log, until_s: u64, accesses: &[Access]) -> Result<Vec<Life>, 
     }
     lives.extend(open);
     Ok(lives)
+}
+
+/// The only version of an object that nothing but an inventory names. It has no number.
+pub fn unlogged_life(log: &Log, until_s: u64, object: &UnloggedObject) -> Life {
+    let written_s = object.written_s.unwrap_or(log.first_s);
+    Life {
+        object: u32::MAX,
+        seen_s: written_s.max(log.first_s),
+        is_new: written_s > log.first_s,
+        has_ended: false,
+        ..Life::lasting(object.size_bytes, (written_s, until_s), Vec::new())
+    }
 }
 
 /// A version whose PUT is not in the log existed when the log began. After a DELETE without a new

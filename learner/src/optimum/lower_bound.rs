@@ -10,7 +10,7 @@
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::pricing::{Prices, readable_until, restore_cost};
+use crate::bill::pricing::{Prices, readable_until, renewal_cost, restore_cost};
 use crate::objects::history::{Life, Read};
 use crate::objects::points::end_of_day;
 
@@ -90,7 +90,7 @@ impl<'a> LowerBounds<'a> {
         self.add_rent(gap, (gap.from_s, least.at_s), &mut least.by_tier);
         if let Some(index) = reads.checked_sub(1) {
             let (read, before) = (self.life.reads[index], EventGap::of(self.life, index));
-            self.add_read(read, read.at_s < before.readable_until_s, &mut least.by_tier);
+            self.add_read(read, before, &mut least.by_tier);
         }
         self.begin = least.by_tier;
     }
@@ -143,8 +143,7 @@ impl<'a> LowerBounds<'a> {
         let entered = entered.min();
         for tier in self.allowed.iter().copied() {
             let left = match &cards[tier].restore {
-                Some(_) if at_s < gap.readable_until_s => ExactAmount::ZERO,
-                Some(restore) => restore.retrieval,
+                Some(restore) => self.or_renewed(restore.retrieval, tier, gap, at_s),
                 None => cards[tier].retrieval(self.life.size_bytes),
             };
             by_tier[tier] =
@@ -163,11 +162,26 @@ impl<'a> LowerBounds<'a> {
         }
     }
 
-    fn add_read(&self, read: Read, is_copied: bool, by_tier: &mut [ExactAmount]) {
+    /// The cost of a restore, or of keeping the copy of the last read until then if that is less.
+    fn or_renewed(
+        &self,
+        restore: ExactAmount,
+        tier: usize,
+        gap: EventGap,
+        at_s: u64,
+    ) -> ExactAmount {
+        match gap.readable_until_s {
+            0 => restore,
+            until_s => restore.min(renewal_cost(self.prices, self.life, tier, until_s..at_s)),
+        }
+    }
+
+    fn add_read(&self, read: Read, before: EventGap, by_tier: &mut [ExactAmount]) {
         for tier in self.allowed.iter().copied() {
             let card = &self.prices.cards[tier];
-            if card.restore.is_some() && !is_copied {
-                by_tier[tier] += restore_cost(self.prices, self.life, tier, read.at_s);
+            if card.restore.is_some() {
+                let restore = restore_cost(self.prices, self.life, tier, read.at_s);
+                by_tier[tier] += self.or_renewed(restore, tier, before, read.at_s);
             }
             by_tier[tier] += card.get.times(i128::from(read.requests)) + card.retrieval(read.bytes);
         }

@@ -7,8 +7,7 @@ use vaultaire_proto::prices::calendar::Ticks;
 use vaultaire_proto::prices::{AutoTiering, Book, NativeStep, Restore, books};
 
 use super::*;
-use crate::bill::pricing::{Total, charge};
-use crate::objects::points::end_of_day;
+use crate::bill::pricing::{Mover, Total, charge_moves};
 
 /// How many midnights to combine, by the number of tiers: some thousand sequences.
 const MIDNIGHTS_MAX: [u64; 7] = [0, 0, 11, 7, 5, 4, 4];
@@ -55,16 +54,41 @@ fn small_book(stays: [u32; 4], steps: (u32, u32), rates: &[u64]) -> Book {
     book
 }
 
-/// The cheapest of all sequences, with a tier for each midnight.
-fn brute_force(prices: Prices<'_>, allowed: &[usize], life: &Life) -> (Vec<TierStep>, ExactAmount) {
+fn cost_of(prices: Prices<'_>, life: &Life, itinerary: &Itinerary) -> ExactAmount {
+    let mut total = Total { ticks: prices.ticks, amount: ExactAmount::ZERO };
+    charge_moves(Mover::Worker, prices, life, itinerary, &mut total);
+    total.amount
+}
+
+/// The renewals that can be of use: from a read in an archive to the next read or move.
+fn bridges(prices: Prices<'_>, life: &Life, steps: &[TierStep]) -> Vec<Renewal> {
+    let bridge = |(place, read): (usize, &Read)| {
+        let (before, after) = steps.split_at(steps.partition_point(|step| step.at_s <= read.at_s));
+        let tier = before.last().map(|step| step.tier).or(life.present)?;
+        prices.cards[tier].restore?;
+        let next = life.reads.get(place + 1).map(|next| next.at_s);
+        let next_s = next.into_iter().chain(after.first().map(|step| step.at_s)).min()?;
+        let renewal = Renewal { at_s: read.at_s, until_s: end_of_day(next_s) };
+        (renewal.until_s > end_of_day(read.at_s)).then_some(renewal)
+    };
+    life.reads.iter().enumerate().filter_map(bridge).collect()
+}
+
+/// The cheapest of all sequences, with a tier for each midnight and any of its renewals.
+fn brute_force(prices: Prices<'_>, allowed: &[usize], life: &Life) -> (Itinerary, ExactAmount) {
     let midnights: Vec<u64> =
         (end_of_day(life.from_s)..life.until_s).step_by(DAY_S as usize).collect();
-    let mut best = (Vec::new(), ExactAmount::TOO_LARGE);
+    let mut best = (Itinerary::default(), ExactAmount::TOO_LARGE);
     let mut try_all = |steps: &[TierStep]| {
-        let mut total = Total { ticks: prices.ticks, amount: ExactAmount::ZERO };
-        charge(prices, life, steps, &mut total);
-        if total.amount < best.1 {
-            best = (steps.to_vec(), total.amount);
+        let bridges = bridges(prices, life, steps);
+        for chosen in 0..1_u32 << bridges.len() {
+            let renewals = (0..bridges.len()).filter(|place| chosen >> place & 1 == 1);
+            let renewals = renewals.map(|place| bridges[place]).collect();
+            let itinerary = Itinerary { steps: steps.to_vec(), renewals };
+            let cost = cost_of(prices, life, &itinerary);
+            if cost < best.1 {
+                best = (itinerary, cost);
+            }
         }
     };
     let mut steps = Vec::new();
@@ -155,12 +179,10 @@ fn in_random_worlds(others: &[usize], cases: u32) {
         let ticks = Ticks::new(book.month, 20_509..20_530);
         let prices =
             Prices { book: &book, ticks: &ticks, cards: &cards, egress_byte: ExactAmount::ZERO };
-        let (steps, cost) = steps(prices, &allowed, &life);
-        let mut total = Total { ticks: &ticks, amount: ExactAmount::ZERO };
-        charge(prices, &life, &steps, &mut total);
-        prop_assert_eq!(total.amount, cost, "its steps cost what it says: {:?}", steps);
+        let (found, cost) = itinerary(prices, &allowed, &life);
+        prop_assert_eq!(cost_of(prices, &life, &found), cost, "it costs what it says: {:?}", found);
         let (better, least) = brute_force(prices, &allowed, &life);
-        prop_assert_eq!(cost, least, "{:?} and not {:?}", steps, better);
+        prop_assert_eq!(cost, least, "{:?} and not {:?}", found, better);
         Ok(())
     });
     outcome.unwrap_or_else(|error| panic!("with the tiers {others:?}: {error}"));

@@ -84,7 +84,7 @@ fn rules(advice: &Advice) -> Markup {
             h2 { "The lifecycle rules" }
             p { "The provider carries them out by itself. Amounts are for a month of the coming year." }
             @if !advice.rules.is_empty() {
-                table.named.folded {
+                table.named.folded.worded {
                     tr { th { "Folder" } th { "New rule" } th { "Costs" } th { "Saves" } }
                     @for row in advice.rules.iter().take(RULES_MAX) {
                         tr {
@@ -112,7 +112,7 @@ fn unread(advice: &Advice) -> Markup {
             section {
                 h2 { "If nobody reads" }
                 p { "An inventory does not tell what is read. This is what moving everything would save, and the reads that would eat that up." }
-                table.named.folded {
+                table.named.folded.worded {
                     tr { th { "Storage class" } th { "Eaten up by" } th { "Saves a month" } th { "Costs once" } }
                     @for tier in &advice.unread {
                         tr {

@@ -51,6 +51,8 @@ pub struct Costs {
     pub read: i64,
     /// To restore a copy. It lasts until the end of the next day.
     pub restore: i64,
+    /// To keep that copy for half a day more.
+    pub copy: i64,
     /// The minimum stay in half days, and the fee for each half day of it that is left.
     pub stay: i64,
     pub early: i64,
@@ -130,6 +132,7 @@ fn one(tier: usize, card: &ObjectPrices, day: Day<'_>, dropped: u32) -> Costs {
         exit: small(exit(card, day)),
         read: small(read(card, day)),
         restore,
+        copy: card.restore.map_or(0, |restore| half_day(restore.copy)),
         stay,
         early,
         phases,

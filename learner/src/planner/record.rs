@@ -39,6 +39,9 @@ pub struct Record {
     /// Requests on a day with reads, and bytes sent per byte of the object, in 1/256.
     pub requests_q8: u32,
     pub sent_q8: u32,
+    /// Restored copies may be renewed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub renews: bool,
     /// The cost of each tier over a year, in exact units without the lowest `dropped_bits`.
     pub costs: Vec<i64>,
     /// The cost of not moving before the next read.
@@ -90,6 +93,7 @@ impl Record {
             end_after: forecast.end_after.0,
             requests_q8: forecast.requests_q8,
             sent_q8: forecast.sent_q8,
+            renews: situation.renews,
             costs: plan.costs.clone(),
             stays: plan.stays,
             dropped_bits: plan.dropped_bits,
@@ -133,6 +137,7 @@ impl Record {
             size_bytes: self.size,
             seat,
             forecast: &forecast,
+            renews: self.renews,
         });
         let is_same = plan.costs == self.costs
             && plan.stays == self.stays

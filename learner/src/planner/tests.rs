@@ -13,7 +13,7 @@ use crate::objects::forecasts::{Forecaster, Object};
 use crate::objects::hazards::{Forecast, Hazards};
 use crate::objects::history::Life;
 use crate::objects::points::end_of_day;
-use crate::planner::{Plan, Seat, Situation, plan};
+use crate::planner::{Plan, Seat, Situation, copy_days, plan};
 use crate::tests::{forecast, read_text};
 use crate::traces::{self, classes::Class};
 
@@ -110,26 +110,37 @@ fn hot_or_archived(from: &str, has_copy: bool, forecast: Forecast) -> (Plan, &'s
         size_bytes: 1 << 30,
         seat: Some(seat),
         forecast: &forecast,
+        renews: true,
     });
     let to = if plan.tier == book.hot { "STANDARD" } else { "DEEP_ARCHIVE" };
     (plan, to)
 }
 
-/// Reads on two days a week apart are one restore if the object becomes hot in between, and two if
-/// it stays.
+/// Reads on two days a week apart are one restore if the copy is kept in between, and two without one.
 #[test]
-fn an_object_leaves_an_archive_while_its_restored_copy_exists() {
+fn a_restored_copy_is_kept_for_the_next_read() {
     let within = |days: f64| Hazards::certain(Some(days));
-    let read = Forecast { read: within(5.0), read_after: within(5.0), ..Forecast::default() };
-    let (copied, to) = hot_or_archived("DEEP_ARCHIVE", true, read);
-    assert_eq!(to, "STANDARD");
+    let read = Forecast { read: within(5.0), ..Forecast::default() };
+    let (copied, _) = hot_or_archived("DEEP_ARCHIVE", true, read);
     let (expired, _) = hot_or_archived("DEEP_ARCHIVE", false, read);
     assert!(copied.costs[0] < expired.costs[0], "{copied:?} {expired:?}");
-    // The next read is too late for the copy.
-    assert_eq!(copied.stays, expired.stays);
+    assert!(copied.stays.unwrap() < expired.stays.unwrap() * 2 / 3, "{copied:?} {expired:?}");
     let tomorrow = Forecast { read: within(0.5), ..Forecast::default() };
     let stays = |has_copy| hot_or_archived("DEEP_ARCHIVE", has_copy, tomorrow).0.stays.unwrap();
     assert!(stays(true) < stays(false) / 2, "{} {}", stays(true), stays(false));
+}
+
+/// A restore from the deepest archive costs as much as 26 days of its copy.
+#[test]
+fn a_copy_is_kept_as_long_as_another_read_is_likely() {
+    let book = books::builtin();
+    let (cards, deep) = (book.cards(1 << 30), book.tier("DEEP_ARCHIVE").unwrap());
+    let days = |read| copy_days(&cards, deep, 1 << 30, &Forecast { read, ..Forecast::default() });
+    let certain =
+        [0.5, 2.0, 5.0, 10.0, 20.0, 45.0].map(|after| days(Hazards::certain(Some(after))));
+    assert_eq!(certain, [1, 3, 7, 14, 30, 1]);
+    let in_a_week = |share: u16| days(Hazards([0, 0, u16::MAX / share, 0, 0, 0, 0, 0, 0]));
+    assert_eq!([in_a_week(2), in_a_week(10)], [7, 1]);
 }
 
 /// The minimum stay costs as much as eight days in the hot tier.

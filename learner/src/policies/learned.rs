@@ -1,12 +1,13 @@
 //! Puts each object into the tier that the planner finds cheapest for the network's forecast.
 
+use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::card::Phase;
 
 use crate::bill::pricing::TierStep;
-use crate::logs::Names;
+use crate::logs::{Names, Renewal};
 use crate::planner::costs::half_days;
 use crate::planner::record::{Record, Subject};
-use crate::planner::{Seat, Situation, plan};
+use crate::planner::{Seat, Situation, copy_days, plan};
 use crate::policies::policy::{ObjectView, Policy};
 
 pub const NAME: &str = "learned";
@@ -25,6 +26,13 @@ impl Policy for Learned {
 
     fn decide(&self, view: ObjectView<'_>) -> usize {
         planned_tier(view)
+    }
+
+    fn renewal(&self, view: ObjectView<'_>) -> Option<Renewal> {
+        let forecast = view.forecast.filter(|_| view.readable_until_s > view.at_s)?;
+        let days = copy_days(view.prices.cards, view.tier, view.size_bytes, forecast);
+        let until_s = view.at_s + u64::from(days) * DAY_S;
+        (until_s > view.readable_until_s).then_some(Renewal { at_s: view.at_s, until_s })
     }
 
     fn record(&self, view: ObjectView<'_>, step: TierStep, names: &Names) -> Option<Record> {
@@ -70,5 +78,6 @@ pub fn situation<'a>(view: ObjectView<'a>, allowed: &'a [usize]) -> Option<Situa
         size_bytes: view.size_bytes,
         seat: (!view.is_new).then_some(seat),
         forecast: view.forecast?,
+        renews: allowed.iter().any(|tier| view.card(*tier).restore.is_some()),
     })
 }

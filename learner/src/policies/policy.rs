@@ -4,7 +4,7 @@ use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::bill::pricing::{Mover, Prices, TierStep};
-use crate::logs::Names;
+use crate::logs::{Names, Renewal};
 use crate::objects::hazards::Forecast;
 use crate::objects::history::Read;
 use crate::planner::record::Record;
@@ -74,6 +74,10 @@ pub trait Policy: Sync {
     }
     /// The tier that an existing object should be in from now on.
     fn decide(&self, view: ObjectView<'_>) -> usize;
+    /// What keeps the restored copy of an object that stays in its archive. None: it may expire.
+    fn renewal(&self, _view: ObjectView<'_>) -> Option<Renewal> {
+        None
+    }
     /// Who moves the objects of a bucket that follows the policy.
     fn mover(&self) -> Mover {
         Mover::Worker

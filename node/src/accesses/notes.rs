@@ -4,6 +4,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Write;
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
@@ -35,7 +36,18 @@ impl AccessLogBuffer {
 
     /// Records that an object has moved to another tier, which the learner's ledger prices.
     pub fn moved(&self, at: TimeMs, bucket: &str, key: &str, tier: &str) {
-        let line = serde_json::json!([self.clock.of(at).0 / 1000, bucket, key, tier]);
+        self.add_move(&serde_json::json!([self.clock.of(at).0 / 1000, bucket, key, tier]));
+    }
+
+    /// Records that an archived object was restored or its copy renewed, which the ledger prices too.
+    pub fn restored(&self, time: Range<TimeMs>, bucket: &str, key: &str) {
+        // A copy lasts for days of the log, also where those pass faster.
+        let at_s = self.clock.of(time.start).0 / 1000;
+        let until_s = at_s + time.end.0.saturating_sub(time.start.0).div_ceil(1000);
+        self.add_move(&serde_json::json!([at_s, bucket, key, until_s]));
+    }
+
+    fn add_move(&self, line: &serde_json::Value) {
         let mut moves = self.moves.lock();
         match moves.len() < BUFFER_BYTES_MAX {
             true => _ = writeln!(moves, "{line}"),

@@ -24,6 +24,7 @@ use vaultaire_learner::bill::simulate::{self, Options, Outcome};
 use vaultaire_learner::error::Error as LearnerError;
 use vaultaire_learner::guard;
 use vaultaire_learner::lifecycle::file::LifecycleFile;
+use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, inventory};
 use vaultaire_learner::model::network::Ensemble;
 use vaultaire_learner::model::weights;
@@ -51,7 +52,9 @@ pub fn run(args: &Args, output: Output) -> Result<(), Error> {
     let book = book(args, input.as_ref())?;
     let options = options(args, &book)?;
     let mut outputs = Outputs::new(args, &book)?;
-    let log = input.map(|input| input.read(&book, output)).transpose()?;
+    // Policies need every object by its name, and rules do not.
+    let limits = ReadLimits { spills_unlogged: !args.compares(), ..ReadLimits::default() };
+    let log = input.map(|input| input.read(&book, limits, output)).transpose()?;
     let advice = match &log {
         Some(log) => Advice::of_log(log, &book, &options),
         None => census(args, &book, &options)

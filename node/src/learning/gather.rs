@@ -148,7 +148,7 @@ async fn read_inputs(
         });
         written.map_err(|source| Error::file("write", &inventory, source))?;
         let bounds = ReadLimits { until_s, ..ReadLimits::default() };
-        let log = match files::read_within(bounds, &parts, Some(&inventory), |_| {}) {
+        let mut log = match files::read_within(bounds, &parts, Some(&inventory), |_| {}) {
             Err(LearnerError::Empty { .. } | LearnerError::NoFile { .. }) => return Err(Error::Unmet(
                 "the access log tells of nothing yet: a plan can be made a few minutes after objects were written or read, when nodes have \
                  stored what they noted"
@@ -159,6 +159,7 @@ async fn read_inputs(
         let known = by_name(&stock, &names);
         let mut recorded = read_moves(&moves)?;
         recorded.complete((&stock, &names), &book.hot_tier().name, clock);
+        recorded.add_renewals_to(&mut log);
         let placed = tier_steps(&log, &book, &recorded);
         let (mut gone, mut sent) = (BTreeSet::new(), BTreeMap::new());
         for number in (0_u32..).take(log.names.objects.len()) {
@@ -315,6 +316,7 @@ mod tests {
                 written_s: 1,
                 sent: Some((sent.to_owned(), 1, 1)),
                 tier: tier.map(str::to_owned),
+                restore: None,
             };
             open_transfer(&object, &book, &tiers)
         };

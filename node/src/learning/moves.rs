@@ -1,24 +1,46 @@
-//! The moves between tiers that a cluster has made, as its workers noted them. What they cost is
-//! not worked out here.
+//! The moves between tiers and the restores that a cluster has made, as its workers noted them. What
+//! they cost is not worked out here.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, Write};
 
+use vaultaire_learner::logs::{Log, Renewal};
 use vaultaire_proto::{BucketId, TimeMs};
 
 use super::stock::StoredObjects;
 use crate::accesses::clock::LogClock;
 
-/// By bucket and key: the second in the time of the log, and the new tier.
+/// By bucket and key. Seconds are in the time of the log.
 #[derive(Debug, Default)]
-pub struct RecordedMoves(HashMap<(String, String), Vec<(u64, String)>>);
+pub struct RecordedMoves {
+    /// The second, and the new tier.
+    steps: HashMap<(String, String), Vec<(u64, String)>>,
+    renewals: HashMap<(String, String), Vec<Renewal>>,
+}
 
 impl RecordedMoves {
-    /// Adds lines of JSON, each with the second, bucket, key and tier. Others are passed over.
+    /// Adds lines of JSON, each with the second, bucket and key. Then comes the tier of a move, or the
+    /// second at which a restored copy expires. Other lines are passed over.
     pub fn add_lines(&mut self, text: &str) {
         for line in text.lines() {
-            let Ok((at_s, bucket, key, tier)) = serde_json::from_str(line) else { continue };
-            self.0.entry((bucket, key)).or_default().push((at_s, tier));
+            if let Ok((at_s, bucket, key, tier)) = serde_json::from_str(line) {
+                self.steps.entry((bucket, key)).or_default().push((at_s, tier));
+            } else if let Ok((at_s, bucket, key, until_s)) = serde_json::from_str(line) {
+                self.renewals.entry((bucket, key)).or_default().push(Renewal { at_s, until_s });
+            }
+        }
+    }
+
+    /// Tells a log of the restores of its objects.
+    pub fn add_renewals_to(&self, log: &mut Log) {
+        for object in
+            (0_u32..).take(log.names.objects.len()).take_while(|_| !self.renewals.is_empty())
+        {
+            let name = (log.names.bucket(object).to_owned(), log.names.key(object).to_owned());
+            if let Some(mut renewals) = self.renewals.get(&name).cloned() {
+                renewals.sort_unstable();
+                log.renewals.insert(object, renewals);
+            }
         }
     }
 
@@ -30,7 +52,7 @@ impl RecordedMoves {
         hot: &str,
         clock: LogClock,
     ) {
-        self.0.values_mut().for_each(|steps| steps.sort());
+        self.steps.values_mut().for_each(|steps| steps.sort());
         let in_log = |seconds: u64| clock.of(TimeMs(seconds.saturating_mul(1000))).0 / 1000;
         for ((bucket, key), object) in stock {
             let (Some(bucket), Some((tier, _, since_s))) = (buckets.get(bucket), &object.sent)
@@ -41,7 +63,7 @@ impl RecordedMoves {
             if object.tier.as_ref() != Some(tier) {
                 continue;
             }
-            let steps = self.0.entry((bucket.clone(), key.as_str().to_owned())).or_default();
+            let steps = self.steps.entry((bucket.clone(), key.as_str().to_owned())).or_default();
             // Moves of earlier versions do not count.
             let last = steps.last().filter(|(at_s, _)| *at_s >= in_log(object.written_s));
             if last.map_or(hot, |(_, tier)| tier) != tier {
@@ -52,12 +74,12 @@ impl RecordedMoves {
     }
 
     pub fn of(&self, bucket: &str, key: &str) -> &[(u64, String)] {
-        self.0.get(&(bucket.to_owned(), key.to_owned())).map_or(&[], Vec::as_slice)
+        self.steps.get(&(bucket.to_owned(), key.to_owned())).map_or(&[], Vec::as_slice)
     }
 
     /// Every move: the second, the bucket and key, and the new tier.
     pub fn all(&self) -> impl Iterator<Item = (u64, (&str, &str), &str)> {
-        self.0.iter().flat_map(|((bucket, key), steps)| {
+        self.steps.iter().flat_map(|((bucket, key), steps)| {
             let name = (bucket.as_str(), key.as_str());
             steps.iter().map(move |(at_s, tier)| (*at_s, name, tier.as_str()))
         })
@@ -67,6 +89,12 @@ impl RecordedMoves {
     pub fn write(&self, out: &mut impl Write) -> io::Result<()> {
         self.all().try_for_each(|(at_s, (bucket, key), tier)| {
             writeln!(out, "{}", serde_json::json!([at_s, bucket, key, tier]))
-        })
+        })?;
+        for ((bucket, key), renewals) in &self.renewals {
+            for Renewal { at_s, until_s } in renewals {
+                writeln!(out, "{}", serde_json::json!([at_s, bucket, key, until_s]))?;
+            }
+        }
+        Ok(())
     }
 }

@@ -23,7 +23,7 @@ use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection, Resp
 
 use super::budgets::{Budget, Share};
 use super::gather::{self, PlanInputs};
-use super::records;
+use super::{records, renewals};
 use crate::accesses::notes::AccessLogBuffer;
 use crate::accesses::objects::{InternalBucket, is_lost, parse_key};
 use crate::catalog::commands::unexpected;
@@ -141,7 +141,7 @@ impl Planner {
         let (planned, inputs, rules) = work
             .await
             .map_err(|error| Error::Engine { what: "the learner", why: error.to_string() })??;
-        let live::Planned { mut savings, proposals, model } = planned;
+        let live::Planned { mut savings, proposals, renewals, model } = planned;
         if !compare && !is_future {
             (savings.rules, savings.least) = (former.rules, former.least);
             savings.compared = former.compared;
@@ -160,6 +160,7 @@ impl Planner {
         let books: BTreeMap<&String, Book> = books.collect();
         let reasons = proposals.iter().filter_map(|own| Some(own.record(books.get(&own.bucket)?)));
         records::store(&self.objects, &bucket, now_s, reasons).await?;
+        renewals::ask(&self.objects, &inputs, &renewals).await;
         if self.carry_out(&inputs, &savings, &proposals).await? {
             let carried_out = json(&CarriedOut { until_s: now_s, settings })?;
             self.objects.put(&bucket, CARRIED_OUT, carried_out).await?;

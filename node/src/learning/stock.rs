@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::io::Write;
 
+use vaultaire_proto::object::archived::Restore;
 use vaultaire_proto::object::{Blob, Body, VersionEntry};
 use vaultaire_proto::{
     BackendId, BucketId, Catalog, Consistency, GroupId, ObjectKey, TimeMs, VersionId,
@@ -22,6 +23,8 @@ pub struct StoredObject {
     pub sent: Option<(String, u64, u64)>,
     /// The tier of all its bytes. `None` if there are several, or if its parts were not read.
     pub tier: Option<String>,
+    /// Its last restore, if it is in an archive.
+    pub restore: Option<Box<Restore>>,
 }
 
 pub type StoredObjects = BTreeMap<(BucketId, ObjectKey), StoredObject>;
@@ -61,6 +64,10 @@ pub async fn take(
                         size_bytes: version.size_bytes,
                         written_s: version.modified.0 / 1000,
                         tier: common_tier(&version.body, &tiers),
+                        restore: version
+                            .archived
+                            .and_then(|archived| archived.restore)
+                            .map(Box::new),
                         sent: version
                             .tiered
                             .map(|sent| (sent.tier, sent.transition, sent.since.0 / 1000)),

@@ -175,7 +175,16 @@ async fn follow(
     let now = context.proposer.clock().now();
     let until = first_end.unwrap_or_else(|| now.plus_ms(days_ms));
     let finish = Operation::FinishRestore(FinishRestore { restore: row.number, until });
-    commit(context, shard, &row, finish).await
+    commit(context, shard, &row, finish).await?;
+    if let Some(notes) = &context.notes {
+        let bucket =
+            queries::bucket_by_id(context.proposer.catalog(), Consistency::Stale, row.bucket)
+                .await?;
+        if let Some(bucket) = bucket {
+            notes.restored(restore.requested..until, bucket.name.as_str(), row.key.as_str());
+        }
+    }
+    Ok(())
 }
 
 /// Asks for one copy of a blob. If its backend does not answer, another one may.

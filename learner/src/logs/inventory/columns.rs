@@ -191,6 +191,7 @@ impl<'a> Columns<'a> {
         let blob_type = self.text(row, Field::BlobType);
         if !blob_type.is_empty() && !blob_type.eq_ignore_ascii_case("BlockBlob") {
             log.stats().count_untiered(size_bytes);
+            return Ok(());
         }
         log.add_current(listing);
         Ok(())

@@ -184,7 +184,6 @@ fn azure_names_containers_and_three_kinds_of_former_versions() {
         "former photos|version|3|March|Hot|-",
         "former photos|snapshot|4|March|Hot|-",
         "former photos|deleted|5|March|Hot|-",
-        "logs|today|6|March|-|-",
     ];
     assert_eq!(taken.rows, wanted);
     assert_eq!(taken.stats.provider.as_deref(), Some("Azure Blob Storage"));
@@ -208,7 +207,7 @@ fn of_the_runs_of_a_rule_the_last_that_succeeded_counts() {
         ("06-02/all/all-manifest.json", &pending),
     ]);
     let taken = taken.unwrap();
-    assert_eq!((taken.rows.len(), taken.days), (6, vec![Some(JUNE_S)]));
+    assert_eq!((taken.rows.len(), taken.days), (5, vec![Some(JUNE_S)]));
     assert_refused(file(pending), "is \"Pending\"");
     assert_refused(file(containers), "lists containers");
 }

@@ -221,10 +221,13 @@ fn classes(log: &Log, key: &str, version: usize) -> Vec<(u64, String)> {
     let of_key = |access: &Access| log.names.key(access.object) == key;
     let accesses: Vec<Access> = log.accesses.to_vec().into_iter().filter(of_key).collect();
     let mut lives = history::lives(log, START_S + 900_000, &accesses).unwrap();
-    let courses =
-        Present::new(log, &book, &LifecycleFile::default()).place(&mut lives, log.first_s);
+    let courses = Present::new(log, &book, &LifecycleFile::default()).place(
+        &log.facts(accesses[0].object),
+        &mut lives,
+        log.first_s,
+    );
     let (life, course) = (&lives[version], &courses[version]);
-    let moves = course.steps(life).into_iter().skip(usize::from(life.is_new));
+    let moves = course.itinerary(life).steps.into_iter().skip(usize::from(life.is_new));
     let all = [(0, course.uploaded)]
         .into_iter()
         .chain(moves.map(|step| (step.at_s - START_S, step.tier)));

@@ -60,7 +60,7 @@ fn paid(advice: &Advice) -> String {
 
 fn actions(advice: &Advice) -> String {
     if advice.actions.is_empty() {
-        return advice.mover.map_or("", |_| advice.nothing_to_do()).to_owned();
+        return advice.rules_provider.map_or("", |_| advice.nothing_to_do()).to_owned();
     }
     let numbered =
         (1..).zip(&advice.actions).map(|(number, one)| action(one, &format!("{number}. ")));

@@ -36,14 +36,15 @@ How a bill is made:
   A move is a copy that a worker makes at midnight (UTC), before what is read in that second. It pays what the tier that is left
   asks for reading the whole object, the rest of its minimum stay there, and the request.
   A read of an archived object restores all of it, to a copy that costs what the hot tier does until the midnight at least a day
-  later. Leaving an archive needs such a copy too.
+  later. Leaving an archive needs such a copy too. `learned`, `guarded` and the optimum may keep it longer, for its storage.
   Lifecycle rules and moves into Intelligent-Tiering are the provider's own, which reads nothing for them. Objects that nobody has
   deleted at the end of the log owe nothing.
   Intelligent-Tiering counts as idle from when an object comes in. A DELETE is free; what is read after one is there again.
 
 What it needs:
   With a log, a few hundred bytes of memory for each object, however long it is. What does not fit lies in files in TMPDIR: 64 bytes for
-  each request, 30 more for each read and 100 for each decision of the guard, 36 for each line of --decisions.";
+  each request, 30 more for each read and 100 for each decision of the guard, 36 for each line of --decisions.
+  With --policies none, objects that only an inventory names take no memory, and twice their key and 80 bytes in TMPDIR.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = help())]

@@ -89,7 +89,12 @@ impl LogInput {
 
     /// Reads the log for pricing by `book`. The storage classes of a cluster's objects are its tiers
     /// if that is the cluster's book, and otherwise what these are priced as.
-    pub fn read(&self, book: &Book, output: Output) -> Result<Log, Error> {
+    pub fn read(&self, book: &Book, limits: ReadLimits, output: Output) -> Result<Log, Error> {
+        // A cluster's restores are found by the names of their objects.
+        let limits = ReadLimits {
+            spills_unlogged: limits.spills_unlogged && self.fetched.is_none(),
+            ..limits
+        };
         let is_own = self.cluster_book().as_ref() == Some(book);
         if let Some(cluster) = self.cluster.as_ref().filter(|_| is_own) {
             note_terms(cluster);
@@ -113,7 +118,7 @@ impl LogInput {
             let moves = self.moves.all();
             let moves = moves.filter_map(|(at_s, name, tier)| Some((at_s, name, class(tier)?)));
             let bar = output.bar(READING, files::size_bytes(&self.log).map_err(to_cli_error)?);
-            let (limits, progress) = (ReadLimits::default(), |read| bar.set_position(read));
+            let progress = |read| bar.set_position(read);
             let may_have_copies = self.fetched.is_none();
             let sources =
                 Sources { log: &self.log, inventories: &self.inventories, may_have_copies };
@@ -126,6 +131,7 @@ impl LogInput {
             drop(log);
             log = read()?;
         }
+        self.moves.add_renewals_to(&mut log);
         // A cluster pays for its objects until now, however long ago the last access was.
         log.last_s = log.last_s.max(self.cluster.as_ref().map_or(0, |cluster| cluster.now_s));
         Ok(log)

@@ -96,7 +96,11 @@ impl<'book> Account<'book> {
             Charged::Restore { size_bytes, speed, until_ms } => {
                 let offered = tier.speeds.iter().find(|offered| offered.name == *speed);
                 let restore = offered.map(|offered| offered.restore).or(tier.restore);
-                if let Some(restore) = restore {
+                let copy = self.copies.get(&entry.key);
+                // Keeping a copy longer costs a request, and no retrieval.
+                if copy.is_some_and(|(_, until_s)| at_s < *until_s) {
+                    self.bill.requests += book.once(tier.requests.get);
+                } else if let Some(restore) = restore {
                     self.bill.restores += book.once(restore.request);
                     self.bill.restores += book.for_bytes(restore.retrieval, *size_bytes);
                 }

@@ -59,3 +59,17 @@ async fn a_restore_takes_its_time_outlives_the_process_and_ends() {
     let lines = std::fs::read_to_string(folder.path().join(JOURNAL)).unwrap();
     assert_eq!(lines.lines().count(), 3, "a put, one restore and a read: {lines}");
 }
+
+#[test]
+fn keeping_a_copy_longer_costs_no_retrieval() {
+    let book = vaultaire_proto::prices::books::builtin();
+    let mut account = bill::Account::new(&book, &book.tiers[book.tier("DEEP_ARCHIVE").unwrap()]);
+    let mut retrieved_by = |day: u64| {
+        let (at_ms, speed) = ((20_000 + day) * DAY_MS, "standard".to_owned());
+        let charged = Charged::Restore { size_bytes: 1 << 30, speed, until_ms: at_ms + 3 * DAY_MS };
+        account.charge(&bill::Entry { at_ms, key: "key".to_owned(), charged });
+        account.until(at_ms / 1000).restores
+    };
+    let once = retrieved_by(0);
+    assert_eq!([retrieved_by(2), retrieved_by(6)], [once, once + once]);
+}
