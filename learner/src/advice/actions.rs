@@ -275,7 +275,12 @@ impl Writer<'_> {
                 .push(format!("{inputs}{options}{more} --policies none --rules {}", quoted(path)));
         }
         match (path.ends_with(".tf"), is_one_file) {
-            (true, _) => commands.push("terraform apply".to_owned()),
+            (true, _) => {
+                // Google's rules are no resource of their own.
+                let moving = format!("# first move what {} holds into your google_storage_bucket", quoted(path));
+                commands.extend((self.provider == Provider::Google).then_some(moving));
+                commands.push("terraform apply".to_owned());
+            }
             (false, true) => commands.extend(self.buckets().take(1).map(|bucket| self.provider.put_command(bucket, path))),
             (false, false) => commands.push(format!(
                 "for bucket in $(jq -r 'keys[]' {path}); do jq --arg name \"$bucket\" '.[$name]' {path} > one.json && {}; done",
