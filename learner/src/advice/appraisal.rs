@@ -40,6 +40,8 @@ pub struct Subject<'a> {
     usage: &'a Usage,
     /// The highest age that an object of its folder has reached.
     oldest_days: u64,
+    /// The reads of each object in a day that no log announces.
+    doubted_reads: f64,
     habits: [Habits; 2],
     present: Fate,
 }
@@ -74,11 +76,6 @@ impl<'a> Evidence<'a> {
         self.period.until_s > self.period.from_s
     }
 
-    /// The reads of each object in a day that no log announces.
-    fn doubted_reads(self) -> f64 {
-        DOUBTED_READS / self.period.days().max(DOUBTED_DAYS_MIN)
-    }
-
     /// The groups of the objects that lie directly in a folder.
     pub fn subjects(
         self,
@@ -87,13 +84,24 @@ impl<'a> Evidence<'a> {
     ) -> impl Iterator<Item = Subject<'a>> {
         let (oldest_days, retention_days) =
             (folder.usage.oldest_days(), folder.usage.retention_days(self.period));
+        let doubted_reads =
+            folder.unrest.max(DOUBTED_READS / self.period.days().max(DOUBTED_DAYS_MIN));
         let likes =
             if self.has_log() { [Like::Earlier, Like::Part(PARTS - 1)] } else { [Like::Unread; 2] };
         folder.usage.groups.iter().map(move |(group, usage)| {
             let habits = likes.map(|like| Habits::of(usage, self.period, like));
             let mut present = fate(self.book, (rules, group), |_| true, rules.archives_small);
             present.expires_days = present.expires_days.or(retention_days);
-            Subject { evidence: self, rules, group, usage, oldest_days, habits, present }
+            Subject {
+                evidence: self,
+                rules,
+                group,
+                usage,
+                oldest_days,
+                doubted_reads,
+                habits,
+                present,
+            }
         })
     }
 }
@@ -162,7 +170,7 @@ impl Subject<'_> {
         Worth(self.habits.each_ref().map(|habits| {
             let year = forecast::year(self.evidence.book, (usage, habits), &self.present, fate);
             let costs = year[MONTHS - 1];
-            costs.paid + costs.owed + costs.fees + costs.read_daily * self.evidence.doubted_reads()
+            costs.paid + costs.owed + costs.fees + costs.read_daily * self.doubted_reads
         }))
     }
 

@@ -4,7 +4,7 @@
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::advice::usage::{
-    AGES_DAYS, AgeSums, IDLE_STEPS, MONTH_DAYS, PARTS, Period, Stock, Usage,
+    AGES_DAYS, AgeSums, FolderUsage, IDLE_STEPS, MONTH_DAYS, PARTS, Period, Stock, Usage,
 };
 
 const RANGES: usize = AGES_DAYS.len() - 1;
@@ -17,6 +17,9 @@ const ENDING_SHARE: f64 = 0.5;
 
 /// Of a range in which everything is deleted, this share is left, so that its rate is finite.
 const LEFT_MIN: f64 = 1e-4;
+
+/// Reads of younger objects come and go with what is written.
+const OLD_DAYS: u64 = 31;
 
 /// Which parts of a log the future is taken to be like.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +61,37 @@ struct Pool {
     unlived: f64,
     watched: [f64; IDLE_STEPS],
     sums: Rates,
+}
+
+/// How objects that are no longer new are stored and read in each part of a log.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct OldReads([Pool; PARTS]);
+
+impl OldReads {
+    pub fn of<'a>(folders: impl Iterator<Item = &'a FolderUsage>) -> Self {
+        let mut reads = Self::default();
+        let sums = folders.flat_map(|folder| folder.groups.values()).flat_map(|usage| &usage.ages);
+        for ((part, _), sums) in sums.filter(|((_, ages), _)| AGES_DAYS[*ages] >= OLD_DAYS) {
+            reads.0[*part].add(Pool::of(sums), 1.0);
+        }
+        reads
+    }
+
+    /// In bytes times days.
+    pub fn stored(&self) -> f64 {
+        self.0.iter().map(|part| part.stored).sum()
+    }
+
+    /// Half the distance between the busiest part and the calmest, in reads of each object a day.
+    pub fn change(&self) -> f64 {
+        let seen = || {
+            self.0.iter().filter(|part| part.stored > 0.0).map(|part| part.sums.sent / part.stored)
+        };
+        seen()
+            .reduce(f64::max)
+            .zip(seen().reduce(f64::min))
+            .map_or(0.0, |(most, least)| (most - least) / 2.0)
+    }
 }
 
 impl Habits {

@@ -99,6 +99,23 @@ fn a_short_log_gets_a_tier_in_which_reads_are_free() {
     assert_eq!(told(&advise(&log(365), &instant())), [": GLACIER_IR at once"]);
 }
 
+/// Nobody reads `set-1`. Its neighbour is read on every day of the year, or of one month only.
+#[test]
+fn a_quiet_folder_is_not_trusted_among_restless_ones() {
+    let rule = |days: std::ops::Range<u64>| {
+        let line = |day, key, operation| {
+            format!("{},b,{key},{operation},2000000000,\n", BEGAN_S + day * DAY_S + 60)
+        };
+        let written = [(0, "set-1/a"), (0, "set-2/a"), (364, "set-1/b"), (364, "set-2/b")];
+        let written = written.map(|(day, key)| line(day, key, "PUT")).concat();
+        let read: String = days.map(|day| line(day, "set-2/a", "GET")).collect();
+        let advice = advise(&(written + &read), &instant());
+        let row = advice.folders.iter().find(|row| row.rule.prefix == "set-1/").unwrap();
+        row.rule.transitions[0].storage_class.clone()
+    };
+    assert_eq!([rule(0..365), rule(150..180)], ["GLACIER_IR", "INTELLIGENT_TIERING"]);
+}
+
 #[test]
 fn what_is_deleted_soon_stays() {
     let backup = |day: u64| {

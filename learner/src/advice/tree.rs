@@ -2,11 +2,12 @@
 //! a short time each, one after the other, become one *series*: a rule for one of them would cover
 //! nothing that is written tomorrow.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::advice::folders::Folders;
+use crate::advice::habits::OldReads;
 use crate::advice::usage::{FolderUsage, initial};
 use crate::lifecycle::Lifecycle;
 
@@ -31,6 +32,8 @@ pub struct Folder {
     pub children: Vec<Folder>,
     /// A series that shares its prefix with other objects can have no rule of its own.
     pub is_unnamed: bool,
+    /// By how many reads of each object in a day the folders that are named like it have changed.
+    pub unrest: f64,
 }
 
 impl Folder {
@@ -46,7 +49,7 @@ impl Folder {
         children.sort_by(|one, other| one.prefix.cmp(&other.prefix));
         let (prefix, usage) =
             (folders.all[number].prefix.clone(), std::mem::take(&mut usages[number]));
-        let mut folder = Self { prefix, numbers: vec![number], usage, children, is_unnamed: false };
+        let mut folder = Self { prefix, numbers: vec![number], usage, children, ..Self::default() };
         if !folder.prefix.is_empty() && !folder.prefix.ends_with('/') {
             folder.forget_past_rules(rules);
         }
@@ -54,7 +57,31 @@ impl Folder {
             series.forget_past_rules(rules);
             folder.children.push(series);
         }
+        folder.share_unrest();
         folder
+    }
+
+    /// Folders whose names differ in numbers only hold the same kind of data. Where some of them wake
+    /// up or fall asleep, the quiet of another proves little.
+    fn share_unrest(&mut self) {
+        let mut alike: BTreeMap<String, Vec<&mut Self>> = BTreeMap::new();
+        for child in &mut self.children {
+            let name = child.prefix.replace(|letter: char| letter.is_ascii_digit(), "");
+            alike.entry(name).or_default().push(child);
+        }
+        for folders in alike.into_values().filter(|folders| folders.len() > 1) {
+            let each =
+                folders.iter().map(|folder| OldReads::of(folder.all().map(|one| &one.usage)));
+            let (changed, stored) = each.fold((0.0, 0.0), |(changed, stored), reads| {
+                (changed + reads.change() * reads.stored(), stored + reads.stored())
+            });
+            folders.into_iter().for_each(|folder| folder.raise_unrest(changed / stored.max(1.0)));
+        }
+    }
+
+    fn raise_unrest(&mut self, unrest: f64) {
+        self.unrest = self.unrest.max(unrest);
+        self.children.iter_mut().for_each(|child| child.raise_unrest(unrest));
     }
 
     /// This folder and all within it.
