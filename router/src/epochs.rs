@@ -3,8 +3,8 @@
 //! Whatever is unreferenced in a closed epoch is garbage, which node's sweep deletes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
@@ -29,6 +29,14 @@ pub struct Epochs {
     node: NodeId,
     incarnation: u64,
     shards: Mutex<BTreeMap<GroupId, ShardEpochs>>,
+    /// Unset on a gateway.
+    own_log: OnceLock<Box<dyn OwnLog>>,
+}
+
+/// The replicas on the node itself.
+pub trait OwnLog: Send + Sync + std::fmt::Debug {
+    /// The last entry of a shard that is applied here, and so outlasts a crash.
+    fn applied(&self, shard: GroupId) -> u64;
 }
 
 #[derive(Debug, Default)]
@@ -79,7 +87,20 @@ impl Epochs {
         node: NodeId,
         incarnation: u64,
     ) -> Arc<Self> {
-        Arc::new(Self { catalog, clock, node, incarnation, shards: Mutex::default() })
+        Arc::new(Self {
+            catalog,
+            clock,
+            node,
+            incarnation,
+            shards: Mutex::default(),
+            own_log: OnceLock::new(),
+        })
+    }
+
+    /// Keeps keys from telling of entries that this node lacks. The others commit without it, and after
+    /// a crash it would take its shorter log for one that was put back.
+    pub fn stay_within(&self, log: impl OwnLog + 'static) {
+        self.own_log.get_or_init(|| Box::new(log));
     }
 
     /// Allocates a fresh key in the shard's open epoch, and opens an epoch if there is none.
@@ -136,7 +157,8 @@ impl Epochs {
         open.in_flight.fetch_add(1, Ordering::AcqRel);
         let count = open.next.fetch_add(1, Ordering::Relaxed);
         let acknowledged = open.acknowledged.load(Ordering::Relaxed);
-        let seq = BlobKey::number(count, acknowledged);
+        let applied = self.own_log.get().map_or(acknowledged, |log| log.applied(shard));
+        let seq = BlobKey::number(count, acknowledged.min(applied));
         let key =
             BlobKey { generation: open.generation, shard, node: self.node, epoch: open.epoch, seq };
         KeyLease { key, began: Instant::now(), open: open.clone() }

@@ -218,6 +218,7 @@ impl Node {
                 let who = (self.id, life);
                 let rot = Arc::clone(&self.world.rot);
                 let gateway = Gateway::new(who, &catalog, Arc::clone(&clock) as _, registry, rot);
+                gateway.epochs.stay_within(put_back::AppliedEntries::of(&groups));
                 let ready = Arc::new(RunningNode { groups, catalog, gateway, over: over.clone() });
                 self.install(life, &ready, proposer);
             }

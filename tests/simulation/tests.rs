@@ -94,6 +94,13 @@ fn clusters_survive_chaos() {
     }
 }
 
+/// A follower writes blobs after commits that its log lacks, and then loses its power.
+#[test]
+fn a_node_that_lagged_is_not_taken_for_one_that_was_put_back() {
+    let failures = run(413, Plan::default()).failures;
+    assert!(failures.is_empty(), "{failures:?}");
+}
+
 /// A step that none of these seeds reaches shows that the simulation lacks something.
 const SEEDS_PER_STEP: u64 = 60;
 

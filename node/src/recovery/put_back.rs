@@ -11,6 +11,7 @@ use std::sync::Arc;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{Epoch, EpochState, NodeRole};
 use vaultaire_proto::{BackendKey, BlobKey, Consistency, GroupId, NodeId, Operation};
+use vaultaire_router::epochs::OwnLog;
 use vaultaire_storage::backend::{Backend, LIST_PAGE_MAX};
 use vaultaire_storage::registry::Registry;
 
@@ -20,6 +21,7 @@ use crate::error::Error;
 use crate::peer::command_level::CommandLevelCheck;
 use crate::raft::group::Groups;
 use crate::raft::replica::Replica;
+use crate::tables::table::Table;
 use crate::workers::marks::MarkFolder;
 
 /// Most keys of an epoch tell the same, so a few pages of a store are enough.
@@ -35,6 +37,28 @@ pub struct Start<'a> {
     pub groups: &'a Groups,
     /// As they were before this start added anything.
     pub log_ends: &'a LogEnds,
+}
+
+/// Tells the write epochs of a node how far it is, since `check` holds their keys against its own log.
+#[derive(Debug)]
+pub struct AppliedEntries(BTreeMap<GroupId, Arc<Table>>);
+
+impl AppliedEntries {
+    pub fn of(groups: &Groups) -> Self {
+        Self(
+            groups
+                .replicas()
+                .iter()
+                .map(|replica| (replica.id, Arc::clone(&replica.table)))
+                .collect(),
+        )
+    }
+}
+
+impl OwnLog for AppliedEntries {
+    fn applied(&self, shard: GroupId) -> u64 {
+        self.0.get(&shard).and_then(|table| table.applied()).map_or(0, |applied| applied.index)
+    }
 }
 
 /// Lets all deletions wait if a store has seen more than the log. It has to come before this node closes its

@@ -188,6 +188,7 @@ impl Engine {
         stopwatch.lap("backends and first rows");
         let epochs =
             Epochs::new(proposer.shared_catalog(), Arc::clone(&clock) as _, node, incarnation);
+        epochs.stay_within(put_back::AppliedEntries::of(&groups));
         // Weak, because the epochs already hold the groups through the catalog.
         let writes = Arc::downgrade(&epochs);
         groups.count_writes_with(Box::new(move || {

@@ -118,6 +118,26 @@ async fn a_full_epoch_is_replaced() {
 }
 
 #[tokio::test]
+async fn keys_tell_of_no_entry_that_their_node_lacks() {
+    #[derive(Debug)]
+    struct Behind;
+
+    impl OwnLog for Behind {
+        fn applied(&self, _shard: GroupId) -> u64 {
+            32
+        }
+    }
+
+    let (_, _, epochs) = world(None);
+    let told = async || epochs.allocate(SHARD).await.unwrap().key.acknowledged();
+    assert_eq!(told().await, 0);
+    epochs.acknowledge(SHARD, 39);
+    assert_eq!(told().await, 39);
+    epochs.stay_within(Behind);
+    assert_eq!(told().await, 32);
+}
+
+#[tokio::test]
 async fn an_epoch_that_the_shard_closed_is_forgotten() {
     let (catalog, _, epochs) = world(None);
     let lease = epochs.allocate(SHARD).await.unwrap();
