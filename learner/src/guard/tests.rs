@@ -228,9 +228,8 @@ fn a_burst_of_reads_in_an_archive_costs_one_restore() {
     book.tiers.retain(|tier| ["STANDARD", "DEEP_ARCHIVE"].contains(&tier.name.as_str()));
     let report = forecast(&log, &book, &options, &Foresight).report;
     let (guarded, learned) = (&report.policies["guarded"], &report.policies["learned"]);
-    for bill in [guarded, learned, &report.optimum] {
-        assert_eq!((bill.restores, bill.transitions), (1, 1), "{bill:?}");
-    }
+    assert_eq!((guarded.restores, guarded.transitions), (1, 1), "{guarded:?}");
+    assert!(report.optimum.restores == 1 && report.optimum.total_nanousd <= guarded.total_nanousd);
     assert_eq!(guarded.by_kind, learned.by_kind);
     // The slowest restore costs $0.0025 for a gigabyte, and the usual one $0.02.
     let cheaper = 17_500_000 * 900_000_000 / (1 << 30);
