@@ -86,7 +86,7 @@ async fn a_restored_copy_is_paid_for_even_if_nobody_reads_it() {
     ask(&["tier", "prices", "aws-us-east-1", "hot=STANDARD", "deep=GLACIER"]);
     put(&cluster, 1, "old", vec![1; OBJECT_BYTES]).await;
     ask(&["bucket", "archive", BUCKET, "--allow"]);
-    ask(&["bucket", "tiering", BUCKET]);
+    ask(&["bucket", "tiering", BUCKET, "--tiers", "hot,deep"]);
     let url = format!("s3://{BUCKET}/old");
     ask(&["transition", &url, "--to", "deep", "--wait"]);
     ask(&["restore", &url, "--days", "7", "--speed", "standard"]);
