@@ -19,8 +19,7 @@ OWN = {
     "photo-site": lambda dice: kinds.photos(dice, first=-300, a_day=3),
     "log-archive": lambda dice: kinds.log_archive(dice, first=-400),
 }
-# No scenario is steady: even in `plain`, whole data sets arrive at once and are read in bursts.
-STEADY = list(OWN)
+STEADY = ["plain", *OWN]
 
 
 @dataclasses.dataclass
