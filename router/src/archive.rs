@@ -107,7 +107,14 @@ pub async fn request(
     let command = ObjectCommand { request, ..ObjectCommand::of(call, bucket, key) };
     let response = commit::on_object(ctx, command, |target| {
         let version = version.id;
-        Operation::RequestRestore(RequestRestore { target, version, days, speed, renews })
+        Operation::RequestRestore(RequestRestore {
+            target,
+            version,
+            days,
+            speed,
+            renews,
+            replaces: None,
+        })
     });
     match response.await? {
         Response::RestoreRequested { was_readable } => Ok(was_readable),

@@ -1,9 +1,11 @@
 //! The time in the access log. It is the cluster's time, except in a demonstration that shows sixty
 //! days in two minutes. There the log, the learner and its ledger share a faster clock.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use vaultaire_learner::live::savings::Demonstration;
+use vaultaire_learner::logs::Renewal;
 use vaultaire_proto::TimeMs;
 use vaultaire_proto::prices::calendar::DAY_S;
 
@@ -34,6 +36,12 @@ impl LogClock {
         let lasts_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
         let hasty_ms = time.0.saturating_sub(since.0).min(lasts_ms);
         TimeMs(time.0.saturating_add(hasty_ms.saturating_mul(speed.saturating_sub(1))))
+    }
+
+    /// A restored copy lasts for days of the log, also where those pass faster.
+    pub fn renewal(self, time: Range<TimeMs>) -> Renewal {
+        let at_s = self.of(time.start).0 / 1000;
+        Renewal { at_s, until_s: at_s + time.end.0.saturating_sub(time.start.0).div_ceil(1000) }
     }
 
     /// The day that a demonstration has reached, which is its last one once it is over.

@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
+use vaultaire_learner::logs::Renewal;
 use vaultaire_proto::TimeMs;
 use vaultaire_router::accesses::{Access, AccessKind, AccessLog};
 
@@ -41,9 +42,7 @@ impl AccessLogBuffer {
 
     /// Records that an archived object was restored or its copy renewed, which the ledger prices too.
     pub fn restored(&self, time: Range<TimeMs>, bucket: &str, key: &str) {
-        // A copy lasts for days of the log, also where those pass faster.
-        let at_s = self.clock.of(time.start).0 / 1000;
-        let until_s = at_s + time.end.0.saturating_sub(time.start.0).div_ceil(1000);
+        let Renewal { at_s, until_s } = self.clock.renewal(time);
         self.add_move(&serde_json::json!([at_s, bucket, key, until_s]));
     }
 

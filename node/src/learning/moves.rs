@@ -44,8 +44,8 @@ impl RecordedMoves {
         }
     }
 
-    /// Puts the moves in order, and adds the last one of an object where only the object tells it:
-    /// notes are stored some minutes late, and a crash loses them.
+    /// Puts the moves in order, and adds the last move and restore of an object where only the object
+    /// tells them: notes are stored some minutes late, and a crash loses them.
     pub fn complete(
         &mut self,
         (stock, buckets): (&StoredObjects, &BTreeMap<BucketId, String>),
@@ -55,15 +55,25 @@ impl RecordedMoves {
         self.steps.values_mut().for_each(|steps| steps.sort());
         let in_log = |seconds: u64| clock.of(TimeMs(seconds.saturating_mul(1000))).0 / 1000;
         for ((bucket, key), object) in stock {
-            let (Some(bucket), Some((tier, _, since_s))) = (buckets.get(bucket), &object.sent)
-            else {
-                continue;
-            };
+            let Some(bucket) = buckets.get(bucket) else { continue };
+            let name = || (bucket.clone(), key.as_str().to_owned());
+            if let Some(restore) = object.restore.as_deref().filter(|restore| !restore.is_underway)
+                && let Some(until) = restore.readable_until
+            {
+                let (noted, last) = (
+                    self.renewals.entry(name()).or_default(),
+                    clock.renewal(restore.requested..until),
+                );
+                if !noted.contains(&last) {
+                    noted.push(last);
+                }
+            }
+            let Some((tier, _, since_s)) = &object.sent else { continue };
             // An object on its way has not moved yet.
             if object.tier.as_ref() != Some(tier) {
                 continue;
             }
-            let steps = self.steps.entry((bucket.clone(), key.as_str().to_owned())).or_default();
+            let steps = self.steps.entry(name()).or_default();
             // Moves of earlier versions do not count.
             let last = steps.last().filter(|(at_s, _)| *at_s >= in_log(object.written_s));
             if last.map_or(hot, |(_, tier)| tier) != tier {
@@ -96,5 +106,45 @@ impl RecordedMoves {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::object::archived::{Restore, RestoreSpeed};
+    use vaultaire_proto::{GroupId, ObjectKey, VersionId};
+
+    use super::*;
+    use crate::learning::stock::StoredObject;
+
+    #[test]
+    fn a_restore_counts_once_whether_its_note_was_lost_or_not() {
+        let restore = Restore {
+            number: 1,
+            requested: TimeMs(5_000),
+            days: 1,
+            speed: RestoreSpeed::Bulk,
+            is_underway: false,
+            readable_until: Some(TimeMs(90_000)),
+        };
+        let object = StoredObject {
+            shard: GroupId(1),
+            version: VersionId::default(),
+            size_bytes: 1,
+            written_s: 0,
+            sent: None,
+            tier: None,
+            restore: Some(Box::new(restore)),
+        };
+        let stock = [((BucketId(1), ObjectKey::parse("k").unwrap()), object)].into();
+        let buckets = [(BucketId(1), "photos".to_owned())].into();
+        let line = "[5,\"photos\",\"k\",90]\n";
+        for noted in ["", line] {
+            let (mut moves, mut written) = (RecordedMoves::default(), Vec::new());
+            moves.add_lines(noted);
+            moves.complete((&stock, &buckets), "hot", LogClock::TRUE);
+            moves.write(&mut written).unwrap();
+            assert_eq!(String::from_utf8_lossy(&written), line);
+        }
     }
 }

@@ -160,7 +160,7 @@ impl Planner {
         let books: BTreeMap<&String, Book> = books.collect();
         let reasons = proposals.iter().filter_map(|own| Some(own.record(books.get(&own.bucket)?)));
         records::store(&self.objects, &bucket, now_s, reasons).await?;
-        renewals::ask(&self.objects, &inputs, &renewals).await;
+        renewals::ask(&self.objects, &inputs, &renewals).await?;
         if self.carry_out(&inputs, &savings, &proposals).await? {
             let carried_out = json(&CarriedOut { until_s: now_s, settings })?;
             self.objects.put(&bucket, CARRIED_OUT, carried_out).await?;

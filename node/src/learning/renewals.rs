@@ -7,22 +7,32 @@ use vaultaire_proto::command::Target;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::object::archived::Restore;
 use vaultaire_proto::prices::calendar::DAY_S;
-use vaultaire_proto::{GroupId, Operation, TimeMs};
+use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 
 use super::gather::PlanInputs;
 use crate::accesses::objects::{InternalBucket, parse_key};
+use crate::catalog::queries;
+use crate::error::Error;
 
 const IN_FLIGHT: usize = 32;
 
 /// A copy that expires sooner may be gone when the archive is asked, which would restore it again.
 const LEFT_MS_MIN: u64 = 60 * 60 * 1000;
 
-/// Renews the copies in live buckets. One that fails only expires as it would have.
-pub async fn ask(objects: &InternalBucket, inputs: &PlanInputs, renewals: &[(u32, Renewal)]) {
+/// Renews the copies in live buckets, unless moves are paused. One that fails only expires as it would have.
+pub async fn ask(
+    objects: &InternalBucket,
+    inputs: &PlanInputs,
+    renewals: &[(u32, Renewal)],
+) -> Result<(), Error> {
+    let status = queries::cluster_status(objects.proposer.catalog(), Consistency::Stale).await?;
+    if status.transitions_paused_at.is_some() {
+        return Ok(());
+    }
     let renew = async |&(object, renewal): &(u32, Renewal)| {
         let now = objects.proposer.clock().now();
         let Some((shard, request)) = request(inputs, (object, renewal), now) else { return };
-        // A rejection means that the object has changed since the plan.
+        // A rejection means that the object or its restore has changed since the plan.
         if let Err(error) = objects.proposer.commit(shard, Operation::RequestRestore(request)).await
         {
             tracing::warn!(%shard, %error, "a restored copy is not kept longer");
@@ -30,6 +40,7 @@ pub async fn ask(objects: &InternalBucket, inputs: &PlanInputs, renewals: &[(u32
     };
     let renewing: Vec<_> = renewals.iter().map(renew).collect();
     stream::iter(renewing).buffer_unordered(IN_FLIGHT).collect::<()>().await;
+    Ok(())
 }
 
 fn request(
@@ -54,6 +65,7 @@ fn request(
             days,
             speed: restore.speed,
             renews: true,
+            replaces: Some(restore.number),
         },
     ))
 }

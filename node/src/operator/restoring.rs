@@ -210,7 +210,8 @@ pub async fn request(
     let subject = key.clone();
     let Bucket { id: bucket, generation: bucket_generation, .. } = *bucket;
     let target = Target { bucket, bucket_generation, key };
-    let request = RequestRestore { target, version: version.id, days, speed, renews: false };
+    let request =
+        RequestRestore { target, version: version.id, days, speed, renews: false, replaces: None };
     match ctx.proposer.commit(shard, Operation::RequestRestore(request)).await? {
         // It was deleted or has left its archive meanwhile.
         Response::RestoreRequested { .. }

@@ -4,6 +4,7 @@
 //! the worker restarts or if two of them do the same.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
@@ -175,14 +176,21 @@ async fn follow(
     let now = context.proposer.clock().now();
     let until = first_end.unwrap_or_else(|| now.plus_ms(days_ms));
     let finish = Operation::FinishRestore(FinishRestore { restore: row.number, until });
-    commit(context, shard, &row, finish).await?;
-    if let Some(notes) = &context.notes {
-        let bucket =
-            queries::bucket_by_id(context.proposer.catalog(), Consistency::Stale, row.bucket)
-                .await?;
-        if let Some(bucket) = bucket {
-            notes.restored(restore.requested..until, bucket.name.as_str(), row.key.as_str());
-        }
+    if commit(context, shard, &row, finish).await? {
+        note(context, &row, restore.requested..until).await?;
+    }
+    Ok(())
+}
+
+/// Tells the ledger of a restore. It knows objects by their keys, and so only current versions.
+async fn note(context: &WorkerContext, row: &RestoreRow, time: Range<TimeMs>) -> Result<(), Error> {
+    let Some(notes) = &context.notes else { return Ok(()) };
+    let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+    let current = queries::version(catalog, stale, row.bucket, row.key.clone(), None).await?;
+    if current.and_then(VersionEntry::object).is_some_and(|version| version.id == row.version)
+        && let Some(bucket) = queries::bucket_by_id(catalog, stale, row.bucket).await?
+    {
+        notes.restored(time, bucket.name.as_str(), row.key.as_str());
     }
     Ok(())
 }
@@ -217,7 +225,7 @@ async fn end(context: &WorkerContext, shard: GroupId, row: RestoreRow) -> bool {
             backend.end_restore(&copy.key.backend_key(cluster)).await?;
         }
         let expired = Operation::EndRestore(FinishRestore { restore: row.number, until });
-        commit(context, shard, &row, expired).await
+        commit(context, shard, &row, expired).await.map(drop)
     };
     let ended: Result<(), Error> = ended.await;
     if let Err(error) = &ended {
@@ -226,15 +234,17 @@ async fn end(context: &WorkerContext, shard: GroupId, row: RestoreRow) -> bool {
     ended.is_ok()
 }
 
+/// Returns whether the command had an effect.
 async fn commit(
     context: &WorkerContext,
     shard: GroupId,
     row: &RestoreRow,
     operation: Operation,
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     match context.proposer.commit(shard, operation).await? {
+        Response::Done => Ok(true),
         // The version was deleted, has moved, or is asked for again.
-        Response::Done | Response::Rejected(Rejection::Superseded | Rejection::NotDue) => Ok(()),
+        Response::Rejected(Rejection::Superseded | Rejection::NotDue) => Ok(false),
         other => Err(unexpected(&format!("the restore of {}", row.key), "restore", other)),
     }
 }

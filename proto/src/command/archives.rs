@@ -24,6 +24,9 @@ pub struct RequestRestore {
     /// Whether a copy that can be read already is kept for so many days from now on. Otherwise such
     /// a command changes nothing.
     pub renews: bool,
+    /// Only if this is the number of the version's restore, and its copy can be read. So a plan
+    /// neither shortens what a client has asked for since, nor pays for a retrieval.
+    pub replaces: Option<u64>,
 }
 
 /// A restored copy can be read until this time.

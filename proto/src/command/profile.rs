@@ -175,7 +175,7 @@ impl Operation {
                 .with_bytes(moved.blobs.len() * MOVED_BLOB_BYTES),
             Self::ArchiveBlobs(ArchiveBlobs { moved, .. }) => row(9, Shards, Harmless)
                 .with_bytes(moved.blobs.len() * MOVED_BLOB_BYTES),
-            Self::RequestRestore(request)  => row(9, ShardOf(&request.target), Remembered)
+            Self::RequestRestore(request)  => row(if request.replaces.is_some() { 12 } else { 9 }, ShardOf(&request.target), Remembered)
                 .with_bytes(request.target.key.as_str().len()),
             // A repeat finds another state, and is rejected.
             Self::FinishRestore(_)         => row(9, Shards, Harmless),

@@ -170,7 +170,7 @@ record!(MovedBlob, "moved blob", { blob, from, place });
 record!(MoveBlobs, "move of blobs", { transition, blobs, finished });
 record!(ArchiveBlobs, "move of blobs to an archive", { moved, storage_class });
 record!(
-    RequestRestore, "request for a restore", { target, version, days, speed, renews }
+    RequestRestore, "request for a restore", { target, version, days, speed, renews, replaces }
 );
 record!(FinishRestore, "end of a restore", { restore }, renamed { until: until_ms });
 record!(ListedPart, "listed part", { number, md5, checksum });

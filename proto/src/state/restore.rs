@@ -42,6 +42,10 @@ pub(crate) fn request(context: &mut Context<'_>, request: &RequestRestore) -> Ou
     let archived = version.archived.as_ref().ok_or(Rejection::NotArchived)?;
     let was_readable = archived.is_readable(context.now);
     let is_underway = archived.restore.is_some_and(|former| former.is_underway);
+    let readable = archived.restore.filter(|_| was_readable).map(|former| former.number);
+    if request.replaces.is_some_and(|expected| readable != Some(expected)) {
+        return Err(Rejection::Superseded);
+    }
     match request.renews {
         true if is_underway && !was_readable => return Err(Rejection::RestoreUnderway),
         false if is_underway || was_readable => {

@@ -149,6 +149,7 @@ impl ObjectMove<'_> {
             days: rules.days,
             speed: rules.speed,
             renews: false,
+            replaces: None,
         };
         let operation = Operation::RequestRestore(request);
         match self.context.proposer.commit(self.shard, operation).await? {

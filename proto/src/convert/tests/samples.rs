@@ -608,7 +608,9 @@ fn object() -> Vec<(&'static str, Operation)> {
         days: 7,
         speed: RestoreSpeed::Bulk,
         renews: true,
+        replaces: None,
     };
+    let renewal = RequestRestore { replaces: Some(4096), ..request.clone() };
     let finish = FinishRestore { restore: 8192, until: NOW };
     vec![
         ("put_version", put_version()),
@@ -636,6 +638,7 @@ fn object() -> Vec<(&'static str, Operation)> {
         ("move_blobs", Operation::MoveBlobs(moved.clone())),
         ("archive_blobs", Operation::ArchiveBlobs(ArchiveBlobs { moved, storage_class })),
         ("request_restore", Operation::RequestRestore(request)),
+        ("request_restore.replacing", Operation::RequestRestore(renewal)),
         ("finish_restore", Operation::FinishRestore(finish)),
         ("end_restore", Operation::EndRestore(finish)),
         ("adopt_copy", Operation::AdoptCopy(put_copy)),

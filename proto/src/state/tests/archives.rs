@@ -42,10 +42,12 @@ impl Shard {
     }
 
     fn restore(&mut self, name: &str, days: u32, renews: bool) -> Response {
+        self.apply(Operation::RequestRestore(self.restore_request(name, days, renews)))
+    }
+
+    fn restore_request(&self, name: &str, days: u32, renews: bool) -> RequestRestore {
         let (target, version) = (self.target(name), self.head(name).id);
-        let speed = RestoreSpeed::Bulk;
-        let request = RequestRestore { target, version, days, speed, renews };
-        self.apply(Operation::RequestRestore(request))
+        RequestRestore { target, version, days, speed: RestoreSpeed::Bulk, renews, replaces: None }
     }
 
     fn restored(&self, name: &str) -> Option<Restore> {
@@ -102,6 +104,29 @@ fn one_restore_serves_all_who_ask_until_its_copy_expires() {
     assert_eq!(shard.restored("k"), None);
     assert_eq!(restore::expired(&shard.tables, TimeMs(u64::MAX), 9), []);
     assert_eq!(shard.restore("k", 1, true), REQUESTED);
+}
+
+#[test]
+fn a_plan_renews_only_the_copy_that_it_has_seen() {
+    let mut shard = shard();
+    shard.move_to("k", ARCHIVE, Some("GLACIER"));
+    let renew = |shard: &mut Shard, seen: FinishRestore| {
+        let request = shard.restore_request("k", 3, true);
+        let replaces = Some(seen.restore);
+        shard.apply(Operation::RequestRestore(RequestRestore { replaces, ..request }))
+    };
+    let superseded = Response::Rejected(Rejection::Superseded);
+    shard.restore("k", 1, false);
+    let first = shard.finish().unwrap();
+    assert_eq!(shard.restore("k", 90, true), RENEWED);
+    assert_eq!(renew(&mut shard, first), superseded, "a client has asked for more since");
+    assert_eq!(shard.restored("k").unwrap().days, 90);
+
+    let second = shard.finish().unwrap();
+    assert_eq!(renew(&mut shard, second), RENEWED);
+    let third = shard.finish().unwrap();
+    shard.now = third.until.plus_ms(1);
+    assert_eq!(renew(&mut shard, third), superseded, "the copy has expired");
 }
 
 #[test]
