@@ -10,22 +10,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 /// Every file, named from the include root, which is this crate's folder.
-const FILES: [&str; 23] = [
-    "vaultaire/admin/v1/access.proto",
-    "vaultaire/admin/v1/admin.proto",
-    "vaultaire/admin/v1/archive.proto",
-    "vaultaire/admin/v1/backend.proto",
-    "vaultaire/admin/v1/backup.proto",
-    "vaultaire/admin/v1/cluster.proto",
-    "vaultaire/admin/v1/evacuation.proto",
-    "vaultaire/admin/v1/event.proto",
-    "vaultaire/admin/v1/export.proto",
-    "vaultaire/admin/v1/lifecycle.proto",
-    "vaultaire/admin/v1/operation.proto",
-    "vaultaire/admin/v1/quota.proto",
-    "vaultaire/admin/v1/status.proto",
-    "vaultaire/admin/v1/tier.proto",
-    "vaultaire/admin/v1/verify.proto",
+const FILES: [&str; 8] = [
     "vaultaire/v1/blob.proto",
     "vaultaire/v1/command.proto",
     "vaultaire/v1/object.proto",
@@ -56,11 +41,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .build_server(services)
         // These fields are only passed on, and `Bytes` can be without a copy.
         .bytes(".vaultaire.v1.LogEntry.payload")
-        .bytes(".vaultaire.admin.v1.CreateBackupResponse.chunk")
         .bytes(".vaultaire.v1.SnapshotPart.chunk")
         .bytes(".vaultaire.v1.PutBlobPart.chunk")
         .bytes(".vaultaire.v1.GetBlobPart.chunk")
-        .bytes(".vaultaire.admin.v1.ReadObjectResponse.chunk")
         .emit_rerun_if_changed(false)
         .compile_fds(compiler.file_descriptor_set())?;
     Ok(())

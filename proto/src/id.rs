@@ -19,6 +19,9 @@ macro_rules! number_ids {
     )* };
 }
 
+/// The most index shards that a cluster can have.
+pub const SHARDS_MAX: u16 = 64;
+
 number_ids! {
     /// A Raft group of one cluster: 0 is the control group, 1..=N are the index shards.
     GroupId: u16,

@@ -34,10 +34,6 @@ pub mod wire {
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/vaultaire.v1.rs"));
     }
-    /// The admin API.
-    pub mod admin {
-        include!(concat!(env!("OUT_DIR"), "/vaultaire.admin.v1.rs"));
-    }
     /// Encoded descriptors of every file, for gRPC reflection.
     pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 }

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
-use vaultaire::catalog::queries;
-use vaultaire::raft::members::TargetMembership;
-use vaultaire::raft::replica::GroupMetrics;
-use vaultaire::workers::marks;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::raft::members::TargetMembership;
+use vaultaire_cluster::raft::replica::GroupMetrics;
 use vaultaire_proto::catalog::ListedUpload;
 use vaultaire_proto::object::{Blob, Body, Location, TierAssignment, Version, VersionEntry};
 use vaultaire_proto::row::BackendState;
@@ -18,6 +17,7 @@ use vaultaire_proto::state::{invariants, snapshot};
 use vaultaire_proto::{
     Answer, BackendId, BackendKey, BlobKey, Catalog, Consistency, GroupId, Query,
 };
+use vaultaire_server::workers::marks;
 
 use super::bootstrap::{BUCKET, CLUSTER, COLD, SHARDS, TIERS};
 use super::client::Clients;

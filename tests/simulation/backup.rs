@@ -1,19 +1,19 @@
 //! Backups of a simulated cluster. They are taken group by group while clients write, in the order of
-//! `vaultaire::backup`, and become the rows of a new node as in `vaultaire::recovery::restored`. The
+//! `vaultaire_server::backup`, and become the rows of a new node as in `vaultaire_server::recovery::restored`. The
 //! keys and the file around the rows are left out.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::time::sleep;
-use vaultaire::backup::file;
-use vaultaire::catalog::attempts;
-use vaultaire::error::Error;
-use vaultaire::journal::disk::simulated::Image;
-use vaultaire::tables::meta::Meta;
-use vaultaire::tables::stream::{Chunks, Rows};
+use vaultaire_cluster::catalog::attempts;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::journal::disk::simulated::Image;
+use vaultaire_cluster::tables::meta::Meta;
+use vaultaire_cluster::tables::stream::{Chunks, Rows};
 use vaultaire_proto::GroupId;
 use vaultaire_proto::catalog::WAIT_MAX;
+use vaultaire_server::backup::file;
 
 use super::bootstrap::SHARDS;
 use super::dice::Dice;

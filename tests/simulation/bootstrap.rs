@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use vaultaire::raft::startup::Origin;
+use vaultaire_cluster::raft::startup::Origin;
 use vaultaire_proto::command::level::supported_command_level;
 use vaultaire_proto::command::{ConfigureBucket, InitCluster};
 use vaultaire_proto::planted::{self, PlantedFault};

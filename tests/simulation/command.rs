@@ -113,7 +113,9 @@ impl Total {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     if arguments.log {
-        vaultaire::observe::telemetry::start(vaultaire::observe::telemetry::Style::Lines);
+        vaultaire_server::observe::telemetry::start(
+            vaultaire_server::observe::telemetry::Style::Lines,
+        );
     }
     let keep = if arguments.trace.is_some() { TraceMode::Lines } else { TraceMode::Sum };
     let plan = Plan {

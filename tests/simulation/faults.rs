@@ -9,19 +9,18 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use vaultaire::error::Error;
-use vaultaire::journal::disk::simulated::Faults;
-use vaultaire::raft::purge;
-use vaultaire::raft::replica::Replica;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::journal::disk::simulated::Faults;
+use vaultaire_cluster::raft::purge;
+use vaultaire_cluster::raft::replica::Replica;
 use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{Catalog, GroupId, NodeId, Operation, Response};
 
-use super::bootstrap;
 use super::dice::Dice;
 use super::network::LinkConditions;
 use super::node::{Node, Nodes, ProcessEnd};
-use super::votes;
 use super::world::{FaultProfile, World};
+use super::{bootstrap, votes};
 
 /// How often to check whether a node must be restarted.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,20 +1,19 @@
 //! The machine of a simulated node: disk, rows, clocks, and the end of its processes.
 
-use std::fmt;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
+use std::{fmt, io};
 
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use vaultaire::error::Error;
-use vaultaire::journal::disk::{Disk, File, Lock};
-use vaultaire::journal::{Identity, Options, WriterMode};
-use vaultaire::runtime::executor::{Executor, Latency};
-use vaultaire::start::machine::Machine;
-use vaultaire::tables::engine::Engine;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::journal::disk::{Disk, File, Lock};
+use vaultaire_cluster::journal::{Identity, Options, WriterMode};
+use vaultaire_cluster::machine::Machine;
+use vaultaire_cluster::runtime::executor::{Executor, Latency};
+use vaultaire_cluster::tables::engine::Engine;
 use vaultaire_proto::{Clock, TimeMs};
 
 use super::dice::Dice;

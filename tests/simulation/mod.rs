@@ -12,7 +12,7 @@
 //! **Why runs can be repeated.** Everything runs on a single-threaded runtime with paused time,
 //! which advances to the next timer only when no task can continue. Three sources of randomness
 //! remain, and all are removed in the product itself, so that the simulated code is the real one.
-//! openraft uses `vaultaire::runtime::random`, which can be seeded per thread. tokio's `watch`
+//! openraft uses `vaultaire_cluster::runtime::random`, which can be seeded per thread. tokio's `watch`
 //! wakes receivers in random order, so openraft uses one that keeps their order
 //! (`raft::runtime::watch`). Every `select!` that runs here is `biased`. Seeding tokio itself
 //! (`rng_seed`) would need `--cfg tokio_unstable` for the whole build. turmoil runs each node in a

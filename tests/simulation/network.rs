@@ -10,17 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use peers::SimulatedPeers;
 use tokio::time::{Instant, sleep};
-use vaultaire::peer::calls::Peers;
-use vaultaire::raft::directory::Directory;
-use vaultaire::raft::replica::Replica;
-use vaultaire::raft::snapshot_inbox::SnapshotInbox;
+use vaultaire_cluster::peer::calls::Peers;
+use vaultaire_cluster::raft::directory::Directory;
+use vaultaire_cluster::raft::replica::Replica;
+use vaultaire_cluster::raft::snapshot_inbox::SnapshotInbox;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{GroupId, NodeId};
 
 use super::dice::Dice;
 use super::trace::Trace;
-use peers::SimulatedPeers;
 
 /// How long either side keeps a silent connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);

@@ -13,20 +13,20 @@ use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use vaultaire::catalog::commands::Proposer;
-use vaultaire::catalog::raft::RaftCatalog;
-use vaultaire::journal::disk::simulated::{Faults, Image, SimulatedDisk as Files};
-use vaultaire::peer::SUPERSEDED;
-use vaultaire::peer::about::NodeReporter;
-use vaultaire::peer::command_level::CommandLevelCheck;
-use vaultaire::peer::pool::PeerPool;
-use vaultaire::raft::group::{Groups, StartedGroups};
-use vaultaire::raft::snapshot_inbox::SnapshotInbox;
-use vaultaire::raft::startup::{GroupsConfig, Origin};
-use vaultaire::recovery::put_back::{self, LogEnds};
-use vaultaire::runtime::clock::NodeClock;
-use vaultaire::start::machine::Machine;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::catalog::raft::RaftCatalog;
+use vaultaire_cluster::journal::disk::simulated::{Faults, Image, SimulatedDisk as Files};
+use vaultaire_cluster::machine::Machine;
+use vaultaire_cluster::peer::SUPERSEDED;
+use vaultaire_cluster::peer::about::NodeReporter;
+use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer::pool::PeerPool;
+use vaultaire_cluster::raft::group::{Groups, StartedGroups};
+use vaultaire_cluster::raft::snapshot_inbox::SnapshotInbox;
+use vaultaire_cluster::raft::startup::{GroupsConfig, Origin};
+use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_proto::NodeId;
+use vaultaire_server::recovery::put_back::{self, LogEnds};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
@@ -36,9 +36,8 @@ use super::gateway::Gateway;
 use super::machine::{
     End, MonotonicClock, ProcessDisk, SimulatedMachine, WallClock, hanging, latency,
 };
-use super::rows;
-use super::workers;
 use super::world::World;
+use super::{rows, workers};
 
 /// Slow enough that a snapshot takes seconds, so that one in a hundred is interrupted.
 const SNAPSHOT_BYTES_PER_SECOND: u64 = 2 << 10;
@@ -261,7 +260,7 @@ impl Node {
         origin: Origin,
         clock: &Arc<NodeClock>,
         over: &CancellationToken,
-    ) -> BoxFuture<'static, Result<StartedGroups, vaultaire::error::Error>> {
+    ) -> BoxFuture<'static, Result<StartedGroups, vaultaire_cluster::error::Error>> {
         let (node, token) = (Arc::downgrade(self), over.clone());
         let end: End = Arc::new(move |why| {
             if let Some(node) = node.upgrade() {

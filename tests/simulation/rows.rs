@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use vaultaire::error::Error;
-use vaultaire::tables::engine::{Change, Engine, GroupRows, NewRows};
-use vaultaire::tables::meta::{META_KEY, Meta};
-use vaultaire::tables::view::{Snapshot, View};
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::tables::engine::{Change, Engine, GroupRows, NewRows};
+use vaultaire_cluster::tables::meta::{META_KEY, Meta};
+use vaultaire_cluster::tables::view::{Snapshot, View};
 use vaultaire_proto::GroupId;
 use vaultaire_proto::tables::{TableRow, is_empty_range};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use vaultaire::tables::meta::{Applied, Meta};
+use vaultaire_cluster::tables::meta::{Applied, Meta};
 use vaultaire_proto::state::snapshot;
 use vaultaire_proto::{BackendId, GroupId, NodeId};
 use vaultaire_storage::backends::memory::Memory;
@@ -103,7 +103,7 @@ fn registry(stores: &[Memory], generation: u32, survivor: Option<NodeId>) -> Arc
 
 impl World {
     pub fn new(seed: u64, keep: TraceMode, weather: Backends) -> Arc<Self> {
-        vaultaire::runtime::random::seed(seed);
+        vaultaire_cluster::runtime::random::seed(seed);
         let (dice, trace) = (Dice::new(seed), Trace::new(keep));
         let fault_profile = match dice.permille(500) {
             true => FaultProfile::LateWrites,

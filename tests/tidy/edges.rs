@@ -5,44 +5,44 @@
 
 use crate::files::Finding;
 
+const PROTO: &str = "vaultaire-proto";
+const STORAGE: &str = "vaultaire-storage";
+const LEARNER: &str = "vaultaire-learner";
+const ROUTER: &str = "vaultaire-router";
+const CLUSTER: &str = "vaultaire-cluster";
+const SERVER: &str = "vaultaire-server";
+const CLI: &str = "vaultaire";
+const TESTS: &str = "vaultaire-tests";
+const JEPSEN: &str = "vaultaire-jepsen";
+
 /// For each crate of the workspace, those that it may depend on.
-pub const EDGES: [(&str, &[&str]); 7] = [
-    ("vaultaire-proto", &[]),
-    ("vaultaire-storage", &["vaultaire-proto"]),
-    ("vaultaire-learner", &["vaultaire-proto"]),
-    ("vaultaire-router", &["vaultaire-proto", "vaultaire-storage"]),
-    (
-        "vaultaire",
-        &["vaultaire-proto", "vaultaire-storage", "vaultaire-learner", "vaultaire-router"],
-    ),
-    (
-        "vaultaire-tests",
-        &[
-            "vaultaire",
-            "vaultaire-proto",
-            "vaultaire-storage",
-            "vaultaire-learner",
-            "vaultaire-router",
-        ],
-    ),
-    ("vaultaire-jepsen", &["vaultaire-proto"]),
+pub const EDGES: [(&str, &[&str]); 9] = [
+    (PROTO, &[]),
+    (STORAGE, &[PROTO]),
+    (LEARNER, &[PROTO]),
+    (ROUTER, &[PROTO, STORAGE]),
+    (CLUSTER, &[PROTO, STORAGE]),
+    (SERVER, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER]),
+    (CLI, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER]),
+    (TESTS, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER]),
+    (JEPSEN, &[PROTO]),
 ];
 
 /// For each library, the only crates that may depend on it. A name ending in `*` is a prefix.
 pub const OWNERS: [(&str, &[&str]); 13] = [
-    ("openraft*", &["vaultaire"]),
-    ("fjall", &["vaultaire"]),
-    ("object_store", &["vaultaire-storage"]),
-    ("aws-sigv4", &["vaultaire-storage"]),
-    ("aws-config", &["vaultaire-storage"]),
-    ("candle-*", &["vaultaire-learner"]),
-    ("sled", &["vaultaire-learner"]),
-    ("maud", &["vaultaire-learner"]),
-    ("s3s", &["vaultaire-router"]),
-    ("prost", &["vaultaire-proto"]),
-    ("prost-*", &["vaultaire-proto"]),
-    ("tonic*", &["vaultaire-proto", "vaultaire", "vaultaire-jepsen"]),
-    ("aws-sdk-s3", &["vaultaire-tests", "vaultaire-jepsen"]),
+    ("openraft*", &[CLUSTER]),
+    ("fjall", &[CLUSTER]),
+    ("object_store", &[STORAGE]),
+    ("aws-sigv4", &[STORAGE]),
+    ("aws-config", &[STORAGE]),
+    ("candle-*", &[LEARNER]),
+    ("sled", &[LEARNER]),
+    ("maud", &[LEARNER]),
+    ("s3s", &[ROUTER]),
+    ("prost", &[PROTO, SERVER, CLI]),
+    ("prost-*", &[PROTO, SERVER]),
+    ("tonic*", &[PROTO, CLUSTER, SERVER, CLI, JEPSEN]),
+    ("aws-sdk-s3", &[TESTS, JEPSEN]),
 ];
 
 #[derive(Debug, Clone)]
@@ -125,6 +125,7 @@ fn matches(pattern: &str, name: &str) -> bool {
 }
 
 fn manifest(name: &str) -> String {
-    let folder = name.strip_prefix("vaultaire-").unwrap_or("node");
-    format!("{folder}/Cargo.toml")
+    let folder = name.strip_prefix("vaultaire-").unwrap_or("cli");
+    let parent = if [CLUSTER, SERVER, CLI].contains(&name) { "node/" } else { "" };
+    format!("{parent}{folder}/Cargo.toml")
 }

@@ -101,13 +101,13 @@ fn a_wrong_edge_and_a_stolen_library_are_found() {
         dependency("vaultaire-router", "openraft-multi", false),
         dependency("vaultaire", "s3s", false),
         dependency("vaultaire-storage", "candle-core", false),
-        dependency("vaultaire", "fjall", false),
+        dependency("vaultaire-cluster", "fjall", false),
         dependency("vaultaire-router", "tokio", false),
     ];
     let findings = edges::library_owners(&libraries);
     assert_eq!(findings.len(), 3);
     assert_eq!(findings[0].path, "router/Cargo.toml");
-    assert_eq!(findings[1].path, "node/Cargo.toml");
+    assert_eq!(findings[1].path, "node/cli/Cargo.toml");
 }
 
 #[test]

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use vaultaire::peer::authority::Authority;
-use vaultaire::peer::pool::PeerPool;
-use vaultaire::raft::forward::LeaderClient;
-use vaultaire::tables::Store as Tables;
-use vaultaire::tables::meta::Meta;
+use vaultaire_cluster::peer::authority::Authority;
+use vaultaire_cluster::peer::pool::PeerPool;
+use vaultaire_cluster::raft::forward::LeaderClient;
+use vaultaire_cluster::tables::Store as Tables;
+use vaultaire_cluster::tables::meta::Meta;
 use vaultaire_proto::command::{PutVersion, Target, shard_of};
 use vaultaire_proto::convert::Stored;
 use vaultaire_proto::object::{Attributes, Blob, Location};
@@ -87,7 +87,7 @@ pub struct Cluster {
 impl Cluster {
     pub async fn open(args: &Args) -> Result<Self, Error> {
         let (cluster, node) = (ClusterId::parse(&args.cluster)?, NodeId(args.node));
-        vaultaire::config::tls::install_provider();
+        vaultaire_cluster::peer::install_tls_provider();
         let authority = Authority::open(&args.data_dir)?.ok_or("there is no authority")?;
         let pool = PeerPool::new(cluster, node, Some(authority.credentials(cluster, node)?));
         let folder = tempfile::tempdir()?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use vaultaire::raft::forward::{CommandResult, LeaderClient};
+use vaultaire_cluster::raft::forward::{CommandResult, LeaderClient};
 use vaultaire_proto::command::COMMANDS_PER_ENTRY_MAX;
 use vaultaire_proto::{Command, NodeId, Response};
 use vaultaire_tests::bench::Error;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use vaultaire::workers::marks;
 use vaultaire_proto::GroupId;
+use vaultaire_server::workers::marks;
 
 use super::Site;
 use super::load::Load;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
-use vaultaire::catalog::commands::Proposer;
-use vaultaire::raft::startup::Origin;
-use vaultaire::verify::{Options, Verifier};
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::raft::startup::Origin;
 use vaultaire_proto::{GroupId, Operation};
+use vaultaire_server::verify::{Options, Verifier};
 
 use crate::simulation::audit::{self, Place};
 use crate::simulation::bootstrap::CLUSTER;

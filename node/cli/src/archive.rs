@@ -1,0 +1,103 @@
+//! `vaultaire bucket archive`: whether objects of a bucket may go to archives, and how they come back.
+
+use std::time::Duration;
+
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::client::{Target, refused};
+use crate::output::Output;
+
+/// Say whether objects of a bucket may go to archives, and what reading them does there.
+///
+/// What is in an archive has to be restored before it can be read. Clients ask for that with
+/// RestoreObject, as at AWS. With --auto-restore, reading an object does it too.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    name: String,
+    /// Let objects go to archives.
+    #[arg(long)]
+    allow: bool,
+    /// Let no more objects go to archives. What is there stays there.
+    #[arg(long, conflicts_with_all = ["allow", "auto_restore", "days", "speed", "wait"])]
+    off: bool,
+    /// Restore an object when somebody reads it who may restore it.
+    #[arg(long, value_name = "on|off", value_parser = clap::builder::BoolishValueParser::new())]
+    auto_restore: Option<bool>,
+    /// How long restored copies are kept. [default: 7]
+    #[arg(long)]
+    days: Option<u32>,
+    /// How fast, and at which price: bulk, standard or expedited. [default: standard]
+    #[arg(long)]
+    speed: Option<String>,
+    /// How long a reader waits for the copy, such as 5m. [default: 0s]
+    #[arg(long, value_parser = humantime::parse_duration)]
+    wait: Option<Duration>,
+}
+
+pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
+    let mut client = target.archives().await?;
+    let bucket = format!("{BUCKETS}{}", args.name);
+    let request = admin::GetArchiveRulesRequest { bucket: bucket.clone() };
+    let former = client.get_archive_rules(request).await.map_err(refused)?.into_inner().rules;
+    let Args { allow, off, auto_restore, days, speed, wait, .. } = &args;
+    let changes = auto_restore.is_some() || days.is_some() || speed.is_some() || wait.is_some();
+    if changes && !allow && former.is_none() {
+        return Err(Error::Usage(format!(
+            "objects of {} may not go to archives yet: add --allow",
+            args.name
+        )));
+    }
+    let rules = match *off || *allow || changes {
+        false => former,
+        true => {
+            let former = former.unwrap_or(admin::ArchiveRules {
+                restores: false,
+                days: 7,
+                speed: "standard".to_owned(),
+                wait_s: 0,
+            });
+            let wait_s = wait.map(|wait| u32::try_from(wait.as_secs()).unwrap_or(u32::MAX));
+            let rules = admin::ArchiveRules {
+                restores: auto_restore.unwrap_or(former.restores),
+                days: days.unwrap_or(former.days),
+                speed: speed.clone().unwrap_or(former.speed),
+                wait_s: wait_s.unwrap_or(former.wait_s),
+            };
+            let rules = (!off).then_some(rules);
+            let request = admin::SetArchiveRulesRequest { bucket, rules };
+            client.set_archive_rules(request).await.map_err(refused)?.into_inner().rules
+        }
+    };
+    let value = json!({
+        "bucket": args.name,
+        "allowed": rules.is_some(),
+        "auto_restore": rules.as_ref().is_some_and(|rules| rules.restores),
+        "days": rules.as_ref().map(|rules| rules.days),
+        "speed": rules.as_ref().map(|rules| &rules.speed),
+        "wait_s": rules.as_ref().map(|rules| rules.wait_s),
+    });
+    output.print(&value, || summary(&args.name, rules.as_ref()))
+}
+
+fn summary(name: &str, rules: Option<&admin::ArchiveRules>) -> String {
+    let Some(admin::ArchiveRules { restores, days, speed, wait_s }) = rules else {
+        return format!(
+            "objects of {name} never go to archives: all of them can be read at once; --allow changes that"
+        );
+    };
+    match (restores, wait_s) {
+        (false, _) => format!(
+            "objects of {name} may go to archives; there, clients must ask for a restore before they can read them"
+        ),
+        (true, 0) => format!(
+            "objects of {name} may go to archives; reading one restores it for {days} day(s), {speed}, and the reader is told to come back"
+        ),
+        (true, wait_s) => format!(
+            "objects of {name} may go to archives; reading one restores it for {days} day(s), {speed}, and the reader waits up to {}",
+            humantime::format_duration(Duration::from_secs(u64::from(*wait_s)))
+        ),
+    }
+}

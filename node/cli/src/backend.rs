@@ -1,0 +1,195 @@
+//! `vaultaire backend`: lists, tests, drains and removes backends, and releases held deletions.
+
+pub mod fields;
+mod life;
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BACKENDS;
+
+use crate::backend::fields::{state, to_json};
+use crate::backend::life::ChangeOptions;
+use crate::client::{Client, NodeArgs, refused};
+use crate::output::{Output, bare, bytes, table, time};
+
+pub type Args = NodeArgs<Command>;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List backends with what they hold.
+    List,
+    /// Try every operation on a backend with real bytes, and remove them.
+    Check { name: String },
+    /// Lift the safety brake of the node on a backend for an hour: deletions that it holds go on.
+    Release { name: String },
+    /// Stop storing new objects on a backend, and move what it holds elsewhere.
+    Drain {
+        name: String,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Let a backend that is drained take new objects again.
+    Activate {
+        name: String,
+        /// Check whether it can be done, and change nothing.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Forget a backend that holds nothing any more.
+    Remove {
+        name: String,
+        /// Its bytes are lost for ever: copy what it held again from other copies.
+        #[arg(long)]
+        lost: bool,
+        /// Do so even if it answers, and even if this many blobs have no other copy.
+        #[arg(long, value_name = "BLOBS", requires = "lost")]
+        accept_loss: Option<u64>,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// List what has no copy outside a backend.
+    Losses { name: String },
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    match args.command {
+        Command::List => list(args.target.connect().await?, output).await,
+        Command::Check { name } => check(args.target.connect().await?, output, &name).await,
+        Command::Release { name } => release(args.target.connect().await?, output, &name).await,
+        Command::Drain { name, options } => {
+            let request = life::request(&name, admin::BackendChange::Drain);
+            life::change(&args.target, output, request, options).await
+        }
+        Command::Activate { name, dry_run } => {
+            let request = life::request(&name, admin::BackendChange::Activate);
+            life::change(&args.target, output, request, ChangeOptions { dry_run, wait: false })
+                .await
+        }
+        Command::Remove { name, lost, accept_loss, options } => {
+            let to = if lost { admin::BackendChange::Lose } else { admin::BackendChange::Remove };
+            let accepted_losses = accept_loss;
+            let request =
+                admin::ChangeBackendRequest { accepted_losses, ..life::request(&name, to) };
+            life::change(&args.target, output, request, options).await
+        }
+        Command::Losses { name } => life::losses(args.target.connect().await?, output, &name).await,
+    }
+}
+
+async fn list(mut client: Client, output: Output) -> Result<(), Error> {
+    let request = admin::ListBackendsRequest::default();
+    let backends = client.list_backends(request).await.map_err(refused)?.into_inner().backends;
+    let value = json!({ "backends": backends.iter().map(to_json).collect::<Vec<_>>() });
+    output.print(&value, || rows(&backends))
+}
+
+pub fn rows(backends: &[admin::Backend]) -> String {
+    let rows = backends.iter().map(|backend| {
+        vec![
+            bare(&backend.name).to_owned(),
+            backend.kind.clone(),
+            backend.node.map(|node| node.to_string()).unwrap_or_default(),
+            state(backend).to_owned(),
+            backend.live_blobs.to_string(),
+            bytes(backend.live_bytes),
+            backend.free_bytes.map_or_else(|| "-".to_owned(), bytes),
+            if backend.configured { "yes".to_owned() } else { "no".to_owned() },
+            notes(backend),
+        ]
+    });
+    table(&["NAME", "KIND", "NODE", "STATE", "BLOBS", "SIZE", "FREE", "OPEN HERE", "NOTES"], rows)
+}
+
+/// The problems of a backend, with what to do about them.
+fn notes(backend: &admin::Backend) -> String {
+    let mut notes = Vec::new();
+    if !backend.problem.is_empty() {
+        notes.push(backend.problem.clone());
+    }
+    if let Some(held) = &backend.held_deletions {
+        notes.push(format!(
+            "deletions are held in {} shard(s) until {}: {} of the {} are gone that the safety brake allows in an hour; if that is as it should be, `vaultaire backend release {}`",
+            held.shards,
+            time(held.until_ms),
+            bytes(held.deleted_bytes),
+            bytes(held.allowed_bytes),
+            bare(&backend.name),
+        ));
+    }
+    if backend.keeps_bytes {
+        notes.push(format!(
+            "nothing is deleted there until `vaultaire evacuate {}` is done",
+            bare(&backend.name)
+        ));
+    }
+    if let Some(until_ms) = backend.released_until_ms {
+        notes.push(format!("the safety brake is lifted until {}", time(until_ms)));
+    }
+    notes.join("; ")
+}
+
+async fn check(mut client: Client, output: Output, name: &str) -> Result<(), Error> {
+    let request = admin::CheckBackendRequest { name: format!("{BACKENDS}{name}") };
+    let probes = client.check_backend(request).await.map_err(refused)?.into_inner().probes;
+    let broken =
+        probes.iter().filter(|probe| probe.outcome() == admin::ProbeOutcome::Failed).count();
+    let value = json!({
+        "backend": name,
+        "ok": broken == 0,
+        "probes": probes.iter().map(probe_to_json).collect::<Vec<_>>(),
+    });
+    output.print(&value, || {
+        let rows = probes.iter().map(|probe| {
+            vec![
+                probe.operation.clone(),
+                outcome(probe).to_owned(),
+                format!(
+                    "{:.2} ms",
+                    f64::from(u32::try_from(probe.duration_us).unwrap_or(u32::MAX)) / 1000.0
+                ),
+                probe.detail.clone(),
+            ]
+        });
+        table(&["OPERATION", "OUTCOME", "TOOK", "DETAIL"], rows)
+    })?;
+    match broken {
+        0 => Ok(()),
+        broken => Err(Error::Found(format!(
+            "backend {name} failed {broken} of {} operations",
+            probes.len()
+        ))),
+    }
+}
+
+async fn release(mut client: Client, output: Output, name: &str) -> Result<(), Error> {
+    let request = admin::ReleaseBackendRequest {
+        name: format!("{BACKENDS}{name}"),
+        ..admin::ReleaseBackendRequest::default()
+    };
+    let released = client.release_backend(request).await.map_err(refused)?.into_inner();
+    let until_ms = released.released_until_ms;
+    let value = json!({ "name": name, "released_until_ms": until_ms });
+    output.print(&value, || {
+        format!("the safety brake is lifted on backend {name} until {}", time(until_ms))
+    })
+}
+
+fn probe_to_json(probe: &admin::Probe) -> Value {
+    json!({
+        "operation": probe.operation,
+        "outcome": outcome(probe),
+        "duration_us": probe.duration_us,
+        "detail": probe.detail,
+    })
+}
+
+fn outcome(probe: &admin::Probe) -> &'static str {
+    match probe.outcome() {
+        admin::ProbeOutcome::Ok => "ok",
+        admin::ProbeOutcome::Failed => "failed",
+        admin::ProbeOutcome::Unsupported => "unsupported",
+        admin::ProbeOutcome::Unspecified => "unknown",
+    }
+}

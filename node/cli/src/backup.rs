@@ -1,0 +1,145 @@
+//! `vaultaire backup`: writes the rows of all groups and the keys into a file, while the cluster serves.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use serde_json::json;
+use tonic::Streaming;
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::data_dir::{discovery, files};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+
+use crate::client::{NodeArgs, Target, refused};
+use crate::output::{Output, STDOUT, bare, bytes, dollars, table, time};
+
+pub type Args = NodeArgs<Command>;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Write a backup into a new file.
+    ///
+    /// It has the rows of every group, and the keys that a restored cluster needs. The bytes of
+    /// objects stay on their backends.
+    Create {
+        /// The new file, or `-` for stdout.
+        file: PathBuf,
+        /// A file with the passphrase that seals the keys. Without it, the backup is useless.
+        #[arg(long)]
+        passphrase_file: PathBuf,
+    },
+    /// Show the backups that the cluster has stored by itself, and what they keep from being deleted.
+    List,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    match args.command {
+        Command::Create { file, passphrase_file } => {
+            create(&args.target, &file, &passphrase_file, output).await
+        }
+        Command::List => list(&args.target, output).await,
+    }
+}
+
+/// The passphrase in a file.
+pub fn passphrase(path: &Path) -> Result<Secret, Error> {
+    discovery::read_token(path)?
+        .ok_or_else(|| Error::Usage(format!("{} holds no passphrase", path.display())))
+}
+
+async fn create(
+    target: &Target,
+    path: &Path,
+    passphrase_file: &Path,
+    output: Output,
+) -> Result<(), Error> {
+    let passphrase = passphrase(passphrase_file)?.expose().to_owned();
+    let mut client = target.backups().await?;
+    let request = admin::CreateBackupRequest { passphrase };
+    let pieces = client.create_backup(request).await.map_err(refused)?.into_inner();
+    if path == Path::new(STDOUT) {
+        return receive(pieces, &mut std::io::stdout(), path).await.map(drop);
+    }
+    let mut file = files::create_private(path)?;
+    let received = receive(pieces, &mut file, path).await.and_then(|written| {
+        file.sync_all().map_err(|source| Error::file("write", path, source))?;
+        Ok(written)
+    });
+    let Written { size_bytes, kept_ms } = received.inspect_err(|_| {
+        // Half a backup must not be taken for a whole one.
+        let _ = std::fs::remove_file(path);
+    })?;
+    let value = json!({ "file": path, "size_bytes": size_bytes, "kept_ms": kept_ms });
+    output.print(&value, || {
+        let kept = match kept_ms {
+            0 => "Objects that are deleted or replaced from now on cannot be restored with it: `[backup] keep` says how long their bytes stay."
+                .to_owned(),
+            _ => format!(
+                "The bytes of deleted and replaced objects stay for {}: restore it before then, or make another.",
+                humantime::format_duration(std::time::Duration::from_millis(kept_ms))
+            ),
+        };
+        format!("{} has {} of rows and keys.\n{kept}", path.display(), bytes(size_bytes))
+    })
+}
+
+/// What a backup is, once it is written.
+#[derive(Clone, Copy, Debug, Default)]
+struct Written {
+    size_bytes: u64,
+    /// How long bytes are kept that it refers to and nothing else does.
+    kept_ms: u64,
+}
+
+/// Writes a backup as it comes.
+async fn receive(
+    mut pieces: Streaming<admin::CreateBackupResponse>,
+    to: &mut dyn Write,
+    path: &Path,
+) -> Result<Written, Error> {
+    let fail = |source| Error::file("write", path, source);
+    let mut written = Written::default();
+    while let Some(piece) = pieces.message().await.map_err(refused)? {
+        to.write_all(&piece.chunk).map_err(fail)?;
+        written.size_bytes += piece.chunk.len() as u64;
+        written.kept_ms = piece.kept_ms;
+    }
+    to.flush().map_err(fail)?;
+    Ok(written)
+}
+
+async fn list(target: &Target, output: Output) -> Result<(), Error> {
+    let mut client = target.backups().await?;
+    let found = client.list_backups(admin::ListBackupsRequest {}).await.map_err(refused)?;
+    let found = found.into_inner();
+    let backups = found.backups.iter().map(|backup| {
+        json!({
+            "backend": bare(&backup.backend),
+            "key": backup.key,
+            "taken_at_ms": backup.taken_at_ms,
+            "size_bytes": backup.size_bytes,
+        })
+    });
+    let value = json!({
+        "backups": backups.collect::<Vec<_>>(),
+        "kept_ms": found.kept_ms,
+        "kept_blobs": found.kept_blobs,
+        "kept_bytes": found.kept_bytes,
+        "kept_nano_usd": found.kept_nano_usd,
+    });
+    output.print(&value, || {
+        let rows = found.backups.iter().map(|backup| {
+            let (taken, size) = (time(backup.taken_at_ms), bytes(backup.size_bytes));
+            vec![taken, size, bare(&backup.backend).to_owned(), backup.key.clone()]
+        });
+        let cost = found.kept_nano_usd.map_or_else(String::new, |cost| {
+            format!(", for {} a month", dollars(i64::try_from(cost).unwrap_or(i64::MAX)))
+        });
+        format!(
+            "{}\n{} of deleted and replaced objects are kept for backups{cost}",
+            table(&["TAKEN", "SIZE", "BACKEND", "KEY"], rows),
+            bytes(found.kept_bytes)
+        )
+    })
+}

@@ -1,0 +1,282 @@
+//! How a command reaches a node: by the data directory it runs on, or by address and token file.
+
+#[cfg(test)]
+mod admin_tests;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use tonic::metadata::{Ascii, MetadataValue};
+use tonic::service::Interceptor;
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Request, Status};
+use vaultaire_cluster::data_dir::discovery::{self, StartingNode};
+use vaultaire_cluster::data_dir::identity;
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin::access_service_client::AccessServiceClient;
+use vaultaire_server::admin::admin_service_client::AdminServiceClient;
+use vaultaire_server::admin::archive_service_client::ArchiveServiceClient;
+use vaultaire_server::admin::backup_service_client::BackupServiceClient;
+use vaultaire_server::admin::cluster_service_client::ClusterServiceClient;
+use vaultaire_server::admin::evacuation_service_client::EvacuationServiceClient;
+use vaultaire_server::admin::event_service_client::EventServiceClient;
+use vaultaire_server::admin::export_service_client::ExportServiceClient;
+use vaultaire_server::admin::lifecycle_service_client::LifecycleServiceClient;
+use vaultaire_server::admin::operation_service_client::OperationServiceClient;
+use vaultaire_server::admin::quota_service_client::QuotaServiceClient;
+use vaultaire_server::admin::tier_service_client::TierServiceClient;
+
+const CONNECT_MAX: Duration = Duration::from_secs(3);
+
+/// A node that does not even answer pings for so long hangs, whatever it was asked.
+const PING_EVERY: Duration = Duration::from_secs(5);
+const PING_MAX: Duration = Duration::from_secs(5);
+
+/// The largest answer: a page of findings or buckets.
+const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// A command that asks a node.
+#[derive(Debug, Args)]
+pub struct NodeArgs<C: Subcommand> {
+    #[command(subcommand)]
+    pub command: C,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+/// Which node.
+#[derive(Clone, Debug, Args)]
+pub struct Target {
+    /// The data directory of a node on this machine [default: that of `vaultaire dev`].
+    #[arg(long, global = true, env = "VAULTAIRE_DATA_DIR", conflicts_with = "admin")]
+    data_dir: Option<PathBuf>,
+    /// The address of a node's admin port, such as http://127.0.0.1:9001.
+    #[arg(long, global = true, env = "VAULTAIRE_ADMIN", requires = "token_file")]
+    admin: Option<String>,
+    /// A file with the node's bearer token: a copy of its admin.token.
+    #[arg(long, global = true, env = "VAULTAIRE_TOKEN_FILE", requires = "admin")]
+    token_file: Option<PathBuf>,
+}
+
+type Connection = InterceptedService<Channel, Bearer>;
+pub type Client = AdminServiceClient<Connection>;
+pub type AccessClient = AccessServiceClient<Connection>;
+pub type EventClient = EventServiceClient<Connection>;
+pub type QuotaClient = QuotaServiceClient<Connection>;
+pub type LifecycleClient = LifecycleServiceClient<Connection>;
+pub type ClusterClient = ClusterServiceClient<Connection>;
+pub type OperationClient = OperationServiceClient<Connection>;
+pub type TierClient = TierServiceClient<Connection>;
+pub type ArchiveClient = ArchiveServiceClient<Connection>;
+pub type EvacuationClient = EvacuationServiceClient<Connection>;
+pub type BackupClient = BackupServiceClient<Connection>;
+pub type ExportClient = ExportServiceClient<Connection>;
+
+/// Adds the token to every call.
+#[derive(Clone, Debug)]
+pub struct Bearer(MetadataValue<Ascii>);
+
+impl Interceptor for Bearer {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        request.metadata_mut().insert("authorization", self.0.clone());
+        Ok(request)
+    }
+}
+
+impl Target {
+    /// The node that runs on a data directory of this machine.
+    pub fn local(data_dir: &Path) -> Self {
+        Self { data_dir: Some(data_dir.to_owned()), admin: None, token_file: None }
+    }
+
+    /// Connects to the admin service. The error says how to start a node.
+    pub async fn connect(&self) -> Result<Client, Error> {
+        let client = AdminServiceClient::new(self.connection().await?);
+        Ok(client.max_decoding_message_size(ANSWER_BYTES_MAX))
+    }
+
+    pub async fn cluster(&self) -> Result<ClusterClient, Error> {
+        Ok(ClusterServiceClient::new(self.connection().await?))
+    }
+
+    pub async fn access(&self) -> Result<AccessClient, Error> {
+        Ok(AccessServiceClient::new(self.connection().await?))
+    }
+
+    pub async fn lifecycle(&self) -> Result<LifecycleClient, Error> {
+        Ok(LifecycleServiceClient::new(self.connection().await?))
+    }
+
+    pub async fn events(&self) -> Result<EventClient, Error> {
+        Ok(EventServiceClient::new(self.connection().await?))
+    }
+
+    pub async fn quotas(&self) -> Result<QuotaClient, Error> {
+        Ok(QuotaServiceClient::new(self.connection().await?))
+    }
+
+    pub async fn operations(&self) -> Result<OperationClient, Error> {
+        Ok(OperationServiceClient::new(self.connection().await?))
+    }
+
+    pub async fn archives(&self) -> Result<ArchiveClient, Error> {
+        Ok(ArchiveServiceClient::new(self.connection().await?))
+    }
+
+    pub async fn exports(&self) -> Result<ExportClient, Error> {
+        let client = ExportServiceClient::new(self.connection().await?);
+        Ok(client.max_decoding_message_size(ANSWER_BYTES_MAX))
+    }
+
+    pub async fn evacuation(&self) -> Result<EvacuationClient, Error> {
+        let client = EvacuationServiceClient::new(self.connection().await?);
+        Ok(client.max_decoding_message_size(ANSWER_BYTES_MAX))
+    }
+
+    pub async fn backups(&self) -> Result<BackupClient, Error> {
+        Ok(BackupServiceClient::new(self.connection().await?))
+    }
+
+    pub async fn tiers(&self) -> Result<TierClient, Error> {
+        Ok(TierServiceClient::new(self.connection().await?))
+    }
+
+    async fn connection(&self) -> Result<Connection, Error> {
+        let (channel, token) = self.channel().await?;
+        let bearer = format!("Bearer {}", token.expose()).parse().map(Bearer);
+        let no_token =
+            |_| Error::Usage("the token file holds something that is no token".to_owned());
+        Ok(InterceptedService::new(channel, bearer.map_err(no_token)?))
+    }
+
+    async fn channel(&self) -> Result<(Channel, Secret), Error> {
+        match (&self.admin, &self.token_file) {
+            (Some(url), Some(token_file)) => {
+                let token = discovery::read_token(token_file)?.ok_or_else(|| {
+                    Error::Usage(format!("{} holds no token", token_file.display()))
+                })?;
+                let start = "vaultaire server --config FILE".to_owned();
+                let none = Error::NoNode { place: url.clone(), start };
+                Ok((connect(url).await?.ok_or(none)?, token))
+            }
+            _ => self.connect_local().await,
+        }
+    }
+
+    /// The data directory that the command is about.
+    pub fn data_dir(&self) -> Result<PathBuf, Error> {
+        match &self.data_dir {
+            Some(path) => Ok(path.clone()),
+            None => discovery::default_data_dir(),
+        }
+    }
+
+    async fn connect_local(&self) -> Result<(Channel, Secret), Error> {
+        let data_dir = self.data_dir()?;
+        if identity::is_closed(&data_dir) {
+            return Err(Error::Unmet(format!(
+                "this user may not look into {}: run the command as the user of the node, or say where it is with --admin and --token-file",
+                data_dir.display()
+            )));
+        }
+        if let Some(found) = discovery::find(&data_dir)?
+            && let Some(channel) = connect(&found.announcement.admin_url).await?
+        {
+            return Ok((channel, found.token));
+        }
+        Err(no_node(&data_dir, self.data_dir.is_some()).await)
+    }
+}
+
+async fn no_node(data_dir: &Path, named: bool) -> Error {
+    let start = match named {
+        true => format!("vaultaire dev --data-dir {}", data_dir.display()),
+        false => "vaultaire dev".to_owned(),
+    };
+    let place = data_dir.display().to_string();
+    match identity::is_held(data_dir) {
+        true => Error::NodeStarts { place, why: progress(data_dir).await },
+        false => Error::NoNode { place, start },
+    }
+}
+
+/// What a node that starts or stops says on its HTTP port.
+async fn progress(data_dir: &Path) -> String {
+    let ask = async {
+        let url = format!("{}/readyz", StartingNode::read(data_dir)?.http_url);
+        let client = reqwest::Client::builder().no_proxy().timeout(CONNECT_MAX).build().ok()?;
+        client.get(url).send().await.ok()?.text().await.ok()
+    };
+    let said = ask.await.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
+    said.unwrap_or_else(|| "its log says what it waits for".to_owned())
+}
+
+/// `None` if nobody listens there.
+async fn connect(url: &str) -> Result<Option<Channel>, Error> {
+    let endpoint = Endpoint::from_shared(url.to_owned())
+        .map_err(|error| Error::Usage(format!("{url} is not an address: {error}")))?
+        .connect_timeout(CONNECT_MAX)
+        .http2_keep_alive_interval(PING_EVERY)
+        .keep_alive_timeout(PING_MAX)
+        .keep_alive_while_idle(true);
+    Ok(endpoint.connect().await.ok())
+}
+
+/// The message of a node that refused a call.
+pub fn refused(status: Status) -> Error {
+    match status.code() {
+        Code::Unavailable => {
+            let why = status.message();
+            Error::Admin(format!(
+                "the node cannot answer now: {why}; `vaultaire info` tells what is wrong"
+            ))
+        }
+        Code::Internal | Code::DataLoss | Code::Unknown => {
+            let id = status.metadata().get("x-request-id").and_then(|id| id.to_str().ok());
+            let id = id.unwrap_or("unknown");
+            Error::Admin(format!("{}; the node's log has more under id={id}", status.message()))
+        }
+        _ => Error::Admin(status.message().to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use vaultaire_cluster::data_dir::identity::DataDir;
+    use vaultaire_cluster::error::Exit;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn where_no_node_runs_the_way_to_start_one_is_told() {
+        let folder = tempfile::tempdir().unwrap();
+        let error = Target::local(folder.path()).connect().await.unwrap_err();
+        assert_eq!(error.exit(), Exit::NoNode);
+        assert!(error.to_string().contains("vaultaire dev --data-dir"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_node_that_starts_is_not_told_to_be_started() {
+        let folder = tempfile::tempdir().unwrap();
+        let _held = DataDir::lock(folder.path()).unwrap();
+        let error = Target::local(folder.path()).connect().await.unwrap_err();
+        assert!(matches!(error, Error::NodeStarts { .. }), "{error}");
+    }
+
+    #[tokio::test]
+    async fn an_address_where_nobody_listens_is_no_node() {
+        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", free.local_addr().unwrap());
+        drop(free);
+        let folder = tempfile::tempdir().unwrap();
+        let token_file = folder.path().join("token");
+        std::fs::write(&token_file, "abc\n").unwrap();
+        let target = Target { data_dir: None, admin: Some(url), token_file: Some(token_file) };
+        assert_eq!(target.connect().await.unwrap_err().exit(), Exit::NoNode);
+    }
+}

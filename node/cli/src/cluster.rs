@@ -1,0 +1,412 @@
+//! `vaultaire cluster`: forms a cluster, and changes its members. `init` and `join` prepare a data
+//! directory; everything else asks a running node.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::data_dir::{discovery, files};
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::gateway::roster;
+use vaultaire_cluster::peer::join::{self, Applicant};
+use vaultaire_cluster::peer::token::Token;
+use vaultaire_proto::row::NodeRole;
+use vaultaire_proto::{ClusterId, NodeId};
+use vaultaire_server::admin;
+use vaultaire_server::config::file::Config;
+use vaultaire_server::config::settings::{NodeKind, Peer, Settings};
+use vaultaire_server::grpc::names::NODES;
+
+use crate::client::{ClusterClient, NodeArgs, Target, refused};
+use crate::output::{Output, all_bare, bare, table, time};
+use crate::{cluster_restore, compare, operations, recover};
+
+pub type Args = NodeArgs<Command>;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Make an empty data directory that of a new cluster's first node.
+    Init {
+        /// The configuration file, with a [peer] section.
+        #[arg(long)]
+        config: PathBuf,
+    },
+    /// Make an empty data directory that of another node of a running cluster.
+    Join {
+        /// The configuration file, with a [peer] section.
+        #[arg(long)]
+        config: PathBuf,
+        /// The peer address of any member, as host:port.
+        #[arg(long)]
+        member: String,
+        /// A file with the token that `vaultaire cluster token` printed.
+        #[arg(long)]
+        token_file: PathBuf,
+        /// Follow every group without a vote.
+        #[arg(long)]
+        learner: bool,
+        /// Serve S3 without a log, rows or disks, by asking the other nodes.
+        #[arg(long, conflicts_with = "learner")]
+        gateway: bool,
+    },
+    /// Make a token that lets one node join.
+    Token {
+        /// How long the token is valid.
+        #[arg(long, default_value = "1h", value_parser = humantime::parse_duration)]
+        valid: Duration,
+        /// Let any number of nodes join with it.
+        #[arg(long)]
+        many: bool,
+    },
+    /// Let one stopped node go on alone, where the majority is lost for ever.
+    Recover(recover::Args),
+    /// Make an empty data directory that of a cluster from a backup.
+    Restore(cluster_restore::Args),
+    /// List the nodes.
+    Members,
+    /// Give a node a vote.
+    Promote {
+        node: u64,
+        /// Wait until every group knows.
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Take a node's vote; it goes on following.
+    Demote {
+        node: u64,
+        /// Wait until every group knows.
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Take a node out of the cluster, for ever.
+    Remove {
+        node: u64,
+        /// It does not come back, and its disks are lost: restore what they held from other copies.
+        #[arg(long)]
+        lost: bool,
+        /// Do so even if this many blobs have no copy on another node.
+        #[arg(long, value_name = "BLOBS", requires = "lost", default_value_t = 0)]
+        accept_loss: u64,
+        /// Check whether it can be done, and change nothing.
+        #[arg(long)]
+        dry_run: bool,
+        /// Wait until no group has it any more.
+        #[arg(long, conflicts_with = "dry_run")]
+        wait: bool,
+    },
+    /// Let another node lead what the asked node leads.
+    TransferLeader {
+        /// Who is to lead [default: whoever is most caught up].
+        #[arg(long)]
+        to: Option<u64>,
+    },
+    /// Make the tables of the asked node durable, and shorten its log.
+    Snapshot,
+    /// Check that all nodes have the same rows.
+    Compare,
+    /// Let a cluster that was off for over a week go by its clocks again, where no NTP confirms them.
+    ConfirmTime {
+        /// Today's date, as 2027-01-31. It must be what the asked node's clock says.
+        date: String,
+    },
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let Args { command, target } = args;
+    match command {
+        Command::Init { config } => init(&config, output),
+        Command::Join { config, member, token_file, learner, gateway } => {
+            let role = match (learner, gateway) {
+                (true, _) => NodeRole::Learner,
+                (false, true) => NodeRole::Gateway,
+                (false, false) => NodeRole::Voter,
+            };
+            join_and_print(&config, &member, &token_file, role, output).await
+        }
+        Command::Token { valid, many } => token(target.cluster().await?, valid, many, output).await,
+        Command::Recover(args) => recover::run(args, output).await,
+        Command::Restore(args) => cluster_restore::run(args, output).await,
+        Command::Members => members(target.cluster().await?, output).await,
+        Command::Promote { node, wait } => {
+            set_role(&target, node, admin::MemberRole::Voter, wait, output).await
+        }
+        Command::Demote { node, wait } => {
+            set_role(&target, node, admin::MemberRole::Learner, wait, output).await
+        }
+        Command::Remove { node, lost, accept_loss, dry_run, wait } => {
+            let request = admin::RemoveMemberRequest {
+                name: format!("{NODES}{node}"),
+                lost,
+                validate_only: dry_run,
+                accepted_losses: accept_loss,
+                ..admin::RemoveMemberRequest::default()
+            };
+            remove(&target, request, wait, output).await
+        }
+        Command::TransferLeader { to } => transfer(target.cluster().await?, to, output).await,
+        Command::Snapshot => snapshot(target.cluster().await?, output).await,
+        Command::Compare => compare::run(target.cluster().await?, output).await,
+        Command::ConfirmTime { date } => confirm_time(target.cluster().await?, date, output).await,
+    }
+}
+
+/// The settings of a node that does not run.
+pub fn read_settings(config: &Path) -> Result<Settings, Error> {
+    let mut config = Config::read(config)?;
+    // Its passphrase may be a credential that a supervisor shows to the running node alone.
+    config.backup = None;
+    let mut settings = config.settle()?;
+    settings.data_dir = files::absolute(&settings.data_dir)?;
+    Ok(settings)
+}
+
+/// How the other nodes reach a node, which must be configured.
+fn peer_of(settings: &Settings) -> Result<Peer, Error> {
+    let why =
+        "is missing: say with `addr` in a section [peer] where the other nodes reach this one";
+    settings.peer.clone().ok_or_else(|| Error::setting("peer", why))
+}
+
+pub fn allow_founding(config: &Path) -> Result<Settings, Error> {
+    let settings = read_settings(config)?;
+    peer_of(&settings)?;
+    let data_dir = DataDir::lock(&settings.data_dir)?;
+    data_dir.allow_founding()?;
+    Ok(settings)
+}
+
+fn init(config: &Path, output: Output) -> Result<(), Error> {
+    let settings = allow_founding(config)?;
+    let value = json!({ "data_dir": settings.data_dir });
+    output.print(&value, || {
+        format!(
+            "{} may found a cluster: start it with\n\n  vaultaire server --config {}\n\nand invite the other nodes with `vaultaire cluster token --data-dir {}`",
+            settings.data_dir.display(),
+            config.display(),
+            settings.data_dir.display(),
+        )
+    })
+}
+
+async fn join_and_print(
+    config: &Path,
+    member: &str,
+    token_file: &Path,
+    role: NodeRole,
+    output: Output,
+) -> Result<(), Error> {
+    let token = discovery::read_token(token_file)?
+        .ok_or_else(|| Error::Usage(format!("{} holds no token", token_file.display())))?;
+    let settings = read_settings(config)?;
+    let (node, cluster) = join_cluster(settings, member, token.expose(), role).await?;
+    let value = json!({ "node": node.0, "cluster_id": cluster.to_string() });
+    output.print(&value, || {
+        format!(
+            "this is node {node} of cluster {cluster}: start it with\n\n  vaultaire server --config {}",
+            config.display()
+        )
+    })
+}
+
+/// Joins the cluster that `member` belongs to, and prepares the data directory of `settings`.
+pub async fn join_cluster(
+    settings: Settings,
+    member: &str,
+    token: &str,
+    role: NodeRole,
+) -> Result<(NodeId, ClusterId), Error> {
+    let peer = peer_of(&settings)?;
+    let token = Token::parse(token)?;
+    settings.check_backends(match role {
+        NodeRole::Voter | NodeRole::Learner => NodeKind::Storage,
+        NodeRole::Gateway => NodeKind::Gateway,
+    })?;
+    let data_dir = DataDir::lock(&settings.data_dir)?;
+    data_dir.ensure_unused()?;
+    data_dir.discard_founding()?;
+    let secrets_path = settings.secrets_path();
+    let applicant = Applicant { name: settings.node_name, address: peer.advertise, role };
+    let admission = join::request_admission(member, &token, applicant).await?;
+    admission.authority.save(data_dir.path())?;
+    Sealer::save(&secrets_path, &admission.sealing_key)?;
+    let gateway = role == NodeRole::Gateway;
+    if gateway {
+        roster::save(data_dir.path(), &admission.members)?;
+    }
+    // Written last, as it says that everything else is there.
+    data_dir.join(admission.cluster, admission.node, gateway, admission.generation)?;
+    Ok((admission.node, admission.cluster))
+}
+
+async fn token(
+    mut client: ClusterClient,
+    valid: Duration,
+    many: bool,
+    output: Output,
+) -> Result<(), Error> {
+    let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
+    let request = admin::CreateJoinTokenRequest { valid_ms, many };
+    let made = client.create_join_token(request).await.map_err(refused)?.into_inner();
+    let value = json!({ "token": made.token, "expires_at_ms": made.expires_at_ms });
+    // Alone on its line, so that it can be written to a file.
+    output.print(&value, || made.token.clone())
+}
+
+async fn members(mut client: ClusterClient, output: Output) -> Result<(), Error> {
+    let request = admin::ListMembersRequest {};
+    let members = client.list_members(request).await.map_err(refused)?.into_inner().members;
+    let value = json!({ "members": members.iter().map(to_json).collect::<Vec<_>>() });
+    output.print(&value, || {
+        let number = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), |n| n.to_string());
+        let rows = members.iter().map(|member| {
+            vec![
+                bare(&member.name).to_owned(),
+                member.node_name.clone(),
+                role_name(member.role()).to_owned(),
+                phase_name(member.phase()).to_owned(),
+                member.address.clone(),
+                all_bare(&member.leads).join(" "),
+                number(member.behind_entries),
+                number(member.heard_ms_ago),
+            ]
+        });
+        let header =
+            ["NODE", "NAME", "ROLE", "STATE", "ADDRESS", "LEADS", "BEHIND", "HEARD MS AGO"];
+        table(&header, rows)
+    })
+}
+
+async fn set_role(
+    target: &Target,
+    node: u64,
+    role: admin::MemberRole,
+    wait: bool,
+    output: Output,
+) -> Result<(), Error> {
+    let name = format!("{NODES}{node}");
+    let request = admin::SetRoleRequest { name, role: role.into(), request_id: String::new() };
+    let mut client = target.cluster().await?;
+    let changed = client.set_role(request).await.map_err(refused)?.into_inner();
+    report_change(target, changed.member.unwrap_or_default(), &changed.operation, wait, output)
+        .await
+}
+
+async fn remove(
+    target: &Target,
+    request: admin::RemoveMemberRequest,
+    wait: bool,
+    output: Output,
+) -> Result<(), Error> {
+    let dry_run = request.validate_only;
+    let mut client = target.cluster().await?;
+    let changed = client.remove_member(request).await.map_err(refused)?.into_inner();
+    let member = changed.member.unwrap_or_default();
+    match dry_run {
+        true => output.print(&to_json(&member), || {
+            format!("node {} ({}) can be removed", bare(&member.name), member.node_name)
+        }),
+        false => report_change(target, member, &changed.operation, wait, output).await,
+    }
+}
+
+/// Prints the change that has begun or, with `--wait`, its result.
+async fn report_change(
+    target: &Target,
+    mut member: admin::Member,
+    operation: &str,
+    wait: bool,
+    output: Output,
+) -> Result<(), Error> {
+    if wait {
+        operations::wait(target.operations().await?, output, operation).await?;
+        let request = admin::ListMembersRequest {};
+        let mut client = target.cluster().await?;
+        let members = client.list_members(request).await.map_err(refused)?.into_inner().members;
+        let name = member.name.clone();
+        member = members.into_iter().find(|one| one.name == name).unwrap_or(member);
+    }
+    output.print(&to_json(&member), || {
+        let text = format!(
+            "node {} ({}) is {} now, {}",
+            bare(&member.name),
+            member.node_name,
+            phase_name(member.phase()),
+            role_name(member.role())
+        );
+        if wait { text } else { format!("{text}; `vaultaire operations` shows when that is done") }
+    })
+}
+
+async fn transfer(mut client: ClusterClient, to: Option<u64>, output: Output) -> Result<(), Error> {
+    let name = to.map(|node| format!("{NODES}{node}")).unwrap_or_default();
+    let request = admin::TransferLeaderRequest { name };
+    let groups = client.transfer_leader(request).await.map_err(refused)?.into_inner().groups;
+    let groups = all_bare(&groups);
+    output.print(&json!({ "groups": groups }), || match groups.is_empty() {
+        true => "the node leads nothing".to_owned(),
+        false => format!("handing over group(s) {}", groups.join(" ")),
+    })
+}
+
+async fn snapshot(mut client: ClusterClient, output: Output) -> Result<(), Error> {
+    let request = admin::TakeSnapshotRequest {};
+    let taken = client.take_snapshot(request).await.map_err(refused)?.into_inner();
+    let indexes = taken.durable_indexes;
+    output.print(&json!({ "durable_indexes": indexes }), || {
+        let rows = (0_u16..)
+            .zip(&indexes)
+            .map(|(group, index)| vec![group.to_string(), index.to_string()]);
+        table(&["GROUP", "DURABLE UP TO"], rows)
+    })
+}
+
+async fn confirm_time(
+    mut client: ClusterClient,
+    date: String,
+    output: Output,
+) -> Result<(), Error> {
+    let request = admin::ConfirmTimeRequest { date };
+    let now_ms = client.confirm_time(request).await.map_err(refused)?.into_inner().now_ms;
+    output.print(&json!({ "now_ms": now_ms }), || {
+        format!("the cluster goes by its clocks again: it is {}", time(now_ms))
+    })
+}
+
+fn to_json(member: &admin::Member) -> Value {
+    json!({
+        "node": bare(&member.name),
+        "node_name": member.node_name,
+        "address": member.address,
+        "role": role_name(member.role()),
+        "state": phase_name(member.phase()),
+        "incarnation": member.incarnation,
+        "leads": all_bare(&member.leads),
+        "behind_entries": member.behind_entries,
+        "heard_ms_ago": member.heard_ms_ago,
+        "zone": member.zone,
+        "region": member.region,
+    })
+}
+
+pub fn role_name(role: admin::MemberRole) -> &'static str {
+    match role {
+        admin::MemberRole::Voter => "voter",
+        admin::MemberRole::Learner => "learner",
+        admin::MemberRole::Gateway => "gateway",
+        admin::MemberRole::Unspecified => "unknown",
+    }
+}
+
+pub fn phase_name(phase: admin::MemberPhase) -> &'static str {
+    match phase {
+        admin::MemberPhase::Member => "member",
+        admin::MemberPhase::Joining => "joining",
+        admin::MemberPhase::Changing => "changing",
+        admin::MemberPhase::Leaving => "leaving",
+        admin::MemberPhase::Removed => "removed",
+        admin::MemberPhase::Unspecified => "unknown",
+    }
+}

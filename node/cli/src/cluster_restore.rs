@@ -1,0 +1,78 @@
+//! `vaultaire cluster restore`: a backup becomes a cluster of one node.
+
+use std::path::PathBuf;
+
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::recovery::restored::{RestoreRequest, Restored, restore};
+
+use crate::backup::passphrase;
+use crate::cluster::read_settings;
+use crate::output::{Output, table, time};
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// A file that `vaultaire backup create` has written, or `-` for stdin.
+    backup: PathBuf,
+    /// The configuration of the node that goes on, with an empty data directory.
+    #[arg(long)]
+    config: PathBuf,
+    #[arg(long)]
+    passphrase_file: PathBuf,
+    /// Which node of the former cluster this is, by name: its disks belong to it [default: the one that the configuration names].
+    #[arg(long, value_name = "NAME")]
+    as_node: Option<String>,
+    /// The stores in the cloud that the former cluster used, such as warm,cold: it cannot use them any more.
+    #[arg(long, value_name = "BACKENDS", value_delimiter = ',')]
+    take_over: Vec<String>,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let settings = read_settings(&args.config)?;
+    let request = RestoreRequest {
+        backup: args.backup,
+        passphrase: passphrase(&args.passphrase_file)?,
+        name: args.as_node,
+        taken_over: args.take_over,
+    };
+    let restored = restore(&settings, &request).await?;
+    let backends = restored.backends.iter().map(|backend| {
+        json!({
+            "backend": backend.name,
+            "found": backend.found,
+            "missing": backend.missing,
+            "unknown": backend.unknown,
+            "problem": backend.problem,
+        })
+    });
+    let value = json!({
+        "node": restored.node.0,
+        "generation": restored.generation,
+        "taken_at_ms": restored.taken_at.0,
+        "changed_at_ms": restored.changed.0,
+        "replayed_entries": restored.replayed,
+        "backends": backends.collect::<Vec<_>>(),
+    });
+    output.print(&value, || text(&restored, &args.config))
+}
+
+fn text(restored: &Restored, config: &std::path::Path) -> String {
+    let rows = restored.backends.iter().map(|backend| {
+        let counts =
+            [backend.found, backend.missing, backend.unknown].map(|count| count.to_string());
+        let mut cells = vec![backend.name.clone()];
+        cells.extend(counts);
+        cells.push(backend.problem.clone());
+        cells
+    });
+    format!(
+        "{}\n\nThis is node {} of the cluster as it was at {}. Its access keys, policies and locks are those of then, also what was revoked \
+         since: look through `vaultaire key list`. Start it with\n\n  vaultaire server --config {}\n\n\
+         Other nodes join it anew, each with a new folder for `data_dir`; their disks keep what they hold. Nothing is deleted on any \
+         backend until you have looked at the bytes that it does not know:\n\n  vaultaire catalog reconcile",
+        table(&["BACKEND", "FOUND", "MISSING", "UNKNOWN", "PROBLEM"], rows),
+        restored.node,
+        time(restored.changed.0),
+        config.display(),
+    )
+}

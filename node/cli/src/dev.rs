@@ -1,0 +1,341 @@
+//! `vaultaire dev`: one node with everything embedded. It creates credentials, a bucket, and three
+//! local directories as backends; then it is the same node as `server`.
+
+mod cluster;
+pub mod demo;
+mod node_files;
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use vaultaire_cluster::data_dir::discovery::{self, Announcement};
+use vaultaire_cluster::data_dir::files::{self, Readers};
+use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::row::rules::ObjectOwnership;
+use vaultaire_router::limits::IDLE_TIMEOUT;
+use vaultaire_server::config::settings::{
+    ADMIN_PORT, FirstStart, FirstUser, GcSettings, HTTP_PORT, NamedBackend, REGION, RepairSettings,
+    S3_PORT, SNAPSHOT_BYTES_PER_SECOND, Settings, Takes, TieringSettings, Tls,
+};
+use vaultaire_server::start::node::Node;
+use vaultaire_server::start::notify;
+use vaultaire_server::start::stopwatch::Timing;
+use vaultaire_storage::config::{BackendConfig, DiskConfig};
+
+use crate::dev::demo::Demo;
+use crate::output::Output;
+use crate::run::{Overrides, Signals, run_until_stopped, start};
+
+/// Short, so that people who try things soon see results.
+const ACCESS_LOG_EVERY: Duration = Duration::from_secs(10);
+
+const CREDENTIALS_FILE: &str = "credentials.json";
+const BACKENDS_FOLDER: &str = "backends";
+const USER: &str = "dev";
+
+/// The simulated tiers, each a local directory. New objects go to the first.
+const TIERS: [(&str, Takes); 3] =
+    [("hot", Takes::NewObjects), ("warm", Takes::Nothing), ("cold", Takes::Nothing)];
+
+/// The tier that `--archives` adds, the archive that it acts as, and how long a restore takes.
+const ARCHIVE: (&str, &str) = ("deep", "DEEP_ARCHIVE");
+const RESTORE_SECONDS: u64 = 2;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Where the node keeps everything [default: $XDG_DATA_HOME/vaultaire/dev].
+    #[arg(long, env = "VAULTAIRE_DATA_DIR")]
+    data_dir: Option<PathBuf>,
+    /// Serve S3 over TLS with a certificate authority of the node's own.
+    #[arg(long)]
+    tls: bool,
+    /// The bucket that is made at the first start.
+    #[arg(long, default_value = "dev")]
+    bucket: String,
+    /// An access key of your choice instead of a generated one; needs --secret-key-file.
+    #[arg(long, env = "VAULTAIRE_ACCESS_KEY", requires = "secret_key_file")]
+    access_key: Option<String>,
+    /// The file that holds the secret of --access-key.
+    #[arg(long, env = "VAULTAIRE_SECRET_KEY_FILE", requires = "access_key")]
+    secret_key_file: Option<PathBuf>,
+    /// How many voters, each a process of its own.
+    #[arg(long, default_value_t = 1)]
+    nodes: u16,
+    /// How many more nodes that follow without a vote.
+    #[arg(long, default_value_t = 0)]
+    learners: u16,
+    /// How many more nodes that serve S3 without a log, rows or disks.
+    #[arg(long, default_value_t = 0)]
+    gateways: u16,
+    /// Simulate sixty days of traffic in two minutes, and watch objects move to cheaper tiers.
+    #[arg(long, conflicts_with = "tls")]
+    demo: bool,
+    /// Let the simulated objects go to an archive too, where they must be restored before reading.
+    #[arg(long, requires = "demo")]
+    archives: bool,
+    #[command(flatten)]
+    overrides: Overrides,
+}
+
+/// The content of the credentials file, which is created once.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    access_key: String,
+    secret_key: String,
+}
+
+/// What `--json` prints when the node is ready.
+#[derive(Serialize)]
+struct Ready<'ready> {
+    s3_url: &'ready str,
+    access_key: &'ready str,
+    secret_key: &'ready str,
+    bucket: &'ready str,
+    region: &'ready str,
+    admin_url: &'ready str,
+    http_url: &'ready str,
+    data_dir: &'ready Path,
+    pid: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ca_file: Option<&'ready Path>,
+}
+
+/// Runs until a signal.
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let began = Instant::now();
+    let mut signals = Signals::listen()?;
+    let path = match &args.data_dir {
+        Some(path) => files::absolute(path)?,
+        None => discovery::default_data_dir()?,
+    };
+    // Check everything before any file is created, so that a bad address or key leaves no trace.
+    if args.demo && args.overrides.no_access_log {
+        let why = "--demo shows what is learnt of the access log, and --no-access-log keeps none";
+        return Err(Error::Usage(why.to_owned()));
+    }
+    let mut settings = settings(&path, &args);
+    settings.first.user = credentials_from_args(&args)?.map(first_user);
+    args.overrides.clone().apply(&mut settings)?;
+    settings.check()?;
+    let data_dir = DataDir::lock(&path)?;
+    if args.demo && data_dir.identity()?.is_some() {
+        return Err(demo::existing_node_error(&path));
+    }
+    let credentials = match &settings.first.user {
+        Some(user) => user.credentials.clone(),
+        None => credentials(&path)?,
+    };
+    if args.nodes != 1 || args.learners != 0 || args.gateways != 0 {
+        if data_dir.identity()?.is_some() {
+            return Err(Error::Usage(format!(
+                "{} has a single node already; choose another directory with --data-dir",
+                path.display()
+            )));
+        }
+        return cluster::run(&path, &args, &credentials, &mut signals, output).await;
+    }
+    settings.first.user = Some(first_user(credentials.clone()));
+    let since = demo::start_time(1);
+    if args.demo {
+        demo::speed_up_log(&mut settings, since);
+    }
+    let backends = path.join(BACKENDS_FOLDER);
+    files::create_private_dir(&backends)
+        .map_err(|source| Error::file("create", &backends, source))?;
+    let node = start(data_dir, settings, &mut signals).await?;
+    print_ready(&node, &credentials, &args.bucket, began.elapsed(), output)?;
+    notify::ready();
+    let demo = args.demo.then(|| {
+        let demo = Demo {
+            since,
+            s3_urls: vec![node.announcement().s3_url.clone()],
+            region: REGION.to_owned(),
+            bucket: args.bucket.clone(),
+            credentials,
+            data_dir: path.clone(),
+            http_url: node.announcement().http_url.clone(),
+            archives: args.archives,
+        };
+        tokio::spawn(demo.run())
+    });
+    let stopped = run_until_stopped(node, signals).await;
+    if let Some(demo) = demo {
+        demo.abort();
+    }
+    stopped
+}
+
+fn first_user(credentials: Credentials) -> FirstUser {
+    FirstUser { name: USER.to_owned(), credentials }
+}
+
+/// The disks of a node, which are in `folder`.
+fn disks(folder: &Path, archives: bool) -> Vec<(&'static str, Takes, DiskConfig)> {
+    let disk = |name: &str| DiskConfig::new(folder.join(name));
+    let (name, class) = ARCHIVE;
+    let archive = DiskConfig {
+        acts_as: Some(class.to_owned()),
+        restore_seconds: RESTORE_SECONDS,
+        ..disk(name)
+    };
+    let instant = TIERS.map(|(name, takes)| (name, takes, disk(name)));
+    let archive = archives.then_some((name, Takes::Nothing, archive));
+    instant.into_iter().chain(archive).collect()
+}
+
+fn settings(path: &Path, args: &Args) -> Settings {
+    let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
+    let disks = disks(&path.join(BACKENDS_FOLDER), args.archives);
+    let backends = disks.into_iter().map(|(name, takes, disk)| NamedBackend {
+        name: name.to_owned(),
+        config: BackendConfig::Disk(disk),
+        takes,
+    });
+    Settings {
+        data_dir: path.to_owned(),
+        secrets_file: None,
+        node_name: "dev".to_owned(),
+        region: REGION.to_owned(),
+        zone: String::new(),
+        s3_addr: local(S3_PORT),
+        admin_addr: local(ADMIN_PORT),
+        http_addr: local(HTTP_PORT),
+        peer: None,
+        snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
+        base_domain: Some("localhost".to_owned()),
+        public_buckets: false,
+        object_ownership: ObjectOwnership::default(),
+        trusted_proxies: Vec::new(),
+        cors_origins: Vec::new(),
+        idle_timeout: IDLE_TIMEOUT,
+        tls: if args.tls { Tls::Own } else { Tls::Off },
+        repair: RepairSettings::default(),
+        tiering: TieringSettings::default(),
+        backup: None,
+        access_log: Some(ACCESS_LOG_EVERY),
+        log_haste: None,
+        garbage: GcSettings::default(),
+        write_to: Vec::new(),
+        backends: backends.collect(),
+        first: FirstStart { user: None, bucket: Some(args.bucket.clone()), shards: None },
+    }
+}
+
+fn credentials_from_args(args: &Args) -> Result<Option<Credentials>, Error> {
+    let (Some(access_key), Some(file)) = (&args.access_key, &args.secret_key_file) else {
+        return Ok(None);
+    };
+    let text = std::fs::read_to_string(file).map_err(|source| Error::file("read", file, source))?;
+    let secret_key = Secret::new(text.trim());
+    Ok(Some(Credentials { access_key: access_key.clone(), secret_key }))
+}
+
+/// The credentials of this data directory, generated at its first start.
+fn credentials(path: &Path) -> Result<Credentials, Error> {
+    let file = path.join(CREDENTIALS_FILE);
+    if let Some(Stored { access_key, secret_key }) = files::read_json(&file)? {
+        return Ok(Credentials { access_key, secret_key: Secret::new(secret_key) });
+    }
+    let fresh = Credentials::generate();
+    let stored = Stored {
+        access_key: fresh.access_key.clone(),
+        secret_key: fresh.secret_key.expose().to_owned(),
+    };
+    files::write_json(&file, &stored, Readers::Owner)?;
+    Ok(fresh)
+}
+
+fn print_ready(
+    node: &Node,
+    credentials: &Credentials,
+    bucket: &str,
+    took: Duration,
+    output: Output,
+) -> Result<(), Error> {
+    let Announcement { pid, s3_url, admin_url, http_url, ca_file, .. } = node.announcement();
+    let ready = Ready {
+        s3_url,
+        access_key: &credentials.access_key,
+        secret_key: credentials.secret_key.expose(),
+        bucket,
+        region: REGION,
+        admin_url,
+        http_url,
+        data_dir: node.data_dir(),
+        pid: *pid,
+        ca_file: ca_file.as_deref(),
+    };
+    output.print(&ready, || text(&ready, node.timings(), took))
+}
+
+fn text(ready: &Ready<'_>, timings: &[Timing], took: Duration) -> String {
+    let Ready { s3_url, access_key, secret_key, bucket, region, admin_url, http_url, .. } = ready;
+    let steps: Vec<String> = timings
+        .iter()
+        .map(|timing| format!("{} {} ms", timing.step, timing.took.as_millis()))
+        .collect();
+    let ca = match ready.ca_file {
+        Some(path) => format!("  export AWS_CA_BUNDLE={}\n", shell_quoted(path)),
+        None => String::new(),
+    };
+    format!(
+        "Vaultaire is ready after {took:.2} s ({steps})
+
+  S3           {s3_url}
+  admin gRPC   {admin_url}
+  web page     {http_url}
+  metrics      {http_url}/metrics
+  data         {data}
+  bucket       {bucket}
+
+Paste this into a shell to use it:
+
+  export AWS_ACCESS_KEY_ID={access_key}
+  export AWS_SECRET_ACCESS_KEY={secret_key}
+  export AWS_REGION={region}
+  export AWS_ENDPOINT_URL_S3={s3_url}
+{ca}  echo hello | aws s3 cp - s3://{bucket}/hello.txt
+  aws s3 ls s3://{bucket}
+
+Ctrl-C stops it; what was stored stays.
+",
+        took = took.as_secs_f64(),
+        steps = steps.join(", "),
+        data = ready.data_dir.display(),
+    )
+}
+
+/// A path that a shell takes as one word.
+fn shell_quoted(path: &Path) -> String {
+    let text = path.display().to_string();
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/._-".contains(&byte);
+    if text.bytes().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn credentials_are_made_once_and_for_the_owner_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let first = credentials(folder.path()).unwrap();
+        assert_eq!(credentials(folder.path()).unwrap(), first);
+        let file = folder.path().join(CREDENTIALS_FILE);
+        assert_eq!(std::fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn the_snippet_survives_odd_paths() {
+        assert_eq!(shell_quoted(Path::new("/a/b-c.pem")), "/a/b-c.pem");
+        assert_eq!(shell_quoted(Path::new("/a b/it's")), "'/a b/it'\\''s'");
+    }
+}

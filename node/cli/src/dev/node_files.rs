@@ -1,0 +1,136 @@
+//! The files of the nodes of `vaultaire dev --nodes N`, of which this writes the configuration.
+
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+
+use rand::RngExt;
+use vaultaire_cluster::data_dir::files::{self, Readers};
+use vaultaire_cluster::data_dir::secrets::Credentials;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::TimeMs;
+use vaultaire_proto::row::NodeRole;
+use vaultaire_server::config::settings::{ADMIN_PORT, HTTP_PORT, PEER_PORT, S3_PORT};
+use vaultaire_server::start::listen;
+use vaultaire_storage::config::DiskConfig;
+
+use super::{Args, BACKENDS_FOLDER, TIERS, USER, disks};
+
+/// The secret of the first access key, for all nodes.
+pub const SECRET_FILE: &str = "secret-key";
+
+/// Below the ports that Linux assigns by itself (32768 and up), and above those of services.
+const FREE_PORTS: std::ops::Range<u16> = 20_000..32_000;
+const PORT_ATTEMPTS_MAX: usize = 100;
+
+const PORT_STEP: u16 = 10;
+
+/// A node of the cluster, with its files.
+pub struct Member {
+    pub number: u16,
+    pub role: NodeRole,
+    pub data_dir: PathBuf,
+    pub config: PathBuf,
+    pub log: PathBuf,
+    /// When the demonstration begins, where there is one.
+    pub demo_since: Option<TimeMs>,
+}
+
+impl Member {
+    /// The address of this node, given that of the first or its usual port.
+    fn addr(&self, given: Option<SocketAddr>, port: u16) -> SocketAddr {
+        let mut addr = given.unwrap_or(SocketAddr::from(([127, 0, 0, 1], port)));
+        if addr.port() != 0 {
+            addr.set_port(addr.port().saturating_add((self.number - 1) * PORT_STEP));
+        }
+        addr
+    }
+}
+
+/// Fails if a node that has no file yet cannot have its ports. Once they are in its file, the flags
+/// that the error recommends would change nothing.
+pub async fn check_ports(member: &Member, args: &Args) -> Result<(), Error> {
+    if member.config.exists() {
+        return Ok(());
+    }
+    let overrides = &args.overrides;
+    for (surface, flag, given, port) in [
+        ("S3", "--s3-addr", overrides.s3_addr, S3_PORT),
+        ("admin gRPC", "--admin-addr", overrides.admin_addr, ADMIN_PORT),
+        ("HTTP", "--http-addr", overrides.http_addr, HTTP_PORT),
+    ] {
+        listen::bind_addr(surface, flag, member.addr(given, port)).await?;
+    }
+    Ok(())
+}
+
+/// Writes a node's file unless it exists, so that changes of the user stay.
+pub fn configure(
+    path: &Path,
+    member: &Member,
+    args: &Args,
+    credentials: &Credentials,
+) -> Result<(), Error> {
+    if member.config.exists() {
+        return Ok(());
+    }
+    let at = |given, port| member.addr(given, port);
+    let overrides = &args.overrides;
+    let s3 = at(overrides.s3_addr, S3_PORT);
+    let peer = match s3.port() {
+        0 => free_port()?,
+        // No flag chooses this port, so one that is taken is replaced.
+        _ if TcpListener::bind(at(None, PEER_PORT)).is_err() => free_port()?,
+        _ => at(None, PEER_PORT),
+    };
+    let mut text = format!(
+        "# Node {number} of a cluster for development. Changes stay; where the file is missing it is made again.\n\
+         data_dir = {data_dir:?}\nnode_name = \"node-{number}\"\n\
+         write_to = [\"{hot}\"]\n\n\
+         [s3]\naddr = \"{s3}\"\nbase_domain = \"localhost\"\n\n[admin]\naddr = \"{admin}\"\n\n\
+         [http]\naddr = \"{http}\"\n\n[peer]\naddr = \"{peer}\"\n\n\
+         [first]\nuser = \"{USER}\"\naccess_key = \"{access_key}\"\nsecret_key_file = {secret:?}\nbucket = \"{bucket}\"\n",
+        number = member.number,
+        data_dir = member.data_dir,
+        hot = TIERS[0].0,
+        admin = at(overrides.admin_addr, ADMIN_PORT),
+        http = at(overrides.http_addr, HTTP_PORT),
+        access_key = credentials.access_key,
+        secret = path.join(SECRET_FILE),
+        bucket = args.bucket,
+    );
+    if member.role != NodeRole::Gateway {
+        text.push_str(&disk_sections(path, member.number, args.archives)?);
+    }
+    files::write(&member.config, text.as_bytes(), Readers::Owner)
+}
+
+/// The sections of a node's disks. Creates the folder that they are in.
+fn disk_sections(path: &Path, number: u16, archives: bool) -> Result<String, Error> {
+    let folder = path.join(BACKENDS_FOLDER).join(format!("node-{number}"));
+    files::create_private_dir(&path.join(BACKENDS_FOLDER))
+        .and_then(|()| files::create_private_dir(&folder))
+        .map_err(|source| Error::file("create", &folder, source))?;
+    let section = |(name, _, disk): (&str, _, DiskConfig)| {
+        let DiskConfig { path, acts_as, restore_seconds } = disk;
+        let acts_as = acts_as.map_or_else(String::new, |class| {
+            format!("acts_as = {class:?}\nrestore_seconds = {restore_seconds}\n")
+        });
+        format!("\n[backends.{name}]\nkind = \"disk\"\npath = {path:?}\n{acts_as}")
+    };
+    Ok(disks(&folder, archives).into_iter().map(section).collect())
+}
+
+/// A port that is free now. Peers must know it before the node listens, and it must be free again
+/// after a restart, so it is not one that Linux may assign to another process.
+fn free_port() -> Result<SocketAddr, Error> {
+    let mut last = None;
+    for _ in 0..PORT_ATTEMPTS_MAX {
+        let addr = SocketAddr::from(([127, 0, 0, 1], rand::rng().random_range(FREE_PORTS)));
+        match TcpListener::bind(addr) {
+            Ok(_) => return Ok(addr),
+            Err(error) => last = Some(error),
+        }
+    }
+    let why = last.map(|error| error.to_string()).unwrap_or_default();
+    Err(Error::engine("a free port", why))
+}

@@ -1,0 +1,197 @@
+//! `vaultaire explain`: why an object is in its tier, or why a simulation decided as it did.
+
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_learner::bill::decision_files;
+use vaultaire_learner::live::terms::COPIES_COUNTED;
+use vaultaire_learner::objects::hazards::BOUNDS_DAYS;
+use vaultaire_learner::planner::record::Record;
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
+use vaultaire_proto::prices::exact::ExactAmount;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::client::{Target, refused};
+use crate::output::{Output, all_bare, bare, bytes, table, time};
+use crate::{prices, run_command, transition};
+
+const SHOWN_MAX: usize = 20;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// An object of the cluster, such as s3://photos/2023/a.jpg.
+    #[arg(required_unless_present = "records", conflicts_with = "records")]
+    url: Option<String>,
+    /// What `vaultaire simulate --records` wrote.
+    #[arg(long, value_name = "FILE")]
+    records: Option<PathBuf>,
+    /// The price book of the simulation: a file, or the name of a built-in one.
+    #[arg(long, default_value = "builtin")]
+    prices: String,
+    /// Show decisions about this object: its bucket, a slash, and its key or the beginning of it.
+    #[arg(long, value_name = "BUCKET/KEY", requires = "records")]
+    key: Option<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct ExplainedRecords {
+    /// How many decisions were repeated, with the same result.
+    same: u64,
+    /// Those that match `--key`.
+    decisions: Vec<ExplainedDecision>,
+    /// How many more match.
+    more: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct ExplainedDecision {
+    #[serde(flatten)]
+    record: Record,
+    costs_nanousd: Vec<i128>,
+}
+
+pub fn run(args: &Args, output: Output) -> Result<(), Error> {
+    match (&args.url, &args.records) {
+        (Some(url), _) => run_command(explain_object(url, &args.target, output)),
+        (None, Some(records)) => explain_records(records, args, output),
+        (None, None) => Err(Error::Usage("name an object, or --records FILE".to_owned())),
+    }
+}
+
+async fn explain_object(url: &str, target: &Target, output: Output) -> Result<(), Error> {
+    let (bucket, key) = transition::parse(url, false)?;
+    let request =
+        admin::ExplainObjectRequest { bucket: format!("{BUCKETS}{bucket}"), key: key.to_owned() };
+    let mut client = target.tiers().await?;
+    let found = client.explain_object(request).await.map_err(refused)?.into_inner();
+    let record: Option<Record> = serde_json::from_str(&found.record_json).ok();
+    let tiers = all_bare(&found.tiers);
+    let listed = client.list_tiers(admin::ListTiersRequest {}).await.map_err(refused)?.into_inner();
+    let is_hot = |tier: &admin::Tier| tier.takes_new_objects && found.tiers.contains(&tier.name);
+    let was_sent =
+        !found.moves_to.is_empty() || !(tiers.is_empty() || listed.tiers.iter().any(is_hot));
+    let value = json!({
+        "url": url,
+        "size_bytes": found.size_bytes,
+        "tiers": tiers,
+        "since_ms": found.since_ms,
+        "moves_to": bare(&found.moves_to),
+        "planned": record,
+        "costs": found.costs.iter().map(cost_to_json).collect::<Vec<_>>(),
+    });
+    output.print(&value, || {
+        let since = time(found.since_ms);
+        let mut text =
+            format!("{url} ({}) is in {}", bytes(found.size_bytes), tiers.join(" and "));
+        text += &match bare(&found.moves_to) {
+            "" => format!(" since {since}\n"),
+            tier => format!(", and on its way to {tier} since {since}\n"),
+        };
+        text += &match &record {
+            None if was_sent => {
+                "no plan on record sent it there: `vaultaire transition` and lifecycle rules move objects too\n".to_owned()
+            }
+            None => "no plan sends it elsewhere\n".to_owned(),
+            Some(record) => {
+                let date = Date::of_day(record.timestamp / DAY_S);
+                // Nothing is sent from a bucket that is only watched.
+                let sends = found.moves_to.is_empty() && tiers != [record.to.as_str()];
+                let verb = if sends { "would send" } else { "sent" };
+                format!(
+                    "the plan of {date} {verb} it to {}, where it costs least for what was expected then\nread: {}\nends: {}\n",
+                    record.to,
+                    spans_text(&record.read),
+                    spans_text(&record.end)
+                )
+            }
+        };
+        let rows = found.costs.iter().map(|cost| {
+            let dollars = |amount: i64| format!("${}", NanoUsd(i128::from(amount)));
+            vec![
+                bare(&cost.tier).to_owned(),
+                dollars(cost.month_nano_usd),
+                dollars(cost.move_nano_usd),
+                dollars(cost.read_nano_usd),
+            ]
+        });
+        let costs = table(&["TIER", "A MONTH", "TO MOVE THERE", "TO READ IT"], rows);
+        format!("{text}\n{costs}\n{COPIES_COUNTED}")
+    })
+}
+
+fn cost_to_json(cost: &admin::TierCost) -> Value {
+    json!({
+        "tier": bare(&cost.tier),
+        "month_nano_usd": cost.month_nano_usd,
+        "move_nano_usd": cost.move_nano_usd,
+        "read_nano_usd": cost.read_nano_usd,
+    })
+}
+
+fn explain_records(records: &Path, args: &Args, output: Output) -> Result<(), Error> {
+    let book = prices::book(&args.prices)?;
+    let mut found = ExplainedRecords::default();
+    let made_again = decision_files::check_records(records, &book, |record| {
+        found.same += 1;
+        let name = format!("{}/{}", record.bucket, record.key);
+        if args.key.as_ref().is_some_and(|wanted| name.starts_with(wanted)) {
+            match found.decisions.len() < SHOWN_MAX {
+                true => found.decisions.push(explain(record, &book)),
+                false => found.more += 1,
+            }
+        }
+    });
+    made_again.map_err(Error::simulation)?;
+    output.print(&found, || text(&found))
+}
+
+fn explain(record: Record, book: &Book) -> ExplainedDecision {
+    let nanos = |cost: &i64| {
+        let exact =
+            ExactAmount::of_units(i128::from(*cost)).times(1 << record.dropped_bits.min(120));
+        book.rounded(exact).map_or(i128::MAX, |amount| amount.0)
+    };
+    ExplainedDecision { costs_nanousd: record.costs.iter().map(nanos).collect(), record }
+}
+
+fn text(found: &ExplainedRecords) -> String {
+    let mut text = format!("{} decisions made again, each the same\n", found.same);
+    for ExplainedDecision { record, costs_nanousd } in &found.decisions {
+        let from = record.from.as_ref().map_or("new", |place| place.tier.as_str());
+        text += &format!(
+            "\n{} {}/{} ({}): {from} -> {}\n",
+            Date::of_day(record.timestamp / DAY_S),
+            record.bucket,
+            record.key,
+            bytes(record.size),
+            record.to,
+        );
+        let rows = record.tiers.iter().zip(costs_nanousd);
+        let rows = rows.map(|(tier, cost)| vec![tier.clone(), format!("${}", NanoUsd(*cost))]);
+        text += &table(&["FROM NOW ON", "A YEAR, EXPECTED"], rows);
+        text +=
+            &format!("\nread: {}\nends: {}\n", spans_text(&record.read), spans_text(&record.end));
+    }
+    if found.more > 0 {
+        text += &format!("\nand {} more: tell more of the key\n", found.more);
+    }
+    text
+}
+
+/// The spans of days with a probability above half a percent.
+fn spans_text(chances: &[u16]) -> String {
+    let likely = chances.iter().enumerate().filter(|(_, chance)| **chance > u16::MAX / 200);
+    let likely = likely.map(|(span, chance)| {
+        let share = f64::from(*chance) / f64::from(u16::MAX) * 100.0;
+        format!("{share:.0} % in days {} to {}", BOUNDS_DAYS[span], BOUNDS_DAYS[span + 1])
+    });
+    let likely: Vec<String> = likely.collect();
+    if likely.is_empty() { "not expected".to_owned() } else { likely.join(", ") }
+}

@@ -1,0 +1,50 @@
+//! `vaultaire gc`: stops and resumes all deletions of bytes in the cluster.
+
+use clap::Subcommand;
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+
+use crate::client::{NodeArgs, refused};
+use crate::output::{Output, time};
+
+pub type Args = NodeArgs<Command>;
+
+#[derive(Clone, Copy, Debug, Subcommand)]
+pub enum Command {
+    /// Delete the bytes of no object until `resume`: what was deleted or replaced keeps its space.
+    ///
+    /// It holds on all nodes and through restarts. A batch of deletions that has begun may still
+    /// end. Objects can be written, replaced and deleted as ever; only their bytes stay. What a
+    /// failed upload left behind is still removed.
+    Pause,
+    /// Resume deleting what nothing refers to.
+    Resume,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let mut client = args.target.cluster().await?;
+    let paused = match args.command {
+        Command::Pause => true,
+        Command::Resume => false,
+    };
+    let request = admin::PauseDeletionsRequest { paused };
+    let since_ms = client.pause_deletions(request).await.map_err(refused)?.into_inner().since_ms;
+    let value = json!({ "deletions_paused_since_ms": since_ms });
+    output.print(&value, || match since_ms {
+        Some(since_ms) => paused_text(since_ms),
+        None => "bytes that nothing refers to are deleted again".to_owned(),
+    })
+}
+
+/// Shown instead after a recovery.
+pub const UNKNOWN_KEPT: &str = "deletions are paused since the cluster was recovered or restored: look through the bytes that it does not know \
+     with `vaultaire catalog reconcile`";
+
+/// `info` shows this too, since a forgotten pause costs storage.
+pub fn paused_text(since_ms: u64) -> String {
+    format!(
+        "deletions are paused since {}: the bytes of objects that were deleted or replaced stay until `vaultaire gc resume`",
+        time(since_ms)
+    )
+}

@@ -1,0 +1,139 @@
+//! `vaultaire info`: every node of the cluster, as it describes itself, and what is wrong.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::clock::difference::Difference;
+use vaultaire_proto::TimeMs;
+use vaultaire_server::admin;
+
+use crate::client::{Target, refused};
+use crate::cluster::{phase_name, role_name};
+use crate::gc;
+use crate::output::{Output, all_bare, bare, bytes, table};
+
+pub async fn run(target: Target, output: Output) -> Result<(), Error> {
+    let mut client = target.cluster().await?;
+    let request = admin::GetInfoRequest {};
+    let info = client.get_info(request).await.map_err(refused)?.into_inner();
+    let paused = info.deletions_paused_since_ms;
+    let value = json!({
+        "nodes": info.nodes.iter().map(to_json).collect::<Vec<_>>(),
+        "deletions_paused_since_ms": paused,
+        "has_unknown": info.has_unknown,
+    });
+    let problems = problems(&info.nodes);
+    output.print(&value, || {
+        let paused = paused.map(|since_ms| match info.has_unknown {
+            true => format!("\n{}", gc::UNKNOWN_KEPT),
+            false => format!("\n{}", gc::paused_text(since_ms)),
+        });
+        format!("{}{problems}{}", text(&info.nodes), paused.unwrap_or_default())
+    })?;
+    match output {
+        Output::People if !problems.is_empty() => {
+            Err(Error::Found("something is wrong: the lines below the table say what".to_owned()))
+        }
+        // Programs read `error` and `problems`, and take any other exit code for a failed call.
+        Output::People | Output::Programs => Ok(()),
+    }
+}
+
+fn text(nodes: &[admin::NodeInfo]) -> String {
+    let rows = nodes.iter().map(|node| {
+        let mut cells = vec![
+            bare(&node.name).to_owned(),
+            node.node_name.clone(),
+            role_name(node.role()).to_owned(),
+            phase_name(node.phase()).to_owned(),
+        ];
+        cells.extend(match node.error.is_empty() {
+            true => [
+                node.version.clone(),
+                humantime::format_duration(Duration::from_secs(node.uptime_ms / 1000)).to_string(),
+                all_bare(&node.leads).join(" "),
+                node.term.to_string(),
+                node.behind_entries.map_or_else(|| "-".to_owned(), |behind| behind.to_string()),
+                format!("{} of {}", bytes(node.disk_free_bytes), bytes(node.disk_total_bytes)),
+            ],
+            false => ["-", "does not answer", "-", "-", "-", "-"].map(str::to_owned),
+        });
+        cells
+    });
+    let header =
+        ["NODE", "NAME", "ROLE", "STATE", "RELEASE", "UP", "LEADS", "TERM", "BEHIND", "DISK FREE"];
+    table(&header, rows)
+}
+
+/// A line for each thing that is wrong.
+fn problems(nodes: &[admin::NodeInfo]) -> String {
+    let problems = nodes.iter().flat_map(|node| {
+        let all = std::iter::once(&node.error).chain(&node.problems);
+        all.filter(|problem| !problem.is_empty())
+            .map(|problem| format!("\nnode {}: {problem}", bare(&node.name)))
+    });
+    problems.chain([wrong_clocks(nodes)]).collect()
+}
+
+/// A line for each node whose clock is far from those of the others.
+fn wrong_clocks(nodes: &[admin::NodeInfo]) -> String {
+    let clocks = || nodes.iter().filter(|node| node.clock_ms > 0);
+    let mut times: Vec<TimeMs> = clocks().map(|node| TimeMs(node.clock_ms)).collect();
+    times.sort_unstable();
+    let Some(middle) = times.get(times.len().saturating_sub(1) / 2).copied() else {
+        return String::new();
+    };
+    let differences =
+        clocks().map(|node| (node, Difference::between(TimeMs(node.clock_ms), middle)));
+    let wrong = differences.filter(|(_, difference)| difference.is_large());
+    let line = |(node, difference): (&admin::NodeInfo, Difference)| {
+        let node = bare(&node.name);
+        format!(
+            "\nnode {node}: its clock is {difference}; set the one that is wrong, and let NTP keep it"
+        )
+    };
+    wrong.map(line).collect()
+}
+
+fn to_json(node: &admin::NodeInfo) -> Value {
+    json!({
+        "node": bare(&node.name),
+        "name": node.node_name,
+        "role": role_name(node.role()),
+        "state": phase_name(node.phase()),
+        "zone": node.zone,
+        "region": node.region,
+        "version": node.version,
+        "uptime_ms": node.uptime_ms,
+        "leads": all_bare(&node.leads),
+        "term": node.term,
+        "behind_entries": node.behind_entries,
+        "disk_free_bytes": node.disk_free_bytes,
+        "disk_total_bytes": node.disk_total_bytes,
+        "clock_ms": (node.clock_ms > 0).then_some(node.clock_ms),
+        "problems": node.problems,
+        "error": (!node.error.is_empty()).then_some(&node.error),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_that_is_far_from_the_others_is_told() {
+        let node = |name: &str, clock_ms| admin::NodeInfo {
+            name: name.to_owned(),
+            clock_ms,
+            ..Default::default()
+        };
+        let now = 1_700_000_000_000;
+        let nodes = [node("nodes/1", now), node("nodes/2", now + 86_400_000), node("nodes/3", now)];
+        let warning = wrong_clocks(&nodes);
+        assert!(warning.starts_with("\nnode 2: its clock is 1day ahead;"), "{warning}");
+        assert_eq!(warning.lines().count(), 2, "{warning}");
+        assert_eq!(wrong_clocks(&[node("nodes/1", now), node("nodes/2", 0)]), "");
+        assert_eq!(wrong_clocks(&[]), "");
+    }
+}

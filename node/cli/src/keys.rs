@@ -1,0 +1,286 @@
+//! `vaultaire keys`: the keys that objects are encrypted with. An export holds all that is needed to
+//! read every encrypted byte, so it is written for its owner alone and belongs somewhere else.
+
+use std::fs::File;
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use clap::Subcommand;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use vaultaire_cluster::data_dir::files;
+use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_storage::pipeline::seal::{self, HEADER_BYTES, Header, MasterKey, Opener};
+
+use crate::client::{NodeArgs, Target, refused};
+use crate::output::{Output, STDOUT};
+
+pub type Args = NodeArgs<Command>;
+
+/// How much of a blob is decrypted at once.
+const CHUNK_BYTES: usize = 1024 * 1024;
+
+/// The format of the file. A newer one would be refused.
+const FORMAT: u32 = 1;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Write all keys into a new file. From the first export on, every new object is encrypted.
+    ///
+    /// Whoever has this file can read every encrypted object, and without it nobody can if the
+    /// nodes are lost. Keep it away from them. It runs on a node, which has secrets.key.
+    Export {
+        /// The new file, or `-` for stdout.
+        file: PathBuf,
+    },
+    /// Bring back what is missing: secrets.key where no node runs, or keys that the cluster lacks.
+    Import { file: PathBuf },
+    /// Make a new key. New objects use it once it is exported; older ones keep theirs.
+    Rotate,
+    /// Decrypt a file that lies on a backend, without a cluster.
+    Open {
+        /// The blob, copied from the backend.
+        blob: PathBuf,
+        /// An export that has its key.
+        #[arg(long)]
+        keys: PathBuf,
+        /// Where the plain bytes go; it must not exist.
+        #[arg(long)]
+        output: PathBuf,
+    },
+}
+
+/// The content of an export.
+#[derive(Debug, Serialize, Deserialize)]
+struct Export {
+    format: u32,
+    cluster_id: String,
+    /// The content of secrets.key, which opens the other keys.
+    secrets_key: String,
+    ring: Vec<ExportedKey>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct ExportedKey {
+    number: u32,
+    created_ms: u64,
+    /// Hexadecimal, as the cluster stores it.
+    sealed_key: String,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    match args.command {
+        Command::Export { file } => export(&args.target, &file, output).await,
+        Command::Import { file } => import(&args.target, &file, output).await,
+        Command::Rotate => rotate(&args.target, output).await,
+        Command::Open { blob, keys, output: to } => open(&blob, &keys, &to, output),
+    }
+}
+
+fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    if path == Path::new(STDOUT) {
+        let mut stdout = std::io::stdout().lock();
+        let written = stdout.write_all(bytes).and_then(|()| stdout.flush());
+        return written.map_err(|error| Error::engine("stdout", error));
+    }
+    let mut file = files::create_private(path)?;
+    file.write_all(bytes)
+        .and_then(|()| file.sync_all())
+        .map_err(|source| Error::file("write", path, source))
+}
+
+async fn export(target: &Target, path: &Path, output: Output) -> Result<(), Error> {
+    let mut client = target.access().await?;
+    let ring = client.get_key_ring(admin::GetKeyRingRequest {}).await.map_err(refused)?;
+    let ring = ring.into_inner();
+    let Some(newest) = ring.keys.last().map(|key| key.number) else {
+        return Err(Error::Unmet(
+            "there is no key yet: the cluster makes the first one when every node runs a release that can encrypt"
+                .to_owned(),
+        ));
+    };
+    let sealer = Sealer::open(Path::new(&ring.secrets_file))?;
+    for key in &ring.keys {
+        opened(&sealer, key.number, &key.sealed_key)?;
+    }
+    let exported = Export {
+        format: FORMAT,
+        cluster_id: ring.cluster_id,
+        secrets_key: sealer.text()?.expose().trim().to_owned(),
+        ring: ring
+            .keys
+            .iter()
+            .map(|key| ExportedKey {
+                number: key.number,
+                created_ms: key.created_ms,
+                sealed_key: hex::encode(&key.sealed_key),
+            })
+            .collect(),
+    };
+    let text = serde_json::to_string_pretty(&exported)
+        .map_err(|error| Error::file("write", path, std::io::Error::other(error)))?;
+    // Noted only once the file is there for good: from then on, objects depend on it.
+    write_new(path, format!("{text}\n").as_bytes())?;
+    let note = admin::NoteKeyExportRequest { number: newest };
+    client.note_key_export(note).await.map_err(refused)?;
+    if path == Path::new(STDOUT) {
+        return Ok(());
+    }
+    let value = json!({ "file": path, "keys": exported.ring.len() });
+    output.print(&value, || {
+        format!(
+            "{} has all keys. Keep it away from the nodes: whoever has it can read every object.\nNew objects are encrypted from now on.",
+            path.display()
+        )
+    })
+}
+
+fn opened(sealer: &Sealer, number: u32, sealed_key: &[u8]) -> Result<MasterKey, Error> {
+    let bytes = sealer.unseal_ring_key(number, sealed_key).ok_or_else(|| {
+        Error::Found(format!("key {number} cannot be opened with {}", sealer.path().display()))
+    })?;
+    Ok(MasterKey::new(number, bytes))
+}
+
+/// Reads an export, with the sealer that opens its keys.
+fn read(path: &Path) -> Result<(Export, Sealer), Error> {
+    let fail = |why: String| Error::Usage(format!("{}: {why}", path.display()));
+    let exported: Option<Export> = files::read_json(path)
+        .map_err(|_| fail("this is no export of keys, or it is damaged".to_owned()))?;
+    let exported = exported.ok_or_else(|| fail("there is no such file".to_owned()))?;
+    if exported.format != FORMAT {
+        return Err(fail(format!("format {} needs a newer release", exported.format)));
+    }
+    let sealer = Sealer::of_text(path, &exported.secrets_key)?;
+    Ok((exported, sealer))
+}
+
+fn keys(exported: &Export, sealer: &Sealer) -> Result<Vec<MasterKey>, Error> {
+    let open = |key: &ExportedKey| {
+        let sealed = hex::decode(&key.sealed_key).unwrap_or_default();
+        opened(sealer, key.number, &sealed)
+    };
+    exported.ring.iter().map(open).collect()
+}
+
+async fn import(target: &Target, path: &Path, output: Output) -> Result<(), Error> {
+    let (exported, theirs) = read(path)?;
+    let keys = keys(&exported, &theirs)?;
+    let mut client = match target.access().await {
+        Ok(client) => client,
+        Err(Error::NoNode { .. }) => return restore(target, &exported, output),
+        Err(error) => return Err(error),
+    };
+    let ring = client.get_key_ring(admin::GetKeyRingRequest {}).await.map_err(refused)?;
+    let ring = ring.into_inner();
+    ensure_same_cluster(&exported, &ring.cluster_id)?;
+    let sealer = Sealer::open(Path::new(&ring.secrets_file))?;
+    let mut added = Vec::new();
+    for key in &keys {
+        if ring.keys.iter().any(|known| known.number == key.number) {
+            continue;
+        }
+        let sealed_key = sealer.seal_ring_key(key.number, key.expose());
+        let request = admin::AddRingKeyRequest { number: key.number, sealed_key };
+        client.add_ring_key(request).await.map_err(refused)?;
+        added.push(key.number);
+    }
+    output.print(&json!({ "added": added }), || match added.len() {
+        0 => "the cluster has all of these keys".to_owned(),
+        count => format!("{count} key(s) are back"),
+    })
+}
+
+fn ensure_same_cluster(exported: &Export, found: &str) -> Result<(), Error> {
+    match exported.cluster_id == found {
+        true => Ok(()),
+        false => Err(Error::Usage(format!(
+            "the export is of cluster {}, and this is {found}",
+            exported.cluster_id
+        ))),
+    }
+}
+
+/// Puts secrets.key back where no node runs, since none starts without it.
+fn restore(target: &Target, exported: &Export, output: Output) -> Result<(), Error> {
+    let data_dir = target.data_dir()?;
+    if !data_dir.is_dir() {
+        return Err(Error::Usage(format!("{} is no data directory", data_dir.display())));
+    }
+    let held = DataDir::lock(&data_dir)?;
+    let Some(identity) = held.identity()? else {
+        return Err(Error::Usage(format!("{} belongs to no cluster", data_dir.display())));
+    };
+    ensure_same_cluster(exported, &identity.cluster(&data_dir)?.to_string())?;
+    let path = Sealer::path_in(&data_dir);
+    if path.exists() {
+        return Err(Error::Usage(format!(
+            "{} is there; start the node, and import again for keys that the cluster lacks",
+            path.display()
+        )));
+    }
+    Sealer::save(&path, &Secret::new(format!("{}\n", exported.secrets_key)))?;
+    let value = json!({ "restored": path });
+    output.print(&value, || format!("{} is back: start the node", path.display()))
+}
+
+async fn rotate(target: &Target, output: Output) -> Result<(), Error> {
+    let mut client = target.access().await?;
+    let request = admin::AddRingKeyRequest { number: 0, sealed_key: Vec::new() };
+    let number = client.add_ring_key(request).await.map_err(refused)?.into_inner().number;
+    output.print(&json!({ "number": number }), || {
+        format!(
+            "key {number} is there; new objects use it after the next `vaultaire keys export FILE`"
+        )
+    })
+}
+
+fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Result<(), Error> {
+    let fail = |source| Error::file("read", blob, source);
+    let refuse = |why: String| Error::Usage(format!("{}: {why}", blob.display()));
+    let mut file = File::open(blob).map_err(fail)?;
+    let stored_bytes = file.metadata().map_err(fail)?.len();
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut filled = fill(&mut file, &mut chunk).map_err(fail)?;
+    let header = chunk.get(..filled).and_then(Header::read);
+    let header = header.ok_or_else(|| refuse("it is not encrypted; use it as it is".to_owned()))?;
+    let plain_bytes = seal::plain_size(stored_bytes)
+        .ok_or_else(|| refuse("it is cut: the file is not whole".to_owned()))?;
+    if header.ring_key == 0 {
+        let why = "a client encrypted it with a key of its own, which no export has";
+        return Err(refuse(why.to_owned()));
+    }
+    let (exported, sealer) = read(exported)?;
+    let keys = keys(&exported, &sealer)?;
+    let key = keys.iter().find(|key| key.number == header.ring_key && header.is_of(key));
+    let key = key
+        .ok_or_else(|| refuse(format!("the export lacks key {} that it needs", header.ring_key)))?;
+    let mut opener = Opener::new(key, &header.salt, plain_bytes, &(0..plain_bytes));
+    let mut plain = files::create_private(to)?;
+    while filled > 0 {
+        let stored = Bytes::copy_from_slice(chunk.get(..filled).unwrap_or_default());
+        for opened in opener.push(stored).map_err(|error| refuse(error.to_string()))? {
+            plain.write_all(&opened).map_err(|source| Error::file("write", to, source))?;
+        }
+        filled = fill(&mut file, &mut chunk).map_err(fail)?;
+    }
+    debug_assert!(opener.is_complete() || plain_bytes == 0 && stored_bytes > HEADER_BYTES);
+    let value = json!({ "file": to, "size_bytes": plain_bytes, "key": header.ring_key });
+    output.print(&value, || format!("{} has the {plain_bytes} plain bytes", to.display()))
+}
+
+/// Reads until the buffer is full or the file ends.
+fn fill(file: &mut File, buffer: &mut [u8]) -> std::io::Result<usize> {
+    let mut filled = 0;
+    while let Some(rest) = buffer.get_mut(filled..).filter(|rest| !rest.is_empty()) {
+        match file.read(rest)? {
+            0 => break,
+            read => filled += read,
+        }
+    }
+    Ok(filled)
+}

@@ -1,0 +1,320 @@
+//! The command line: its subcommands, one per file, and the exit codes.
+
+pub mod archive;
+pub mod backend;
+pub mod backup;
+pub mod bucket;
+pub mod catalog;
+pub mod check;
+pub mod client;
+pub mod cluster;
+pub mod cluster_restore;
+pub mod compare;
+pub mod completions;
+pub mod dev;
+pub mod evacuate;
+pub mod explain;
+pub mod export;
+pub mod gc;
+pub mod generate_trace;
+pub mod info;
+pub mod key;
+pub mod keys;
+pub mod lifecycle;
+pub mod liveness;
+pub mod man;
+pub mod operations;
+pub mod output;
+pub mod output_files;
+pub mod policy;
+pub mod prices;
+pub mod quota;
+pub mod recover;
+pub mod reload;
+pub mod restore;
+pub mod run;
+pub mod savings;
+pub mod self_join;
+pub mod server;
+pub mod simulate;
+pub mod status;
+pub mod tier;
+pub mod tiering;
+pub mod transition;
+pub mod user;
+pub mod verify;
+pub mod webhook;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Parser, Subcommand};
+use vaultaire_cluster::error::{Error, Exit};
+use vaultaire_proto::planted::{self, NotBuilt};
+use vaultaire_server::observe::telemetry::{self, Style};
+use vaultaire_storage::backends::disk;
+
+use crate::client::Target;
+use crate::output::Output;
+
+/// The environment variable that names a deliberate bug, for tests that must find it.
+const PLANT: &str = "VAULTAIRE_PLANT";
+
+/// How long a finished command waits for blocking tasks.
+const ENDS_WITHIN: Duration = Duration::from_secs(2);
+
+const EXIT_CODES: &str = "\
+Exit codes:
+  0  done
+  1  failed, or found something wrong
+  2  the command line makes no sense
+  3  no node is running there";
+
+/// A storage router: one S3 endpoint in front of many backends.
+#[derive(Debug, Parser)]
+#[command(name = "vaultaire", version, after_help = EXIT_CODES)]
+struct Cli {
+    /// Print JSON for programs instead of text for people.
+    #[arg(long, global = true)]
+    json: bool,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run a node for development: everything embedded, credentials made once.
+    Dev(dev::Args),
+    /// Run a node as its configuration file says.
+    Server(server::Args),
+    /// Show how every node of the cluster is doing.
+    Info(Target),
+    /// Show how the node and its groups are doing.
+    Status(Target),
+    /// Create, list and delete buckets.
+    Bucket(bucket::Args),
+    /// Create, list and delete access keys.
+    Key(key::Args),
+    /// Export, restore and rotate the keys that objects are encrypted with.
+    Keys(keys::Args),
+    /// Limit users by policies and groups.
+    User(user::UserArgs),
+    /// Give groups of users a policy.
+    Group(user::GroupArgs),
+    /// Show what a bucket's lifecycle rules remove, and let them.
+    Lifecycle(lifecycle::Args),
+    /// Say who is told of changes of objects.
+    Webhook(webhook::Args),
+    /// List backends, check what they can do, and let held deletions go.
+    Backend(backend::Args),
+    /// Form a cluster, and change who belongs to it.
+    Cluster(cluster::Args),
+    /// Stop the deletion of bytes in the whole cluster, or let it go on.
+    Gc(gc::Args),
+    /// Write the rows and keys of the cluster into a file, and show what it has stored by itself.
+    Backup(backup::Args),
+    /// Look through bytes that a recovered or restored cluster does not know.
+    Catalog(catalog::Args),
+    /// Show tiers, say what they cost, and stop or resume moves between them.
+    Tier(tier::Args),
+    /// Move an object, or all with a key prefix, to another tier.
+    Transition(transition::Args),
+    /// Restore archived objects for some days, so that they can be read.
+    Restore(restore::Args),
+    /// Move everything from one tier to another, and keep a record of it.
+    Evacuate(evacuate::Args),
+    /// Check that what a record of an evacuation says is stored as it says.
+    VerifyManifest(evacuate::check::Args),
+    /// Write the objects of a bucket elsewhere, under their own keys, for any other program.
+    Export(export::Args),
+    /// Show changes of members and of backends that are in progress, and wait for their end.
+    Operations(operations::Args),
+    /// Compare the catalog with the bytes on every backend.
+    Verify(verify::Args),
+    /// Show what tiers have saved, net of every fee.
+    Savings(savings::Args),
+    /// Plan now where objects should be, and tell what that saves.
+    Learner(savings::LearnerArgs),
+    /// Show what an access log would have cost under each policy, and at best.
+    Simulate(Box<simulate::args::Args>),
+    /// Tell where an object is and why; or repeat decisions of a simulation from their records.
+    Explain(explain::Args),
+    /// Generate an access log of known kinds of workload.
+    GenerateTrace(generate_trace::Args),
+    /// Show, check and compare price books.
+    Prices(prices::Args),
+    /// Tell what a bucket's policy decides about a request.
+    Policy(policy::Args),
+    /// Check a configuration file.
+    Config(check::Args),
+    /// Print a completion script for a shell.
+    Completions(completions::Args),
+    /// Write manual pages into a folder.
+    Man(man::Args),
+}
+
+pub fn main() -> ExitCode {
+    vaultaire_cluster::peer::install_tls_provider();
+    let cli = Cli::parse();
+    let outcome = plant().and_then(|()| dispatch(cli));
+    let exit = match outcome {
+        Ok(()) => Exit::Ok,
+        Err(error) => {
+            output::print_error(&error);
+            error.exit()
+        }
+    };
+    ExitCode::from(exit as u8)
+}
+
+/// Enables a deliberate bug in this process. Release builds refuse, since they contain none.
+fn plant() -> Result<(), Error> {
+    let Ok(name) = std::env::var(PLANT) else { return Ok(()) };
+    let planted = name.parse().map_err(Error::Usage)?;
+    planted::plant(planted).map_err(|NotBuilt| {
+        Error::Usage(format!("{PLANT} is set, and this build has no faults to plant; unset it"))
+    })
+}
+
+fn dispatch(cli: Cli) -> Result<(), Error> {
+    let output = Output::new(cli.json);
+    match cli.command {
+        Command::Dev(args) => run_node(|| dev::run(args, output)),
+        Command::Server(args) => run_node(|| server::run(args, output)),
+        Command::Info(target) => run_command(info::run(target, output)),
+        Command::Status(target) => run_command(status::run(target, output)),
+        Command::Bucket(args) => run_command(bucket::run(args, output)),
+        Command::Key(args) => run_command(key::run(args, output)),
+        Command::Keys(args) => run_command(keys::run(args, output)),
+        Command::User(args) => run_command(user::run_user(args, output)),
+        Command::Group(args) => run_command(user::run_group(args, output)),
+        Command::Lifecycle(args) => run_command(lifecycle::run(args, output)),
+        Command::Webhook(args) => run_command(webhook::run(args, output)),
+        Command::Backend(args) => run_command(backend::run(args, output)),
+        Command::Cluster(args) => run_command(cluster::run(args, output)),
+        Command::Gc(args) => run_command(gc::run(args, output)),
+        Command::Backup(args) => run_command(backup::run(args, output)),
+        Command::Catalog(args) => run_command(catalog::run(args, output)),
+        Command::Tier(args) => run_command(tier::run(args, output)),
+        Command::Transition(args) => run_command(transition::run(args, output)),
+        Command::Restore(args) => run_command(restore::run(args, output)),
+        Command::Evacuate(args) => run_command(evacuate::run(args, output)),
+        Command::VerifyManifest(args) => run_command(evacuate::check::run(args, output)),
+        Command::Export(args) => run_command(export::run(args, output)),
+        Command::Operations(args) => run_command(operations::run(args, output)),
+        Command::Verify(args) => run_command(verify::run(args, output)),
+        Command::Savings(args) => run_command(savings::run(args, output)),
+        Command::Learner(args) => run_command(savings::learn(args, output)),
+        Command::Simulate(args) => simulate::run(&args, output),
+        Command::Explain(args) => explain::run(&args, output),
+        Command::GenerateTrace(args) => generate_trace::run(&args, output),
+        Command::Prices(args) => prices::run(args, output),
+        Command::Policy(args) => policy::run(&args, output),
+        Command::Config(args) => check::run(args, output),
+        Command::Completions(args) => completions::run(&args),
+        Command::Man(args) => man::run(&args),
+    }
+}
+
+/// Threads for calls that wait for a disk. They are started when they are needed. Each disk that hangs
+/// keeps some of them, and the others must still find one.
+const BLOCKING_THREADS_MAX: usize = 512 + 8 * disk::THREADS_MAX;
+
+/// Runs a node: with logs, and on every core.
+fn run_node<F: Future<Output = Result<(), Error>>>(task: impl FnOnce() -> F) -> Result<(), Error> {
+    telemetry::start(Style::for_stderr());
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.max_blocking_threads(BLOCKING_THREADS_MAX);
+    block_on(builder, task())
+}
+
+/// Runs a command that asks a node and ends, on one thread.
+fn run_command(task: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
+    block_on(tokio::runtime::Builder::new_current_thread(), task)
+}
+
+fn block_on(
+    mut builder: tokio::runtime::Builder,
+    task: impl Future<Output = Result<(), Error>>,
+) -> Result<(), Error> {
+    let runtime =
+        builder.enable_all().build().map_err(|error| Error::engine("the async runtime", error))?;
+    let ended = runtime.block_on(task);
+    // Blocking tasks may still run, but nobody needs their results.
+    runtime.shutdown_timeout(ENDS_WITHIN);
+    ended
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn every_command_is_well_formed_and_takes_json() {
+        let command = Cli::command();
+        command.clone().debug_assert();
+        for line in [
+            "vaultaire dev --json --s3-addr 127.0.0.1:0 --tls",
+            "vaultaire server --config f.toml",
+            "vaultaire status --json",
+            "vaultaire bucket create photos --owner alice --json",
+            "vaultaire key create --name alice --json --data-dir d",
+            "vaultaire key delete VTA --admin http://127.0.0.1:9001 --token-file t",
+            "vaultaire keys export keys.json --json",
+            "vaultaire keys open blob --keys keys.json --output plain",
+            "vaultaire user policy alice --file read.json",
+            "vaultaire user groups alice readers writers",
+            "vaultaire group delete readers",
+            "vaultaire backend check hot",
+            "vaultaire backend release hot --json",
+            "vaultaire cluster init --config f.toml",
+            "vaultaire cluster join --config f.toml --member host:9003 --token-file t --learner",
+            "vaultaire cluster token --json --data-dir d",
+            "vaultaire cluster remove 3 --wait",
+            "vaultaire gc pause --json",
+            "vaultaire cluster token --many --valid 2h",
+            "vaultaire cluster recover --config f.toml --give-up 2,3",
+            "vaultaire cluster restore b --config f.toml --passphrase-file p --as-node n1",
+            "vaultaire backup create b --passphrase-file p",
+            "vaultaire backup list --json",
+            "vaultaire catalog reconcile --let-go 7 --json",
+            "vaultaire tier list --json",
+            "vaultaire tier price cold GLACIER_IR",
+            "vaultaire transition s3://photos/a.jpg --to cold --wait",
+            "vaultaire transition s3://photos/2023/ --prefix --to cold --dry-run --json",
+            "vaultaire bucket tiering photos --tiers hot,cold --live --risk 1month",
+            "vaultaire savings --bucket photos --json",
+            "vaultaire learner run --compare",
+            "vaultaire explain s3://photos/a.jpg",
+            "vaultaire simulate --cluster --policies stay",
+            "vaultaire bucket archive photos --allow --auto-restore on --days 3 --wait 5m",
+            "vaultaire restore s3://photos/2013/ --prefix --speed bulk --json",
+            "vaultaire evacuate hot --to cold --dry-run --json",
+            "vaultaire export photos --folder out --json",
+            "vaultaire export photos --to away --config away.toml --prefix 2026/",
+            "vaultaire verify-manifest hot-to-cold.jsonl --config f.toml",
+            "vaultaire operations --json",
+            "vaultaire operations wait nodes/4",
+            "vaultaire verify --json --no-checksums",
+            "vaultaire simulate --log f.csv --policies stay,break-even --json",
+            "vaultaire simulate --log logs --inventory lists --seed 7",
+            "vaultaire generate-trace --class web,iot --objects 9 --output f.csv --json",
+            "vaultaire lifecycle preview photos --days 30 --json",
+            "vaultaire lifecycle confirm photos",
+            "vaultaire bucket quota photos --size 500GiB --objects 1000 --json",
+            "vaultaire user quota alice --none",
+            "vaultaire webhook set thumbnails --url https://example.com/hook --bearer-file t",
+            "vaultaire webhook list --json",
+            "vaultaire explain --records f.jsonl --key photos/a --json",
+            "vaultaire prices diff builtin f.toml",
+            "vaultaire config check f.toml",
+            "vaultaire completions bash",
+            "vaultaire man pages",
+        ] {
+            let parsed = command.clone().try_get_matches_from(line.split(' '));
+            assert!(parsed.is_ok(), "{line}: {:?}", parsed.err());
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! `vaultaire lifecycle`: what the lifecycle rules of a bucket would remove, and the consent to it.
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::client::{NodeArgs, refused};
+use crate::output::{Output, bytes, dollars};
+
+pub type Args = NodeArgs<Command>;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Show what a bucket's rules would remove and move, and what the removed costs in a month.
+    Preview {
+        bucket: String,
+        /// Not today, but so many days from now, if nothing changes until then.
+        #[arg(long, default_value_t = 0)]
+        days: u32,
+    },
+    /// Let rules be carried out that wait, since they would remove much at once.
+    Confirm { bucket: String },
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let mut client = args.target.lifecycle().await?;
+    match args.command {
+        Command::Preview { bucket, days } => {
+            let request =
+                admin::PreviewLifecycleRequest { bucket: format!("{BUCKETS}{bucket}"), days };
+            let preview = client.preview_lifecycle(request).await.map_err(refused)?.into_inner();
+            output.print(&to_json(&preview), || text(&bucket, &preview))
+        }
+        Command::Confirm { bucket } => {
+            let request = admin::ConfirmLifecycleRequest { bucket: format!("{BUCKETS}{bucket}") };
+            client.confirm_lifecycle(request).await.map_err(refused)?;
+            let value = json!({ "bucket": bucket, "state": "active" });
+            output.print(&value, || format!("the lifecycle rules of {bucket} are carried out"))
+        }
+    }
+}
+
+fn text(bucket: &str, preview: &admin::PreviewLifecycleResponse) -> String {
+    let amount = |amount: Option<admin::StoredAmount>| {
+        let amount = amount.unwrap_or_default();
+        format!("{} version(s), {}", amount.versions, bytes(amount.size_bytes))
+    };
+    let cost = match preview.month_nano_usd {
+        Some(cost) => format!(", {} a month", dollars(cost)),
+        None => String::new(),
+    };
+    let state = match preview.state() {
+        admin::LifecycleState::Held => {
+            format!("wait, since this is much at once: `vaultaire lifecycle confirm {bucket}`")
+        }
+        admin::LifecycleState::Active => "are carried out".to_owned(),
+        admin::LifecycleState::Unchecked | admin::LifecycleState::Unspecified => {
+            "are new, and are looked at soon".to_owned()
+        }
+    };
+    format!(
+        "rules    {state}\nremoved  {}{cost}\nhidden   {}\nmoved    {} to other tiers\nuploads  {} unfinished\nof       {}",
+        amount(preview.removed),
+        amount(preview.hidden),
+        amount(preview.moved),
+        preview.uploads,
+        amount(preview.all),
+    )
+}
+
+fn to_json(preview: &admin::PreviewLifecycleResponse) -> Value {
+    let amount = |amount: Option<admin::StoredAmount>| {
+        let amount = amount.unwrap_or_default();
+        json!({ "versions": amount.versions, "size_bytes": amount.size_bytes })
+    };
+    json!({
+        "state": match preview.state() {
+            admin::LifecycleState::Held => "held",
+            admin::LifecycleState::Active => "active",
+            admin::LifecycleState::Unchecked => "unchecked",
+            admin::LifecycleState::Unspecified => "unknown",
+        },
+        "all": amount(preview.all),
+        "removed": amount(preview.removed),
+        "hidden": amount(preview.hidden),
+        "moved": amount(preview.moved),
+        "uploads": preview.uploads,
+        "month_nano_usd": preview.month_nano_usd,
+    })
+}

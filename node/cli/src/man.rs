@@ -1,0 +1,20 @@
+//! `vaultaire man`: writes manual pages, from the same text as `--help`.
+
+use std::path::PathBuf;
+
+use clap::CommandFactory;
+use vaultaire_cluster::error::Error;
+
+use crate::Cli;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The folder, such as /usr/local/share/man/man1.
+    folder: PathBuf,
+}
+
+pub fn run(args: &Args) -> Result<(), Error> {
+    std::fs::create_dir_all(&args.folder)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), &args.folder))
+        .map_err(|source| Error::file("write manual pages into", &args.folder, source))
+}

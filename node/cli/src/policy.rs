@@ -1,0 +1,116 @@
+//! `vaultaire policy`: says what a bucket's policy decides, before it is sent to a cluster.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use serde::Serialize;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::policy::{Decision, Facts, Policy, Principal, Request};
+use vaultaire_router::access::facts::{user_arn, with_one_account};
+
+use crate::output::Output;
+
+/// A policy of 20 KiB is the largest there can be.
+const FILE_BYTES_MAX: u64 = 1024 * 1024;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Tell which statement of a policy decides about a request.
+    Check(Check),
+}
+
+#[derive(Debug, clap::Args)]
+struct Check {
+    /// The policy as JSON; `-` reads it from the standard input.
+    file: PathBuf,
+    /// The bucket that has it, or will have it.
+    #[arg(long)]
+    bucket: String,
+    /// What the request does, such as s3:GetObject.
+    #[arg(long)]
+    action: String,
+    /// The object's key, for actions on objects.
+    #[arg(long)]
+    key: Option<String>,
+    /// The user who signs the request [default: nobody].
+    #[arg(long)]
+    user: Option<String>,
+    /// A fact that conditions ask about, such as aws:SourceIp=192.0.2.1 (repeatable).
+    #[arg(long = "with", value_name = "KEY=VALUE", value_parser = fact)]
+    facts: Vec<(String, String)>,
+}
+
+#[derive(Serialize)]
+struct Verdict<'a> {
+    decision: &'static str,
+    statement: Option<&'a str>,
+    public: bool,
+}
+
+pub fn run(args: &Args, output: Output) -> Result<(), Error> {
+    let Command::Check(check) = &args.command;
+    let policy = Policy::parse(&with_one_account(&read(&check.file)?), &check.bucket)
+        .map_err(|error| Error::Usage(error.to_string()))?;
+    let principal = match &check.user {
+        Some(name) => Principal::User { id: 0, name },
+        None => Principal::Anonymous,
+    };
+    let resource = match &check.key {
+        Some(key) => format!("arn:aws:s3:::{}/{key}", check.bucket),
+        None => format!("arn:aws:s3:::{}", check.bucket),
+    };
+    let mut facts = Facts::new();
+    if let Some(name) = &check.user {
+        facts.insert("aws:username".to_owned(), vec![name.clone()]);
+    }
+    for (key, value) in &check.facts {
+        facts.entry(key.to_ascii_lowercase()).or_default().push(value.clone());
+    }
+    if let Some(name) = &check.user {
+        facts.entry("aws:principalarn".to_owned()).or_insert_with(|| vec![user_arn(name)]);
+    }
+    let request = Request { principal, action: &check.action, resource: &resource, facts: &facts };
+    let (decision, statement) = match policy.decide(&request) {
+        Decision::Allowed(name) => ("allow", Some(name)),
+        Decision::Denied(name) => ("deny", Some(name)),
+        Decision::Silent => ("none", None),
+    };
+    let verdict = Verdict { decision, statement, public: policy.is_public() };
+    output.print(&verdict, || {
+        let mut text = match (decision, statement) {
+            ("allow", Some(name)) => format!("allowed by {name}"),
+            (_, Some(name)) => format!("denied by {name}, to the bucket's owner too"),
+            (_, None) => "no statement is about this, so only the bucket's owner may do it".to_owned(),
+        };
+        if verdict.public {
+            text += "\nthe policy is public: a bucket takes it only if its public access block allows that";
+        }
+        text
+    })
+}
+
+fn fact(text: &str) -> Result<(String, String), String> {
+    let (key, value) =
+        text.split_once('=').ok_or("write KEY=VALUE, such as aws:SourceIp=192.0.2.1")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+/// Reads a policy from a file, or from the standard input if it is called `-`.
+pub fn read(path: &Path) -> Result<String, Error> {
+    let fail = |source| Error::file("read", path, source);
+    let mut text = String::new();
+    if path == Path::new("-") {
+        std::io::stdin().take(FILE_BYTES_MAX).read_to_string(&mut text).map_err(fail)?;
+    } else {
+        let file = std::fs::File::open(path).map_err(fail)?;
+        file.take(FILE_BYTES_MAX).read_to_string(&mut text).map_err(fail)?;
+    }
+    Ok(text)
+}

@@ -1,0 +1,78 @@
+//! `vaultaire cluster recover`: one node goes on when the majority is lost.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::NodeId;
+use vaultaire_server::recovery::survivor::{self, RecoveryPlan, Survivor};
+
+use crate::cluster::read_settings;
+use crate::output::{Output, time};
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The configuration file of the node that is left.
+    #[arg(long)]
+    config: PathBuf,
+    /// The other nodes, such as 2,3: they are given up for ever, and what only they know is lost.
+    #[arg(long, value_name = "NODES", value_delimiter = ',')]
+    give_up: Vec<u64>,
+    /// Take the command back, before the node has been started again.
+    #[arg(long, conflicts_with = "give_up")]
+    cancel: bool,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let settings = read_settings(&args.config)?;
+    if args.cancel {
+        survivor::cancel(&settings)?;
+        return output.print(&json!({ "cancelled": true }), || {
+            "this node starts as a member of its cluster again".to_owned()
+        });
+    }
+    let survivor = Survivor::find(&settings).await?;
+    let plan = &survivor.plan;
+    ensure_meant(plan, &args.give_up)?;
+    survivor.go_on()?;
+    let given_up: Vec<u64> = plan.given_up.iter().map(|(node, _)| node.0).collect();
+    let value = json!({
+        "node": plan.node.0,
+        "generation": plan.generation,
+        "given_up": given_up,
+        "last_change_ms": plan.changed.0,
+    });
+    output.print(&value, || next_steps(plan, &args.config))
+}
+
+/// Nobody should give up nodes by repeating a command line from a page.
+fn ensure_meant(plan: &RecoveryPlan, said: &[u64]) -> Result<(), Error> {
+    let mut said: Vec<NodeId> = said.iter().copied().map(NodeId).collect();
+    said.sort_unstable();
+    said.dedup();
+    let others: Vec<NodeId> = plan.given_up.iter().map(|(node, _)| *node).collect();
+    if said == others {
+        return Ok(());
+    }
+    let named = plan.given_up.iter().map(|(node, name)| format!("{node} ({name})"));
+    let typed: Vec<String> = others.iter().map(NodeId::to_string).collect();
+    Err(Error::Unmet(format!(
+        "nothing was changed. Node {} would go on without {}, for ever. It received its last change at {}: what the others have \
+         acknowledged later is lost. If their machines can still be started, start them instead; if not, say --give-up {}",
+        plan.node,
+        named.collect::<Vec<_>>().join(" and "),
+        time(plan.changed.0),
+        typed.join(",")
+    )))
+}
+
+fn next_steps(plan: &RecoveryPlan, config: &Path) -> String {
+    format!(
+        "node {} goes on alone from its next start:\n\n  vaultaire server --config {}\n\n\
+         It knows nothing that the others acknowledged after {}. Nothing is deleted on any backend until you have looked at the \
+         bytes that it does not know:\n\n  vaultaire catalog reconcile",
+        plan.node,
+        config.display(),
+        time(plan.changed.0),
+    )
+}

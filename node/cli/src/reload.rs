@@ -1,0 +1,106 @@
+//! Follows the configuration file and the certificate of a running server: when they change, and at
+//! once on SIGHUP.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use vaultaire_cluster::data_dir::files;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::config::file::Config;
+use vaultaire_server::config::settings::Settings;
+use vaultaire_server::start::live_settings::LiveSettings;
+
+use crate::run::Overrides;
+
+/// How often the files are looked at.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// Where the settings of a server come from. Flags and the environment win over the file.
+#[derive(Clone, Debug)]
+pub struct SettingsSource {
+    pub config: PathBuf,
+    pub data_dir: Option<PathBuf>,
+    pub overrides: Overrides,
+}
+
+impl SettingsSource {
+    pub fn read(&self) -> Result<Settings, Error> {
+        let mut config = Config::read(&self.config)?;
+        if let Some(data_dir) = &self.data_dir {
+            config.data_dir = Some(data_dir.clone());
+        }
+        let mut settings = config.settle()?;
+        self.overrides.clone().apply(&mut settings)?;
+        settings.check()?;
+        settings.data_dir = files::absolute(&settings.data_dir)?;
+        Ok(settings)
+    }
+}
+
+/// The SIGHUP of operators and service managers, which would end the process otherwise. `vaultaire
+/// dev` does without it: it ends with its terminal.
+pub fn hangups() -> Result<Signal, Error> {
+    signal(SignalKind::hangup()).map_err(|error| Error::engine("signals", error))
+}
+
+/// Follows the files until this is dropped. `text` is the file as the server has started with it.
+pub async fn follow(
+    source: SettingsSource,
+    mut text: Option<Vec<u8>>,
+    live: Arc<LiveSettings>,
+    mut hangups: Signal,
+) {
+    let source = Arc::new(source);
+    loop {
+        let is_asked = tokio::select! {
+            _ = hangups.recv() => true,
+            () = tokio::time::sleep(PAUSE) => false,
+        };
+        let (source, live) = (Arc::clone(&source), Arc::clone(&live));
+        // A file system may take its time.
+        let step = tokio::task::spawn_blocking(move || step(&source, text, &live, is_asked));
+        match step.await {
+            Ok(read) => text = read,
+            Err(error) => {
+                tracing::error!(%error, "changes of the configuration are followed no more");
+                return;
+            }
+        }
+    }
+}
+
+/// Reads the files once, and returns the configuration that was read.
+fn step(
+    source: &SettingsSource,
+    former: Option<Vec<u8>>,
+    live: &LiveSettings,
+    is_asked: bool,
+) -> Option<Vec<u8>> {
+    if let Some(certificate) = &live.certificate {
+        certificate.renew();
+    }
+    let text = std::fs::read(&source.config).ok();
+    if text == former && !is_asked {
+        return text;
+    }
+    match source.read() {
+        Ok(settings) => {
+            let restart_for = live.follow(&settings).join(", ");
+            match restart_for.is_empty() {
+                true => tracing::info!("the configuration was read again"),
+                false => {
+                    tracing::warn!(
+                        restart_for,
+                        "the configuration was read again, and some of it counts from the next start"
+                    )
+                }
+            }
+        }
+        Err(error) => {
+            tracing::error!(%error, "the configuration has changed and cannot be used: the former one stays")
+        }
+    }
+    text
+}

@@ -1,0 +1,97 @@
+//! `vaultaire restore`: makes archived objects readable, after telling what that costs.
+
+use indicatif::ProgressBar;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::client::{Target, refused};
+use crate::output::{Output, bytes, dollars, table};
+use crate::transition::parse;
+
+/// Restore archived objects for some days, so that they can be read.
+///
+/// Without --speed it only shows what each speed costs, and how long it takes.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Such as s3://photos/2013/a.jpg.
+    url: String,
+    /// Restore every object whose key begins like the URL.
+    #[arg(long)]
+    prefix: bool,
+    /// How long the copies are kept.
+    #[arg(long, default_value_t = 7)]
+    days: u32,
+    /// Restore them: bulk, standard or expedited.
+    #[arg(long)]
+    speed: Option<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let (bucket, key) = parse(&args.url, args.prefix)?;
+    let request = admin::RestoreObjectsRequest {
+        bucket: format!("{BUCKETS}{bucket}"),
+        key: key.to_owned(),
+        is_prefix: args.prefix,
+        days: args.days,
+        speed: args.speed.clone().unwrap_or_default(),
+    };
+    let mut client = args.target.archives().await?;
+    let mut updates = client.restore_objects(request).await.map_err(refused)?.into_inner();
+    let bar = if output.is_watched() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
+    let mut last = admin::RestoreObjectsResponse::default();
+    while let Some(update) = updates.message().await.map_err(refused)? {
+        last = update;
+        bar.set_message(format!("{} archived object(s)", last.objects));
+        bar.tick();
+    }
+    bar.finish_and_clear();
+    if !last.done {
+        return Err(Error::Admin(
+            "the node stopped before all were seen: run the command again on another; what was asked for goes on".to_owned(),
+        ));
+    }
+    output.print(&to_json(&args, &last), || summary(&args, &last))
+}
+
+fn to_json(args: &Args, seen: &admin::RestoreObjectsResponse) -> Value {
+    let offers = seen.offers.iter().map(
+        |offer| json!({ "speed": offer.speed, "hours": offer.hours, "nano_usd": offer.nano_usd }),
+    );
+    json!({
+        "objects": seen.objects,
+        "size_bytes": seen.size_bytes,
+        "readable_objects": seen.readable_objects,
+        "unpriced_objects": seen.unpriced_objects,
+        "offers": offers.collect::<Vec<_>>(),
+        "days": args.days,
+        "speed": args.speed,
+    })
+}
+
+fn summary(args: &Args, seen: &admin::RestoreObjectsResponse) -> String {
+    let (objects, size) = (seen.objects, bytes(seen.size_bytes));
+    if let Some(speed) = &args.speed {
+        return format!(
+            "{objects} object(s) of {size} are being restored, {speed}; {} others can be read or are on their way",
+            seen.readable_objects
+        );
+    }
+    if objects == 0 {
+        return "nothing there has to be restored".to_owned();
+    }
+    let rows = seen.offers.iter().map(|offer| {
+        vec![offer.speed.clone(), dollars(offer.nano_usd), format!("{} h", offer.hours)]
+    });
+    let offers = match seen.offers.is_empty() {
+        true => "no price is known: `vaultaire tier price` says what a tier costs".to_owned(),
+        false => table(&["SPEED", "PRICE", "AT MOST"], rows),
+    };
+    format!(
+        "{objects} object(s) of {size} are in an archive; with copies for {} day(s):\n{offers}\nNothing was restored: choose with --speed",
+        args.days
+    )
+}

@@ -1,0 +1,209 @@
+//! `vaultaire savings` and `vaultaire learner run`: what tiers have saved, net of every fee.
+
+use std::collections::BTreeMap;
+
+use clap::Subcommand;
+use vaultaire_cluster::error::Error;
+use vaultaire_learner::live::savings::{Day, Demonstration, Planned, Savings};
+use vaultaire_learner::live::terms::COPIES_COUNTED;
+use vaultaire_server::admin;
+
+use crate::client::{NodeArgs, Target, refused};
+use crate::output::{Output, bytes, dollars, table, time};
+
+/// Moves that are shown to people; programs get more.
+const MOVES_MAX: usize = 10;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Only this bucket: what it has cost, where its objects are, and what should move.
+    #[arg(long)]
+    bucket: Option<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub type LearnerArgs = NodeArgs<LearnerCommand>;
+
+#[derive(Clone, Copy, Debug, Subcommand)]
+pub enum LearnerCommand {
+    /// Plan now instead of after midnight. Objects of live buckets move.
+    Run {
+        /// Also show what each simple rule would have cost, and the least that was possible.
+        #[arg(long)]
+        compare: bool,
+    },
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let mut client = args.target.tiers().await?;
+    let request = admin::GetSavingsRequest {};
+    let found = client.get_savings(request).await.map_err(refused)?.into_inner().savings_json;
+    show(&found, args.bucket.as_deref(), output)
+}
+
+pub async fn learn(args: LearnerArgs, output: Output) -> Result<(), Error> {
+    let LearnerCommand::Run { compare } = args.command;
+    let mut client = args.target.tiers().await?;
+    let request = admin::RunLearnerRequest { compare };
+    let found = client.run_learner(request).await.map_err(refused)?.into_inner().savings_json;
+    show(&found, None, output)
+}
+
+fn show(json: &str, bucket: Option<&str>, output: Output) -> Result<(), Error> {
+    let mut savings: Savings = serde_json::from_str(json).map_err(|error| {
+        Error::Admin(format!(
+            "this release cannot read what that node found: {error}; use the node's own release"
+        ))
+    })?;
+    if let Some(bucket) = bucket {
+        savings.buckets.retain(|name, _| name == bucket);
+        savings.tiers.retain(|row| row.bucket == bucket);
+        savings.moves.retain(|row| row.bucket == bucket);
+        savings.moved.retain(|row| row.bucket == bucket);
+        // These exist only for all buckets together.
+        savings.days.clear();
+        savings.rules.clear();
+        savings.unpriced_objects = 0;
+        (savings.owed, savings.least, savings.planned) = (0, None, Planned::default());
+        if savings.buckets.is_empty() {
+            return Err(Error::Usage(format!(
+                "the last plan does not have {bucket}: `vaultaire bucket tiering {bucket}` watches it, and `vaultaire learner run` plans at once"
+            )));
+        }
+    }
+    output.print(&savings, || text(&savings))
+}
+
+fn text(savings: &Savings) -> String {
+    let (hot, paid) = savings
+        .buckets
+        .values()
+        .fold((0_i64, 0_i64), |sum, one| (sum.0 + one.all_hot, sum.1 + one.paid));
+    let share = if hot > 0 { (hot - paid) as f64 / hot as f64 * 100.0 } else { 0.0 };
+    let mut text = savings.demonstration.map_or_else(String::new, |demonstration| {
+        format!(
+            "{demonstration}: time and traffic are made up; the page shows sizes and amounts {} times as large\n",
+            Demonstration::SCALE
+        )
+    });
+    text += &format!(
+        "saved {} of {} ({share:.1} %) from {} to {}, priced by {}\n",
+        dollars(hot - paid),
+        dollars(hot),
+        time(savings.from.saturating_mul(1000)),
+        time(savings.until.saturating_mul(1000)),
+        savings.book,
+    );
+    if savings.owed > 0 {
+        text += &format!(
+            "{} more would be due if everything were deleted now: the rest of minimum stays\n",
+            dollars(savings.owed)
+        );
+    }
+    let months = months(&savings.days).into_iter().map(|(month, all_hot, paid)| {
+        vec![month, dollars(all_hot), dollars(paid), dollars(all_hot - paid)]
+    });
+    if !savings.days.is_empty() {
+        text += &format!("\n{}\n", table(&["MONTH", "ALL HOT", "PAID", "SAVED"], months));
+    }
+    let buckets = savings.buckets.iter().map(|(name, one)| {
+        let state = if one.live { "moves" } else { "watched" };
+        vec![
+            name.clone(),
+            state.to_owned(),
+            dollars(one.all_hot),
+            dollars(one.paid),
+            format!("{} of {}", dollars(one.risked), dollars(one.budget)),
+        ]
+    });
+    text += &format!("\n{}\n", table(&["BUCKET", "", "ALL HOT", "PAID", "RISKED"], buckets));
+    let tiers = savings.tiers.iter().map(|row| {
+        vec![
+            row.bucket.clone(),
+            row.tier.clone(),
+            row.objects.to_string(),
+            row.copies.max(1).to_string(),
+            bytes(row.stored_bytes()),
+            dollars(row.month),
+        ]
+    });
+    let header = ["BUCKET", "TIER", "OBJECTS", "COPIES", "SIZE", "A MONTH"];
+    text += &format!("\n{}\n{COPIES_COUNTED}\n", table(&header, tiers));
+    if savings.unpriced_objects > 0 {
+        text += &format!(
+            "{} object(s) were sent to a tier without a price, and count in the tier before it; `vaultaire tier price` sets one\n",
+            savings.unpriced_objects
+        );
+    }
+    if savings.least.is_some() || !savings.rules.is_empty() {
+        let rules = savings.rules.iter().map(|(name, cost)| vec![name.clone(), dollars(*cost)]);
+        let own = (savings.compared == savings.until)
+            .then(|| vec!["what was done".to_owned(), dollars(paid)]);
+        let least = savings.least.map(|cost| vec!["the least possible".to_owned(), dollars(cost)]);
+        text += &format!(
+            "\nuntil {}\n{}\n",
+            time(savings.compared.saturating_mul(1000)),
+            table(&["WOULD HAVE COST", ""], own.into_iter().chain(rules).chain(least))
+        );
+    }
+    if savings.until < savings.decides {
+        text += &format!(
+            "\nthe log is too short for a plan: what clients do is watched until {}\n",
+            time(savings.decides.saturating_mul(1000))
+        );
+        return text;
+    }
+    let planned = savings.planned;
+    if planned.objects > 0 {
+        text += &format!(
+            "\nthe last plan sends {} object(s) of {} elsewhere, which saves {} in a year\n",
+            planned.objects,
+            bytes(planned.size_bytes),
+            dollars(planned.saves),
+        );
+    } else if savings.moves.is_empty() {
+        text +=
+            "\nthe last plan moves nothing; `vaultaire learner run` looks at all objects again\n";
+    }
+    let moves = savings.moves.iter().take(MOVES_MAX).map(|row| {
+        vec![
+            format!("s3://{}/{}", row.bucket, row.key),
+            format!("{} to {}", row.from, row.to),
+            dollars(row.saves),
+            dollars(row.risk),
+        ]
+    });
+    if !savings.moves.is_empty() {
+        text += &table(&["OBJECT", "MOVE", "SAVES A YEAR", "CAN LOSE"], moves);
+    }
+    text
+}
+
+/// Adds up the days of each month.
+fn months(days: &[Day]) -> Vec<(String, i64, i64)> {
+    let mut months: BTreeMap<String, (i64, i64)> = BTreeMap::new();
+    for day in days {
+        let month = day.day.get(..7).unwrap_or(&day.day).to_owned();
+        let sum = months.entry(month).or_default();
+        *sum = (sum.0 + day.all_hot, sum.1 + day.paid);
+    }
+    months.into_iter().map(|(month, (all_hot, paid))| (month, all_hot, paid)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn days_add_up_to_months() {
+        let day = |day: &str, all_hot, paid| Day { day: day.to_owned(), all_hot, paid };
+        let days = [day("2026-11-30", 5, 4), day("2026-12-01", 7, 1), day("2026-12-02", 1, 1)];
+        let november = ("2026-11".to_owned(), 5, 4);
+        assert_eq!(months(&days), [november, ("2026-12".to_owned(), 8, 2)]);
+        assert_eq!(
+            (dollars(-2_500_000_000), dollars(1_200_000)),
+            ("-$2.50".to_owned(), "$0.0012".to_owned())
+        );
+    }
+}

@@ -1,0 +1,99 @@
+//! `vaultaire server`: runs the node that a configuration file describes.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+use tokio_util::task::AbortOnDropHandle;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::TimeMs;
+use vaultaire_server::start::notify;
+
+use crate::cli_join;
+use crate::dev::demo;
+use crate::liveness::Liveness;
+use crate::output::Output;
+use crate::reload::{self, SettingsSource};
+use crate::run::{Overrides, Signals, run_until_stopped, start};
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The configuration file.
+    #[arg(long, env = "VAULTAIRE_CONFIG")]
+    config: PathBuf,
+    /// Where the node keeps its journal and tables, instead of what the file says.
+    #[arg(long, env = "VAULTAIRE_DATA_DIR")]
+    data_dir: Option<PathBuf>,
+    /// Open nothing and wait, so that `vaultaire cluster recover` and `restore` can be run beside it,
+    /// where the machine lives only as long as this process.
+    #[arg(long)]
+    maintenance: bool,
+    /// End when the process that started this one does, however it ends.
+    #[arg(long, hide = true)]
+    ends_with_parent: bool,
+    /// The id of that process.
+    #[arg(long, hide = true, requires = "ends_with_parent")]
+    parent: Option<u32>,
+    /// The node belongs to a demonstration that begins at this time, in milliseconds since 1970.
+    #[arg(long, hide = true)]
+    demo_since: Option<u64>,
+    #[command(flatten)]
+    overrides: Overrides,
+}
+
+#[derive(Serialize)]
+struct Ready<'ready> {
+    s3_url: &'ready str,
+    admin_url: &'ready str,
+    http_url: &'ready str,
+    data_dir: &'ready std::path::Path,
+    pid: u32,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let mut signals = Signals::listen()?;
+    if args.ends_with_parent {
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
+            .map_err(|error| Error::engine("signals", error))?;
+    }
+    // No signal comes of a parent that had ended before it was asked for.
+    if args.parent.is_some_and(|parent| parent != std::os::unix::process::parent_id()) {
+        return Err(Error::Found("the process that started this node has ended".to_owned()));
+    }
+    let hangups = reload::hangups()?;
+    let Args { config, data_dir, overrides, .. } = args;
+    let source = SettingsSource { config, data_dir, overrides };
+    let text = std::fs::read(&source.config).ok();
+    let mut settings = source.read()?;
+    if let Some(since_ms) = args.demo_since {
+        demo::speed_up_log(&mut settings, TimeMs(since_ms));
+    }
+    if args.maintenance {
+        let alive = Liveness::serve(&settings).await?;
+        tracing::warn!(
+            "this node opens nothing: end it, and start it without --maintenance to serve"
+        );
+        signals.wait().await;
+        alive.stop().await;
+        return Ok(());
+    }
+    let data_dir = tokio::select! {
+        locked = self_join::lock(&settings) => locked?,
+        () = signals.wait() => return Err(Error::Found("stopped by a signal before the node had joined".to_owned())),
+    };
+    let node = start(data_dir, settings, &mut signals).await?;
+    let announcement = node.announcement();
+    let ready = Ready {
+        s3_url: &announcement.s3_url,
+        admin_url: &announcement.admin_url,
+        http_url: &announcement.http_url,
+        data_dir: node.data_dir(),
+        pid: announcement.pid,
+    };
+    output.print(&ready, || {
+        format!("ready: S3 {}, admin {}, http {}", ready.s3_url, ready.admin_url, ready.http_url)
+    })?;
+    notify::ready();
+    let follow = reload::follow(source, text, node.live_settings(), hangups);
+    let _follower = AbortOnDropHandle::new(tokio::spawn(follow));
+    run_until_stopped(node, signals).await
+}

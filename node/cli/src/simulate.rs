@@ -1,0 +1,209 @@
+//! `vaultaire simulate`: what an owner can do about a bill, and what an access log would have cost
+//! under each policy. It needs no cluster, but can fetch the log of one.
+
+mod advice;
+pub mod args;
+mod input;
+mod outputs;
+mod progress;
+mod table;
+
+use std::io::{BufWriter, Write};
+use std::num::NonZeroUsize;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use vaultaire_cluster::error::Error;
+use vaultaire_learner::advice::Advice;
+use vaultaire_learner::advice::census::Census;
+use vaultaire_learner::bill::decisions::RecordingOptions;
+use vaultaire_learner::bill::pricing::Mover;
+use vaultaire_learner::bill::report::{Findings, Report};
+use vaultaire_learner::bill::simulate::{self, Options, Outcome};
+use vaultaire_learner::error::Error as LearnerError;
+use vaultaire_learner::guard;
+use vaultaire_learner::lifecycle::file::LifecycleFile;
+use vaultaire_learner::logs::read_options::ReadLimits;
+use vaultaire_learner::logs::{Log, inventory};
+use vaultaire_learner::model::network::Ensemble;
+use vaultaire_learner::model::weights;
+use vaultaire_learner::progress::Progress;
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::Book;
+
+use crate::output::{Output, line, print_note};
+use crate::prices;
+use crate::simulate::args::Args;
+use crate::simulate::input::LogInput;
+use crate::simulate::outputs::Outputs;
+use crate::simulate::progress::Bars;
+
+const REDRAW_INTERVAL: Duration = Duration::from_millis(50);
+
+pub fn run(args: &Args, output: Output) -> Result<(), Error> {
+    args.check()?;
+    let input = match (&args.log, args.cluster) {
+        (Some(log), _) => Some(LogInput::of_files(log, &args.inventory)),
+        (None, true) => Some(LogInput::of_cluster(&args.target)?),
+        (None, false) => None,
+    };
+    let book = book(args, input.as_ref())?;
+    let options = options(args, &book)?;
+    let mut outputs = Outputs::new(args, &book)?;
+    // Policies need every object by its name, and rules do not.
+    let limits = ReadLimits { spills_unlogged: !args.compares(), ..ReadLimits::default() };
+    let log = input.map(|input| input.read(&book, limits, output)).transpose()?;
+    let advice = match &log {
+        Some(log) => Advice::of_log(log, &book, &options),
+        None => census(args, &book, &options)
+            .and_then(|census| Advice::of_inventory(census, &book, &options)),
+    };
+    let mut advice = advice.map_err(to_cli_error)?;
+    outputs.write_advice(&advice)?;
+    print_warnings(advice.warnings());
+    // Policies take a hundred times as long, so people get the advice before them.
+    if output == Output::People {
+        line(&advice::text(&advice))?;
+    }
+    let report = log.as_ref().filter(|_| args.compares());
+    let report =
+        report.map(|log| compare(log, &book, &options, &mut outputs, output)).transpose()?;
+    if let Some(report) = &report {
+        advice.add_cluster(report);
+        print_warnings(report.warnings());
+    }
+    let findings = Findings { advice: &advice, report: report.as_ref() };
+    outputs.write_page(findings)?;
+    match (output, &report) {
+        (Output::People, None) => Ok(()),
+        (Output::People, Some(report)) => line(&table::text(&advice, report)),
+        (Output::Programs, _) => output.print(&findings, String::new),
+    }
+}
+
+/// The book that was asked for, or the cluster's own.
+fn book(args: &Args, input: Option<&LogInput>) -> Result<Book, Error> {
+    let book = match (&args.prices, input.and_then(LogInput::cluster_book)) {
+        (None, Some(own)) => own,
+        (named, _) => prices::book(named.as_deref().unwrap_or("builtin"))?,
+    };
+    print_warnings(prices::warning(&book));
+    let allowances = free_allowances(&book, args.egress_to.is_some());
+    if !allowances.is_empty() {
+        print_note(&format!(
+            "note: free allowances of the account are in no figure, nor in the optimum: {}",
+            allowances.join(", ")
+        ));
+    }
+    Ok(book)
+}
+
+fn options(args: &Args, book: &Book) -> Result<Options, Error> {
+    let present = args.lifecycle.as_deref().map(|path| LifecycleFile::read(path, book));
+    Ok(Options {
+        charge_from_s: args.charge_from,
+        policies: args.policies.clone(),
+        allow_archive: args.allow_archive,
+        present_rules: present.transpose().map_err(to_cli_error)?.unwrap_or_default(),
+        mover: if args.cluster { Mover::Worker } else { Mover::Provider },
+        versions_days: args.keep_versions,
+        budget: args.risk,
+        bills: args.bill.clone(),
+        invocation: args.invocation(),
+        egress: egress(book, args.egress_to.as_deref())?,
+        seed: args.seed,
+        model: args.model.as_deref().map(load_model).transpose()?,
+        threads: thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),
+        events_max: guard::EVENTS_MAX,
+    })
+}
+
+fn census<'a>(
+    args: &Args,
+    book: &'a Book,
+    options: &'a Options,
+) -> Result<Census<'a>, LearnerError> {
+    let today_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let mut census = Census::new(book, &options.present_rules, today_s);
+    args.inventory
+        .iter()
+        .try_for_each(|path| inventory::read(path, args.bucket.as_deref(), &mut census))?;
+    Ok(census)
+}
+
+/// Prices the log under each policy, and writes what they decided.
+fn compare(
+    log: &Log,
+    book: &Book,
+    options: &Options,
+    outputs: &mut Outputs,
+    output: Output,
+) -> Result<Report, Error> {
+    let records = outputs.draft.take().map(|file| Mutex::new(BufWriter::new(file)));
+    let keep = RecordingOptions {
+        decisions: outputs.has_decisions(),
+        records: records.as_ref().map(|out| out as &Mutex<dyn Write + Send>),
+    };
+    let mut outcome = run_simulation(log, book, options, keep, output)?;
+    if let Some(records) = records {
+        outputs.write_records(records.into_inner().unwrap_or_else(PoisonError::into_inner))?;
+    }
+    outputs.write_policies(log, book, &mut outcome)?;
+    Ok(outcome.report)
+}
+
+fn print_warnings(warnings: impl IntoIterator<Item = String>) {
+    warnings.into_iter().for_each(|warning| print_note(&format!("warning: {warning}")));
+}
+
+fn egress(book: &Book, to: Option<&str>) -> Result<Option<NanoUsd>, Error> {
+    let Some(to) = to else { return Ok(None) };
+    let found = book.egress.iter().find(|(name, _)| name == to);
+    found.map(|(_, price)| Some(*price)).ok_or_else(|| {
+        let known: Vec<&str> = book.egress.iter().map(|(name, _)| name.as_str()).collect();
+        Error::Usage(format!("--egress-to {to}: {} knows {}", book.name, known.join(", ")))
+    })
+}
+
+/// The free allowances of an account for what is priced here.
+fn free_allowances(book: &Book, egress_is_priced: bool) -> Vec<String> {
+    let priced = book.free.iter().filter(|free| egress_is_priced || !free.is_egress());
+    priced.map(ToString::to_string).collect()
+}
+
+fn run_simulation(
+    log: &Log,
+    book: &Book,
+    options: &Options,
+    keep: RecordingOptions<'_>,
+    output: Output,
+) -> Result<Outcome, Error> {
+    let bars = Bars::new(output, log.accesses.len());
+    let progress = Progress::default();
+    let outcome = thread::scope(|scope| {
+        let work = scope.spawn(|| simulate::run(log, book, options, keep, &progress));
+        while !work.is_finished() {
+            bars.show(&progress);
+            thread::sleep(REDRAW_INTERVAL);
+        }
+        work.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    });
+    bars.clear();
+    outcome.map_err(to_cli_error)
+}
+
+fn load_model(path: &Path) -> Result<Arc<Ensemble>, Error> {
+    weights::read(path).map(Arc::new).map_err(Error::simulation)
+}
+
+fn to_cli_error(error: LearnerError) -> Error {
+    match error {
+        LearnerError::NoSuchPolicy { .. }
+        | LearnerError::ChargeFrom { .. }
+        | LearnerError::NoRules { .. }
+        | LearnerError::RulesOfOne { .. } => Error::Usage(error.to_string()),
+        other => Error::simulation(other),
+    }
+}

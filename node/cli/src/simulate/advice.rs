@@ -1,0 +1,145 @@
+//! What people see first of a simulation: what is paid today, and what to do about it.
+
+use vaultaire_learner::advice::Advice;
+use vaultaire_learner::advice::actions::Action;
+use vaultaire_learner::bill::report::per_month;
+use vaultaire_learner::page::text::{days, grouped};
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
+
+use crate::output::table;
+use crate::simulate::table::{dollars, places};
+
+/// The most rules that are shown. The file has all.
+const RULES_MAX: usize = 20;
+
+pub fn text(advice: &Advice) -> String {
+    let parts = [paid(advice), actions(advice), rules(advice), unread(advice), bill(advice)];
+    let parts = parts.iter().map(|part| part.trim_end()).filter(|part| !part.is_empty());
+    parts.map(printable).collect::<Vec<_>>().join("\n\n")
+}
+
+/// Names come from logs, and must not steer a terminal.
+fn printable(text: &str) -> String {
+    text.replace(|letter: char| letter.is_control() && letter != '\n', "\u{fffd}")
+}
+
+fn money(amount: i128) -> String {
+    dollars(amount, places(amount.abs()))
+}
+
+/// The sum that all savings are against, and what is paid besides.
+fn paid(advice: &Advice) -> String {
+    let (month, day) = (money(advice.paid.month_nanousd), |at_s: u64| Date::of_day(at_s / DAY_S));
+    let mut text =
+        format!("{} objects, priced by {}\n", grouped(advice.objects.into()), advice.book);
+    text += &match &advice.logged {
+        Some(logged) => format!(
+            "today costs {} from {} until {} ({}), {month} a month",
+            money(logged.today.total_nanousd),
+            day(logged.charge_from),
+            day(logged.until.saturating_sub(1)),
+            days(logged.days()),
+        ),
+        None => format!("today costs {month} a month for storage"),
+    };
+    text.extend(advice.assumed_classes().map(|assumed| format!("; {assumed}")));
+    for beside in &advice.besides {
+        let total = advice
+            .logged
+            .as_ref()
+            .map(|_| format!(", {} in that time", money(beside.total_nanousd)));
+        text += &format!(
+            "\nbesides: {}: {} a month{}",
+            beside.in_words(),
+            money(beside.month_nanousd),
+            total.unwrap_or_default()
+        );
+    }
+    text
+}
+
+fn actions(advice: &Advice) -> String {
+    if advice.actions.is_empty() {
+        return advice.rules_provider.map_or("", |_| advice.nothing_to_do()).to_owned();
+    }
+    let numbered =
+        (1..).zip(&advice.actions).map(|(number, one)| action(one, &format!("{number}. ")));
+    format!(
+        "What to do, the largest saving first. None of it needs Vaultaire:\n\n{}",
+        numbered.collect::<Vec<_>>().join("\n")
+    )
+}
+
+pub fn action(action: &Action, number: &str) -> String {
+    let commands: String =
+        action.commands.iter().map(|command| format!("     {command}\n")).collect();
+    format!(
+        "{number}{} a month: {}\n   {}\n{commands}",
+        action.amount_in_words(),
+        action.title,
+        action.details
+    )
+}
+
+/// The new rules of the file.
+fn rules(advice: &Advice) -> String {
+    if advice.rules.is_empty() {
+        return String::new();
+    }
+    let rows = advice.rules.iter().take(RULES_MAX).map(|row| {
+        let folder = format!("{}/{}", row.rule.bucket, row.rule.prefix);
+        vec![
+            folder,
+            money(row.coming_cost_nanousd),
+            money(row.coming_saving_nanousd),
+            row.rule.in_words(),
+        ]
+    });
+    let mut text = format!(
+        "The new lifecycle rules, in a month of the coming year:\n{}\n",
+        table(&["FOLDER", "COSTS", "SAVES", "RULE"], rows)
+    );
+    if advice.rules.len() > RULES_MAX {
+        text += &format!("and {} more: --rules writes them all\n", advice.rules.len() - RULES_MAX);
+    }
+    if let Some(logged) = &advice.logged {
+        let month = per_month(logged.rules_saving_nanousd, logged.days());
+        text += &format!("In the time of the log they would have saved {} a month.", money(month));
+    }
+    text
+}
+
+/// What an inventory alone can tell.
+fn unread(advice: &Advice) -> String {
+    let rows = advice.unread.iter().map(|tier| {
+        let (saving, fee) = (money(tier.saving_month_nanousd), money(tier.fee_nanousd));
+        vec![tier.storage_class.clone(), saving, fee, tier.limit_in_words()]
+    });
+    let mut text = String::new();
+    if !advice.unread.is_empty() {
+        let table = table(&["STORAGE CLASS", "SAVES A MONTH", "COSTS ONCE", "EATEN UP BY"], rows);
+        text += &format!("If everything moved and nobody read it:\n{table}\n\n");
+    }
+    text.extend(advice.log_command().map(|command| {
+        format!("A log tells what is read. This writes one into LOGS; after a month, run the same with --log:\n     {command}")
+    }));
+    text
+}
+
+/// The real bill beside what was worked out, and why lines differ.
+fn bill(advice: &Advice) -> String {
+    let Some(bill) = &advice.bill else { return String::new() };
+    let row = |what: &str, billed, computed| vec![what.to_owned(), money(billed), money(computed)];
+    let rows =
+        bill.lines.iter().map(|line| row(&line.what, line.billed_nanousd, line.computed_nanousd));
+    let rows = rows.chain([row("everything", bill.billed_nanousd, bill.computed_nanousd)]);
+    let causes =
+        bill.lines.iter().filter_map(|line| Some(format!("{}: {}", line.what, line.why.as_ref()?)));
+    format!(
+        "Beside the real bill, from {} until {}:\n{}\n{}",
+        Date::of_day(bill.from / DAY_S),
+        Date::of_day(bill.until.saturating_sub(1) / DAY_S),
+        table(&["FOR", "BILLED", "WORKED OUT"], rows),
+        causes.chain(bill.notes.iter().cloned()).collect::<Vec<_>>().join("\n")
+    )
+}

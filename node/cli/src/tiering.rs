@@ -1,0 +1,159 @@
+//! `vaultaire bucket tiering`: whether the objects of a bucket move between tiers by themselves,
+//! and how much that may lose.
+
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::{BUCKETS, TIERS};
+
+use crate::client::{Target, TierClient, refused};
+use crate::output::{Output, all_bare, bare};
+
+/// Let the learner plan for a bucket: at first it only tells what moving would save.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    name: String,
+    /// Where its objects may be. [default: all tiers with a price]
+    #[arg(long, value_delimiter = ',', value_name = "TIER,...")]
+    tiers: Vec<String>,
+    /// Move them, from now on.
+    #[arg(long)]
+    live: bool,
+    /// Move nothing any more, and go on telling what it would save.
+    #[arg(long, conflicts_with = "live")]
+    shadow: bool,
+    /// Plan nothing for it any more. What has moved stays where it is.
+    #[arg(long, conflicts_with_all = ["live", "shadow", "tiers", "risk"])]
+    off: bool,
+    /// The most that moving may lose against leaving everything where it was put: months of what
+    /// the bucket costs now in the hot tier, or dollars. [default: the former budget, or 3months]
+    #[arg(long, value_name = "1month|2.50usd", value_parser = risk, allow_hyphen_values = true)]
+    risk: Option<Risk>,
+}
+
+/// The loss budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Risk {
+    Millimonths(u32),
+    NanoUsd(u64),
+}
+
+fn risk(text: &str) -> Result<Risk, String> {
+    let wrong = || {
+        format!(
+            "{text} is neither months, such as 1month or 0.5month, nor dollars, such as 2.50usd"
+        )
+    };
+    let plain = text.trim().to_ascii_lowercase();
+    let months = ["months", "month"].iter().find_map(|unit| plain.strip_suffix(unit));
+    if let Some(months) = months {
+        // Thousandths of a month are exact enough for a forecast.
+        let months = NanoUsd::from_dollars(months.trim()).ok_or_else(wrong)?;
+        return match u32::try_from(months.0 / 1_000_000) {
+            // Zero millimonths would mean the former budget.
+            Ok(0) => Ok(Risk::NanoUsd(0)),
+            months => months.map(Risk::Millimonths).map_err(|_| wrong()),
+        };
+    }
+    let dollars =
+        plain.strip_suffix("usd").or_else(|| plain.strip_prefix('$')).ok_or_else(wrong)?;
+    let dollars = NanoUsd::from_dollars(dollars.trim()).ok_or_else(wrong)?;
+    u64::try_from(dollars.0).map(Risk::NanoUsd).map_err(|_| wrong())
+}
+
+pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
+    let client = target.tiers().await?;
+    let bucket = format!("{BUCKETS}{}", args.name);
+    let changes =
+        args.live || args.shadow || args.off || !args.tiers.is_empty() || args.risk.is_some();
+    let tiering = match changes {
+        false => {
+            let tiering = get(client.clone(), &bucket).await?;
+            // Without options, show the tiering. A bucket without one begins to be watched.
+            match tiering.tiers.is_empty() {
+                true => set(client, bucket, &args, false).await?,
+                false => tiering,
+            }
+        }
+        true => {
+            let is_live = get(client.clone(), &bucket).await?.live;
+            set(client, bucket, &args, args.live || (is_live && !args.shadow)).await?
+        }
+    };
+    output.print(&to_json(&tiering), || summary(&args.name, &tiering))
+}
+
+async fn get(mut client: TierClient, bucket: &str) -> Result<admin::Tiering, Error> {
+    let request = admin::GetTieringRequest { bucket: bucket.to_owned() };
+    let found = client.get_tiering(request).await.map_err(refused)?.into_inner();
+    Ok(found.tiering.unwrap_or_default())
+}
+
+async fn set(
+    mut client: TierClient,
+    bucket: String,
+    args: &Args,
+    live: bool,
+) -> Result<admin::Tiering, Error> {
+    let (risk_millimonths, risk_nano_usd) = match args.risk {
+        None => (0, None),
+        Some(Risk::Millimonths(months)) => (months, None),
+        Some(Risk::NanoUsd(amount)) => (0, Some(amount)),
+    };
+    let tiers = args.tiers.iter().map(|tier| format!("{TIERS}{tier}")).collect();
+    let off = args.off;
+    let request =
+        admin::SetTieringRequest { bucket, tiers, live, risk_millimonths, off, risk_nano_usd };
+    let set = client.set_tiering(request).await.map_err(refused)?.into_inner();
+    Ok(set.tiering.unwrap_or_default())
+}
+
+fn to_json(tiering: &admin::Tiering) -> Value {
+    json!({
+        "bucket": bare(&tiering.bucket),
+        "tiers": all_bare(&tiering.tiers),
+        "live": tiering.live,
+        "budget_nano_usd": tiering.budget_nano_usd,
+        "risked_nano_usd": tiering.risked_nano_usd,
+        "allowed_nano_usd": tiering.allowed_nano_usd,
+    })
+}
+
+fn summary(name: &str, tiering: &admin::Tiering) -> String {
+    if tiering.tiers.is_empty() {
+        return format!("nobody plans for {name}; what has moved stays where it is");
+    }
+    let tiers = all_bare(&tiering.tiers).join(", ");
+    let dollars = |amount: u64| format!("${}", NanoUsd(i128::from(amount)));
+    let budget = dollars(tiering.budget_nano_usd);
+    match tiering.live {
+        true => format!(
+            "objects of {name} move between {tiers}; the most that this can lose against leaving them where they were put is {budget}, \
+             reads that are repeated within a day not counted; {} of {} are risked",
+            dollars(tiering.risked_nano_usd),
+            dollars(tiering.allowed_nano_usd),
+        ),
+        false => format!(
+            "{name} is watched, and nothing moves: `vaultaire learner run` plans at once, and `vaultaire savings` tells what {tiers} would \
+             save; with --live its objects move, and the most that this can lose is {budget}"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_risk_is_months_or_dollars() {
+        assert_eq!(risk("1month"), Ok(Risk::Millimonths(1000)));
+        assert_eq!(risk("0.25 months"), Ok(Risk::Millimonths(250)));
+        assert_eq!(risk("2.50usd"), Ok(Risk::NanoUsd(2_500_000_000)));
+        assert_eq!(risk("0month"), Ok(Risk::NanoUsd(0)));
+        assert_eq!(risk("$2"), Ok(Risk::NanoUsd(2_000_000_000)));
+        for wrong in ["1", "month", "-1usd", "much"] {
+            assert!(risk(wrong).is_err(), "{wrong}");
+        }
+    }
+}

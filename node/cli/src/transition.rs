@@ -1,0 +1,123 @@
+//! `vaultaire transition`: sends objects to a tier by hand.
+
+use indicatif::ProgressBar;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::{BUCKETS, TIERS};
+
+use crate::client::{Target, refused};
+use crate::output::{Output, bytes};
+
+/// Move an object, or all with a key prefix, to another tier.
+///
+/// They can be read, replaced and deleted as ever while they move. If the command is stopped, what
+/// was sent still moves.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Such as s3://photos/2023/a.jpg.
+    url: String,
+    /// The tier: a name of backends, as `vaultaire tier list` shows them.
+    #[arg(long, value_name = "TIER")]
+    to: String,
+    /// Move every object whose key begins like the URL.
+    #[arg(long)]
+    prefix: bool,
+    /// One version instead of the current one.
+    #[arg(long, conflicts_with = "prefix")]
+    version_id: Option<String>,
+    /// Show how much would move, and move nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Return when all of it has arrived.
+    #[arg(long, conflicts_with = "dry_run")]
+    wait: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// The bucket and the key, or the prefix of keys, in an S3 URL.
+pub fn parse(url: &str, is_prefix: bool) -> Result<(&str, &str), Error> {
+    let Some(path) = url.strip_prefix("s3://") else {
+        return Err(Error::Usage(format!("{url} is no S3 URL; write it as s3://BUCKET/KEY")));
+    };
+    let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
+    match key.is_empty() && !is_prefix {
+        true => Err(Error::Usage(format!(
+            "{url} names a bucket: add the key of an object, or --prefix for all that is in it"
+        ))),
+        false => Ok((bucket, key)),
+    }
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let (bucket, key) = parse(&args.url, args.prefix)?;
+    let request = admin::SendToTierRequest {
+        bucket: format!("{BUCKETS}{bucket}"),
+        key: key.to_owned(),
+        is_prefix: args.prefix,
+        version_id: args.version_id.clone().unwrap_or_default(),
+        tier: format!("{TIERS}{}", args.to),
+        validate_only: args.dry_run,
+        wait: args.wait,
+    };
+    let mut client = args.target.tiers().await?;
+    let mut updates = client.send_to_tier(request).await.map_err(refused)?.into_inner();
+    let bar = if output.is_watched() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
+    let mut last = admin::SendToTierResponse::default();
+    while let Some(update) = updates.message().await.map_err(refused)? {
+        last = update;
+        bar.set_message(match last.left_objects {
+            0 => format!("{} object(s) sent", last.objects),
+            left => format!("{left} of {} object(s) on their way", last.objects),
+        });
+        bar.tick();
+    }
+    bar.finish_and_clear();
+    if !last.done {
+        return Err(Error::Admin(
+            "the node stopped before all was sent: run the command again on another; what was sent moves on".to_owned(),
+        ));
+    }
+    output.print(&to_json(&args, &last), || summary(&args, &last))
+}
+
+fn to_json(args: &Args, sent: &admin::SendToTierResponse) -> Value {
+    json!({
+        "tier": args.to,
+        "objects": sent.objects,
+        "size_bytes": sent.size_bytes,
+        "there_objects": sent.there_objects,
+        "dry_run": args.dry_run,
+        "arrived": args.wait,
+    })
+}
+
+fn summary(args: &Args, sent: &admin::SendToTierResponse) -> String {
+    let (objects, size, tier) = (sent.objects, bytes(sent.size_bytes), &args.to);
+    let there = match sent.there_objects {
+        0 => String::new(),
+        there => format!("; {there} are there already"),
+    };
+    match (args.dry_run, args.wait) {
+        (true, _) => format!("{objects} object(s) of {size} would move to {tier}{there}"),
+        (false, true) => format!("{objects} object(s) of {size} have moved to {tier}{there}"),
+        (false, false) => format!(
+            "{objects} object(s) of {size} move to {tier}{there}; `vaultaire tier list` shows what is on its way"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_names_an_object_or_what_keys_begin_with() {
+        assert_eq!(parse("s3://b/a/b.jpg", false).ok(), Some(("b", "a/b.jpg")));
+        assert_eq!(parse("s3://b", true).ok(), Some(("b", "")));
+        for wrong in ["b/a", "s3://b", "s3://b/", "https://b/a"] {
+            assert!(matches!(parse(wrong, false), Err(Error::Usage(_))), "{wrong}");
+        }
+    }
+}

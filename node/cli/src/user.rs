@@ -1,0 +1,125 @@
+//! `vaultaire user` and `vaultaire group`: what users may do beside the rules of buckets.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::USERS;
+
+use crate::client::{NodeArgs, refused};
+use crate::output::{Output, table};
+use crate::{policy, quota};
+
+pub type UserArgs = NodeArgs<UserCommand>;
+pub type GroupArgs = NodeArgs<GroupCommand>;
+
+#[derive(Debug, Subcommand)]
+pub enum UserCommand {
+    /// Show a user's policy and groups.
+    Show { name: String },
+    /// Let a user do what a policy allows, and no more: with its own buckets too.
+    Policy {
+        name: String,
+        /// AWS's JSON without principals; `-` reads it from the standard input.
+        #[arg(long, required_unless_present = "delete")]
+        file: Option<PathBuf>,
+        /// Take the policy away. Without groups, the user may use its own buckets again.
+        #[arg(long, conflicts_with = "file")]
+        delete: bool,
+    },
+    /// Show what all buckets of a user hold and may hold together, or change that.
+    Quota(quota::Args),
+    /// Replace the groups that a user is in; none takes it out of all.
+    Groups { name: String, groups: Vec<String> },
+}
+
+#[derive(Debug, Subcommand)]
+pub enum GroupCommand {
+    /// List groups.
+    List,
+    /// Make a group, or replace its policy.
+    Policy {
+        name: String,
+        /// AWS's JSON without principals; `-` reads it from the standard input.
+        #[arg(long)]
+        file: PathBuf,
+    },
+    /// Delete a group that nobody is in.
+    Delete { name: String },
+}
+
+pub async fn run_user(args: UserArgs, output: Output) -> Result<(), Error> {
+    let mut client = args.target.access().await?;
+    match args.command {
+        UserCommand::Quota(quota_args) => quota::run(quota_args, USERS, &args.target, output).await,
+        UserCommand::Show { name } => {
+            let request = admin::GetUserRulesRequest { user: format!("{USERS}{name}") };
+            let rules = client.get_user_rules(request).await.map_err(refused)?.into_inner();
+            let value = json!({ "name": name, "policy": rules.policy, "groups": rules.groups });
+            output.print(&value, || match (rules.policy.as_str(), rules.groups.is_empty()) {
+                ("", true) => {
+                    format!("{name} has no policy and no group: it may use its own buckets")
+                }
+                (policy, _) => format!("groups  {}\npolicy  {policy}", rules.groups.join(" ")),
+            })
+        }
+        UserCommand::Policy { name, file, .. } => {
+            let policy = file.as_deref().map(policy::read).transpose()?.unwrap_or_default();
+            let has_policy = !policy.is_empty();
+            let request = admin::SetUserPolicyRequest { user: format!("{USERS}{name}"), policy };
+            client.set_user_policy(request).await.map_err(refused)?;
+            output.print(&json!({ "name": name }), || match has_policy {
+                true => format!("{name} may do what its policies allow, and no more"),
+                false => format!("{name} has no policy of its own any more"),
+            })
+        }
+        UserCommand::Groups { name, groups } => {
+            let user = format!("{USERS}{name}");
+            let request = admin::SetUserGroupsRequest { user, groups: groups.clone() };
+            client.set_user_groups(request).await.map_err(refused)?;
+            let value = json!({ "name": name, "groups": groups });
+            output.print(&value, || match groups.is_empty() {
+                true => format!("{name} is in no group"),
+                false => format!("{name} is in {}", groups.join(", ")),
+            })
+        }
+    }
+}
+
+pub async fn run_group(args: GroupArgs, output: Output) -> Result<(), Error> {
+    let mut client = args.target.access().await?;
+    match args.command {
+        GroupCommand::List => {
+            let request = admin::ListUserGroupsRequest {};
+            let listed = client.list_user_groups(request).await.map_err(refused)?.into_inner();
+            let to_json =
+                |group: &admin::UserGroup| json!({ "name": group.name, "policy": group.policy });
+            let value = json!({ "groups": listed.groups.iter().map(to_json).collect::<Vec<_>>() });
+            output.print(&value, || {
+                let rows = listed.groups.iter();
+                table(
+                    &["GROUP", "POLICY"],
+                    rows.map(|group| {
+                        vec![
+                            group.name.clone(),
+                            group.policy.split_whitespace().collect::<Vec<_>>().join(" "),
+                        ]
+                    }),
+                )
+            })
+        }
+        GroupCommand::Policy { name, file } => {
+            let group = admin::UserGroup { name: name.clone(), policy: policy::read(&file)? };
+            let request = admin::PutUserGroupRequest { group: Some(group) };
+            client.put_user_group(request).await.map_err(refused)?;
+            output.print(&json!({ "name": name }), || format!("group {name} has this policy"))
+        }
+        GroupCommand::Delete { name } => {
+            let request = admin::DeleteUserGroupRequest { name: name.clone() };
+            client.delete_user_group(request).await.map_err(refused)?;
+            output.print(&json!({ "deleted": name }), || format!("deleted group {name}"))
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! `vaultaire verify`: whether the catalog agrees with the bytes. It shows progress on a terminal,
+//! then the findings and a summary, and ends with exit code 1 if anything is wrong.
+
+mod price;
+
+use indicatif::ProgressBar;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::admin::verify_response::Event;
+use vaultaire_server::grpc::names::BACKENDS;
+
+use crate::client::{Target, refused};
+use crate::output::{Output, bare, bytes, line, print_note};
+
+/// How many findings are listed; all are counted.
+const FINDINGS_MAX: usize = 1000;
+
+pub const BAR: &str = "{msg} {wide_bar} {pos}/{len} blobs, {per_sec}, {eta} left";
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Compare presence and size only, without reading the bytes.
+    #[arg(long)]
+    no_checksums: bool,
+    /// Only this backend.
+    #[arg(long)]
+    backend: Option<String>,
+    /// Show what would be read from stores in the cloud and what that costs, and check nothing.
+    #[arg(long, conflicts_with = "no_checksums")]
+    dry_run: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    if args.dry_run {
+        let reads = price::reads(&args.target, args.backend.as_deref()).await?;
+        return output.print(&json!({ "reads": reads }), || match reads.is_empty() {
+            true => "nothing is read from a store in the cloud".to_owned(),
+            false => reads.iter().map(price::StoreRead::text).collect::<Vec<_>>().join("\n"),
+        });
+    }
+    if output == Output::People && !args.no_checksums {
+        for read in price::reads(&args.target, args.backend.as_deref()).await? {
+            print_note(&format!("note: {}. With --no-checksums no bytes are read", read.text()));
+        }
+    }
+    let mut client = args.target.connect().await?;
+    let request = admin::VerifyRequest {
+        checksums: !args.no_checksums,
+        backend: args.backend.map(|name| format!("{BACKENDS}{name}")).unwrap_or_default(),
+        ..admin::VerifyRequest::default()
+    };
+    let mut stream = client.verify(request).await.map_err(refused)?.into_inner();
+    let bar = output.bar(BAR, 0);
+    let mut findings = Vec::new();
+    let mut summary = None;
+    while let Some(response) = stream.message().await.map_err(refused)? {
+        match response.event {
+            Some(Event::Progress(progress)) => show(&bar, &progress),
+            Some(Event::Finding(finding)) if findings.len() < FINDINGS_MAX => {
+                findings.push(finding)
+            }
+            Some(Event::Finding(_)) | None => {}
+            Some(Event::Summary(last)) => summary = Some(last),
+        }
+    }
+    bar.finish_and_clear();
+    let Some(summary) = summary else {
+        return Err(Error::Admin("the check ended before its summary; run it again".to_owned()));
+    };
+    if output == Output::People {
+        for finding in &findings {
+            line(&finding_text(finding))?;
+        }
+    }
+    output.print(&to_json(&summary, &findings), || text(&summary))?;
+    match problems(&summary) {
+        0 => Ok(()),
+        problems => Err(Error::Found(format!(
+            "{problems} finding(s): the catalog and the bytes do not agree"
+        ))),
+    }
+}
+
+pub fn show(bar: &ProgressBar, progress: &admin::VerifyProgress) {
+    match progress.phase() {
+        admin::VerifyPhase::Catalog => bar.set_message("rows"),
+        admin::VerifyPhase::Backends => bar.set_message("keys"),
+        admin::VerifyPhase::Unspecified => {}
+    }
+    bar.set_length(progress.total_objects.max(progress.blobs));
+    bar.set_position(progress.blobs);
+}
+
+fn text(summary: &admin::VerifySummary) -> String {
+    let verdict = match problems(summary) {
+        0 => "sound",
+        _ => "NOT SOUND",
+    };
+    format!(
+        "{verdict}: {} object(s), {} blob(s), {} read in {:.1} s
+orphans {}, dangling {}, wrong checksums {}, wrong sizes {}, unreadable {}, inconsistent {}
+{} unreferenced key(s) wait for the sweep of their write epoch",
+        summary.objects,
+        summary.blobs,
+        bytes(summary.checked_bytes),
+        std::time::Duration::from_millis(summary.duration_ms).as_secs_f64(),
+        summary.orphans,
+        summary.dangling,
+        summary.checksum_mismatches,
+        summary.size_mismatches,
+        summary.unreadable,
+        summary.inconsistent,
+        summary.unswept,
+    )
+}
+
+fn finding_text(finding: &admin::VerifyFinding) -> String {
+    let object = match finding.object_key.as_str() {
+        "" => String::new(),
+        key => format!(" s3://{}/{key} ({})", bare(&finding.bucket), finding.version_id),
+    };
+    format!("{:<10} {}{object}: {}", kind(finding), place(finding), finding.detail)
+}
+
+/// The backend, and the key there unless all of it is meant.
+pub fn place(finding: &admin::VerifyFinding) -> String {
+    let backend = bare(&finding.backend);
+    match finding.backend_key.as_str() {
+        "" => backend.to_owned(),
+        key => format!("{backend} {key}"),
+    }
+}
+
+fn to_json(summary: &admin::VerifySummary, findings: &[admin::VerifyFinding]) -> Value {
+    json!({
+        "ok": problems(summary) == 0,
+        "objects": summary.objects,
+        "blobs": summary.blobs,
+        "checked_bytes": summary.checked_bytes,
+        "orphans": summary.orphans,
+        "dangling": summary.dangling,
+        "checksum_mismatches": summary.checksum_mismatches,
+        "size_mismatches": summary.size_mismatches,
+        "unreadable": summary.unreadable,
+        "inconsistent": summary.inconsistent,
+        "unswept": summary.unswept,
+        "duration_ms": summary.duration_ms,
+        "findings": findings.iter().map(finding_to_json).collect::<Vec<_>>(),
+    })
+}
+
+pub fn finding_to_json(finding: &admin::VerifyFinding) -> Value {
+    json!({
+        "kind": kind(finding),
+        "backend": bare(&finding.backend),
+        "backend_key": finding.backend_key,
+        "bucket": bare(&finding.bucket),
+        "object_key": finding.object_key,
+        "version_id": finding.version_id,
+        "detail": finding.detail,
+        "unchecked_copies": finding.unchecked_copies,
+        "written_ms": finding.written_ms,
+        "size_bytes": finding.size_bytes,
+    })
+}
+
+fn kind(finding: &admin::VerifyFinding) -> &'static str {
+    match finding.kind() {
+        admin::FindingKind::Orphan => "orphan",
+        admin::FindingKind::Unswept => "unswept",
+        admin::FindingKind::FoundAgain => "found_again",
+        admin::FindingKind::Dangling => "dangling",
+        admin::FindingKind::ChecksumMismatch => "checksum_mismatch",
+        admin::FindingKind::SizeMismatch => "size_mismatch",
+        admin::FindingKind::Unreadable => "unreadable",
+        admin::FindingKind::Inconsistent => "inconsistent",
+        admin::FindingKind::Unspecified => "unknown",
+    }
+}
+
+/// The number of findings, without the keys that a sweep will still delete.
+fn problems(summary: &admin::VerifySummary) -> u64 {
+    [
+        summary.orphans,
+        summary.dangling,
+        summary.checksum_mismatches,
+        summary.size_mismatches,
+        summary.unreadable,
+        summary.inconsistent,
+    ]
+    .into_iter()
+    .fold(0, u64::saturating_add)
+}

@@ -1,0 +1,107 @@
+//! What a check reads from stores in the cloud, and what their providers charge for that.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::prices::Book;
+use vaultaire_server::admin;
+
+use crate::client::{Target, refused};
+use crate::output::{bare, bytes, dollars};
+
+/// The reading of everything in one store.
+#[derive(Debug, PartialEq, Eq, serde::Serialize)]
+pub struct StoreRead {
+    backend: String,
+    blobs: u64,
+    size_bytes: u64,
+    /// Requests and retrieval. `None`: its tier has no price.
+    nano_usd: Option<i64>,
+    /// What comes on top at most if the node runs outside of that cloud.
+    egress_nano_usd: Option<i64>,
+}
+
+/// The stores that a check of this backend, or of all, reads. Nothing is read in archives.
+pub async fn reads(target: &Target, only: Option<&str>) -> Result<Vec<StoreRead>, Error> {
+    let listed = target.connect().await?.list_backends(admin::ListBackendsRequest::default()).await;
+    let mut stores = listed.map_err(refused)?.into_inner().backends;
+    stores.retain(|one| {
+        one.node.is_none() && one.live_blobs > 0 && only.is_none_or(|only| only == bare(&one.name))
+    });
+    if stores.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut client = target.tiers().await?;
+    let tiers =
+        client.list_tiers(admin::ListTiersRequest {}).await.map_err(refused)?.into_inner().tiers;
+    let book = client.get_price_book(admin::GetPriceBookRequest {}).await.map_err(refused)?;
+    let book = Book::parse(&book.into_inner().text).ok();
+    let reads = stores.iter().filter_map(|store| {
+        let tier = tiers.iter().find(|tier| bare(&tier.name) == bare(&store.name));
+        StoreRead::of(store, tier.map_or("", |tier| &tier.price), book.as_ref())
+    });
+    Ok(reads.collect())
+}
+
+impl StoreRead {
+    /// `None`: the store is priced as an archive.
+    fn of(store: &admin::Backend, price: &str, book: Option<&Book>) -> Option<Self> {
+        let (blobs, size_bytes) = (store.live_blobs, store.live_bytes);
+        let backend = bare(&store.name).to_owned();
+        let mut read = Self { backend, blobs, size_bytes, nano_usd: None, egress_nano_usd: None };
+        let Some((book, tier)) =
+            book.and_then(|book| Some((book, book.tiers.get(book.tier(price)?)?)))
+        else {
+            return Some(read);
+        };
+        let of_bytes = |price: i128| {
+            price.saturating_mul(size_bytes.into()) / i128::from(book.gigabyte.bytes())
+        };
+        let requests = tier.requests.get.0.saturating_mul(blobs.into());
+        let egress = book.egress.iter().map(|(_, price)| price.0).max().unwrap_or_default();
+        read.nano_usd = i64::try_from(requests.saturating_add(of_bytes(tier.retrieval.0))).ok();
+        read.egress_nano_usd = i64::try_from(of_bytes(egress)).ok();
+        tier.restore.is_none().then_some(read)
+    }
+
+    pub fn text(&self) -> String {
+        let price = match self.nano_usd.zip(self.egress_nano_usd) {
+            Some((reading, egress)) => format!(
+                "that costs {}, and up to {} more if this node runs outside of that cloud",
+                dollars(reading),
+                dollars(egress)
+            ),
+            None => "its provider may charge for that, and `vaultaire tier price` tells Vaultaire how much".to_owned(),
+        };
+        format!(
+            "{} in {} blob(s) are read from {}: {price}",
+            bytes(self.size_bytes),
+            self.blobs,
+            self.backend
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use vaultaire_proto::prices::books;
+
+    use super::*;
+
+    #[test]
+    fn requests_retrieval_and_egress_are_priced_and_archives_are_not_read() {
+        let book = books::named("aws-us-east-1").unwrap();
+        let name = "backends/cold".to_owned();
+        let store = admin::Backend {
+            name,
+            live_blobs: 1_000_000,
+            live_bytes: 1000 << 30,
+            ..Default::default()
+        };
+        // A thousand GETs cost $0.001 there, a gigabyte $0.01 to retrieve and $0.09 to send.
+        let text = StoreRead::of(&store, "STANDARD_IA", Some(&book)).unwrap().text();
+        assert!(text.contains("costs $11.00, and up to $90.00 more"), "{text}");
+        assert_eq!(StoreRead::of(&store, "", Some(&book)).unwrap().nano_usd, None);
+        assert_eq!(StoreRead::of(&store, "DEEP_ARCHIVE", Some(&book)), None);
+    }
+}

@@ -1,0 +1,89 @@
+//! `vaultaire webhook`: addresses that are told of changes of objects. Buckets say over S3 what they
+//! report to which.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+
+use crate::client::{NodeArgs, refused};
+use crate::output::{Output, table, time};
+
+pub type Args = NodeArgs<Command>;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List webhooks, with what waits for them.
+    List,
+    /// Add a webhook, or replace the one of this name.
+    Set {
+        name: String,
+        /// Where messages go, such as https://example.com/hook.
+        #[arg(long)]
+        url: String,
+        /// A file with a token, which messages carry as `Authorization: Bearer`.
+        #[arg(long)]
+        bearer_file: Option<PathBuf>,
+    },
+    /// Delete a webhook that no bucket reports to.
+    Delete { name: String },
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let mut client = args.target.events().await?;
+    match args.command {
+        Command::List => {
+            let request = admin::ListWebhooksRequest {};
+            let listed = client.list_webhooks(request).await.map_err(refused)?.into_inner();
+            let webhooks = listed.webhooks;
+            let value = json!({ "webhooks": webhooks.iter().map(to_json).collect::<Vec<_>>() });
+            output.print(&value, || {
+                let header = ["WEBHOOK", "URL", "WAITING", "SINCE", "LOST"];
+                table(&header, webhooks.iter().map(row))
+            })
+        }
+        Command::Set { name, url, bearer_file } => {
+            let token = match bearer_file {
+                Some(path) => std::fs::read_to_string(&path)
+                    .map_err(|source| Error::file("read", &path, source))?
+                    .trim()
+                    .to_owned(),
+                None => String::new(),
+            };
+            let request = admin::PutWebhookRequest { name: name.clone(), url, token };
+            client.put_webhook(request).await.map_err(refused)?;
+            let arn = format!("arn:vaultaire:sqs::{name}:webhook");
+            output.print(&json!({ "name": name, "arn": arn }), || {
+                format!("buckets can report to {name}: name it {arn} in their notifications")
+            })
+        }
+        Command::Delete { name } => {
+            let request = admin::DeleteWebhookRequest { name: name.clone() };
+            client.delete_webhook(request).await.map_err(refused)?;
+            output.print(&json!({ "deleted": name }), || format!("deleted webhook {name}"))
+        }
+    }
+}
+
+fn row(webhook: &admin::Webhook) -> Vec<String> {
+    vec![
+        webhook.name.clone(),
+        webhook.url.clone(),
+        webhook.waiting.to_string(),
+        webhook.waiting_since_ms.map_or_else(|| "-".to_owned(), time),
+        webhook.lost.to_string(),
+    ]
+}
+
+fn to_json(webhook: &admin::Webhook) -> Value {
+    json!({
+        "name": webhook.name,
+        "url": webhook.url,
+        "has_token": webhook.has_token,
+        "waiting": webhook.waiting,
+        "waiting_since_ms": webhook.waiting_since_ms,
+        "lost": webhook.lost,
+    })
+}

@@ -1,0 +1,9 @@
+//! The data directory of a node and its small files: identity, addresses for commands, and secrets.
+//! Its large contents belong to `journal`, `tables`, and the disk backends of the storage crate.
+
+pub mod identity;
+pub mod files;
+pub mod secrets;
+pub mod discovery;
+pub mod succession;
+pub mod recovery_hints;

@@ -1,0 +1,188 @@
+//! Every way in which a node or one of its commands can fail, each with what to do next.
+//! `status.rs` maps these errors to gRPC codes; S3 errors belong to the router.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use vaultaire_proto::{CatalogError, GroupId, Rejection};
+
+/// What went wrong, with what, and what to do next.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// A precondition is not met: the request must wait, or something else must be done first.
+    #[error("{0}")]
+    Unmet(String),
+
+    /// Arguments of a command or an admin call that parse but make no sense.
+    #[error("{0}")]
+    Usage(String),
+
+    /// A configuration file or price book that cannot be read or parsed.
+    #[error("{path}: {message}")]
+    Config { path: PathBuf, message: String },
+
+    /// A setting of a file, a flag or the environment that is missing or cannot work.
+    #[error("{key}: {why}")]
+    Setting { key: String, why: String },
+
+    #[error(
+        "cannot write in the data directory {path}: {source}; choose another with --data-dir, or make it writable"
+    )]
+    DataDirUnwritable { path: PathBuf, source: io::Error },
+
+    #[error(
+        "the data directory {path} is in use by {holder}; stop that node, or choose another with --data-dir"
+    )]
+    DataDirInUse { path: PathBuf, holder: String },
+
+    /// The directory holds files that no node wrote.
+    #[error(
+        "{path} is not empty and is no data directory of a node ({found} is in it); choose an empty one with --data-dir"
+    )]
+    DataDirForeign { path: PathBuf, found: String },
+
+    #[error(
+        "the data directory {path} has format version {found}, this release reads up to {supported}; start the newer release on it"
+    )]
+    DataDirNewer { path: PathBuf, found: u32, supported: u32 },
+
+    /// A newer release has applied commands that this one does not know.
+    #[error(
+        "the rows in {path} were changed by commands of kind {found}, and this release knows those up to {supported}; start the newer release on them"
+    )]
+    RowsNewer { path: PathBuf, found: u32, supported: u32 },
+
+    #[error("deletions are paused; they go on with `vaultaire gc resume`")]
+    DeletionsPaused,
+
+    #[error(
+        "the data directory {path} belongs to cluster {found}, and not to {expected} as {expected_by} says; choose the right directory with --data-dir"
+    )]
+    OtherCluster { path: PathBuf, found: String, expected: String, expected_by: &'static str },
+
+    #[error("{path} is {problem}; {advice}")]
+    Damaged { path: PathBuf, problem: String, advice: &'static str },
+
+    #[error("cannot {action} {path}: {source}")]
+    File { action: &'static str, path: PathBuf, source: io::Error },
+
+    #[error("cannot listen for {surface} on {addr}: {source}; {advice}")]
+    Bind { surface: &'static str, addr: SocketAddr, source: io::Error, advice: String },
+
+    /// Well-known credentials on an address that other machines can reach.
+    #[error(
+        "the access key {access_key} is a well-known default, and {addr} can be reached from other machines; choose other credentials, or listen on 127.0.0.1"
+    )]
+    DefaultCredentials { access_key: String, addr: SocketAddr },
+
+    /// Certificates or keys that cannot be used.
+    #[error("TLS: {why}")]
+    Tls { why: String },
+
+    #[error(
+        "the secret of {subject} cannot be opened with {path}; restore the key file that belongs to this data directory"
+    )]
+    Sealed { subject: String, path: PathBuf },
+
+    /// A part of the process did not start, or stopped: journal, tables, Raft, a server, a stream.
+    #[error("{what}: {why}")]
+    Engine { what: &'static str, why: String },
+
+    /// An error of the learner, which this crate does not know.
+    #[error(transparent)]
+    Simulation(Box<dyn std::error::Error + Send + Sync>),
+
+    #[error(transparent)]
+    Storage(#[from] vaultaire_storage::error::Error),
+
+    /// A backend that is configured and could not be opened.
+    #[error("backend {name} cannot be reached from this node: {why}")]
+    BackendAbsent { name: String, why: String },
+
+    /// The safety brake holds the deletions of a shard on a backend.
+    #[error(
+        "deletions of shard {shard} on backend {backend} are held by the safety brake; they go on within the hour, or at once as `vaultaire backend list` on this node says"
+    )]
+    DeletionsHeld { shard: GroupId, backend: String },
+
+    /// The catalog did not answer, or the outcome is unknown.
+    #[error(transparent)]
+    Catalog(#[from] CatalogError),
+
+    #[error("{subject}: {rejection}")]
+    Rejected { subject: String, rejection: Rejection },
+
+    /// The catalog answered with another type than the query or command has.
+    #[error("the catalog answered {question} with something else; this is a bug, please report it")]
+    UnexpectedAnswer { question: &'static str },
+
+    #[error("{address} did not let this node join: {why}")]
+    Join { address: String, why: String },
+
+    /// No node runs where a command looked for one.
+    #[error("no node is running on {place}; start one with `{start}`")]
+    NoNode { place: String, start: String },
+
+    /// A process holds the data directory but does not answer yet.
+    #[error("the node on {place} is starting or stopping and does not answer yet: {why}")]
+    NodeStarts { place: String, why: String },
+
+    /// The node refused an admin call.
+    #[error("{0}")]
+    Admin(String),
+
+    /// The command found a problem, or was interrupted.
+    #[error("{0}")]
+    Found(String),
+}
+
+/// The exit codes of the command line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exit {
+    Ok = 0,
+    Failed = 1,
+    Usage = 2,
+    NoNode = 3,
+}
+
+impl Error {
+    pub fn file(action: &'static str, path: &Path, source: io::Error) -> Self {
+        Self::File { action, path: path.to_owned(), source }
+    }
+
+    pub fn setting(key: impl Into<String>, why: impl ToString) -> Self {
+        Self::Setting { key: key.into(), why: why.to_string() }
+    }
+
+    pub fn engine(what: &'static str, why: impl ToString) -> Self {
+        Self::Engine { what, why: why.to_string() }
+    }
+
+    pub fn simulation(error: impl std::error::Error + Send + Sync + 'static) -> Self {
+        Self::Simulation(Box::new(error))
+    }
+
+    /// Only bad usage and a missing node have codes of their own.
+    pub fn exit(&self) -> Exit {
+        match self {
+            Self::Usage(_) => Exit::Usage,
+            Self::NoNode { .. } | Self::NodeStarts { .. } => Exit::NoNode,
+            _ => Exit::Failed,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_node_has_its_own_code() {
+        let none = Error::NoNode { place: "x".to_owned(), start: "vaultaire dev".to_owned() };
+        assert_eq!(none.exit() as u8, 3);
+        assert_eq!(Error::Usage(String::new()).exit() as u8, 2);
+        assert_eq!(Error::Admin(String::new()).exit() as u8, 1);
+    }
+}

@@ -1,0 +1,69 @@
+//! The machine under a node: its disks, its threads, and how the process ends when a group has
+//! failed. Simulations bring machines whose disks lose, tear and refuse writes.
+
+use std::fmt::Debug;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustix::process::{Resource, getrlimit};
+
+use crate::data_dir::files;
+use crate::error::Error;
+use crate::journal::disk::{Disk, RealDisk};
+use crate::journal::{Identity, Options};
+use crate::runtime::executor::Executor;
+use crate::tables::engine::Engine;
+use crate::tables::on_disk::OnDisk;
+use crate::tables::stream::CHUNK_BYTES;
+
+/// Memory for recent log entries, which followers and `apply` read soon after they are written.
+const JOURNAL_CACHE_BYTES: u64 = 16 << 20;
+
+pub trait Machine: Debug + Send + Sync {
+    /// The disk that the journal writes to.
+    fn disk(&self) -> Arc<dyn Disk>;
+    /// How the journal writes, and what it does when a write fails.
+    fn journal(&self, identity: Identity) -> Options;
+    /// Opens the storage engine of the tables in a directory. Blocks on the disk.
+    fn tables(&self, directory: &Path) -> Result<Arc<dyn Engine>, Error>;
+    fn place(&self) -> Executor;
+    fn snapshot_chunk_bytes(&self) -> usize {
+        CHUNK_BYTES
+    }
+    /// Ends this node like a crash, because after the failure of a group it can guarantee nothing.
+    fn end(&self, why: &str);
+}
+
+/// The real machine that this process runs on.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ThisMachine;
+
+impl Machine for ThisMachine {
+    fn disk(&self) -> Arc<dyn Disk> {
+        Arc::new(RealDisk)
+    }
+
+    fn journal(&self, identity: Identity) -> Options {
+        Options { cache_bytes: JOURNAL_CACHE_BYTES, ..Options::new(identity) }
+    }
+
+    fn tables(&self, directory: &Path) -> Result<Arc<dyn Engine>, Error> {
+        files::create_private_dir(directory)
+            .map_err(|source| Error::file("create", directory, source))?;
+        Ok(Arc::new(OnDisk::open(directory)?))
+    }
+
+    fn place(&self) -> Executor {
+        Executor::Threads
+    }
+
+    fn end(&self, _why: &str) {
+        std::process::abort();
+    }
+}
+
+/// How many files this process may have open now.
+pub fn open_files_max() -> usize {
+    let soft = getrlimit(Resource::Nofile).current;
+    soft.and_then(|soft| usize::try_from(soft).ok()).unwrap_or(usize::MAX)
+}

@@ -1,0 +1,64 @@
+//! Compares what a leader sends with what this node has applied. openraft takes every entry up to the last
+//! committed one for the leader's, whatever its term: a committed entry is never replaced. That is not so
+//! after machines were put back to earlier moments. Going on, this node would skip the leader's entries
+//! with the numbers of its own.
+
+use std::sync::Arc;
+
+use openraft::entry::RaftEntry;
+use openraft::raft::AppendEntriesRequest;
+use vaultaire_proto::planted::{self, PlantedFault};
+
+use super::log_store::LogStore;
+use super::types::{LogId, TypeConfig};
+use crate::machine::Machine;
+
+/// What one leader sends over one connection.
+pub struct LeaderHistory {
+    log: LogStore,
+    machine: Arc<dyn Machine>,
+    /// Up to where this node had applied the log when the connection began.
+    applied: u64,
+    is_known: bool,
+}
+
+impl LeaderHistory {
+    pub fn new(log: LogStore, machine: Arc<dyn Machine>) -> Self {
+        let applied = log.applied();
+        Self { log, machine, applied, is_known: false }
+    }
+
+    /// Whether the leader has the entries that this node has applied. If not, this node ends, since its
+    /// own may be the only ones that are left of acknowledged writes.
+    pub fn agrees(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+        let is_beyond = |id: &LogId| id.index() > self.log.applied();
+        let is_trusted = self.is_known || planted::is(PlantedFault::AheadGoesOn);
+        if is_trusted || request.prev_log_id.as_ref().is_some_and(is_beyond) {
+            return true;
+        }
+        // A former leader may lack what was committed after its time.
+        let last_term = self.log.term_at(self.log.applied());
+        if last_term.is_some_and(|term| term > request.vote.leader_id.term) {
+            return true;
+        }
+        let previous = request.prev_log_id.iter().copied();
+        let sent = previous.chain(request.entries.iter().map(|entry| entry.log_id()));
+        for id in sent.take_while(|id| id.index() <= self.log.applied()) {
+            if !self.has(&id) {
+                let why = self.log.ahead_from(id.index());
+                tracing::error!(group = %self.log.group(), why, "this node ends");
+                self.machine.end(&why);
+                return false;
+            }
+            // Two logs that agree on an entry agree on all before it.
+            self.is_known = id.index() >= self.applied;
+        }
+        true
+    }
+
+    /// An entry that was purged here, or replaced by a snapshot, cannot be compared.
+    fn has(&self, id: &LogId) -> bool {
+        let own = self.log.term_at(id.index()).filter(|_| self.log.tells_of(id.index()));
+        own.is_none_or(|term| term == id.committed_leader_id().term)
+    }
+}

@@ -1,0 +1,117 @@
+//! What has changed since the last backup, as the cluster stores it every few minutes: the entries of the
+//! groups' logs. An object has those of all groups, the control group's last, so that it knows everything
+//! that the shards refer to.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::convert::{decode_changes, encode_changes};
+use vaultaire_proto::wire::v1 as wire;
+use vaultaire_proto::{BackendKey, ClusterId, TimeMs};
+use vaultaire_storage::backend::{
+    Backend, BlobAttributes, LIST_PAGE_MAX, collect, one_chunk_stream,
+};
+use vaultaire_storage::error::Class;
+use xxhash_rust::xxh3::xxh3_128;
+
+/// The checksum of the rest comes first.
+const SUM_BYTES: usize = 16;
+
+/// A backup, or changes, that the cluster has stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredObject {
+    pub key: BackendKey,
+    pub taken_at: TimeMs,
+    pub size_bytes: u64,
+}
+
+/// All changes of a cluster. Those of a generation follow: after a recovery, log entries have the numbers
+/// of others.
+pub fn prefix(cluster: ClusterId) -> String {
+    format!("l/{cluster}/")
+}
+
+/// The changes of one generation on a backend, the oldest first.
+pub async fn stored(
+    backend: &Arc<dyn Backend>,
+    cluster: ClusterId,
+    generation: u32,
+) -> Result<Vec<StoredObject>, Error> {
+    list(backend, &format!("{}{generation}/", prefix(cluster))).await
+}
+
+/// What a backend has below a prefix, under names that are times. The oldest comes first.
+pub async fn list(backend: &Arc<dyn Backend>, prefix: &str) -> Result<Vec<StoredObject>, Error> {
+    let mut found: Vec<StoredObject> = Vec::new();
+    let mut after: Option<BackendKey> = None;
+    loop {
+        let page = backend.list(prefix, after.as_ref(), LIST_PAGE_MAX).await?;
+        let Some(last) = page.last() else { break };
+        after = Some(last.key.clone());
+        found.extend(page.into_iter().filter_map(|listed| {
+            let name = listed.key.as_str().strip_prefix(prefix)?.rsplit('/').next()?;
+            let taken_at = name.parse().ok().map(TimeMs)?;
+            Some(StoredObject { taken_at, key: listed.key, size_bytes: listed.size_bytes })
+        }));
+    }
+    found.sort_unstable_by_key(|object| object.taken_at);
+    Ok(found)
+}
+
+pub async fn store(
+    backend: &Arc<dyn Backend>,
+    (cluster, generation): (ClusterId, u32),
+    changes: &wire::StoredChanges,
+    now: TimeMs,
+) -> Result<(), Error> {
+    let key = BackendKey::parse(&format!("{}{generation}/{}", prefix(cluster), now.0))
+        .map_err(|invalid| Error::engine("stored changes", invalid))?;
+    let bytes = encode(changes);
+    let size_bytes = u64::try_from(bytes.len()).ok();
+    let body = one_chunk_stream(bytes);
+    backend.put(&key, &BlobAttributes::default(), size_bytes, body).await?;
+    Ok(())
+}
+
+/// Reads stored changes. `None`: they are damaged or gone, and asking again is useless.
+pub async fn load(
+    backend: &Arc<dyn Backend>,
+    key: &BackendKey,
+) -> Result<Option<wire::StoredChanges>, Error> {
+    let read = async { collect(backend.get(key, None).await?.stream).await };
+    match read.await {
+        Ok(bytes) => Ok(decode(&bytes)),
+        Err(error) if matches!(error.class(), Class::Corrupt | Class::Missing) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn encode(changes: &wire::StoredChanges) -> Bytes {
+    let message = encode_changes(changes);
+    [&xxh3_128(&message).to_be_bytes()[..], &message].concat().into()
+}
+
+fn decode(bytes: &[u8]) -> Option<wire::StoredChanges> {
+    let (sum, message) = bytes.split_at_checked(SUM_BYTES)?;
+    let is_whole = sum == xxh3_128(message).to_be_bytes();
+    is_whole.then(|| decode_changes(message).ok()).flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_changes_are_not_taken_for_whole_ones() {
+        let id = Some(wire::LogId { term: 1, index: 7 });
+        let entries = vec![wire::LogEntry { id, payload: Bytes::from_static(b"\x01") }];
+        let groups = vec![wire::GroupChanges { group: 1, entries, next_index: 8 }];
+        let changes = wire::StoredChanges { groups };
+        let bytes = encode(&changes);
+        assert_eq!(decode(&bytes), Some(changes));
+        for length in 0..bytes.len() {
+            assert_eq!(decode(&bytes[..length]), None, "cut after {length} bytes");
+        }
+    }
+}

@@ -1,0 +1,498 @@
+//! The TOML configuration file. Every key is optional, and unknown keys are errors with a
+//! suggestion. `settings.rs` has the result, with all defaults filled in.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use serde::Deserialize;
+use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::policy::network::Network;
+use vaultaire_proto::row::rules::ObjectOwnership;
+use vaultaire_router::limits::IDLE_TIMEOUT;
+use vaultaire_router::ops::ownership_controls;
+use vaultaire_storage::config::BackendConfig;
+use vaultaire_storage::config::secret::SecretSource;
+
+use crate::config::access_log::AccessLogSection;
+use crate::config::backup::BackupSection;
+use crate::config::gc::{self, Gc};
+use crate::config::repair::RepairSection;
+use crate::config::settings::{
+    ADMIN_PORT, FirstStart, FirstUser, HTTP_PORT, NamedBackend, PEER_PORT, Peer, REGION, S3_PORT,
+    SNAPSHOT_BYTES_PER_SECOND, SelfJoin, Settings, Takes, Tls,
+};
+use crate::config::tiering::TieringSection;
+
+const FILE_BYTES_MAX: u64 = 1024 * 1024;
+
+/// The least similarity, from 0 to 1, at which a known key is suggested for an unknown one.
+const SIMILARITY_MIN: f64 = 0.6;
+
+/// The whole file.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Config {
+    pub data_dir: Option<PathBuf>,
+    pub secrets_file: Option<PathBuf>,
+    pub node_name: Option<String>,
+    pub region: Option<String>,
+    pub zone: Option<String>,
+    #[serde(default)]
+    pub s3: S3,
+    #[serde(default)]
+    pub admin: Surface,
+    #[serde(default)]
+    pub http: Surface,
+    pub peer: Option<PeerSection>,
+    #[serde(default)]
+    pub gc: Gc,
+    #[serde(default)]
+    pub repair: RepairSection,
+    #[serde(default)]
+    pub tiering: TieringSection,
+    pub backup: Option<BackupSection>,
+    #[serde(default)]
+    pub access_log: AccessLogSection,
+    #[serde(default)]
+    pub first: FirstSection,
+    /// Where new objects go: the first of these that takes writes.
+    #[serde(default)]
+    pub write_to: Vec<String>,
+    /// `[backends.<name>]`.
+    #[serde(default)]
+    pub backends: BTreeMap<String, BackendConfig>,
+}
+
+/// `[s3]`: the port that clients use.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct S3 {
+    pub addr: Option<SocketAddr>,
+    /// Serves buckets also as `bucket.<base domain>`, besides paths.
+    pub base_domain: Option<String>,
+    /// Whether policies can make buckets public that have no public access block of their own.
+    #[serde(default)]
+    pub public_buckets: bool,
+    /// Who owns what others write, in buckets whose owners have not said it.
+    pub object_ownership: Option<String>,
+    /// Proxies that tell the addresses of clients.
+    #[serde(default)]
+    pub trusted_proxies: Vec<String>,
+    /// Websites whose scripts may use buckets that have no CORS rules of their own.
+    #[serde(default)]
+    pub cors_origins: Vec<String>,
+    #[serde(default, deserialize_with = "gc::duration")]
+    pub idle_timeout: Option<Duration>,
+    pub tls: Option<TlsSection>,
+}
+
+impl S3 {
+    /// Browsers send an origin without a path, so one with a path would never match.
+    fn check_cors_origins(&self) -> Result<(), Error> {
+        let is_origin = |text: &str| {
+            let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
+            let host = host.filter(|host| !host.is_empty() && !host.contains(['/', ' ']));
+            text == "*" || host.is_some() && text.matches('*').count() <= 1
+        };
+        match self.cors_origins.iter().find(|text| !is_origin(text)) {
+            None => Ok(()),
+            Some(text) => Err(Error::setting(
+                "s3.cors_origins",
+                format!(
+                    "has {text:?}: an origin is what a browser's address bar shows up to the first `/` of the path, such as \
+                     \"https://app.example.com\", with one `*` at most; \"*\" is every website"
+                ),
+            )),
+        }
+    }
+
+    fn trusted_proxies(&self) -> Result<Vec<Network>, Error> {
+        let parse = |text: &String| {
+            Network::parse(text).ok_or_else(|| {
+                let why = format!(
+                    "has {text:?}: write an address or a range of them, such as \"10.0.0.0/8\""
+                );
+                Error::setting("s3.trusted_proxies", why)
+            })
+        };
+        self.trusted_proxies.iter().map(parse).collect()
+    }
+
+    fn object_ownership(&self) -> Result<ObjectOwnership, Error> {
+        let Some(name) = &self.object_ownership else { return Ok(ObjectOwnership::default()) };
+        ownership_controls::parse(name).ok_or_else(|| {
+            let why = format!(
+                "is {name:?}: say \"BucketOwnerEnforced\", \"BucketOwnerPreferred\" or \"ObjectWriter\""
+            );
+            Error::setting("s3.object_ownership", why)
+        })
+    }
+
+    fn idle_timeout(&self) -> Result<Duration, Error> {
+        match self.idle_timeout {
+            Some(Duration::ZERO) => Err(Error::Setting {
+                key: "s3.idle_timeout".to_owned(),
+                why: "must be more than zero: no request could arrive".to_owned(),
+            }),
+            given => Ok(given.unwrap_or(IDLE_TIMEOUT)),
+        }
+    }
+}
+
+/// `[s3.tls]`: PEM files.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TlsSection {
+    pub cert_file: PathBuf,
+    pub key_file: PathBuf,
+}
+
+/// `[admin]` and `[http]`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Surface {
+    pub addr: Option<SocketAddr>,
+}
+
+/// `[peer]`: how other nodes reach this one. Without it, the node is a cluster of its own.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PeerSection {
+    pub addr: Option<SocketAddr>,
+    /// `host:port` as others dial it, where that is not `addr`.
+    pub advertise: Option<String>,
+    /// `host:port` of other nodes, where all have got new addresses at once.
+    #[serde(default)]
+    pub seeds: Vec<String>,
+    #[serde(default, deserialize_with = "gc::size")]
+    pub snapshot_bytes_per_second: Option<ByteSize>,
+    /// `host:port` of a member, through which a node with an empty data directory joins by itself.
+    pub join: Option<String>,
+    /// The file with the token for that, which may come later.
+    pub join_token_file: Option<PathBuf>,
+}
+
+impl PeerSection {
+    fn settle(self) -> Result<Peer, Error> {
+        let addr = self.addr.unwrap_or(SocketAddr::from(([127, 0, 0, 1], PEER_PORT)));
+        let advertise = match self.advertise {
+            Some(advertise) => advertise,
+            None if addr.ip().is_unspecified() => {
+                let why = format!(
+                    "is missing: nobody can dial {addr}; say under which name or address other nodes reach this one"
+                );
+                return Err(Error::setting("peer.advertise", why));
+            }
+            None => addr.to_string(),
+        };
+        let join = match (self.join, self.join_token_file) {
+            (Some(member), Some(token_file)) => Some(SelfJoin { member, token_file }),
+            (None, None) => None,
+            (Some(_), None) | (None, Some(_)) => {
+                let why = "give both, or none and run `vaultaire cluster join`";
+                return Err(Error::setting("peer.join, peer.join_token_file", why));
+            }
+        };
+        let member = join.iter().map(|join| ("peer.join", &join.member));
+        let named = std::iter::once(("peer.advertise", &advertise)).chain(member);
+        for (key, address) in named.chain(self.seeds.iter().map(|seed| ("peer.seeds", seed))) {
+            let port = address.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
+            if !matches!(port, Some(Ok(port)) if port > 0) {
+                let why = format!("{address} is not host:port with a port above 0");
+                return Err(Error::setting(key, why));
+            }
+        }
+        Ok(Peer { addr, advertise, seeds: self.seeds, join })
+    }
+}
+
+/// `[first]`: what the first start of a cluster creates.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FirstSection {
+    pub user: Option<String>,
+    pub access_key: Option<String>,
+    /// A file, so that no secret stands in the configuration.
+    pub secret_key_file: Option<PathBuf>,
+    pub bucket: Option<String>,
+    pub shards: Option<u16>,
+}
+
+impl Config {
+    /// Reads and checks a file.
+    pub fn read(path: &Path) -> Result<Self, Error> {
+        let fail = |message: String| Error::Config { path: path.to_owned(), message };
+        let size = std::fs::metadata(path).map_err(|source| Error::file("read", path, source))?;
+        if size.len() > FILE_BYTES_MAX {
+            return Err(fail("larger than 1 MiB: this is no configuration file".to_owned()));
+        }
+        let text =
+            std::fs::read_to_string(path).map_err(|source| Error::file("read", path, source))?;
+        let folder = path.parent().unwrap_or(Path::new("."));
+        let config = Self::parse(&text).map_err(fail)?;
+        Ok(config.relative_to(folder).with_environment(|name| std::env::var(name).ok()))
+    }
+
+    /// Parses the text of a file. Errors name the line, and the key that was probably meant.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        toml::from_str(text).map_err(|error| explain(text, &error))
+    }
+
+    /// Machines that are made from one template share a file, and differ in these.
+    fn with_environment(mut self, variable: impl Fn(&str) -> Option<String>) -> Self {
+        let given = |name| variable(name).filter(|text| !text.is_empty());
+        self.node_name = given("VAULTAIRE_NODE_NAME").or(self.node_name);
+        self.zone = given("VAULTAIRE_ZONE").or(self.zone);
+        if let Some(peer) = &mut self.peer {
+            peer.advertise = given("VAULTAIRE_PEER_ADVERTISE").or(peer.advertise.take());
+        }
+        self
+    }
+
+    /// Paths in a file are relative to the file, wherever the command was typed.
+    fn relative_to(mut self, folder: &Path) -> Self {
+        let resolve = |path: &mut PathBuf| *path = folder.join(&*path);
+        self.data_dir.as_mut().map(resolve);
+        self.secrets_file.as_mut().map(resolve);
+        self.first.secret_key_file.as_mut().map(resolve);
+        if let Some(backup) = &mut self.backup {
+            backup.passphrase_file.as_mut().map(resolve);
+        }
+        if let Some(peer) = &mut self.peer {
+            peer.join_token_file.as_mut().map(resolve);
+        }
+        if let Some(tls) = &mut self.s3.tls {
+            resolve(&mut tls.cert_file);
+            resolve(&mut tls.key_file);
+        }
+        for backend in self.backends.values_mut() {
+            if let BackendConfig::Disk(disk) = backend {
+                resolve(&mut disk.path);
+            }
+            for (_, secret) in backend.secrets() {
+                if let SecretSource::File(path) = secret {
+                    resolve(path);
+                }
+            }
+        }
+        self
+    }
+
+    /// Fills in every default, and checks the result.
+    pub fn settle(self) -> Result<Settings, Error> {
+        let Some(data_dir) = self.data_dir else {
+            let why = "is missing: say where the node keeps its journal and tables";
+            return Err(Error::setting("data_dir", why));
+        };
+        let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let rate = self.peer.as_ref().and_then(|peer| peer.snapshot_bytes_per_second);
+        let snapshot_bytes_per_second =
+            rate.map_or(SNAPSHOT_BYTES_PER_SECOND, |size| size.as_u64());
+        if snapshot_bytes_per_second == 0 {
+            let why = "must be more than zero: no node could catch up";
+            return Err(Error::setting("peer.snapshot_bytes_per_second", why));
+        }
+        let peer = self.peer.map(PeerSection::settle).transpose()?;
+        // Node names must be unique in a cluster, as the advertised addresses are.
+        let name = peer.as_ref().map_or("node-1", |peer| peer.advertise.as_str()).to_owned();
+        let idle_timeout = self.s3.idle_timeout()?;
+        self.s3.check_cors_origins()?;
+        let trusted_proxies = self.s3.trusted_proxies()?;
+        let object_ownership = self.s3.object_ownership()?;
+        let backends = order_backends(self.write_to.clone(), self.backends)?;
+        let backup = self.backup.map(|section| section.settle(&backends, peer.is_some()));
+        let backup = backup.transpose()?;
+        let settings = Settings {
+            data_dir,
+            secrets_file: self.secrets_file,
+            node_name: self.node_name.unwrap_or(name),
+            region: self.region.unwrap_or_else(|| REGION.to_owned()),
+            zone: self.zone.unwrap_or_default(),
+            s3_addr: self.s3.addr.unwrap_or_else(|| local(S3_PORT)),
+            admin_addr: self.admin.addr.unwrap_or_else(|| local(ADMIN_PORT)),
+            http_addr: self.http.addr.unwrap_or_else(|| local(HTTP_PORT)),
+            peer,
+            snapshot_bytes_per_second,
+            base_domain: self.s3.base_domain,
+            public_buckets: self.s3.public_buckets,
+            object_ownership,
+            trusted_proxies,
+            cors_origins: self.s3.cors_origins,
+            idle_timeout,
+            tls: match self.s3.tls {
+                Some(TlsSection { cert_file, key_file }) => Tls::Files { cert_file, key_file },
+                None => Tls::Off,
+            },
+            garbage: self.gc.settle()?,
+            repair: self.repair.settle()?,
+            tiering: self.tiering.settle()?,
+            access_log: self.access_log.settle()?,
+            log_haste: None,
+            write_to: self.write_to,
+            backends,
+            backup,
+            first: self.first.settle()?,
+        };
+        settings.check()?;
+        Ok(settings)
+    }
+}
+
+/// The backends that take new objects first, in the order given; then the others by name.
+fn order_backends(
+    write_to: Vec<String>,
+    mut backends: BTreeMap<String, BackendConfig>,
+) -> Result<Vec<NamedBackend>, Error> {
+    if let Some(name) = backends.keys().find(|name| name.is_empty() || name.contains(['@', '#'])) {
+        let key = format!("backends.{name:?}");
+        let why = "a backend's name has no `@` and no `#`: `hot@3` is the disk hot of node 3, and \
+                   `hot@3#7` the one with id 7 that was lost";
+        return Err(Error::setting(key, why));
+    }
+    let fail = |why: String| Err(Error::setting("write_to", why));
+    if write_to.is_empty() && backends.len() > 1 {
+        let names: Vec<&str> = backends.keys().map(String::as_str).collect();
+        return fail(format!(
+            "is missing: say which of {} takes new objects, the preferred one first",
+            names.join(", ")
+        ));
+    }
+    let (said, mut ordered) = (!write_to.is_empty(), Vec::new());
+    for name in write_to {
+        // Only a gateway may name a backend that it has not configured: `Settings::check_backends`.
+        if let Some(config) = backends.remove(&name) {
+            ordered.push(NamedBackend { name, config, takes: Takes::NewObjects });
+        }
+    }
+    let takes = if said { Takes::Nothing } else { Takes::NewObjects };
+    ordered.extend(backends.into_iter().map(|(name, config)| NamedBackend { name, config, takes }));
+    Ok(ordered)
+}
+
+impl FirstSection {
+    fn settle(self) -> Result<FirstStart, Error> {
+        let user = match (self.access_key, self.secret_key_file) {
+            (None, None) => None,
+            (Some(access_key), Some(path)) => {
+                let fail = |why: String| Error::setting("first.secret_key_file", why);
+                let text = std::fs::read_to_string(&path).map_err(|source| {
+                    fail(format!(
+                        "cannot read {}: {source}; write the secret into it",
+                        path.display()
+                    ))
+                })?;
+                let secret_key = Secret::new(text.trim());
+                if secret_key.expose().is_empty() {
+                    return Err(fail(format!(
+                        "{} is empty; write the secret into it",
+                        path.display()
+                    )));
+                }
+                Some(FirstUser {
+                    name: self.user.unwrap_or_else(|| "admin".to_owned()),
+                    credentials: Credentials { access_key, secret_key },
+                })
+            }
+            (Some(_), None) | (None, Some(_)) => {
+                let why = "give both, or none and run `vaultaire key create`";
+                return Err(Error::setting("first.access_key, first.secret_key_file", why));
+            }
+        };
+        if self.bucket.is_some() && user.is_none() {
+            let why = "needs an owner: give first.access_key and first.secret_key_file too";
+            return Err(Error::setting("first.bucket", why));
+        }
+        Ok(FirstStart { user, bucket: self.bucket, shards: self.shards })
+    }
+}
+
+/// The error with its line and, for a misspelt key, the one that was probably meant.
+fn explain(text: &str, error: &toml::de::Error) -> String {
+    let message = error.message();
+    let place = match error.span() {
+        Some(span) => {
+            let before = text.get(..span.start).unwrap_or_default();
+            format!("line {}: ", before.matches('\n').count() + 1)
+        }
+        None => String::new(),
+    };
+    format!("{place}{message}{}", suggestion(message).unwrap_or_default())
+}
+
+/// serde names the unknown key first and then all it knows, each between backticks.
+fn suggestion(message: &str) -> Option<String> {
+    if !message.starts_with("unknown field") && !message.starts_with("unknown variant") {
+        return None;
+    }
+    let mut quoted = message.split('`').skip(1).step_by(2);
+    let unknown = quoted.next()?;
+    let scored = quoted.map(|known| (strsim::jaro_winkler(unknown, known), known));
+    let (score, best) = scored.max_by(|one, two| one.0.total_cmp(&two.0))?;
+    (score >= SIMILARITY_MIN).then(|| format!("; did you mean `{best}`?"))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    #[test]
+    fn an_unknown_key_is_named_with_its_line_and_the_one_meant() {
+        for (text, line, meant) in [
+            ("data_dri = \"x\"", "line 1", "did you mean `data_dir`?"),
+            ("[gc]\nupload_grase = \"1s\"", "line 2", "did you mean `upload_grace`?"),
+            ("\n[s3]\nadress = \"x\"", "line 3", "did you mean `addr`?"),
+        ] {
+            let error = Config::parse(text).unwrap_err();
+            assert!(error.contains(line) && error.contains(meant), "{error}");
+        }
+        let error = Config::parse("zzz = 1").unwrap_err();
+        assert!(
+            error.contains("unknown field `zzz`") && !error.contains("did you mean"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn backends_are_sections_and_the_order_of_writes_is_said() {
+        let text =
+            "[backends.cold]\nkind = \"memory\"\n[backends.hot]\nkind = \"disk\"\npath = \"hot\"";
+        let error = Config::parse(text).unwrap();
+        let error = order_backends(Vec::new(), error.backends).unwrap_err().to_string();
+        assert!(error.contains("cold, hot"), "{error}");
+        let config = Config::parse(&format!("write_to = [\"hot\"]\n{text}")).unwrap();
+        let config = config.relative_to(Path::new("/etc/vaultaire"));
+        let ordered = order_backends(config.write_to, config.backends).unwrap();
+        let named: Vec<_> = ordered.iter().map(|one| (one.name.as_str(), one.takes)).collect();
+        assert_eq!(named, [("hot", Takes::NewObjects), ("cold", Takes::Nothing)]);
+        let BackendConfig::Disk(disk) = &ordered[0].config else { panic!("not a disk") };
+        assert_eq!(disk.path, Path::new("/etc/vaultaire/hot"));
+        let absent = format!("data_dir = \"x\"\nwrite_to = [\"warm\"]\n{text}");
+        let error = Config::parse(&absent).unwrap().settle().unwrap_err().to_string();
+        assert!(error.contains("[backends.warm]"), "{error}");
+        let strange = Config::parse("[backends.\"hot@3\"]\nkind = \"memory\"").unwrap();
+        let error = order_backends(Vec::new(), strange.backends).unwrap_err().to_string();
+        assert!(error.contains("hot@3") && error.contains("no `@`"), "{error}");
+        let error = Config::parse("[backends.a]\nkind = \"disk\"\npaht = \"x\"").unwrap_err();
+        assert!(error.contains("did you mean `path`?"), "{error}");
+    }
+
+    #[test]
+    fn what_is_missing_is_said() {
+        let error = Config::parse("").unwrap().settle().unwrap_err().to_string();
+        assert!(error.contains("data_dir"), "{error}");
+        let error = Config::parse("data_dir = \"x\"").unwrap().settle().unwrap_err().to_string();
+        assert!(error.contains("[backends.hot]"), "{error}");
+        let never = "data_dir = \"x\"\n[peer]\nsnapshot_bytes_per_second = \"0B\"";
+        let error = Config::parse(never).unwrap().settle().unwrap_err().to_string();
+        assert!(error.contains("peer.snapshot_bytes_per_second"), "{error}");
+        let half = "data_dir = \"x\"\n[first]\naccess_key = \"VTA\"";
+        let error = Config::parse(half).unwrap().settle().unwrap_err().to_string();
+        assert!(error.contains("secret_key_file"), "{error}");
+    }
+}

@@ -1,0 +1,56 @@
+//! `[repair]`: how fast the repair worker copies, and how often every copy is looked at.
+
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use serde::Deserialize;
+use vaultaire_cluster::error::Error;
+
+use super::gc;
+use crate::config::settings::RepairSettings;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RepairSection {
+    #[serde(default, deserialize_with = "gc::size")]
+    pub bytes_per_second: Option<ByteSize>,
+    #[serde(default, deserialize_with = "gc::duration")]
+    pub scrub_every: Option<Duration>,
+}
+
+impl RepairSection {
+    /// Fills in the defaults, and checks the values.
+    pub fn settle(self) -> Result<RepairSettings, Error> {
+        let usual = RepairSettings::default();
+        let bytes_per_second =
+            self.bytes_per_second.map_or(usual.bytes_per_second, |size| size.as_u64());
+        let scrub_every = self.scrub_every.unwrap_or(usual.scrub_every);
+        if bytes_per_second == 0 {
+            let why = "must be more than zero: copies that are lost would never be made again";
+            return Err(Error::setting("repair.bytes_per_second", why));
+        }
+        Ok(RepairSettings { bytes_per_second, scrub_every })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use std::time::Duration;
+
+    use crate::config::file::Config;
+    use crate::config::settings::RepairSettings;
+
+    #[test]
+    fn a_rate_is_a_size_and_never_zero() {
+        let settle = |text: &str| Config::parse(text).unwrap().repair.settle();
+        assert_eq!(settle("").unwrap(), RepairSettings::default());
+        let slow = settle("[repair]\nbytes_per_second = \"1MiB\"").unwrap();
+        assert_eq!(slow.bytes_per_second, 1 << 20);
+        let never = settle("[repair]\nscrub_every = \"0s\"").unwrap();
+        assert_eq!(never.scrub_every, Duration::ZERO);
+        let error = settle("[repair]\nbytes_per_second = \"0B\"").unwrap_err().to_string();
+        assert!(error.contains("repair.bytes_per_second"), "{error}");
+    }
+}

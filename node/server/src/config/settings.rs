@@ -1,0 +1,328 @@
+//! The settings of a node, complete and checked. `server` makes them from the configuration file,
+//! and `dev` from its flags, so both run the same kind of node.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer, Secret};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::BucketName;
+use vaultaire_proto::id::SHARDS_MAX;
+use vaultaire_proto::policy::network::Network;
+use vaultaire_proto::row::rules::ObjectOwnership;
+use vaultaire_storage::backend::BackendKind;
+use vaultaire_storage::config::BackendConfig;
+use vaultaire_storage::config::location::ensure_apart;
+
+use crate::accesses::clock::TimeLapse;
+
+/// The default number of index shards of a new cluster. It can never be changed.
+pub const SHARDS: u16 = 4;
+
+pub const REGION: &str = "us-east-1";
+pub const S3_PORT: u16 = 9000;
+pub const ADMIN_PORT: u16 = 9001;
+pub const HTTP_PORT: u16 = 9002;
+pub const PEER_PORT: u16 = 9003;
+
+/// The default limit for sending snapshots, to spare the network and the disks.
+pub const SNAPSHOT_BYTES_PER_SECOND: u64 = 64 * MIB;
+
+const MINUTE_MS: u64 = 60 * 1000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+const MIB: u64 = 1024 * 1024;
+const GIB: u64 = 1024 * MIB;
+
+/// Everything a node needs to know before it starts.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub data_dir: PathBuf,
+    /// The file that opens all secrets and keys, if it is not in the data directory.
+    pub secrets_file: Option<PathBuf>,
+    /// The node's name, for people.
+    pub node_name: String,
+    pub region: String,
+    /// The failure domain of the node within its region; empty if not configured.
+    pub zone: String,
+    pub s3_addr: SocketAddr,
+    pub admin_addr: SocketAddr,
+    pub http_addr: SocketAddr,
+    /// `None` if the node has no peers.
+    pub peer: Option<Peer>,
+    /// The limit for sending snapshots, which nodes need that are too far behind for the log.
+    pub snapshot_bytes_per_second: u64,
+    /// Serves buckets also as host names below this domain, besides paths.
+    pub base_domain: Option<String>,
+    /// Whether policies can make buckets public that have no public access block of their own.
+    pub public_buckets: bool,
+    /// Who owns what others write, in buckets whose owners have not said it.
+    pub object_ownership: ObjectOwnership,
+    /// Proxies that tell the addresses of clients.
+    pub trusted_proxies: Vec<Network>,
+    /// Websites whose scripts may use buckets that have no CORS rules of their own.
+    pub cors_origins: Vec<String>,
+    /// After this time, idle connections of S3 clients are closed.
+    pub idle_timeout: Duration,
+    pub tls: Tls,
+    pub garbage: GcSettings,
+    pub repair: RepairSettings,
+    pub tiering: TieringSettings,
+    /// `None` if the cluster stores no backups by itself.
+    pub backup: Option<BackupSettings>,
+    /// How often the access log is stored; `None` if none is kept.
+    pub access_log: Option<Duration>,
+    /// Speeds up the clock of the access log. Only a demonstration sets it.
+    pub log_haste: Option<TimeLapse>,
+    /// Those that take new objects come first, in order of preference.
+    pub backends: Vec<NamedBackend>,
+    /// The configured names of backends for new objects. A gateway may name those of other nodes.
+    pub write_to: Vec<String>,
+    pub first: FirstStart,
+}
+
+/// How the other nodes of a cluster reach this one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Peer {
+    pub addr: SocketAddr,
+    /// `host:port`, as others dial it.
+    pub advertise: String,
+    /// Where to look for nodes that do not answer under the address that they have registered.
+    pub seeds: Vec<String>,
+    /// How a node with an empty data directory joins by itself; `None` if it does not.
+    pub join: Option<SelfJoin>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SelfJoin {
+    /// `host:port` of a member.
+    pub member: String,
+    /// The file with the token, which may come later.
+    pub token_file: PathBuf,
+}
+
+/// A configured backend. Its name never changes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedBackend {
+    pub name: String,
+    pub config: BackendConfig,
+    pub takes: Takes,
+}
+
+impl NamedBackend {
+    /// The kind that its row in the catalog records.
+    pub fn kind(&self) -> BackendKind {
+        self.config.kind()
+    }
+}
+
+/// Whether a node stores anything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeKind {
+    /// It has a log, rows, and backends.
+    Storage,
+    /// It has nothing that could be lost.
+    Gateway,
+}
+
+/// Whether a backend takes new objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Takes {
+    NewObjects,
+    Nothing,
+}
+
+/// TLS on the S3 port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Tls {
+    Off,
+    /// The operator's certificate.
+    Files {
+        cert_file: PathBuf,
+        key_file: PathBuf,
+    },
+    /// A certificate authority that the node creates, for first steps and tests.
+    Own,
+}
+
+/// How long unused bytes are kept, and how fast they may be deleted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GcSettings {
+    /// Time from the close of a write epoch to its first sweep.
+    pub upload_grace_ms: u64,
+    /// How long replaced bytes stay readable.
+    pub drain_ms: u64,
+    /// When a swept epoch is swept again, counted from its close.
+    pub resweep_ms: Vec<u64>,
+    /// Blobs that are deleted per second on one backend.
+    pub deletes_per_second: u32,
+    /// The share of a shard's bytes on a backend that may be deleted within an hour, in percent;
+    /// 100 turns the safety brake off.
+    pub brake_percent: u32,
+    /// Bytes on one backend that all shards together may always delete within an hour.
+    pub brake_floor_bytes: u64,
+}
+
+impl Default for GcSettings {
+    fn default() -> Self {
+        Self {
+            upload_grace_ms: 15 * MINUTE_MS,
+            drain_ms: 10 * MINUTE_MS,
+            resweep_ms: vec![HOUR_MS, 24 * HOUR_MS, 7 * 24 * HOUR_MS],
+            deletes_per_second: 500,
+            brake_percent: 50,
+            brake_floor_bytes: 64 * GIB,
+        }
+    }
+}
+
+/// How fast copies are moved off backends that are drained or lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RepairSettings {
+    /// Bytes that this node copies per second, for all shards that it leads.
+    pub bytes_per_second: u64,
+    /// How often every copy is looked at. Zero: never.
+    pub scrub_every: Duration,
+}
+
+impl Default for RepairSettings {
+    fn default() -> Self {
+        Self { bytes_per_second: 128 * MIB, scrub_every: Duration::from_secs(24 * 60 * 60) }
+    }
+}
+
+/// How fast objects move between tiers, in all shards that this node leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TieringSettings {
+    pub bytes_per_second: u64,
+    /// An object needs one command, and a large one another for every few hundred parts.
+    pub commands_per_second: u64,
+}
+
+impl Default for TieringSettings {
+    fn default() -> Self {
+        Self { bytes_per_second: 128 * MIB, commands_per_second: 500 }
+    }
+}
+
+/// Backups that the cluster stores by itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupSettings {
+    /// The backends that they go to.
+    pub to: Vec<String>,
+    pub passphrase: Secret,
+    pub every: Duration,
+    /// How often to store what has changed since. `None`: never.
+    pub changes_every: Option<Duration>,
+    /// How long bytes stay after nothing refers to them any more, and backups that refer to them.
+    pub kept_ms: u64,
+}
+
+/// What the first start of a cluster creates.
+#[derive(Clone, Debug, Default)]
+pub struct FirstStart {
+    pub user: Option<FirstUser>,
+    pub bucket: Option<String>,
+    /// The number of index shards, which can never be changed.
+    pub shards: Option<u16>,
+}
+
+/// The first user, with an access key.
+#[derive(Clone, Debug)]
+pub struct FirstUser {
+    pub name: String,
+    pub credentials: Credentials,
+}
+
+/// Credentials that every scanner tries first.
+const WELL_KNOWN: [(&str, &str); 10] = [
+    ("AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"),
+    ("accesskey", "secretkey"),
+    ("admin", "admin"),
+    ("admin", "password"),
+    ("minio", "minio123"),
+    ("minioadmin", "minioadmin"),
+    ("root", "root"),
+    ("rustfsadmin", "rustfsadmin"),
+    ("test", "test"),
+    ("vaultaire", "vaultaire"),
+];
+
+impl Settings {
+    /// The file that opens all secrets and keys.
+    pub fn secrets_path(&self) -> PathBuf {
+        self.secrets_file.clone().unwrap_or_else(|| Sealer::path_in(&self.data_dir))
+    }
+
+    /// Refuses settings with which a node would start and then fail or be unsafe.
+    pub fn check(&self) -> Result<(), Error> {
+        if let Some(FirstUser { credentials, .. }) = &self.first.user {
+            let given = (credentials.access_key.as_str(), credentials.secret_key.expose());
+            if WELL_KNOWN.contains(&given) && !self.s3_addr.ip().is_loopback() {
+                let access_key = credentials.access_key.clone();
+                return Err(Error::DefaultCredentials { access_key, addr: self.s3_addr });
+            }
+        }
+        if let Some(name) = &self.first.bucket {
+            BucketName::parse(name)
+                .map_err(|invalid| Error::setting(format!("bucket {name}"), invalid))?;
+        }
+        if let Some(shards) = self.first.shards.filter(|shards| !(1..=SHARDS_MAX).contains(shards))
+        {
+            let why = format!("{shards} is not a number from 1 to {SHARDS_MAX}");
+            return Err(Error::setting("first.shards", why));
+        }
+        // Only a node that has peers can be a gateway.
+        if self.peer.is_none() {
+            self.check_backends(NodeKind::Storage)?;
+        }
+        let is_archive = |named: &&NamedBackend| {
+            named.takes == Takes::NewObjects && named.config.archive_class().is_some()
+        };
+        if let Some(NamedBackend { name, .. }) = self.backends.iter().find(is_archive) {
+            let why = format!(
+                "{name} is an archive, whose objects must be restored before they can be read: name another backend for new objects, and \
+                 let rules or the learner move them to {name}"
+            );
+            return Err(Error::setting("write_to", why));
+        }
+        let backends: Vec<(&str, &BackendConfig)> =
+            self.backends.iter().map(|named| (named.name.as_str(), &named.config)).collect();
+        ensure_apart(&backends)?;
+        for (name, config) in backends {
+            config.check().map_err(|(setting, why)| {
+                Error::setting(format!("backends.{name}.{setting}"), why)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Checks what depends on the kind of node, which only its data directory tells.
+    pub fn check_backends(&self, kind: NodeKind) -> Result<(), Error> {
+        let fail = |key: &str, why: String| Err(Error::setting(key, why));
+        let has = |name: &String| self.backends.iter().any(|named| named.name == *name);
+        let disk = self.backends.iter().find(|named| named.kind().is_of_node());
+        match (kind, disk) {
+            (NodeKind::Storage, _) if self.backends.is_empty() => fail(
+                "backends",
+                "at least one is needed: add a section such as [backends.hot] with kind = \"disk\" and a path (only a gateway \
+                 has none, and has a [peer] section)"
+                    .to_owned(),
+            ),
+            (NodeKind::Storage, _) => match self.write_to.iter().find(|name| !has(name)) {
+                Some(name) => fail(
+                    "write_to",
+                    format!("names `{name}`, and there is no section [backends.{name}]"),
+                ),
+                None => Ok(()),
+            },
+            (NodeKind::Gateway, Some(named)) => fail(
+                &format!("backends.{}", named.name),
+                "is of this node alone, and a gateway has nothing that could be lost: remove the section; it reaches the disks of \
+                 the other nodes by itself"
+                    .to_owned(),
+            ),
+            (NodeKind::Gateway, None) => Ok(()),
+        }
+    }
+}

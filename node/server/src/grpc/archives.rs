@@ -1,0 +1,131 @@
+//! The archive service: whether objects of a bucket may go to archives, and restores by hand.
+
+use std::sync::Arc;
+
+use tonic::Request;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::status::Reply;
+use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::object::archived::RestoreSpeed;
+use vaultaire_proto::row::archive::ArchiveRules;
+use vaultaire_proto::{Consistency, ObjectKey, Operation};
+
+use crate::admin::archive_service_server::ArchiveService;
+use crate::admin::{
+    self, GetArchiveRulesRequest, GetArchiveRulesResponse, RestoreObjectsRequest,
+    RestoreObjectsResponse, SetArchiveRulesRequest, SetArchiveRulesResponse,
+};
+use crate::grpc::call::Call;
+use crate::grpc::streams::{self, Answers};
+use crate::grpc::{Handler, buckets};
+use crate::operator::context::AdminContext;
+use crate::operator::restoring::Restoring;
+use crate::operator::tier_transfer;
+
+/// How many messages wait for a slow caller.
+const MESSAGES_MAX: usize = 4;
+
+/// Copies are kept this long at most, and a reader waits this long at most.
+const DAYS_MAX: u32 = 3650;
+const WAIT_S_MAX: u32 = 24 * 60 * 60;
+
+#[tonic::async_trait]
+impl ArchiveService for Handler {
+    async fn get_archive_rules(
+        &self,
+        request: Request<GetArchiveRulesRequest>,
+    ) -> Reply<GetArchiveRulesResponse> {
+        let rules = rules(&self.ctx, &request.get_ref().bucket).await;
+        Call::read("GetArchiveRules").answer(rules.map(|rules| GetArchiveRulesResponse { rules }))
+    }
+
+    async fn set_archive_rules(
+        &self,
+        request: Request<SetArchiveRulesRequest>,
+    ) -> Reply<SetArchiveRulesResponse> {
+        let request = request.into_inner();
+        let call = Call::change("SetArchiveRules", &request.bucket, "");
+        call.answer(set_rules(&self.ctx, &request).await)
+    }
+
+    type RestoreObjectsStream = Answers<RestoreObjectsResponse>;
+
+    async fn restore_objects(
+        &self,
+        request: Request<RestoreObjectsRequest>,
+    ) -> Reply<Self::RestoreObjectsStream> {
+        let request = request.into_inner();
+        let subject = format!("{}/{} {}", request.bucket, request.key, request.speed);
+        let call = Call::change("RestoreObjects", &subject, "").unless(request.speed.is_empty());
+        call.answer(restore(&self.ctx, request).await)
+    }
+}
+
+async fn rules(ctx: &AdminContext, name: &str) -> Result<Option<admin::ArchiveRules>, Error> {
+    let bucket = buckets::find(ctx, name).await?;
+    let fresh = Consistency::Linearizable;
+    let extras = queries::bucket_extras(ctx.proposer.catalog(), fresh, bucket.id).await?;
+    Ok(extras.archive.map(|rules| admin::ArchiveRules {
+        restores: rules.restores,
+        days: rules.days,
+        speed: rules.speed.name().to_owned(),
+        wait_s: rules.wait_s,
+    }))
+}
+
+async fn set_rules(
+    ctx: &AdminContext,
+    request: &SetArchiveRulesRequest,
+) -> Result<SetArchiveRulesResponse, Error> {
+    let bucket = buckets::find(ctx, &request.bucket).await?;
+    let wanted = request.rules.as_ref().map(|rules| {
+        Ok::<_, Error>(ArchiveRules {
+            restores: rules.restores,
+            days: checked_days(rules.days)?,
+            speed: speed(&rules.speed)?,
+            wait_s: rules.wait_s.min(WAIT_S_MAX),
+        })
+    });
+    let change = BucketChange::Archive(wanted.transpose()?);
+    let subject = format!("bucket {}", bucket.name);
+    ctx.propose(&subject, Operation::ChangeBucket { bucket: bucket.id, change }).await?;
+    Ok(SetArchiveRulesResponse { rules: rules(ctx, &request.bucket).await? })
+}
+
+pub fn speed(name: &str) -> Result<RestoreSpeed, Error> {
+    RestoreSpeed::parse(name).ok_or_else(|| {
+        let known = RestoreSpeed::ALL.map(RestoreSpeed::name).join(", ");
+        Error::Usage(format!("there is no speed {name:?}; there are {known}"))
+    })
+}
+
+fn checked_days(days: u32) -> Result<u32, Error> {
+    match (1..=DAYS_MAX).contains(&days) {
+        true => Ok(days),
+        false => Err(Error::Usage(format!("copies are kept for 1 to {DAYS_MAX} days"))),
+    }
+}
+
+async fn restore(
+    ctx: &Arc<AdminContext>,
+    request: RestoreObjectsRequest,
+) -> Result<Answers<RestoreObjectsResponse>, Error> {
+    ctx.ensure_groups()?;
+    let bucket = buckets::find(ctx, &request.bucket).await?;
+    let days = checked_days(request.days)?;
+    let speed = (!request.speed.is_empty()).then(|| speed(&request.speed)).transpose()?;
+    let one = match request.is_prefix {
+        true => None,
+        false => {
+            let key = ObjectKey::parse(&request.key);
+            let key = key.map_err(|invalid| Error::Usage(invalid.to_string()))?;
+            let version = tier_transfer::find_version(ctx, &bucket, &key, None).await?;
+            Some((key, version))
+        }
+    };
+    let restoring = Restoring { ctx: Arc::clone(ctx), bucket, days, speed };
+    Ok(streams::start(&ctx.stop, MESSAGES_MAX, move |progress| async move {
+        restoring.run(one, request.key, &progress).await
+    }))
+}

@@ -1,0 +1,102 @@
+//! The event service.
+
+use tonic::Request;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::status::Reply;
+use vaultaire_proto::row::events::Webhook;
+use vaultaire_proto::{Consistency, Operation, TimeMs};
+
+use crate::admin::event_service_server::EventService;
+use crate::admin::{
+    self, DeleteWebhookRequest, DeleteWebhookResponse, ListWebhooksRequest, ListWebhooksResponse,
+    PutWebhookRequest, PutWebhookResponse,
+};
+use crate::grpc::Handler;
+use crate::grpc::call::Call;
+use crate::operator::context::AdminContext;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// The longest name and address of a webhook, in bytes.
+const NAME_LEN_MAX: usize = 64;
+const URL_LEN_MAX: usize = 2048;
+
+#[tonic::async_trait]
+impl EventService for Handler {
+    async fn list_webhooks(&self, _: Request<ListWebhooksRequest>) -> Reply<ListWebhooksResponse> {
+        Call::read("ListWebhooks").answer(list(&self.ctx).await)
+    }
+
+    async fn put_webhook(&self, request: Request<PutWebhookRequest>) -> Reply<PutWebhookResponse> {
+        let request = request.into_inner();
+        let call = Call::change("PutWebhook", &request.name, "");
+        call.answer(put(&self.ctx, request).await)
+    }
+
+    async fn delete_webhook(
+        &self,
+        request: Request<DeleteWebhookRequest>,
+    ) -> Reply<DeleteWebhookResponse> {
+        let name = request.into_inner().name;
+        let call = Call::change("DeleteWebhook", &name, "");
+        let subject = format!("webhook {name}");
+        let deleted = self.ctx.propose(&subject, Operation::DeleteWebhook { name }).await;
+        call.answer(deleted.map(|()| DeleteWebhookResponse {}))
+    }
+}
+
+async fn list(ctx: &AdminContext) -> Result<ListWebhooksResponse, Error> {
+    let catalog = ctx.proposer.catalog();
+    let mut webhooks = Vec::new();
+    for row in queries::webhooks(catalog, FRESH).await? {
+        let (mut waiting, mut lost, mut since) = (0_u64, 0_u64, None::<TimeMs>);
+        for shard in ctx.proposer.shards() {
+            let outboxes = queries::outboxes(catalog, FRESH, shard).await?;
+            for (_, outbox) in outboxes.iter().filter(|(name, _)| *name == row.name) {
+                waiting = waiting.saturating_add(outbox.waiting);
+                lost = lost.saturating_add(outbox.lost);
+            }
+            let oldest = queries::pending_events(catalog, FRESH, shard, row.name.clone(), 1);
+            let oldest = oldest.await?.first().map(|(_, event)| event.at);
+            since = [since, oldest].into_iter().flatten().min();
+        }
+        webhooks.push(admin::Webhook {
+            name: row.name,
+            url: row.url,
+            has_token: !row.sealed_token.is_empty(),
+            waiting,
+            waiting_since_ms: since.map(|since| since.0),
+            lost,
+        });
+    }
+    Ok(ListWebhooksResponse { webhooks })
+}
+
+async fn put(ctx: &AdminContext, request: PutWebhookRequest) -> Result<PutWebhookResponse, Error> {
+    let PutWebhookRequest { name, url, token } = request;
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if name.is_empty() || name.len() > NAME_LEN_MAX || !name.bytes().all(is_plain) {
+        return Err(Error::Usage(format!(
+            "webhook name `{name}` may hold letters, digits and . _ - only, 1 to {NAME_LEN_MAX}"
+        )));
+    }
+    let is_web = |url: &reqwest::Url| ["http", "https"].contains(&url.scheme()) && url.has_host();
+    if url.len() > URL_LEN_MAX || !reqwest::Url::parse(&url).as_ref().is_ok_and(is_web) {
+        return Err(Error::Usage(format!(
+            "{url:?} is no address that messages can be sent to; write one such as https://example.com/hook"
+        )));
+    }
+    if token.contains(|letter: char| !letter.is_ascii_graphic()) {
+        return Err(Error::Usage("the token may hold visible ASCII characters only".to_owned()));
+    }
+    let sealed_token = match token.as_str() {
+        "" => Vec::new(),
+        token => ctx.sealer.seal_webhook_token(&name, &Secret::new(token)),
+    };
+    let subject = format!("webhook {name}");
+    let webhook = Webhook { name, url, sealed_token, created: TimeMs(0) };
+    ctx.propose(&subject, Operation::PutWebhook(webhook)).await?;
+    Ok(PutWebhookResponse {})
+}

@@ -1,0 +1,108 @@
+//! The export service: pages of objects, and their bytes as clients get them.
+
+use bytes::Bytes;
+use futures::StreamExt;
+use tokio::sync::mpsc;
+use tonic::Request;
+use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::status::Reply;
+use vaultaire_proto::{ObjectKey, Rejection};
+use vaultaire_router::reader::OpenObject;
+
+use crate::admin::export_service_server::ExportService;
+use crate::admin::{
+    ListObjectsRequest, ListObjectsResponse, ObjectHeader, ObjectSummary, ReadObjectRequest,
+    ReadObjectResponse,
+};
+use crate::grpc::call::Call;
+use crate::grpc::streams::{self, Answers};
+use crate::grpc::{Handler, buckets};
+use crate::operator::context::AdminContext;
+use crate::operator::object_pages::ObjectPages;
+
+/// How many messages wait for a slow caller, and how large they are at most.
+const MESSAGES_MAX: usize = 4;
+const CHUNK_BYTES_MAX: usize = 1024 * 1024;
+
+#[tonic::async_trait]
+impl ExportService for Handler {
+    async fn list_objects(
+        &self,
+        request: Request<ListObjectsRequest>,
+    ) -> Reply<ListObjectsResponse> {
+        Call::read("ListObjects").answer(list(&self.ctx, request.into_inner()).await)
+    }
+
+    type ReadObjectStream = Answers<ReadObjectResponse>;
+
+    async fn read_object(
+        &self,
+        request: Request<ReadObjectRequest>,
+    ) -> Reply<Self::ReadObjectStream> {
+        let opened = open(&self.ctx, request.get_ref()).await;
+        let (stop, key) = (self.ctx.stop.clone(), request.into_inner().key);
+        Call::read("ReadObject").answer(opened.map(|opened| {
+            streams::start(&stop, MESSAGES_MAX, move |answers| send(key, opened, answers))
+        }))
+    }
+}
+
+async fn list(
+    ctx: &AdminContext,
+    request: ListObjectsRequest,
+) -> Result<ListObjectsResponse, Error> {
+    let bucket = buckets::find(ctx, &request.bucket).await?;
+    let mut pages = ObjectPages::new(bucket.id, request.prefix).after(request.page_token);
+    let objects = pages.next(ctx.proposer.catalog()).await?.unwrap_or_default();
+    let summary = |object: vaultaire_proto::catalog::ListedObject| ObjectSummary {
+        key: object.key.as_str().to_owned(),
+        size_bytes: object.version.size_bytes,
+        modified_at_ms: object.version.modified.0,
+    };
+    Ok(ListObjectsResponse {
+        next_page_token: pages.continues_after().unwrap_or_default().to_owned(),
+        objects: objects.into_iter().map(summary).collect(),
+    })
+}
+
+async fn open(ctx: &AdminContext, request: &ReadObjectRequest) -> Result<OpenObject, Error> {
+    let bucket = buckets::find(ctx, &request.bucket).await?;
+    let key = ObjectKey::parse(&request.key);
+    let key = key.map_err(|invalid| Error::Usage(invalid.to_string()))?;
+    let opened = ctx.reader.open(&bucket, &key).await;
+    opened.map_err(|error| match error.status().is_client_error() {
+        true if error.code() == "NoSuchKey" => rejected(key.as_str(), Rejection::NoSuchKey),
+        true => Error::Unmet(error.message().to_owned()),
+        false => Error::engine("reading an object", error.message()),
+    })
+}
+
+async fn send(
+    key: String,
+    object: OpenObject,
+    answers: mpsc::Sender<Result<ReadObjectResponse, Error>>,
+) -> Result<(), Error> {
+    let header = |(name, value)| ObjectHeader { name, value };
+    let OpenObject { size_bytes, modified, headers, mut bytes } = object;
+    let first = ReadObjectResponse {
+        object: Some(ObjectSummary { key, size_bytes, modified_at_ms: modified.0 }),
+        headers: headers.into_iter().map(header).collect(),
+        chunk: Bytes::new(),
+    };
+    // A caller who went away needs no more.
+    if answers.send(Ok(first)).await.is_err() {
+        return Ok(());
+    }
+    while let Some(chunk) = bytes.next().await {
+        let mut rest = chunk?;
+        while !rest.is_empty() {
+            let chunk = rest.split_to(rest.len().min(CHUNK_BYTES_MAX));
+            let answer = ReadObjectResponse { chunk, ..ReadObjectResponse::default() };
+            if answers.send(Ok(answer)).await.is_err() {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,110 @@
+//! Keeps the restored copies that a plan expects to be read again. Archives charge no retrieval for a
+//! copy that is renewed while it lasts.
+
+use futures::{StreamExt, stream};
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_learner::logs::Renewal;
+use vaultaire_proto::command::Target;
+use vaultaire_proto::command::archives::RequestRestore;
+use vaultaire_proto::object::archived::Restore;
+use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
+
+use super::gather::PlanInputs;
+use crate::accesses::objects::{InternalBucket, parse_key};
+
+const IN_FLIGHT: usize = 32;
+
+/// A copy that expires sooner may be gone when the archive is asked, which would restore it again.
+const LEFT_MS_MIN: u64 = 60 * 60 * 1000;
+
+/// Renews the copies in live buckets, unless moves are paused. One that fails only expires as it would have.
+pub async fn ask(
+    objects: &InternalBucket,
+    inputs: &PlanInputs,
+    renewals: &[(u32, Renewal)],
+) -> Result<(), Error> {
+    let status = queries::cluster_status(objects.proposer.catalog(), Consistency::Stale).await?;
+    if status.transitions_paused_at.is_some() {
+        return Ok(());
+    }
+    let renew = async |&(object, renewal): &(u32, Renewal)| {
+        let now = objects.proposer.clock().now();
+        let Some((shard, request)) = request(inputs, (object, renewal), now) else { return };
+        // A rejection means that the object or its restore has changed since the plan.
+        if let Err(error) = objects.proposer.commit(shard, Operation::RequestRestore(request)).await
+        {
+            tracing::warn!(%shard, %error, "a restored copy is not kept longer");
+        }
+    };
+    let renewing: Vec<_> = renewals.iter().map(renew).collect();
+    stream::iter(renewing).buffer_unordered(IN_FLIGHT).collect::<()>().await;
+    Ok(())
+}
+
+fn request(
+    inputs: &PlanInputs,
+    (number, renewal): (u32, Renewal),
+    now: TimeMs,
+) -> Option<(GroupId, RequestRestore)> {
+    let names = &inputs.log.names;
+    let mut buckets = inputs.buckets.values();
+    let (bucket, _) =
+        buckets.find(|(row, tiering)| tiering.live && row.name.as_str() == names.bucket(number))?;
+    let key = parse_key(names.key(number)).ok()?;
+    let object = inputs.stock.get(&(bucket.id, key.clone()))?;
+    let restore = object.restore.as_deref()?;
+    let days = days(restore, renewal, now)?;
+    let target = Target { bucket: bucket.id, bucket_generation: bucket.generation, key };
+    Some((
+        object.shard,
+        RequestRestore {
+            target,
+            version: object.version,
+            days,
+            speed: restore.speed,
+            renews: true,
+            replaces: Some(restore.number),
+        },
+    ))
+}
+
+/// The days to ask for. None: there is no copy to renew, or it lasts as long already.
+fn days(restore: &Restore, renewal: Renewal, now: TimeMs) -> Option<u32> {
+    // Archives add the rest of the last day.
+    let days = ((renewal.until_s - renewal.at_s) / DAY_S).checked_sub(1)?;
+    let renewable = now.plus_ms(LEFT_MS_MIN)..now.plus_ms(days * DAY_S * 1000);
+    let is_renewable = !restore.is_underway && renewable.contains(&restore.readable_until?);
+    u32::try_from(days).ok().filter(|_| is_renewable)
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::object::archived::RestoreSpeed;
+
+    use super::*;
+
+    #[test]
+    fn only_a_copy_that_lasts_is_renewed_and_none_is_shortened() {
+        let (now, week) = (TimeMs(DAY_S * 1000), Renewal { at_s: DAY_S, until_s: 8 * DAY_S });
+        let asked = |left_s: Option<u64>, is_underway| {
+            let readable_until = left_s.map(|left_s| now.plus_ms(left_s * 1000));
+            let restore = Restore {
+                number: 1,
+                requested: TimeMs(0),
+                days: 1,
+                speed: RestoreSpeed::Bulk,
+                is_underway,
+                readable_until,
+            };
+            days(&restore, week, now)
+        };
+        assert_eq!(asked(Some(DAY_S), false), Some(6));
+        for (left_s, is_underway) in
+            [(Some(60), false), (Some(7 * DAY_S), false), (Some(DAY_S), true), (None, true)]
+        {
+            assert_eq!(asked(left_s, is_underway), None, "{left_s:?}");
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! The HTTP port: metrics, health, and pages for people. Nothing here changes anything; S3 and
+//! administration have their own ports.
+
+pub mod page_guard;
+
+use std::sync::{Arc, OnceLock};
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{Html, IntoResponse, Response};
+use axum::routing::get;
+use axum::serve::ListenerExt;
+use parking_lot::RwLock;
+use prometheus_client::registry::Registry;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::raft::directory::Directory;
+use vaultaire_cluster::raft::group::Groups;
+use vaultaire_learner::page::savings::{self, SavingsPage};
+use vaultaire_router::service::Readiness;
+
+use crate::learning::planner::Planner;
+use crate::observe::http::page_guard::PageGuard;
+use crate::observe::metrics::{self, Metrics};
+use crate::observe::readiness::{NodeReadiness, check_leaders};
+
+const METRICS_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+const INDEX: &str = include_str!("http/index.html");
+
+#[derive(Clone, Debug)]
+pub struct HttpState {
+    pub registry: Arc<RwLock<Registry>>,
+    pub metrics: Arc<Metrics>,
+    /// Empty while the node starts.
+    pub groups: Arc<OnceLock<Arc<Groups>>>,
+    pub ready: Arc<NodeReadiness>,
+    /// Empty while the node starts.
+    pub planner: Arc<OnceLock<Arc<Planner>>>,
+    /// Of pages that name buckets. `None` if this process has no buckets.
+    pub guard: Option<PageGuard>,
+}
+
+impl HttpState {
+    /// The groups of the node that starts will appear in `directory`.
+    pub fn new(directory: &Arc<Directory>, guard: Option<PageGuard>) -> Self {
+        let mut registry = Registry::default();
+        let metrics = Arc::new(Metrics::register(&mut registry));
+        let registry = Arc::new(RwLock::new(registry));
+        let ready = Arc::new(NodeReadiness::new(Arc::clone(directory)));
+        let (groups, planner) = (Arc::default(), Arc::default());
+        Self { registry, metrics, groups, ready, planner, guard }
+    }
+}
+
+pub async fn serve(listener: TcpListener, state: HttpState, stop: CancellationToken) {
+    let routes = Router::new()
+        .route("/", get(|| async { Html(INDEX) }))
+        .route("/savings", get(savings))
+        .route("/livez", get(|| async { "ok\n" }))
+        .route("/readyz", get(readyz))
+        .route("/readyz/write", get(readyz_write))
+        .route("/metrics", get(metrics_text))
+        .with_state(state);
+    // Without this a small answer waits for the client's delayed acknowledgement.
+    let listener = listener.tap_io(|stream| {
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(%error, "TCP_NODELAY was refused");
+        }
+    });
+    let served = axum::serve(listener, routes).with_graceful_shutdown(stop.cancelled_owned());
+    if let Err(error) = served.await {
+        tracing::error!(%error, "the HTTP port stopped");
+    }
+}
+
+/// The page on what tiers have saved, which names buckets and keys. Browsers ask for the token as a
+/// password, and any user name will do.
+async fn savings(State(state): State<HttpState>, headers: HeaderMap) -> Response {
+    if !state.guard.as_ref().is_none_or(|guard| guard.admits(&headers)) {
+        let ask = [(header::WWW_AUTHENTICATE, "Basic realm=\"the token in admin.token\"")];
+        return (StatusCode::UNAUTHORIZED, ask, "the password is the token in admin.token\n")
+            .into_response();
+    }
+    let page = match state.planner.get() {
+        Some(planner) => savings_page(planner).await.map_err(|error| error.to_string()),
+        None => Err("the node starts".to_owned()),
+    };
+    // A page that reloads by itself must not come to a halt at an error that passes.
+    let again = [(header::REFRESH, savings::RELOAD_S.to_string())];
+    page.map_or_else(
+        |why| (again, health_response(Err(why))).into_response(),
+        |html| Html(html).into_response(),
+    )
+}
+
+async fn savings_page(planner: &Planner) -> Result<String, Error> {
+    let savings = planner.savings().await?;
+    let underway = planner.underway().await?;
+    let now = planner.objects.proposer.clock().now();
+    Ok(savings::html(&SavingsPage {
+        savings: savings.as_ref(),
+        moving_objects: underway.objects,
+        moving_bytes: underway.size_bytes,
+        paused: planner.is_paused().await?,
+        running: planner.notes.clock.running_demonstration(now),
+    }))
+}
+
+/// A node that can store nothing new stays ready for reads, since the others may be no better off.
+async fn readyz(State(state): State<HttpState>) -> Response {
+    match (state.ready.ready(), state.ready.check_writable()) {
+        (Ok(()), Err(why)) => format!("ok, but only for reads: {why}\n").into_response(),
+        (ready, _) => health_response(ready),
+    }
+}
+
+/// Whether writes can be committed: every group has a leader, and new objects have a place.
+async fn readyz_write(State(state): State<HttpState>) -> Response {
+    let groups = state.groups.get().map(|groups| groups.metrics()).unwrap_or_default();
+    let ready = state.ready.ready().and(check_leaders(&groups));
+    health_response(ready.and(state.ready.check_writable()))
+}
+
+fn health_response(ready: Result<(), String>) -> Response {
+    match ready {
+        Ok(()) => "ok\n".into_response(),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
+    }
+}
+
+async fn metrics_text(State(state): State<HttpState>) -> Response {
+    if let Some(groups) = state.groups.get() {
+        state.metrics.observe(&groups.metrics(), &groups.journal(), state.ready.ready().is_ok());
+    }
+    state.metrics.observe_backends(&state.ready.backends());
+    state.metrics.observe_certificate(state.ready.certificate_expires());
+    state.metrics.observe_data_space(state.ready.data_space());
+    state.metrics.observe_time(state.ready.holds_time());
+    let text = metrics::text(&state.registry);
+    ([(header::CONTENT_TYPE, METRICS_TYPE)], text).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_cluster::runtime::clock::NodeClock;
+
+    use super::*;
+    use crate::observe::readiness::Watched;
+
+    #[test]
+    fn a_node_is_not_ready_before_and_after_it_serves() {
+        let ready = NodeReadiness::new(Arc::default());
+        assert_eq!(ready.ready(), Err("starting".to_owned()));
+        ready.serve();
+        assert_eq!(ready.ready(), Ok(()));
+        ready.refuse("draining");
+        assert_eq!(health_response(ready.ready()).status(), StatusCode::SERVICE_UNAVAILABLE);
+    }
+
+    #[tokio::test]
+    async fn a_node_that_can_store_nothing_new_serves_reads_and_says_so() {
+        let state = HttpState::new(&Arc::default(), None);
+        let watched = Watched::of_test(NodeClock::system());
+        let targets = Arc::clone(&watched.targets);
+        state.ready.serve();
+        state.ready.watch(watched);
+        let read_page = async |page: Response| {
+            let status = page.status();
+            let body = axum::body::to_bytes(page.into_body(), 1000).await;
+            (status, String::from_utf8(body.expect("a body").to_vec()).expect("text"))
+        };
+        let ask = async || {
+            let (read, write) = (readyz(State(state.clone())), readyz_write(State(state.clone())));
+            (read_page(read.await).await, read_page(write.await).await)
+        };
+        let fine = (StatusCode::OK, "ok\n".to_owned());
+        assert_eq!(ask().await, (fine.clone(), fine));
+        targets.refuse(Some("add a disk".to_owned()));
+        let (read, write) = ask().await;
+        assert_eq!((read.0, write.0), (StatusCode::OK, StatusCode::SERVICE_UNAVAILABLE));
+        let is_said = read.1.contains("add a disk") && write.1.contains("add a disk");
+        assert!(is_said, "{read:?} {write:?}");
+    }
+}

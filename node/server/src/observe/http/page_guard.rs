@@ -1,0 +1,80 @@
+//! Who may see the pages that name buckets and keys.
+
+use std::net::IpAddr;
+
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, header};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use ring::digest;
+use vaultaire_cluster::data_dir::secrets::Secret;
+
+#[derive(Clone, Debug)]
+pub struct PageGuard {
+    /// The admin token.
+    pub token: Secret,
+    /// Whether other machines can reach the port.
+    pub is_open: bool,
+}
+
+impl PageGuard {
+    /// Whoever works on this machine needs no token. A website can point its own name at 127.0.0.1 and
+    /// read the page through the operator's browser, so the port has to be asked under a local name.
+    pub fn admits(&self, headers: &HeaderMap) -> bool {
+        (!self.is_open && is_for_this_machine(headers)) || is_token_valid(&self.token, headers)
+    }
+}
+
+fn is_for_this_machine(headers: &HeaderMap) -> bool {
+    let named = headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    let Some(authority) = named.and_then(|host| host.parse::<Authority>().ok()) else {
+        return false;
+    };
+    let name = authority.host().trim_matches(['[', ']']);
+    let is_loopback = name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    is_loopback || name.eq_ignore_ascii_case("localhost")
+}
+
+/// Compares digests, so that the time taken reveals nothing about the token.
+fn is_token_valid(token: &Secret, headers: &HeaderMap) -> bool {
+    let hash = |text: &str| digest::digest(&digest::SHA256, text.as_bytes());
+    sent_password(headers)
+        .is_some_and(|password| hash(&password).as_ref() == hash(token.expose()).as_ref())
+}
+
+fn sent_password(headers: &HeaderMap) -> Option<String> {
+    let sent = headers.get(header::AUTHORIZATION)?.to_str().ok()?.strip_prefix("Basic ")?;
+    let pair = String::from_utf8(BASE64.decode(sent).ok()?).ok()?;
+    Some(pair.split_once(':')?.1.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::HeaderValue;
+
+    use super::*;
+
+    fn asked(host: &'static str) -> HeaderMap {
+        HeaderMap::from_iter([(header::HOST, HeaderValue::from_static(host))])
+    }
+
+    #[test]
+    fn only_local_names_of_a_local_port_need_no_token() {
+        let mut guard = PageGuard { token: Secret::new("t0ken".to_owned()), is_open: false };
+        for host in ["127.0.0.1:9002", "localhost", "LocalHost:9002", "[::1]:9002"] {
+            assert!(guard.admits(&asked(host)), "{host}");
+        }
+        for host in
+            ["example.com:9002", "127.0.0.1.example.com", "localhost.example.com", "192.0.2.1", ""]
+        {
+            assert!(!guard.admits(&asked(host)), "{host}");
+            let mut signed = asked(host);
+            let password = format!("Basic {}", BASE64.encode("anybody:t0ken"));
+            signed.insert(header::AUTHORIZATION, password.parse().expect("a header"));
+            assert!(guard.admits(&signed), "{host}");
+        }
+        assert!(!guard.admits(&HeaderMap::new()));
+        guard.is_open = true;
+        assert!(!guard.admits(&asked("localhost")));
+    }
+}

@@ -1,0 +1,407 @@
+//! The node's own metrics. The router has those of requests; both are in one registry, which
+//! `http.rs` serves. Object keys and users are never labels.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
+
+use parking_lot::RwLock;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::info::Info;
+use prometheus_client::registry::Registry;
+use vaultaire_cluster::journal::Stats;
+use vaultaire_cluster::raft::replica::{GroupMetrics, Role};
+use vaultaire_proto::{GroupId, TimeMs};
+use vaultaire_router::targets::Condition;
+use vaultaire_storage::space::Space;
+
+/// The prefix of every name. The router adds it by itself.
+const PREFIX: &str = "vaultaire";
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct GroupLabel {
+    group: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct BackendLabel {
+    backend: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct WebhookLabel {
+    webhook: String,
+}
+
+type Number = Gauge<u64, AtomicU64>;
+type GroupNumbers = Family<GroupLabel, Number>;
+type GroupCounts = Family<GroupLabel, Counter>;
+type BackendNumbers = Family<BackendLabel, Number>;
+type WebhookNumbers = Family<WebhookLabel, Number>;
+
+/// Declares the metrics in the order in which they are shown: field, type, name and help text.
+macro_rules! metrics {
+    ($($field:ident: $kind:ty = $name:literal, $help:literal;)*) => {
+        #[derive(Debug, Default)]
+        pub struct Metrics {
+            $($field: $kind,)*
+        }
+
+        impl Metrics {
+            #[cfg(test)]
+            const NAMES: &[&str] = &[$($name),*];
+
+            pub fn register(registry: &mut Registry) -> Self {
+                let metrics = Self::default();
+                let registry = registry.sub_registry_with_prefix(PREFIX);
+                let version = ("version".to_owned(), env!("CARGO_PKG_VERSION").to_owned());
+                registry.register("build", "The release that runs", Info::new(vec![version]));
+                $(registry.register($name, $help, metrics.$field.clone());)*
+                metrics
+            }
+        }
+    };
+}
+
+metrics! {
+    collected_blobs: Counter = "garbage_collected_blobs",
+        "Blobs deleted because nothing refers to them any more";
+    swept_orphans: Counter = "swept_orphans",
+        "Blobs deleted by sweeps: written, and never referenced";
+    expired_versions: Counter = "lifecycle_expired",
+        "Versions and unfinished uploads that lifecycle rules let expire";
+    transitions_by_rule: Counter = "lifecycle_transitions",
+        "Versions that lifecycle rules sent to another tier";
+    sent_events: Counter = "events_sent",
+        "Changes of objects that this node has reported to webhooks";
+    failed_reports: Counter = "events_failed",
+        "Messages that a webhook did not take, and that are sent again";
+    refused_events: Counter = "events_refused",
+        "Changes that a webhook did not take while it took others, and that were left out";
+    waiting_events: WebhookNumbers = "events_waiting",
+        "Changes that wait to be reported, in shards that this node leads";
+    full_quotas: Number = "quotas_nearly_used",
+        "Quotas of which 80 percent or more are used, where this node leads the control group";
+    differing_groups: Number = "differing_groups",
+        "Groups whose replicas had different rows when this node compared them last";
+    repaired_copies: Counter = "repaired_copies",
+        "Copies made in the place of others, on backends that are drained or lost";
+    repaired_bytes: Counter = "repaired_bytes", "Bytes of these copies";
+    replaced_copies: Counter = "replaced_copies",
+        "Damaged or missing copies that were replaced from a good one";
+    scrubbed_copies: Counter = "scrubbed_copies",
+        "Copies that this node has looked at by itself, to find damage early";
+    scrubbed_bytes: Counter = "scrubbed_bytes", "Bytes of these copies";
+    scrub_percent: BackendNumbers = "scrub_progress_percent",
+        "How much of the backend the current pass has looked at, where this node does it";
+    scrub_ended: BackendNumbers = "last_scrub_timestamp_seconds",
+        "When the last pass over the backend ended, in seconds since 1970, where this node did it";
+    tiered_copies: Counter = "tiered_copies",
+        "Copies made in other tiers, for objects that were sent there";
+    tiered_bytes: Counter = "tiered_bytes", "Bytes of these copies";
+    tier_transitions: GroupNumbers = "tier_transitions",
+        "Objects on their way to another tier, where this node leads the group";
+    logged_accesses: Counter = "logged_accesses",
+        "Requests in the access log, as this node has stored it";
+    unlogged_accesses: Counter = "unlogged_accesses",
+        "Requests that are not in the access log, since there was no room or it could not be stored";
+    ready: Number = "ready", "1 when the node has caught up";
+    certificate_expires: Number = "certificate_expires_timestamp_seconds",
+        "When the certificate of the S3 port expires, in seconds since 1970; 0 without files of an operator's";
+    time_held: Number = "time_held",
+        "1 while this machine's clock is far ahead of the last change and nobody has confirmed it";
+    data_free: Number = "data_dir_free_bytes",
+        "The room on the file system of the log and the metadata; a node stops when there is none";
+    data_total: Number = "data_dir_total_bytes", "The size of that file system";
+    backend_open: BackendNumbers = "backend_open",
+        "1 where this node has the backend open, 0 where it cannot be reached";
+    backend_well: BackendNumbers = "backend_well",
+        "1 where the backend answers this node and has room, 0 where something is wrong with it";
+    backend_free: BackendNumbers = "backend_free_bytes",
+        "The room that is left for objects, where it is limited";
+    short_blobs: Number = "blobs_short_of_copies",
+        "Blobs with fewer copies than their buckets want and no place for more, in shards that this node leads";
+    unreadable_blobs: Number = "unreadable_blobs",
+        "Blobs whose last copy was on a lost backend, in shards that this node leads";
+    gc_held: BackendNumbers = "gc_held",
+        "1 where the safety brake of this node holds deletions on the backend";
+    gc_paused: Number = "gc_paused",
+        "1 where all deletions of the cluster are paused, when this node last wanted to delete";
+    backup_taken: BackendNumbers = "last_backup_timestamp_seconds",
+        "When the newest backup on the backend was taken, in seconds since 1970, where this node leads the control group";
+    backup_every: Number = "backup_every_seconds",
+        "How often the cluster stores a backup, where this node leads the control group; 0 elsewhere, and without backups";
+    leader: GroupNumbers = "raft_leader", "1 where this node leads the group";
+    term: GroupNumbers = "raft_term", "Current term";
+    committed: GroupNumbers = "raft_committed_index", "Last committed log index";
+    applied: GroupNumbers = "raft_applied_index", "Last applied log index";
+    queued: GroupNumbers = "raft_queued_commands", "Commands that wait to be proposed";
+    proposed_commands: GroupCounts = "raft_proposed_commands", "Commands proposed";
+    proposed_entries: GroupCounts = "raft_proposed_entries", "Log entries proposed";
+    commands: GroupNumbers = "raft_commands", "The former name of raft_proposed_commands_total";
+    entries: GroupNumbers = "raft_entries", "The former name of raft_proposed_entries_total";
+    journal_synced: Counter = "journal_finished_syncs", "Syncs of the journal";
+    journal_written: Counter = "journal_written_records", "Records written to the journal";
+    journal_syncs: Number = "journal_syncs", "The former name of journal_finished_syncs_total";
+    journal_records: Number = "journal_records",
+        "The former name of journal_written_records_total";
+    journal_bytes: Number = "journal_live_bytes", "Bytes of the journal still needed";
+    journal_slowest: Gauge<f64, AtomicU64> = "journal_slowest_sync_seconds",
+        "The slowest sync since the start";
+}
+
+impl Metrics {
+    pub fn garbage_collected(&self, blobs: usize) {
+        self.collected_blobs.inc_by(u64::try_from(blobs).unwrap_or(u64::MAX));
+    }
+
+    /// A sweep deleted blobs that nothing had ever referenced.
+    pub fn orphans_swept(&self, blobs: usize) {
+        self.swept_orphans.inc_by(u64::try_from(blobs).unwrap_or(u64::MAX));
+    }
+
+    /// A lifecycle rule let a version or an upload go.
+    pub fn expired(&self) {
+        self.expired_versions.inc();
+    }
+
+    /// A lifecycle rule sent a version to another tier.
+    pub fn sent_by_rule(&self) {
+        self.transitions_by_rule.inc();
+    }
+
+    /// A webhook took so many reports.
+    pub fn events_sent(&self, count: usize) {
+        self.sent_events.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
+    }
+
+    /// A webhook took nothing.
+    pub fn events_failed(&self) {
+        self.failed_reports.inc();
+    }
+
+    /// A webhook took others, and not these.
+    pub fn events_refused(&self, count: usize) {
+        self.refused_events.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
+    }
+
+    /// How many reports wait for a webhook.
+    pub fn events_waiting(&self, webhook: &str, count: u64) {
+        let label = WebhookLabel { webhook: webhook.to_owned() };
+        self.waiting_events.get_or_create(&label).set(count);
+    }
+
+    /// How many quotas are nearly used up.
+    pub fn quotas_nearly_used(&self, count: usize) {
+        self.full_quotas.set(u64::try_from(count).unwrap_or(u64::MAX));
+    }
+
+    /// A copy took the place of another one.
+    pub fn copy_moved(&self, bytes: u64) {
+        self.repaired_copies.inc();
+        self.repaired_bytes.inc_by(bytes);
+    }
+
+    /// A good copy took the place of a damaged one.
+    pub fn copy_replaced(&self) {
+        self.replaced_copies.inc();
+    }
+
+    /// This node has looked at copies to find damage early.
+    pub fn copies_scrubbed(&self, copies: u64, bytes: u64) {
+        self.scrubbed_copies.inc_by(copies);
+        self.scrubbed_bytes.inc_by(bytes);
+    }
+
+    /// How far the pass over a backend is, and when it ended.
+    pub fn scrub_progress(&self, name: &str, percent: u64, ended_ms: Option<u64>) {
+        let label = BackendLabel { backend: name.to_owned() };
+        self.scrub_percent.get_or_create(&label).set(percent);
+        if let Some(ended_ms) = ended_ms {
+            self.scrub_ended.get_or_create(&label).set(ended_ms / 1000);
+        }
+    }
+
+    /// Copies of an object that was sent to another tier have arrived.
+    pub fn copies_sent(&self, copies: usize, bytes: u64) {
+        self.tiered_copies.inc_by(u64::try_from(copies).unwrap_or(u64::MAX));
+        self.tiered_bytes.inc_by(bytes);
+    }
+
+    pub fn accesses_stored(&self, count: usize) {
+        self.logged_accesses.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
+    }
+
+    /// Requests that will be missing from the access log.
+    pub fn accesses_dropped(&self, count: usize) {
+        self.unlogged_accesses.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
+    }
+
+    /// How many objects of a shard are moving to another tier.
+    pub fn transitions_left(&self, shard: GroupId, objects: u64) {
+        self.tier_transitions.get_or_create(&GroupLabel { group: shard.0 }).set(objects);
+    }
+
+    pub fn backend_opened(&self, name: &str) {
+        self.backend_open.get_or_create(&BackendLabel { backend: name.to_owned() }).set(1);
+    }
+
+    /// How many groups had replicas with different rows in the last comparison.
+    pub fn groups_that_differ(&self, count: usize) {
+        self.differing_groups.set(u64::try_from(count).unwrap_or(u64::MAX));
+    }
+
+    /// A backend is configured, and cannot be reached.
+    pub fn backend_absent(&self, name: &str) {
+        self.backend_open.get_or_create(&BackendLabel { backend: name.to_owned() }).set(0);
+    }
+
+    /// Whether the safety brake holds deletions on a backend.
+    pub fn deletions_held(&self, name: &str, held: bool) {
+        let label = BackendLabel { backend: name.to_owned() };
+        self.gc_held.get_or_create(&label).set(u64::from(held));
+    }
+
+    /// Whether an operator has stopped all deletions.
+    pub fn deletions_paused(&self, paused: bool) {
+        self.gc_paused.set(u64::from(paused));
+    }
+
+    /// This node looks after backups on these backends. Until one is found there, its time is 0.
+    pub fn backups_due<'name>(&self, names: impl Iterator<Item = &'name str>, every: Duration) {
+        self.backup_every.set(every.as_secs());
+        for name in names {
+            drop(self.backup_taken.get_or_create(&BackendLabel { backend: name.to_owned() }));
+        }
+    }
+
+    /// The cluster has stored a backup by itself, or found its newest one. 0: there is none.
+    pub fn backup_stored(&self, name: &str, taken_at: TimeMs) {
+        let label = BackendLabel { backend: name.to_owned() };
+        self.backup_taken.get_or_create(&label).set(taken_at.0 / 1000);
+    }
+
+    /// Another node looks after backups.
+    pub fn backups_left(&self) {
+        self.backup_every.set(0);
+        self.backup_taken.clear();
+    }
+
+    /// What the repair of copies could not mend.
+    pub fn copies_missing(&self, short: u64, unreadable: u64) {
+        self.short_blobs.set(short);
+        self.unreadable_blobs.set(unreadable);
+    }
+
+    /// The same as sentences, with what to do.
+    pub fn missing_copies(&self) -> Vec<String> {
+        let short = Some(self.short_blobs.get()).filter(|blobs| *blobs > 0).map(|blobs| {
+            format!("{blobs} blob(s) have fewer copies than their buckets want, and no backend can take more: add a node with a disk of their pool, or start the one that is down")
+        });
+        let unreadable = Some(self.unreadable_blobs.get()).filter(|blobs| *blobs > 0).map(|blobs| {
+            format!("{blobs} blob(s) had their last copy on a lost backend: `vaultaire backend losses` lists them")
+        });
+        short.into_iter().chain(unreadable).collect()
+    }
+
+    pub fn observe_certificate(&self, expires: Option<SystemTime>) {
+        let since_epoch = expires.and_then(|at| at.duration_since(SystemTime::UNIX_EPOCH).ok());
+        self.certificate_expires.set(since_epoch.unwrap_or_default().as_secs());
+    }
+
+    pub fn observe_time(&self, is_held: bool) {
+        self.time_held.set(u64::from(is_held));
+    }
+
+    /// Copies the room of the data directory into the gauges, whenever metrics are read.
+    pub fn observe_data_space(&self, space: Option<Space>) {
+        let space = space.unwrap_or_default();
+        self.data_free.set(space.free_bytes);
+        self.data_total.set(space.total_bytes);
+    }
+
+    /// Copies the state of the backends into the gauges, whenever metrics are read.
+    pub fn observe_backends(&self, backends: &[(String, Condition)]) {
+        self.backend_well.clear();
+        self.backend_free.clear();
+        for (name, Condition { problem, space }) in backends {
+            let label = BackendLabel { backend: name.clone() };
+            self.backend_well.get_or_create(&label).set(u64::from(problem.is_none()));
+            if let Some(space) = space {
+                self.backend_free.get_or_create(&label).set(space.free_bytes);
+            }
+        }
+    }
+
+    /// Copies the state of the groups and the journal into the gauges, whenever metrics are read.
+    pub fn observe(&self, groups: &[GroupMetrics], journal: &Stats, ready: bool) {
+        self.ready.set(u64::from(ready));
+        copy_count(&self.journal_synced, journal.syncs);
+        copy_count(&self.journal_written, journal.records);
+        self.journal_syncs.set(journal.syncs);
+        self.journal_records.set(journal.records);
+        self.journal_bytes.set(journal.live_bytes);
+        self.journal_slowest.set(journal.slowest_sync.as_secs_f64());
+        for group in groups {
+            let label = GroupLabel { group: group.group.0 };
+            let leads = matches!(group.role, Role::Leader);
+            self.leader.get_or_create(&label).set(u64::from(leads));
+            self.term.get_or_create(&label).set(group.term);
+            self.committed.get_or_create(&label).set(group.committed);
+            self.applied.get_or_create(&label).set(group.applied);
+            let queued = u64::try_from(group.queued).unwrap_or(u64::MAX);
+            self.queued.get_or_create(&label).set(queued);
+            copy_count(&self.proposed_commands.get_or_create(&label), group.commands_total);
+            copy_count(&self.proposed_entries.get_or_create(&label), group.entries_total);
+            self.commands.get_or_create(&label).set(group.commands_total);
+            self.entries.get_or_create(&label).set(group.entries_total);
+        }
+    }
+}
+
+/// Shows a count that is kept elsewhere and only rises.
+fn copy_count(counter: &Counter, total: u64) {
+    counter.inner().store(total, Ordering::Relaxed);
+}
+
+/// The registry as text, in the format that Prometheus reads.
+pub fn text(registry: &RwLock<Registry>) -> String {
+    let mut text = String::new();
+    match encode(&mut text, &registry.read()) {
+        Ok(()) => text,
+        Err(error) => {
+            tracing::error!(%error, "metrics could not be written");
+            String::new()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Metrics;
+
+    /// Prometheus takes an unknown name for a metric without values: an alert never fires, and a
+    /// panel stays empty.
+    #[test]
+    fn alerts_and_dashboard_ask_for_metrics_that_exist() {
+        let alerts = include_str!("../../../../deploy/alerts.yml");
+        let dashboard = include_str!("../../../../deploy/dashboard.json");
+        let is_of_name = |character: char| character.is_ascii_alphanumeric() || character == '_';
+        for (file, mark) in [(alerts, "expr: "), (dashboard, "\"expr\": ")] {
+            let expressions = file.lines().filter_map(|line| line.trim().strip_prefix(mark));
+            let words = expressions.flat_map(|text| text.split(|character| !is_of_name(character)));
+            let asked: Vec<&str> =
+                words.filter_map(|word| word.strip_prefix("vaultaire_")).collect();
+            assert!(asked.len() > 10, "{asked:?}");
+            for name in asked {
+                let own = name.strip_suffix("_total").unwrap_or(name);
+                // These are the router's.
+                let exists = Metrics::NAMES.contains(&own) || own.starts_with("s3_request");
+                assert!(exists, "vaultaire_{name}");
+            }
+        }
+    }
+}

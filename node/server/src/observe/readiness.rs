@@ -1,0 +1,311 @@
+//! Whether this node serves, and what is wrong with it. Load balancers, `vaultaire info` and metrics
+//! tell it.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
+
+use bytesize::ByteSize;
+use parking_lot::RwLock;
+use rustix::fs::statvfs;
+use tokio::time::timeout;
+use vaultaire_cluster::blobs::client::name_with_node;
+use vaultaire_cluster::blobs::reserve;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::peer::about::SelfDiagnosis;
+use vaultaire_cluster::raft::directory::Directory;
+use vaultaire_cluster::raft::disk_watchdog::DiskStall;
+use vaultaire_cluster::raft::replica::{GroupMetrics, Role};
+use vaultaire_cluster::runtime::clock::NodeClock;
+use vaultaire_cluster::runtime::clock::difference::Difference;
+use vaultaire_proto::{Catalog, Clock, Consistency, NodeId};
+use vaultaire_router::limits;
+use vaultaire_router::service::Readiness;
+use vaultaire_router::targets::{BackendSelector, Condition};
+use vaultaire_storage::backend::Backend;
+use vaultaire_storage::registry::Registry;
+use vaultaire_storage::space::Space;
+
+use crate::config::certificate::RenewedCertificate;
+use crate::observe::metrics::Metrics;
+use crate::start::missing_backends::MissingBackends;
+
+/// The greatest difference between this node's clock and that of a client that signs requests.
+const SIGNED_WITHIN_MS: u64 = limits::CLOCK_SKEW_SECONDS_MAX as u64 * 1000;
+
+/// How often the node makes sure that it reaches the cluster.
+pub const CONTACT_PAUSE: Duration = Duration::from_secs(2);
+
+/// A node that finds no leader for so long is cut off. An election takes less.
+const CONTACT_MAX: Duration = Duration::from_secs(4);
+
+/// What readiness depends on once the node runs.
+#[derive(Debug)]
+pub struct Watched {
+    pub node: NodeId,
+    /// A node whose journal waits for its disk answers nothing.
+    pub stall: Arc<DiskStall>,
+    /// A node whose clock is wrong refuses signed requests.
+    pub clock: Arc<NodeClock>,
+    pub targets: Arc<BackendSelector>,
+    pub registry: Arc<Registry>,
+    pub absent: Arc<MissingBackends>,
+    pub data_dir: PathBuf,
+    pub metrics: Arc<Metrics>,
+    /// `None` unless an operator named the files.
+    pub certificate: Option<Arc<RenewedCertificate>>,
+}
+
+impl Watched {
+    /// Another node's disk has its node in its name already.
+    fn full_name(&self, backend: &dyn Backend) -> String {
+        match backend.kind().is_of_node() && !backend.is_relayed() {
+            true => name_with_node(backend.name(), self.node),
+            false => backend.name().to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+impl Watched {
+    /// Those of a node without backends.
+    pub fn of_test(clock: Arc<NodeClock>) -> Self {
+        let data_dir = std::env::temp_dir();
+        Self {
+            node: NodeId(1),
+            stall: Arc::default(),
+            clock,
+            targets: Arc::default(),
+            registry: Arc::default(),
+            absent: Arc::new(MissingBackends::new(&data_dir, NodeId(1))),
+            data_dir,
+            metrics: Arc::default(),
+            certificate: None,
+        }
+    }
+}
+
+/// Whether the node takes requests, and if not why.
+#[derive(Debug)]
+pub struct NodeReadiness {
+    /// `None` while the node starts.
+    serving: RwLock<Option<Result<(), String>>>,
+    directory: Arc<Directory>,
+    watched: OnceLock<Watched>,
+    is_cut_off: AtomicBool,
+    /// How far this machine's clock is from those of most voters, if it refuses signed requests for that.
+    wrong_clock: RwLock<Option<Difference>>,
+}
+
+impl NodeReadiness {
+    pub fn new(directory: Arc<Directory>) -> Self {
+        let (serving, watched) = (RwLock::default(), OnceLock::new());
+        Self {
+            serving,
+            directory,
+            watched,
+            is_cut_off: AtomicBool::new(false),
+            wrong_clock: RwLock::default(),
+        }
+    }
+
+    pub fn serve(&self) {
+        *self.serving.write() = Some(Ok(()));
+    }
+
+    /// Makes load balancers choose other nodes.
+    pub fn refuse(&self, why: &str) {
+        *self.serving.write() = Some(Err(why.to_owned()));
+    }
+
+    pub fn watch(&self, watched: Watched) {
+        // Each start calls this once.
+        let _ = self.watched.set(watched);
+    }
+
+    /// Finds out whether requests can be answered: each needs a leader that a majority confirms.
+    pub async fn keep_contact(&self, catalog: &dyn Catalog) {
+        let asked = queries::cluster_status(catalog, Consistency::Linearizable);
+        let is_cut_off = !matches!(timeout(CONTACT_MAX, asked).await, Ok(Ok(_)));
+        if is_cut_off != self.is_cut_off.swap(is_cut_off, Ordering::Relaxed) {
+            match is_cut_off {
+                true => tracing::error!("{CUT_OFF}"),
+                false => tracing::info!("the cluster is reached again"),
+            }
+        }
+    }
+
+    /// Finds out whether this machine's clock is wrong. The voters are only asked for theirs while there is a
+    /// doubt: it has jumped, or the time that they go by is another.
+    pub async fn check_clock(&self, offset: impl Future<Output = Option<Difference>>) {
+        let Some(Watched { clock, .. }) = self.watched.get() else { return };
+        let is_refusing = |difference: &Difference| difference.ms() > SIGNED_WITHIN_MS;
+        let jump = Difference::between(clock.wall(), clock.own());
+        let offset = match clock.own_offset().into_iter().chain([jump]).any(|off| is_refusing(&off))
+        {
+            true => offset.await,
+            false => None,
+        };
+        *self.wrong_clock.write() = offset.filter(is_refusing);
+    }
+
+    /// Whether some backend takes new objects.
+    pub fn check_writable(&self) -> Result<(), String> {
+        let Some(Watched { targets, registry, .. }) = self.watched.get() else { return Ok(()) };
+        match targets.refusal() {
+            Some(refusal) => Err(refusal),
+            None => targets.check_room(registry).map_err(|short| short.to_string()),
+        }
+    }
+
+    /// When the certificate of the S3 port expires, if an operator named its files.
+    pub fn certificate_expires(&self) -> Option<SystemTime> {
+        let certificate = self.watched.get()?.certificate.as_ref()?;
+        Some(certificate.expires())
+    }
+
+    /// The room on the file system of the log and the metadata.
+    pub fn data_space(&self) -> Option<Space> {
+        statvfs(&self.watched.get()?.data_dir).map(Space::from).ok()
+    }
+
+    /// Whether the cluster goes by the time of the last change, since this machine's clock is far ahead.
+    pub fn holds_time(&self) -> bool {
+        self.watched.get().is_some_and(|watched| watched.clock.held().is_some())
+    }
+
+    /// The backends that this node has or reaches, by the names that they have on every node.
+    pub fn backends(&self) -> Vec<(String, Condition)> {
+        let Some(watched) = self.watched.get() else { return Vec::new() };
+        let open = watched.registry.all().into_iter();
+        open.map(|one| (watched.full_name(&*one), watched.targets.condition(one.id()))).collect()
+    }
+}
+
+const CUT_OFF: &str = "this node reaches no leader that a majority confirms, and can answer no request: more than half of the voters \
+                       have to run, and this node has to reach their peer ports";
+
+impl Readiness for NodeReadiness {
+    fn ready(&self) -> Result<(), String> {
+        if let Some(Watched { stall, .. }) = self.watched.get() {
+            if stall.is_stalled() {
+                return Err("the disk of this node's log does not answer".to_owned());
+            }
+            if let Some(difference) = *self.wrong_clock.read() {
+                return Err(format!(
+                    "this machine's clock is {difference}, so that signed requests are refused here: set it, and let NTP keep it"
+                ));
+            }
+        }
+        let serving = self.serving.read().clone();
+        serving.unwrap_or_else(|| Err(start_progress(&self.directory)))?;
+        match self.is_cut_off.load(Ordering::Relaxed) {
+            true => Err(CUT_OFF.to_owned()),
+            false => Ok(()),
+        }
+    }
+}
+
+impl SelfDiagnosis for NodeReadiness {
+    fn problems(&self) -> Vec<String> {
+        let mut problems: Vec<String> =
+            self.ready().and(self.check_writable()).err().into_iter().collect();
+        let Some(watched) = self.watched.get() else { return problems };
+        let Watched { targets, registry, absent, data_dir, metrics, certificate, .. } = watched;
+        problems.extend(watched.clock.held().map(|held| held.to_string()));
+        problems.extend(certificate.as_ref().and_then(|certificate| certificate.problem()));
+        if let Some(space) = self.data_space()
+            && reserve::is_used_up(space)
+        {
+            problems.push(format!(
+                "only {} are free for its log and metadata, and it stops when they find no room: free some in the file system of {}",
+                ByteSize::b(space.free_bytes), data_dir.display()
+            ));
+        }
+        for backend in registry.all().into_iter().filter(|one| !one.is_relayed()) {
+            let problem = targets.condition(backend.id()).problem;
+            let name = watched.full_name(&*backend);
+            problems.extend(problem.map(|problem| format!("backend {name}: {problem}")));
+        }
+        problems
+            .extend(absent.all().into_iter().map(|(name, why)| format!("backend {name}: {why}")));
+        problems.extend(metrics.missing_copies());
+        problems
+    }
+}
+
+/// How far the start is. One that waits for a leader may be waiting for other nodes.
+fn start_progress(directory: &Directory) -> String {
+    let groups: Vec<GroupMetrics> =
+        directory.all().iter().map(|replica| replica.metrics()).collect();
+    check_leaders(&groups).map_or_else(|why| format!("starting: {why}"), |()| "starting".to_owned())
+}
+
+pub fn check_leaders(groups: &[GroupMetrics]) -> Result<(), String> {
+    for group in groups {
+        // A stopped group still reports the leader that it had.
+        if group.role == Role::Stopped {
+            return Err(format!("group {} has stopped", group.group));
+        }
+        if group.leader.is_none() {
+            return Err(format!(
+                "group {} has no leader: more than half of its voters have to run and reach each other",
+                group.group
+            ));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::{GroupId, NodeId};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_whose_clock_is_wrong_is_not_ready() {
+        let clock = NodeClock::system();
+        let nodes = [1, 2, 3].map(NodeId);
+        clock.set_voters(GroupId(1), nodes.into());
+        let ready = NodeReadiness::new(Arc::default());
+        ready.watch(Watched::of_test(Arc::clone(&clock)));
+        ready.serve();
+        const HOUR_MS: u64 = 60 * 60 * 1000;
+        // How far the time of the others is ahead, and how far their wall clocks are.
+        for (ahead_ms, walls_ms, serves) in
+            [(HOUR_MS, HOUR_MS, false), (HOUR_MS, 0, true), (HOUR_MS / 6, HOUR_MS / 6, true)]
+        {
+            for other in &nodes[1..] {
+                clock.record_clock(*other, clock.own().plus_ms(ahead_ms));
+            }
+            ready.check_clock(async { Some(Difference::Behind { ms: walls_ms }) }).await;
+            assert_eq!(ready.ready().is_ok(), serves, "{:?}", ready.ready());
+        }
+    }
+
+    #[test]
+    fn writes_need_every_group_alive_and_led() {
+        let group = |role, leader: Option<u64>| GroupMetrics {
+            group: GroupId(2),
+            role,
+            term: 1,
+            leader: leader.map(NodeId),
+            last_log: 1,
+            committed: 1,
+            applied: 1,
+            snapshot: 0,
+            purged: 0,
+            commands_total: 0,
+            entries_total: 0,
+            queued: 0,
+        };
+        let led = group(Role::Leader, Some(1));
+        assert_eq!(check_leaders(&[led.clone(), group(Role::Follower, Some(2))]), Ok(()));
+        let problem = |other| check_leaders(&[led.clone(), other]).unwrap_err();
+        let leaderless = problem(group(Role::Candidate, None));
+        assert!(leaderless.starts_with("group 2 has no leader: more than half"), "{leaderless}");
+        assert_eq!(problem(group(Role::Stopped, Some(1))), "group 2 has stopped");
+    }
+}

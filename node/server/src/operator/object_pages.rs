@@ -1,0 +1,56 @@
+//! The current objects of a bucket, a page at a time.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::{ListItem, ListObjects, ListedObject};
+use vaultaire_proto::{Answer, BucketId, Catalog, Consistency, Query};
+
+const PAGE: usize = 1000;
+
+#[derive(Clone, Debug)]
+pub struct ObjectPages {
+    /// What to ask next. None: the last page was read.
+    next: Option<ListObjects>,
+}
+
+impl ObjectPages {
+    /// All objects whose keys begin with `prefix`.
+    pub fn new(bucket: BucketId, prefix: String) -> Self {
+        let list = ListObjects { bucket, prefix, limit: PAGE, ..ListObjects::default() };
+        Self { next: Some(list) }
+    }
+
+    /// Only those that follow a key. An empty one leaves out nothing.
+    pub fn after(self, after: String) -> Self {
+        Self { next: self.next.map(|list| ListObjects { after, ..list }) }
+    }
+
+    /// The key after which the next page begins. `None`: there is none.
+    pub fn continues_after(&self) -> Option<&str> {
+        self.next.as_ref().map(|list| &*list.after)
+    }
+
+    /// The next objects, or `None` after the last.
+    pub async fn next(
+        &mut self,
+        catalog: &dyn Catalog,
+    ) -> Result<Option<Vec<ListedObject>>, Error> {
+        let Some(list) = self.next.take() else { return Ok(None) };
+        let question = Query::List(list.clone());
+        let answer = catalog.query(question, Consistency::Linearizable).await?;
+        let Answer::List(page) = answer else {
+            return Err(Error::UnexpectedAnswer { question: "list" });
+        };
+        let objects: Vec<ListedObject> = page
+            .items
+            .into_iter()
+            .filter_map(|item| match item {
+                ListItem::Entry(object) => Some(object),
+                ListItem::Prefix(_) => None,
+            })
+            .collect();
+        let Some(last) = objects.last() else { return Ok(None) };
+        let after = last.key.as_str().to_owned();
+        self.next = page.truncated.then_some(ListObjects { after, ..list });
+        Ok(Some(objects))
+    }
+}

@@ -1,0 +1,277 @@
+//! What must be true before a node serves: its row, its backends, the settings that `apply` uses,
+//! and, if configured, the first user and bucket. Every step can be repeated.
+
+use std::sync::Arc;
+
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_proto::row::{
+    BackendRow, BackendState, BucketPhase, EpochState, NodePhase, Settings as Shared, Tier,
+};
+use vaultaire_proto::settle::{settle_backend, settle_bucket};
+use vaultaire_proto::{
+    BucketName, Consistency, GroupId, NodeId, Operation, Rejection, Response, UserId,
+};
+use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
+use vaultaire_storage::registry::Registry;
+
+use crate::config::settings::{FirstStart, GcSettings, NamedBackend, Settings, Takes};
+use crate::operator::users::{create_key, ensure_user};
+use crate::start::missing_backends::MissingBackends;
+use crate::start::moved_disks;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// Records this start. Returns its incarnation, which is higher than that of any earlier start.
+pub async fn register(
+    proposer: &Proposer,
+    node: NodeId,
+    settings: &Settings,
+) -> Result<u64, Error> {
+    let rows = queries::nodes(proposer.catalog(), FRESH).await?;
+    let former = rows.iter().find(|row| row.id == node).map_or(0, |row| row.incarnation);
+    let incarnation = former.saturating_add(1);
+    let address = settings.peer.as_ref().map_or("", |peer| peer.advertise.as_str());
+    let operation = Operation::RegisterNode {
+        node,
+        incarnation,
+        name: settings.node_name.clone(),
+        address: address.to_owned(),
+        zone: settings.zone.clone(),
+        region: settings.region.clone(),
+    };
+    proposer.commit_accepted("this node", GroupId::CONTROL, operation).await?;
+    Ok(incarnation)
+}
+
+/// Closes the write epochs that earlier incarnations of this node left open: nobody writes in them
+/// any more, and only closed epochs are swept.
+pub async fn close_former_epochs(
+    proposer: &Proposer,
+    node: NodeId,
+    incarnation: u64,
+) -> Result<(), Error> {
+    let catalog = proposer.catalog();
+    let shards = proposer.shards().map(|shard| async move {
+        for epoch in queries::epochs(catalog, FRESH, shard).await? {
+            let former = epoch.node == node && epoch.incarnation < incarnation;
+            if former && epoch.state == EpochState::Open {
+                let (generation, epoch) = (epoch.generation, epoch.id);
+                let operation = Operation::CloseEpoch { generation, node, epoch };
+                proposer.commit_accepted("an epoch of this node", shard, operation).await?;
+            }
+        }
+        Ok::<(), Error>(())
+    });
+    futures::future::try_join_all(shards).await?;
+    Ok(())
+}
+
+/// Gives every group the settings that `apply` uses, so that all replicas use the same.
+pub async fn share_settings(proposer: &Proposer, garbage: &GcSettings) -> Result<(), Error> {
+    let shared = Shared { drain_ms: garbage.drain_ms, ..Shared::default() };
+    let groups = std::iter::once(GroupId::CONTROL).chain(proposer.shards());
+    let commits = groups.map(|group| {
+        proposer.commit_accepted("the settings", group, Operation::PutSettings(shared))
+    });
+    futures::future::try_join_all(commits).await?;
+    Ok(())
+}
+
+/// The backends of this node after an attempt to open all of them.
+#[derive(Debug)]
+pub struct OpenedBackends {
+    pub registry: Arc<Registry>,
+    /// Those that cannot be reached.
+    pub absent: Arc<MissingBackends>,
+    pub write_names: Vec<String>,
+}
+
+/// Creates a row for every configured backend, opens it, and announces it to all shards. A backend
+/// that was in use and cannot be reached now fails the start only if no other is open and no other
+/// node could have copies: the cluster needs this one's vote.
+pub async fn open_backends(
+    proposer: &Proposer,
+    support: &CommandLevelCheck,
+    node: NodeId,
+    settings: &Settings,
+    registry: Arc<Registry>,
+) -> Result<OpenedBackends, Error> {
+    let absent = Arc::new(MissingBackends::new(&settings.data_dir, node));
+    let mut opened = OpenedBackends { registry, absent, write_names: Vec::new() };
+    for named in &settings.backends {
+        let row = open_backend(proposer, support, node, named, &opened).await?;
+        if named.takes == Takes::NewObjects {
+            opened.write_names.push(row.name.clone());
+        }
+    }
+    let nodes = queries::nodes(proposer.catalog(), FRESH).await?;
+    let is_alone = nodes.iter().all(|row| row.id == node || row.phase == NodePhase::Removed);
+    if is_alone && opened.registry.all().is_empty() {
+        opened.absent.names().iter().try_for_each(|name| opened.absent.refuse(name))?;
+    }
+    Ok(opened)
+}
+
+async fn open_backend(
+    proposer: &Proposer,
+    support: &CommandLevelCheck,
+    node: NodeId,
+    named: &NamedBackend,
+    opened: &OpenedBackends,
+) -> Result<BackendRow, Error> {
+    let subject = format!("backend {}", named.name);
+    let catalog = proposer.catalog();
+    let rows = queries::backends(catalog, FRESH).await?;
+    let owner = named.kind().is_of_node().then_some(node);
+    // The name of a lost or removed backend can be used again.
+    let here = || rows.iter().filter(|row| !row.state.is_gone());
+    if let Some(other) =
+        here().find(|row| row.name == named.name && row.kind != named.kind().as_str())
+    {
+        let why = format!(
+            "is {}, and the cluster knows this name as {}: give the new backend another name",
+            named.kind().as_str(),
+            other.kind
+        );
+        return Err(Error::setting(format!("backends.{}.kind", named.name), why));
+    }
+    let known = match here().find(|row| row.name == named.name && row.node == owner) {
+        Some(row) => Some(row.clone()),
+        None => moved_disks::take(proposer, support, node, named, &rows).await?,
+    };
+    ensure_class(proposer, support, named, known.as_ref().is_some_and(|row| row.settled)).await?;
+    let row = match known {
+        Some(row) => row,
+        None => {
+            let operation = Operation::PutBackend {
+                name: named.name.clone(),
+                kind: named.kind().as_str().to_owned(),
+                state: BackendState::Active,
+                node: owner,
+            };
+            match proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await? {
+                Response::Backend(row) => row,
+                _ => return Err(Error::UnexpectedAnswer { question: "put backend" }),
+            }
+        }
+    };
+    let opening = Claim {
+        id: row.id,
+        name: named.name.clone(),
+        cluster: catalog.cluster().cluster.to_string(),
+        generation: catalog.cluster().generation,
+        survivor: catalog.cluster().survivor,
+        // A row is settled only after its backend was opened once. From then on, an empty folder
+        // means a lost disk.
+        expect: if row.settled { ExpectedIdentity::Ours } else { ExpectedIdentity::FreshOrOurs },
+    };
+    opened.absent.open(named, opening, &opened.registry).await?;
+    if row.settled { Ok(row) } else { Ok(settle_backend(catalog, row).await?) }
+}
+
+/// A tier has one storage class, which never changes, because stored objects keep theirs. All nodes
+/// must configure the same one, and the first node commits it before anything is stored.
+async fn ensure_class(
+    proposer: &Proposer,
+    support: &CommandLevelCheck,
+    named: &NamedBackend,
+    in_use: bool,
+) -> Result<(), Error> {
+    let configured = named.config.storage_class();
+    let (_, tiers) = queries::tiers(proposer.catalog(), FRESH).await?;
+    let row = tiers.into_iter().find(|row| row.name == named.name);
+    let known = row.as_ref().map_or("", |row| row.storage_class.as_str());
+    let refuse = |why: String| {
+        let key = format!("backends.{}.storage_class", named.name);
+        Err(Error::setting(key, why))
+    };
+    match configured.as_deref().unwrap_or_default() {
+        configured if configured == known => Ok(()),
+        "" => refuse(format!("is missing: everything there is stored as {known}, so say that")),
+        configured if !known.is_empty() => refuse(format!(
+            "is {configured}, and everything there is stored as {known}: say that, or add a backend of another name"
+        )),
+        configured if in_use => refuse(format!(
+            "is {configured}, and what is there was stored without a class: leave it out, or add a backend of another name, with a \
+             bucket or prefix of its own"
+        )),
+        configured => {
+            let price = row.map_or_else(String::new, |row| row.price);
+            let tier =
+                Tier { name: named.name.clone(), storage_class: configured.to_owned(), price };
+            let subject = format!("the storage class of {}", named.name);
+            let put = Operation::PutTier(tier);
+            support.ensure(&put).await?;
+            proposer.commit_accepted(&subject, GroupId::CONTROL, put).await?;
+            Ok(())
+        }
+    }
+}
+
+/// Creates the configured first user, access key and bucket. Only the first start does
+/// (`first_made` is false): a revoked key must not come back with a restart.
+pub async fn create_first(
+    proposer: &Proposer,
+    sealer: &Sealer,
+    first: &FirstStart,
+    first_made: bool,
+) -> Result<(), Error> {
+    let Some(wanted) = &first.user else { return Ok(()) };
+    let access_key = wanted.credentials.access_key.clone();
+    let known = queries::access_key(proposer.catalog(), FRESH, access_key.clone()).await?;
+    let user = match known {
+        Some(row) => {
+            let secret = sealer.unseal(&row.access_key, &row.sealed_secret)?;
+            if secret != wanted.credentials.secret_key {
+                let why = "the cluster knows it with another secret; give that one, or another access key";
+                return Err(Error::setting(format!("access key {access_key}"), why));
+            }
+            row.user
+        }
+        None if first_made => {
+            tracing::warn!(
+                access_key,
+                "this access key is not made: the first start is over, and it is unknown or was deleted since; `vaultaire key create` makes another"
+            );
+            return Ok(());
+        }
+        None => {
+            let user = ensure_user(proposer, &wanted.name).await?;
+            create_key(proposer, sealer, user.id, &wanted.credentials).await?;
+            user.id
+        }
+    };
+    match &first.bucket {
+        Some(name) if !first_made => create_bucket(proposer, name, user).await,
+        Some(_) | None => Ok(()),
+    }
+}
+
+async fn create_bucket(proposer: &Proposer, name: &str, owner: UserId) -> Result<(), Error> {
+    let catalog = proposer.catalog();
+    let name = BucketName::parse(name).map_err(|invalid| Error::setting("bucket", invalid))?;
+    match queries::bucket(catalog, FRESH, name.clone()).await? {
+        Some(row) if row.phase != BucketPhase::Deleted => {
+            settle_bucket(catalog, row).await?;
+            return Ok(());
+        }
+        Some(_) | None => {}
+    }
+    let region = catalog.cluster().region.clone();
+    let operation = Operation::CreateBucket { name: name.clone(), owner, region };
+    match proposer.commit(GroupId::CONTROL, operation).await? {
+        Response::Bucket(row) => {
+            settle_bucket(catalog, row).await?;
+            Ok(())
+        }
+        Response::Rejected(Rejection::BucketAlreadyOwnedByYou) => Ok(()),
+        Response::Rejected(rejection) => {
+            Err(Error::Rejected { subject: format!("bucket {name}"), rejection })
+        }
+        _ => Err(Error::UnexpectedAnswer { question: "create bucket" }),
+    }
+}

@@ -1,0 +1,450 @@
+//! The first half of a start: journal, Raft groups, rows and backends, but no servers or workers.
+//! The exception is the peer port, without which the groups cannot elect leaders. `start::gateway`
+//! does the same for a gateway.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use rand::RngExt;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use vaultaire_cluster::blobs::server::OwnBackends;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::catalog::raft::RaftCatalog;
+use vaultaire_cluster::data_dir::identity::{DataDir, Identity};
+use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::journal::TornTail;
+use vaultaire_cluster::machine::ThisMachine;
+use vaultaire_cluster::peer::about::NodeReporter;
+use vaultaire_cluster::peer::authority::{Authority, Credentials};
+use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::peer::guard::Guard;
+use vaultaire_cluster::peer::join::{AdmissionDeps, JoinHandler};
+use vaultaire_cluster::peer::pool::PeerPool;
+use vaultaire_cluster::peer::port::{self, PeerHandler};
+use vaultaire_cluster::peer::{clones, seeds};
+use vaultaire_cluster::raft::directory::Directory;
+use vaultaire_cluster::raft::group::{Groups, StartedGroups};
+use vaultaire_cluster::raft::snapshot_inbox::SnapshotInbox;
+use vaultaire_cluster::raft::startup::{GroupsConfig, Origin, cluster_id};
+use vaultaire_cluster::runtime::clock::NodeClock;
+use vaultaire_proto::command::InitCluster;
+use vaultaire_proto::{Catalog, ClusterId, NodeId};
+use vaultaire_router::epochs::Epochs;
+use vaultaire_storage::registry::Registry;
+
+use crate::config::settings::{NodeKind, SHARDS, Settings};
+use crate::operator::key_ring;
+use crate::recovery::{put_back, survivor};
+use crate::start::bootstrap::{self, OpenedBackends};
+use crate::start::stopwatch::Stopwatch;
+use crate::workers::backends::BackendSync;
+use crate::workers::backends::trials::Trials;
+use crate::workers::backends::write_to::WriteTo;
+use crate::workers::brake::Brake;
+use crate::workers::settle;
+
+/// The folder of the data directory for incoming snapshots.
+const SNAPSHOTS: &str = "snapshots";
+
+/// The socket for calls of other nodes, and how its server is stopped and waited for.
+#[derive(Debug)]
+pub struct PeerPort {
+    pub listener: TcpListener,
+    pub stop: CancellationToken,
+    pub servers: TaskTracker,
+}
+
+/// What must exist before the groups start.
+#[derive(Debug)]
+pub struct StartInputs {
+    pub port: Option<PeerPort>,
+    /// Groups are added while they open, so that `/readyz` can tell how far the start is.
+    pub directory: Arc<Directory>,
+}
+
+/// What the first half of a start hands to the second.
+#[derive(Debug)]
+pub struct Engine {
+    pub groups: Arc<Groups>,
+    pub pool: Arc<PeerPool>,
+    pub about: Arc<NodeReporter>,
+    pub proposer: Proposer,
+    pub clock: Arc<NodeClock>,
+    pub node: NodeId,
+    pub sealer: Arc<Sealer>,
+    pub authority: Option<Authority>,
+    pub backends: OpenedBackends,
+    pub watch: Arc<BackendSync>,
+    pub epochs: Arc<Epochs>,
+    pub incarnation: u64,
+    pub brake: Arc<Brake>,
+    pub cut: Option<TornTail>,
+    /// Whether the node is a gateway, which has no groups.
+    pub gateway: bool,
+}
+
+/// Identity and secrets of this node, read from its data directory before any group runs.
+pub struct LocalIdentity {
+    pub node: NodeId,
+    pub cluster: ClusterId,
+    pub sealer: Sealer,
+    pub authority: Option<Authority>,
+    credentials: Option<Credentials>,
+    gateway: bool,
+    /// The generation of the cluster that the data directory knows of.
+    generation: u32,
+}
+
+impl Engine {
+    /// Finds out which commands all nodes know.
+    pub fn support(&self) -> CommandLevelCheck {
+        CommandLevelCheck::new(&self.proposer, &self.pool, &self.about, self.groups.kinds())
+    }
+
+    /// Returns once every group has a leader, and everything acknowledged before is applied.
+    pub async fn start(
+        data_dir: &DataDir,
+        identity: Option<&Identity>,
+        settings: &Settings,
+        inputs: StartInputs,
+        stopwatch: &mut Stopwatch,
+    ) -> Result<Self, Error> {
+        settings.check_backends(NodeKind::Storage)?;
+        survivor::begin(data_dir, settings).await?;
+        let (local, origin) = load_identity(data_dir, identity, settings)?;
+        let peer_state = PeerState::new(&local, data_dir, inputs.directory);
+        if let Some(port) = inputs.port {
+            peer_state.look_for_nodes(&port, settings);
+            peer_state.serve(data_dir, port, &local)?;
+        }
+        let PeerState { pool, directory, about, registry, proposer: for_gateways, admitting } =
+            peer_state;
+        let LocalIdentity { node, cluster, sealer, authority, .. } = local;
+        let clock = NodeClock::system();
+        let succession = data_dir.succession()?;
+        let config = GroupsConfig {
+            data_dir: data_dir.path().to_owned(),
+            node,
+            clock: Arc::clone(&clock),
+            cluster,
+            origin,
+            peers: Arc::clone(&pool) as _,
+            directory,
+            machine: Arc::new(ThisMachine),
+            snapshot_bytes_per_second: settings.snapshot_bytes_per_second,
+            succession: succession.map(|succession| succession.generation),
+        };
+        let started = clones::unless_cloned(&pool, &about, Box::pin(Groups::start(config)));
+        let StartedGroups { groups, cluster, report } = started.await?;
+        let catalog = Arc::new(RaftCatalog::new(cluster, &groups));
+        if let Some(cut) = &report.journal.cut {
+            tracing::warn!(
+                segment = cut.segment,
+                offset = cut.offset,
+                bytes = cut.bytes,
+                "a torn tail of the journal was cut off: as a rule an unfinished write, never acknowledged"
+            );
+        }
+        if identity.is_none() {
+            data_dir.finish_founding(catalog.cluster().cluster)?;
+        }
+        if authority.is_some() && !identity.is_some_and(|identity| identity.has_authority) {
+            data_dir.note_authority()?;
+        }
+        stopwatch.lap("journal, tables and groups");
+        let proposer = Proposer::new(catalog, Arc::clone(&clock) as _);
+        // Nothing else sets these two cells, so neither call can fail.
+        let _ = for_gateways.set(proposer.clone());
+        let support = CommandLevelCheck::new(&proposer, &pool, &about, groups.kinds());
+        let _ =
+            admitting.set(AdmissionDeps { proposer: proposer.clone(), support: support.clone() });
+        let first_made = identity.is_some_and(|identity| identity.first_made);
+        let incarnation = bootstrap::register(&proposer, node, settings).await?;
+        if let Some(begun) = succession {
+            // The shards may know later configurations than the rows of the control group.
+            settle::settle_all(&proposer).await?;
+            data_dir.finish_succession(begun)?;
+        }
+        let (backends, (), ()) = tokio::try_join!(
+            bootstrap::open_backends(&proposer, &support, node, settings, registry),
+            bootstrap::share_settings(&proposer, &settings.garbage),
+            bootstrap::create_first(&proposer, &sealer, &settings.first, first_made),
+        )?;
+        let start = put_back::Start { node, groups: &groups, log_ends: &report.log_ends };
+        put_back::check(&proposer, &support, &backends.registry, start).await?;
+        bootstrap::close_former_epochs(&proposer, node, incarnation).await?;
+        let watch = backend_watch(&pool, &backends, settings);
+        watch.follow(proposer.catalog()).await?;
+        if identity.is_none() {
+            // The only node there is can read what it encrypts.
+            key_ring::step(&proposer, &support, &sealer).await;
+        }
+        if !first_made {
+            data_dir.note_first_made()?;
+        }
+        stopwatch.lap("backends and first rows");
+        let epochs =
+            Epochs::new(proposer.shared_catalog(), Arc::clone(&clock) as _, node, incarnation);
+        epochs.stay_within(put_back::AppliedEntries::of(&groups));
+        // Weak, because the epochs already hold the groups through the catalog.
+        let writes = Arc::downgrade(&epochs);
+        groups.count_writes_with(Box::new(move || {
+            writes.upgrade().map_or(0, |epochs| epochs.in_flight())
+        }));
+        let brake = Arc::new(Brake::new(&settings.garbage, proposer.catalog().cluster().shards));
+        Ok(Self {
+            groups: Arc::new(groups),
+            pool,
+            about,
+            proposer,
+            clock,
+            node,
+            sealer: Arc::new(sealer),
+            authority,
+            backends,
+            watch: Arc::new(watch),
+            epochs,
+            incarnation,
+            brake,
+            cut: report.journal.cut,
+            gateway: false,
+        })
+    }
+}
+
+/// The state behind the peer port. It starts empty and is filled while the node starts.
+pub struct PeerState {
+    pub pool: Arc<PeerPool>,
+    directory: Arc<Directory>,
+    pub about: Arc<NodeReporter>,
+    pub registry: Arc<Registry>,
+    proposer: Arc<OnceLock<Proposer>>,
+    admitting: Arc<OnceLock<AdmissionDeps>>,
+}
+
+impl PeerState {
+    pub fn new(local: &LocalIdentity, data_dir: &DataDir, directory: Arc<Directory>) -> Self {
+        let about = NodeReporter {
+            directory: Arc::clone(&directory),
+            data_dir: data_dir.path().to_owned(),
+            started: Instant::now(),
+            diagnosis: OnceLock::new(),
+        };
+        let pool = PeerPool::new(local.cluster, local.node, local.credentials.clone());
+        pool.learn_generation(local.generation);
+        Self {
+            pool: Arc::new(pool),
+            directory,
+            about: Arc::new(about),
+            registry: Arc::default(),
+            proposer: Arc::default(),
+            admitting: Arc::default(),
+        }
+    }
+
+    /// Looks for nodes that have moved, until the token of `port` is cancelled.
+    pub fn look_for_nodes(&self, port: &PeerPort, settings: &Settings) {
+        let seeds = settings.peer.as_ref().map(|peer| peer.seeds.clone()).unwrap_or_default();
+        if seeds.is_empty() {
+            return;
+        }
+        let (pool, stop) = (Arc::clone(&self.pool), port.stop.clone());
+        port.servers.spawn(async move {
+            stop.run_until_cancelled(seeds::run(&pool, &seeds)).await;
+        });
+    }
+
+    /// Serves other nodes until the token of `port` is cancelled.
+    pub fn serve(
+        &self,
+        data_dir: &DataDir,
+        port: PeerPort,
+        local: &LocalIdentity,
+    ) -> Result<(), Error> {
+        let (Some(authority), Some(credentials)) = (&local.authority, &local.credentials) else {
+            return Ok(());
+        };
+        let host = JoinHandler {
+            authority: authority.clone(),
+            sealing_key: local.sealer.text()?,
+            gateway: local.gateway,
+            pool: Arc::clone(&self.pool),
+            admitting: Arc::clone(&self.admitting),
+        };
+        let PeerPort { listener, stop, servers } = port;
+        let landing = SnapshotInbox::clear(&ThisMachine, data_dir.path().join(SNAPSHOTS))?;
+        let parts = port::PeerServices {
+            calls: PeerHandler {
+                directory: Arc::clone(&self.directory),
+                landing,
+                about: Arc::clone(&self.about),
+                proposer: Arc::clone(&self.proposer),
+                stop,
+            },
+            blobs: OwnBackends::new(Arc::clone(&self.registry), Arc::clone(&self.pool)),
+            guard: Guard::new(Arc::clone(&self.pool)),
+            host,
+            credentials: credentials.clone(),
+        };
+        servers.spawn(async move {
+            if let Err(error) = port::serve(listener, parts).await {
+                tracing::error!(%error, "the peer port stopped");
+            }
+        });
+        Ok(())
+    }
+}
+
+/// A node that joined a cluster must configure the address where the others reach it.
+pub fn ensure_peer_address(identity: &Identity, settings: &Settings) -> Result<(), Error> {
+    if identity.joined && settings.peer.is_none() {
+        let why = "is missing, and this node is one of a cluster: add the [peer] section that it joined with";
+        return Err(Error::setting("peer.addr", why));
+    }
+    Ok(())
+}
+
+/// The worker that keeps track of the backends reachable from this node.
+pub fn backend_watch(
+    pool: &Arc<PeerPool>,
+    backends: &OpenedBackends,
+    settings: &Settings,
+) -> BackendSync {
+    let (pool, registry) = (Arc::clone(pool), Arc::clone(&backends.registry));
+    let write_to = WriteTo {
+        configured: settings.write_to.clone(),
+        own: backends.write_names.first().cloned(),
+    };
+    let absent = Arc::clone(&backends.absent);
+    BackendSync {
+        pool,
+        registry,
+        targets: Arc::default(),
+        absent,
+        write_to,
+        trials: Trials::default(),
+    }
+}
+
+/// Reads identity and secrets from files. The first start creates them.
+fn load_identity(
+    data_dir: &DataDir,
+    identity: Option<&Identity>,
+    settings: &Settings,
+) -> Result<(LocalIdentity, Origin), Error> {
+    if let Some(identity) = identity {
+        ensure_peer_address(identity, settings)?;
+    }
+    if identity.is_none() && settings.peer.is_some() && !data_dir.may_found() {
+        return Err(Error::Found(format!(
+            "{} belongs to no cluster yet: run `vaultaire cluster init` on one node, and `vaultaire cluster join` on every other",
+            data_dir.path().display()
+        )));
+    }
+    let sealer = match identity {
+        Some(_) => Sealer::open(&settings.secrets_path())?,
+        None => Sealer::open_or_create(&settings.secrets_path())?,
+    };
+    match identity {
+        Some(_) => data_dir.clear_founding_marker()?,
+        None => data_dir.begin_founding()?,
+    }
+    let node = identity.map_or(NodeId(1), Identity::node);
+    let origin = origin(data_dir, identity, settings)?;
+    let cluster = cluster_id(data_dir.path(), &origin)?;
+    ensure_same_cluster(data_dir, identity, cluster)?;
+    // From here on, an empty log means a lost one.
+    data_dir.clear_joining_marker()?;
+    let authority = settings.peer.as_ref().map(|_| authority(data_dir, identity)).transpose()?;
+    let credentials = authority.as_ref().map(|authority| authority.credentials(cluster, node));
+    let credentials = credentials.transpose()?;
+    let known = identity.map_or(1, |identity| identity.generation);
+    let generation = data_dir.succession()?.map_or(known, |begun| begun.generation);
+    let gateway = false;
+    let local =
+        LocalIdentity { node, cluster, sealer, authority, credentials, gateway, generation };
+    Ok((local, origin))
+}
+
+/// Like `load_identity`, for a gateway, whose directory has no log.
+pub fn load_gateway_identity(
+    data_dir: &DataDir,
+    identity: &Identity,
+    settings: &Settings,
+) -> Result<LocalIdentity, Error> {
+    let (node, cluster) = (identity.node(), identity.cluster(data_dir.path())?);
+    let sealer = Sealer::open(&settings.secrets_path())?;
+    let authority = authority(data_dir, Some(identity))?;
+    let credentials = Some(authority.credentials(cluster, node)?);
+    let authority = Some(authority);
+    let (gateway, generation) = (true, identity.generation);
+    Ok(LocalIdentity { node, cluster, sealer, authority, credentials, gateway, generation })
+}
+
+/// Only a directory without an identity may found a cluster: with one, an empty journal is a lost
+/// journal.
+fn origin(
+    data_dir: &DataDir,
+    identity: Option<&Identity>,
+    settings: &Settings,
+) -> Result<Origin, Error> {
+    Ok(match identity {
+        None => Origin::Found(new_cluster(settings)),
+        Some(identity) if identity.joined => Origin::Joined {
+            cluster: identity.cluster(data_dir.path())?,
+            fresh: data_dir.is_joining(),
+        },
+        Some(_) => Origin::Lost,
+    })
+}
+
+/// A node that founded its cluster without a `[peer]` section creates the authority at the first
+/// start that has one.
+fn authority(data_dir: &DataDir, identity: Option<&Identity>) -> Result<Authority, Error> {
+    if let Some(authority) = Authority::open(data_dir.path())? {
+        return Ok(authority);
+    }
+    if identity.is_some_and(|identity| identity.joined || identity.has_authority) {
+        return Err(Error::Damaged {
+            path: data_dir.path().join("peer"),
+            problem: "missing".to_owned(),
+            advice: "copy the folder from another node of the cluster",
+        });
+    }
+    let authority = Authority::generate()?;
+    authority.save(data_dir.path())?;
+    Ok(authority)
+}
+
+fn new_cluster(settings: &Settings) -> InitCluster {
+    let token_key: [u8; 32] = rand::rng().random();
+    InitCluster {
+        cluster: ClusterId(rand::rng().random()),
+        generation: 1,
+        shards: settings.first.shards.unwrap_or(SHARDS),
+        region: settings.region.clone(),
+        token_key: token_key.to_vec(),
+    }
+}
+
+/// Checks that the tables and the identity file name the same cluster.
+fn ensure_same_cluster(
+    data_dir: &DataDir,
+    identity: Option<&Identity>,
+    cluster: ClusterId,
+) -> Result<(), Error> {
+    let Some(identity) = identity else { return Ok(()) };
+    let expected = identity.cluster(data_dir.path())?;
+    if expected == cluster {
+        return Ok(());
+    }
+    Err(Error::OtherCluster {
+        path: data_dir.path().to_owned(),
+        found: cluster.to_string(),
+        expected: expected.to_string(),
+        expected_by: "its identity.json",
+    })
+}

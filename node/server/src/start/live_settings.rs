@@ -1,0 +1,111 @@
+//! The settings that a running node follows when its configuration changes. All others count from
+//! the next start.
+
+use std::sync::Arc;
+
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::row::PublicAccessBlock;
+use vaultaire_router::config::{Defaults, SharedDefaults};
+use vaultaire_router::cors;
+
+use crate::config::certificate::RenewedCertificate;
+use crate::config::settings::Settings;
+use crate::workers::transitions::MoveLimits;
+
+#[derive(Debug)]
+pub struct LiveSettings {
+    /// Those of the start, which count where no field below replaces them.
+    started: Settings,
+    /// `None` unless an operator named the files.
+    pub certificate: Option<Arc<RenewedCertificate>>,
+    pub defaults: Arc<SharedDefaults>,
+    /// Limits the bytes that the repair worker copies.
+    pub repair: Arc<Throttle>,
+    pub moves: Arc<MoveLimits>,
+}
+
+impl LiveSettings {
+    pub fn new(settings: &Settings, certificate: Option<Arc<RenewedCertificate>>) -> Self {
+        let live = Self {
+            started: settings.clone(),
+            certificate,
+            defaults: Arc::default(),
+            repair: Arc::new(Throttle::new(settings.repair.bytes_per_second)),
+            moves: Arc::new(MoveLimits::new(&settings.tiering)),
+        };
+        live.defaults.set(defaults(settings));
+        live
+    }
+
+    /// Follows changed settings. Returns the keys of those that need a restart.
+    pub fn follow(&self, settings: &Settings) -> Vec<&'static str> {
+        self.defaults.set(defaults(settings));
+        self.repair.set_per_second(settings.repair.bytes_per_second);
+        self.moves.bytes.set_per_second(settings.tiering.bytes_per_second);
+        self.moves.commands.set_per_second(settings.tiering.commands_per_second);
+        let (new, old) = (settings, &self.started);
+        let unchanged = [
+            ("data_dir", new.data_dir == old.data_dir),
+            ("secrets_file", new.secrets_file == old.secrets_file),
+            ("node_name", new.node_name == old.node_name),
+            ("region", new.region == old.region),
+            ("zone", new.zone == old.zone),
+            ("write_to", new.write_to == old.write_to),
+            ("s3.addr", new.s3_addr == old.s3_addr),
+            ("s3.base_domain", new.base_domain == old.base_domain),
+            ("s3.idle_timeout", new.idle_timeout == old.idle_timeout),
+            ("s3.tls", new.tls == old.tls),
+            ("admin.addr", new.admin_addr == old.admin_addr),
+            ("http.addr", new.http_addr == old.http_addr),
+            (
+                "peer",
+                (&new.peer, new.snapshot_bytes_per_second)
+                    == (&old.peer, old.snapshot_bytes_per_second),
+            ),
+            ("access_log", new.access_log == old.access_log),
+            ("gc", new.garbage == old.garbage),
+            ("repair.scrub_every", new.repair.scrub_every == old.repair.scrub_every),
+            ("backup", new.backup == old.backup),
+            ("backends", new.backends == old.backends),
+        ];
+        unchanged.into_iter().filter(|(_, is_same)| !is_same).map(|(key, _)| key).collect()
+    }
+}
+
+fn defaults(settings: &Settings) -> Defaults {
+    Defaults {
+        public_access: match settings.public_buckets {
+            true => PublicAccessBlock::REMOVED,
+            false => PublicAccessBlock::default(),
+        },
+        object_ownership: settings.object_ownership,
+        trusted_proxies: settings.trusted_proxies.clone(),
+        cors: cors::default_rules(&settings.cors_origins),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+    use crate::config::file::Config;
+
+    #[test]
+    fn what_can_change_does_and_the_rest_is_named() {
+        let settle = |text: &str| {
+            let whole = format!("data_dir = \"/data\"\n{text}\n[backends.hot]\nkind = \"memory\"");
+            Config::parse(&whole).unwrap().settle().unwrap()
+        };
+        let live = LiveSettings::new(&settle("[tiering]\ncommands_per_second = 9"), None);
+        assert_eq!(live.moves.commands.per_second(), 9);
+        let other =
+            "zone = \"b\"\n[s3]\ncors_origins = [\"*\"]\n[repair]\nbytes_per_second = \"5B\"";
+        assert_eq!(live.follow(&settle(other)), ["zone"]);
+        assert_eq!(live.repair.per_second(), 5);
+        assert_eq!(live.moves.commands.per_second(), 500);
+        assert_eq!(live.defaults.get().cors.len(), 1);
+        assert!(live.follow(&settle("")).is_empty());
+        assert!(live.defaults.get().cors.is_empty());
+    }
+}

@@ -1,0 +1,590 @@
+//! A running node: starts everything in order, and stops it in the reverse order.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::{Duration, Instant};
+
+use tokio::net::TcpListener;
+use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use vaultaire_cluster::data_dir::discovery::{self, Announcement, StartingNode};
+use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::gateway::roster;
+use vaultaire_cluster::peer::pool::PeerPool;
+use vaultaire_cluster::peer::{command_level, wall_clocks};
+use vaultaire_cluster::raft::group::Groups;
+use vaultaire_cluster::raft::startup;
+use vaultaire_proto::catalog::WAIT_MAX;
+use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::epochs::Epochs;
+use vaultaire_router::server::Server;
+use vaultaire_router::service::{S3Service, ServiceDeps};
+
+use crate::accesses::clock::LogClock;
+use crate::accesses::notes::AccessLogBuffer;
+use crate::accesses::objects::InternalBucket;
+use crate::accesses::writer::{self, AccessLogWriter, NodeRun};
+use crate::backup::create::BackupSource;
+use crate::config::settings::Settings;
+use crate::config::tls::{self, ServerTls};
+use crate::grpc;
+use crate::learning::planner::Planner;
+use crate::learning::schedule::{self, DailyPlanner};
+use crate::observe::http::page_guard::PageGuard;
+use crate::observe::http::{self, HttpState};
+use crate::observe::metrics::Metrics;
+use crate::observe::readiness::{self, NodeReadiness, Watched};
+use crate::operator::context::AdminContext;
+use crate::operator::key_ring;
+use crate::operator::recent_requests::RecentRequests;
+use crate::start::bootstrap::OpenedBackends;
+use crate::start::engine::{Engine, PeerPort, StartInputs};
+use crate::start::listen::{self, Listeners, address, url};
+use crate::start::live_settings::LiveSettings;
+use crate::start::stopwatch::{Stopwatch, Timing};
+use crate::start::unsealer::SecretUnsealer;
+use crate::start::{gateway, missing_backends, open_files};
+use crate::verify::compare::{self, Comparer};
+use crate::workers::backups::BackupKeeper;
+use crate::workers::events::EventSender;
+use crate::workers::garbage::Collector;
+use crate::workers::leaders::LeaderBalancer;
+use crate::workers::lifecycle::LifecycleWorker;
+use crate::workers::marks::{MarkFolder, Marker};
+use crate::workers::quotas::QuotaWatch;
+use crate::workers::repair::Repairer;
+use crate::workers::restores::Restorer;
+use crate::workers::scrub::Scrubber;
+use crate::workers::sweep::Sweeper;
+use crate::workers::transitions::Mover;
+use crate::workers::{self, WorkerContext, Workers, backends, epochs, membership, settle};
+
+/// How long a stop waits for the servers to finish the requests in progress.
+const SERVERS_STOP_MAX: Duration = Duration::from_secs(35);
+
+/// How long a stop waits to store the access log, and to close the write epochs. The last nodes of
+/// a cluster to stop have no quorum for that.
+const CLOSE_MAX: Duration = Duration::from_secs(5);
+
+/// What the S3 and admin servers need.
+struct ClientPorts {
+    s3: TcpListener,
+    admin: TcpListener,
+    server_tls: Option<ServerTls>,
+    token: Secret,
+}
+
+#[derive(Debug)]
+pub struct Node {
+    announcement: Announcement,
+    timings: Vec<Timing>,
+    data_dir: DataDir,
+    groups: Arc<Groups>,
+    epochs: Arc<Epochs>,
+    /// `None` if no access log is kept.
+    log: Option<Arc<Mutex<AccessLogWriter>>>,
+    ready: Arc<NodeReadiness>,
+    live: Arc<LiveSettings>,
+    pool: Arc<PeerPool>,
+    workers: Workers,
+    /// The S3 port stops first, so that load balancers and operators can watch it drain.
+    stop_s3: CancellationToken,
+    stop_rest: CancellationToken,
+    s3: TaskTracker,
+    rest: TaskTracker,
+    /// Connections to the S3 port that the limit of open files allows.
+    connections_max: usize,
+}
+
+impl Node {
+    /// Starts a node on a directory that this process has locked. Returns once the node serves.
+    pub async fn start(data_dir: DataDir, settings: Settings) -> Result<Self, Error> {
+        settings.check()?;
+        let mut stopwatch = Stopwatch::begin();
+        let connections_max = open_files::allocate(&settings)?;
+        let identity = data_dir.identity()?;
+        let server_tls = tls::load(&settings)?;
+        let certificate = server_tls.as_ref().and_then(|tls| tls.renewed.clone());
+        let live = Arc::new(LiveSettings::new(&settings, certificate.clone()));
+        let token = discovery::load_or_create_token(data_dir.path())?;
+        let listeners = listen::bind(&settings).await?;
+        let peer_port = listen::bind_peer(&settings).await?;
+        warn_of_plain_admin(&settings);
+        stopwatch.lap("files and sockets");
+        let (stop_rest, rest) = (CancellationToken::new(), TaskTracker::new());
+        // If the start fails, dropping this guard stops the servers that were started.
+        let guard = stop_rest.clone().drop_guard();
+        let port = peer_port.map(|listener| PeerPort {
+            listener,
+            stop: stop_rest.clone(),
+            servers: rest.clone(),
+        });
+        let inputs = StartInputs { port, directory: Arc::default() };
+        let announcement = announce(&listeners, server_tls.as_ref())?;
+        StartingNode { http_url: announcement.http_url.clone() }.write(data_dir.path())?;
+        let is_open = !settings.http_addr.ip().is_loopback();
+        let guard_of_pages = PageGuard { token: token.clone(), is_open };
+        let http_state = HttpState::new(&inputs.directory, Some(guard_of_pages));
+        // Health can be queried from here on: without a quorum, the start can take very long.
+        rest.spawn(http::serve(listeners.http, http_state.clone(), stop_rest.clone()));
+        let gateway = identity.as_ref().filter(|identity| identity.gateway);
+        let engine = match gateway {
+            Some(identity) => {
+                gateway::start(&data_dir, identity, &settings, inputs, &mut stopwatch).await?
+            }
+            None => {
+                Engine::start(&data_dir, identity.as_ref(), &settings, inputs, &mut stopwatch)
+                    .await?
+            }
+        };
+        let _ = http_state.groups.set(Arc::clone(&engine.groups));
+        let mut node = Self {
+            announcement,
+            timings: Vec::new(),
+            data_dir,
+            groups: Arc::clone(&engine.groups),
+            epochs: Arc::clone(&engine.epochs),
+            log: None,
+            ready: Arc::clone(&http_state.ready),
+            live,
+            pool: Arc::clone(&engine.pool),
+            workers: Workers::default(),
+            stop_s3: CancellationToken::new(),
+            stop_rest,
+            s3: TaskTracker::new(),
+            rest,
+            connections_max,
+        };
+        guard.disarm();
+        node.ready.watch(Watched {
+            node: engine.node,
+            stall: node.groups.stall(),
+            clock: Arc::clone(&engine.clock),
+            targets: Arc::clone(&engine.watch.targets),
+            registry: Arc::clone(&engine.backends.registry),
+            absent: Arc::clone(&engine.backends.absent),
+            data_dir: node.data_dir.path().to_owned(),
+            metrics: Arc::clone(&http_state.metrics),
+            certificate,
+        });
+        // Each start calls this once.
+        let _ = engine.about.diagnosis.set(Arc::clone(&node.ready) as _);
+        workers::time::wait(&engine.clock, &engine.proposer, &engine.support()).await;
+        let ports = ClientPorts { s3: listeners.s3, admin: listeners.admin, server_tls, token };
+        node.serve(engine, &settings, ports, &http_state);
+        node.announcement.write(node.data_dir.path())?;
+        node.ready.serve();
+        stopwatch.lap("servers");
+        node.timings = stopwatch.timings();
+        Ok(node)
+    }
+
+    pub fn announcement(&self) -> &Announcement {
+        &self.announcement
+    }
+
+    pub fn data_dir(&self) -> &Path {
+        self.data_dir.path()
+    }
+
+    pub fn live_settings(&self) -> Arc<LiveSettings> {
+        Arc::clone(&self.live)
+    }
+
+    /// Returns the error with which this node must end at once, if the cluster has gone on without it:
+    /// what it would still answer may be wrong.
+    pub async fn superseded(&self) -> Error {
+        startup::superseded(self.pool.superseded().await)
+    }
+
+    pub fn timings(&self) -> &[Timing] {
+        &self.timings
+    }
+
+    /// Starts every server and worker.
+    fn serve(
+        &mut self,
+        engine: Engine,
+        settings: &Settings,
+        ports: ClientPorts,
+        http_state: &HttpState,
+    ) {
+        let metrics = Arc::clone(&http_state.metrics);
+        let objects = InternalBucket {
+            proposer: engine.proposer.clone(),
+            registry: Arc::clone(&engine.backends.registry),
+            targets: Arc::clone(&engine.watch.targets),
+            epochs: Arc::clone(&engine.epochs),
+            keys: Arc::new(KeyRing::new(
+                engine.proposer.shared_catalog(),
+                Arc::new(SecretUnsealer(Arc::clone(&engine.sealer))),
+            )),
+        };
+        let notes = Arc::new(AccessLogBuffer::new(LogClock { haste: settings.log_haste }));
+        if let Some(every) = settings.access_log {
+            self.store_access_log(&engine, &metrics, (&notes, &objects), every);
+        }
+        let planner = Arc::new(Planner {
+            objects,
+            notes: Arc::clone(&notes),
+            folder: self.data_dir.path().join("learner"),
+            lock: Mutex::default(),
+        });
+        // Nothing else sets this cell, so the call cannot fail.
+        let _ = http_state.planner.set(Arc::clone(&planner));
+        let notes = settings.access_log.map(|_| notes);
+        let service = S3Service::new(ServiceDeps {
+            catalog: engine.proposer.shared_catalog(),
+            registry: Arc::clone(&engine.backends.registry),
+            clock: Arc::clone(&engine.clock) as _,
+            secrets: Arc::new(SecretUnsealer(Arc::clone(&engine.sealer))),
+            epochs: Arc::clone(&engine.epochs),
+            readiness: Arc::clone(&self.ready) as _,
+            metrics: vaultaire_router::metrics::Metrics::register(&mut http_state.registry.write()),
+            settings: vaultaire_router::config::Settings {
+                base_domain: settings.base_domain.clone(),
+                defaults: Arc::clone(&self.live.defaults),
+                accesses: notes.clone().map(|notes| notes as _),
+                ..vaultaire_router::config::Settings::new(Arc::clone(&engine.watch.targets))
+            },
+        });
+        let (reader, salvager) = (service.reader(), service.salvager());
+        let tls = ports.server_tls.map(|tls| tls.server);
+        let server = Server::new(ports.s3, service, tls)
+            .at_most(self.connections_max)
+            .idle_timeout(settings.idle_timeout);
+        self.s3.spawn(server.run(self.stop_s3.clone()));
+        let comparer = self.compare_replicas(&engine, &metrics);
+        let admin = AdminContext {
+            proposer: engine.proposer.clone().answering_within(WAIT_MAX),
+            clock: Arc::clone(&engine.clock),
+            registry: Arc::clone(&engine.backends.registry),
+            targets: Arc::clone(&engine.watch.targets),
+            backend_sync: Arc::clone(&engine.watch),
+            planner: Arc::clone(&planner),
+            reader,
+            salvager,
+            absent: Arc::clone(&engine.backends.absent),
+            sealer: Arc::clone(&engine.sealer),
+            groups: Arc::clone(&engine.groups),
+            authority: engine.authority.clone(),
+            node: engine.node,
+            gateway: engine.gateway,
+            node_name: settings.node_name.clone(),
+            data_dir: self.data_dir.path().to_owned(),
+            pool: Arc::clone(&engine.pool),
+            about: Arc::clone(&engine.about),
+            comparer,
+            cut: engine.cut,
+            started: Instant::now(),
+            deletions: RecentRequests::default(),
+            brake: Arc::clone(&engine.brake),
+            move_limits: Arc::clone(&self.live.moves),
+            releases: RecentRequests::default(),
+            stop: self.stop_rest.clone(),
+        };
+        self.rest.spawn(async move {
+            if let Err(error) = grpc::serve(ports.admin, admin, ports.token).await {
+                tracing::error!(%error, "the admin port stopped");
+            }
+        });
+        if engine.gateway {
+            self.follow_members(&engine);
+        }
+        self.start_workers(&engine, settings, metrics, (notes, planner));
+    }
+
+    /// Stores the access log regularly, and once more when the node stops.
+    fn store_access_log(
+        &mut self,
+        engine: &Engine,
+        metrics: &Arc<Metrics>,
+        (notes, objects): (&Arc<AccessLogBuffer>, &InternalBucket),
+        every: Duration,
+    ) {
+        let life = NodeRun { node: engine.node, incarnation: engine.incarnation };
+        let (notes, metrics) = (Arc::clone(notes), Arc::clone(metrics));
+        let writer =
+            AccessLogWriter::new(notes, objects.clone(), engine.support(), metrics, life, every);
+        let writer = Arc::new(Mutex::new(writer));
+        self.log = Some(Arc::clone(&writer));
+        self.repeat(
+            writer::PAUSE,
+            writer,
+            |writer| async move { writer.lock().await.step().await },
+        );
+    }
+
+    /// Repeats a step until the node stops, each time with a clone of `shared`.
+    fn repeat<S, F>(&self, pause: Duration, shared: S, step: impl Fn(S) -> F + Send + 'static)
+    where
+        S: Clone + Send + 'static,
+        F: Future<Output = ()> + Send,
+    {
+        self.workers.spawn_periodic(pause, move || step(shared.clone()));
+    }
+
+    /// Compares replicas regularly, and whenever the admin API asks for it.
+    fn compare_replicas(&self, engine: &Engine, metrics: &Arc<Metrics>) -> Arc<Comparer> {
+        let comparer = Arc::new(Comparer::new(
+            engine.proposer.clone(),
+            Arc::clone(&engine.pool),
+            Arc::clone(&engine.about),
+            Arc::clone(&engine.groups),
+            Arc::clone(metrics),
+        ));
+        self.repeat(compare::PAUSE, Arc::clone(&comparer), |comparer| async move {
+            comparer.step().await
+        });
+        comparer
+    }
+
+    fn start_workers(
+        &self,
+        engine: &Engine,
+        settings: &Settings,
+        metrics: Arc<Metrics>,
+        (notes, planner): (Option<Arc<AccessLogBuffer>>, Arc<Planner>),
+    ) {
+        self.watch_backends(&engine.backends, &metrics);
+        let groups = Arc::clone(&engine.groups);
+        let context = Arc::new(WorkerContext {
+            proposer: engine.proposer.clone(),
+            registry: Arc::clone(&engine.backends.registry),
+            leads: Arc::new(move |group| {
+                let found = groups.replicas().iter().find(|replica| replica.id == group);
+                found.is_some_and(|replica| replica.leads())
+            }),
+            garbage: settings.garbage.clone(),
+            brake: Arc::clone(&engine.brake),
+            targets: Arc::clone(&engine.watch.targets),
+            epochs: Arc::clone(&engine.epochs),
+            metrics,
+            notes,
+        });
+        let schedule = Arc::new(DailyPlanner {
+            planner,
+            clock: Arc::clone(&engine.clock) as _,
+            node: engine.node,
+            leads: Arc::clone(&context.leads),
+            rests_until_s: AtomicU64::new(0),
+            kept_until_s: AtomicU64::new(0),
+        });
+        self.repeat(schedule::PAUSE, schedule, |schedule| async move { schedule.step().await });
+        let (groups, proposer) = (Arc::clone(&engine.groups), engine.proposer.clone());
+        let shared = (Arc::clone(&self.ready), proposer.clone());
+        self.repeat(readiness::CONTACT_PAUSE, shared, |(ready, proposer)| async move {
+            ready.keep_contact(proposer.catalog()).await
+        });
+        let shared = (Arc::clone(&self.ready), Arc::clone(&engine.pool), Arc::clone(&engine.about));
+        self.repeat(readiness::CONTACT_PAUSE, shared, |(ready, pool, about)| async move {
+            ready.check_clock(wall_clocks::offset(&pool, &about)).await
+        });
+        let shared = (Arc::clone(&engine.clock), proposer.clone(), engine.support());
+        self.repeat(workers::time::PAUSE, shared, |(clock, proposer, support)| async move {
+            workers::time::step(&clock, &proposer, &support).await
+        });
+        let shared = (Arc::clone(&engine.epochs), Arc::clone(&engine.clock));
+        self.repeat(epochs::PAUSE, shared, |(epochs, clock)| epochs::step(epochs, clock));
+        self.repeat(settle::PAUSE, proposer.clone(), |proposer| async move {
+            settle::step(&proposer).await
+        });
+        let shared = (Arc::clone(&groups), proposer.clone(), Arc::clone(&engine.pool));
+        self.repeat(membership::PAUSE, shared, |(groups, proposer, pool)| async move {
+            membership::step(&groups, &proposer, &pool).await
+        });
+        let shared = (proposer.clone(), Arc::clone(&engine.watch));
+        self.repeat(backends::PAUSE, shared, |(proposer, watch)| async move {
+            watch.step(proposer.catalog()).await
+        });
+        let shared = (engine.support(), groups.replicas().first().cloned());
+        self.repeat(command_level::PAUSE, shared, |(support, control)| async move {
+            match control {
+                Some(control) if control.leads() => support.step().await,
+                Some(_) => {}
+                None => support.follow().await,
+            }
+        });
+        let shared = (engine.support(), proposer.clone(), Arc::clone(&engine.sealer));
+        let control = groups.replicas().first().cloned();
+        self.repeat(
+            key_ring::PAUSE,
+            (shared, control),
+            |((support, proposer, sealer), control)| async move {
+                if control.is_some_and(|control| control.leads()) {
+                    key_ring::step(&proposer, &support, &sealer).await;
+                }
+            },
+        );
+        let shared = (Arc::new(Mutex::new(LeaderBalancer::default())), groups, proposer);
+        self.repeat(workers::leaders::PAUSE, shared, |(leaders, groups, proposer)| async move {
+            leaders.lock().await.step(&groups, &proposer).await
+        });
+        let folder = MarkFolder::new(context.proposer.catalog().cluster(), engine.node);
+        let marker = Arc::new(Mutex::new(Marker::new(folder)));
+        let shared = (marker, Arc::clone(&engine.groups), Arc::clone(&context));
+        self.repeat(workers::marks::PAUSE, shared, |(marker, groups, context)| async move {
+            marker.lock().await.step(&groups, &context).await
+        });
+        let rate = settings.garbage.deletes_per_second;
+        let shared = (Arc::new(Mutex::new(Collector::new(rate))), Arc::clone(&context));
+        self.repeat(workers::garbage::PAUSE, shared, |(collector, context)| async move {
+            collector.lock().await.step(&context).await
+        });
+        let shared = (Arc::new(Mutex::new(LifecycleWorker::new(rate))), Arc::clone(&context));
+        self.repeat(workers::lifecycle::PAUSE, shared, |(worker, context)| async move {
+            worker.lock().await.step(&context).await
+        });
+        let shared = (Arc::new(Mutex::new(QuotaWatch::default())), Arc::clone(&context));
+        self.repeat(workers::quotas::PAUSE, shared, |(watch, context)| async move {
+            watch.lock().await.step(&context).await
+        });
+        if let Some(backup) = &settings.backup {
+            let keeper = BackupKeeper {
+                settings: backup.clone(),
+                source: BackupSource::new(
+                    &context.proposer,
+                    &engine.groups,
+                    &engine.sealer,
+                    engine.authority.as_ref(),
+                ),
+                registry: Arc::clone(&context.registry),
+                proposer: context.proposer.clone(),
+                support: engine.support(),
+                metrics: Arc::clone(&context.metrics),
+                newest: BTreeMap::new(),
+                failures: BTreeMap::new(),
+                logged: BTreeMap::new(),
+            };
+            let keeper = Arc::new(Mutex::new(keeper));
+            self.repeat(workers::backups::PAUSE, keeper, |keeper| async move {
+                keeper.lock().await.step().await
+            });
+        }
+        match EventSender::new(Arc::clone(&engine.sealer)) {
+            Ok(sender) => {
+                let shared = (Arc::new(Mutex::new(sender)), Arc::clone(&context));
+                self.repeat(workers::events::PAUSE, shared, |(sender, context)| async move {
+                    sender.lock().await.step(&context).await
+                });
+            }
+            Err(error) => tracing::error!(%error, "this node sends nothing to webhooks"),
+        }
+        let shared = (Arc::clone(&context.registry), Arc::clone(&engine.pool));
+        self.repeat(workers::generations::PAUSE, shared, |(registry, pool)| async move {
+            workers::generations::step(&registry, &pool).await
+        });
+        self.repeat(workers::fences::PAUSE, Arc::clone(&context), |context| async move {
+            workers::fences::step(&context).await
+        });
+        let shared = (
+            Arc::new(Mutex::new(Repairer::new(Arc::clone(&self.live.repair)))),
+            Arc::clone(&context),
+        );
+        self.repeat(workers::repair::PAUSE, shared, |(repairer, context)| async move {
+            repairer.lock().await.step(&context).await
+        });
+        let scrubber = Scrubber::new(settings.repair.scrub_every, self.data_dir.path());
+        let shared = (Arc::new(Mutex::new(scrubber)), Arc::clone(&context));
+        self.repeat(workers::scrub::PAUSE, shared, |(scrubber, context)| async move {
+            scrubber.lock().await.step(&context).await
+        });
+        let shared =
+            (Arc::new(Mutex::new(Mover::new(Arc::clone(&self.live.moves)))), Arc::clone(&context));
+        self.repeat(workers::transitions::PAUSE, shared, |(mover, context)| async move {
+            mover.lock().await.step(&context).await
+        });
+        let shared = (Arc::new(Mutex::new(Restorer::default())), Arc::clone(&context));
+        self.repeat(workers::restores::PAUSE, shared, |(restorer, context)| async move {
+            restorer.lock().await.step(&context).await
+        });
+        let shared = (Arc::new(Mutex::new(Sweeper::new(rate))), context);
+        let pause = workers::sweep::pause(&settings.garbage);
+        self.repeat(pause, shared, |(sweeper, context)| async move {
+            sweeper.lock().await.step(&context).await
+        });
+    }
+
+    /// Keeps a gateway's list of the other nodes up to date.
+    fn follow_members(&self, engine: &Engine) {
+        let data_dir = self.data_dir.path().to_owned();
+        let shared = (Arc::clone(&engine.pool), engine.proposer.clone(), data_dir);
+        self.repeat(roster::PAUSE, shared, |(pool, proposer, data_dir)| async move {
+            roster::step(&pool, proposer.catalog(), &data_dir).await
+        });
+    }
+
+    /// Reports the state of the backends as metrics, and keeps trying to open the missing ones.
+    fn watch_backends(&self, backends: &OpenedBackends, metrics: &Arc<Metrics>) {
+        for backend in backends.registry.all() {
+            metrics.backend_opened(backend.name());
+        }
+        for name in backends.absent.names() {
+            metrics.backend_absent(&name);
+        }
+        let OpenedBackends { registry, absent, .. } = backends;
+        let shared = (Arc::clone(registry), Arc::clone(absent), Arc::clone(metrics));
+        self.repeat(missing_backends::PAUSE, shared, |(registry, absent, metrics)| async move {
+            absent.step(&registry, &metrics).await
+        });
+    }
+
+    /// Finishes the requests in progress, then stops everything below them.
+    pub async fn stop(self) -> Result<(), Error> {
+        self.ready.refuse("draining: the node is being stopped");
+        self.groups.hand_over().await;
+        self.stop_s3.cancel();
+        wait_for("S3", &self.s3).await;
+        if let Some(log) = &self.log {
+            let stored = async { log.lock().await.store().await };
+            if tokio::time::timeout(CLOSE_MAX, stored).await.is_err() {
+                tracing::warn!("the end of the access log could not be stored in time and is lost");
+            }
+        }
+        if tokio::time::timeout(CLOSE_MAX, self.epochs.close_all()).await.is_err() {
+            tracing::info!(
+                "write epochs are left to be closed by the next start: there is no quorum"
+            );
+        }
+        self.workers.stop().await;
+        self.stop_rest.cancel();
+        wait_for("admin and HTTP", &self.rest).await;
+        Announcement::remove(self.data_dir.path());
+        // The groups are shut down even if the tables were not synced: the log has everything.
+        let persisted = self.groups.persist().await;
+        self.groups.shutdown().await.and(persisted)
+    }
+}
+
+/// Waits for stopping servers, for `SERVERS_STOP_MAX` at most.
+async fn wait_for(surface: &str, servers: &TaskTracker) {
+    servers.close();
+    if tokio::time::timeout(SERVERS_STOP_MAX, servers.wait()).await.is_err() {
+        tracing::warn!(surface, left = servers.len(), "servers did not stop in time");
+    }
+}
+
+/// The admin port has no TLS, so its bearer token can be read on the way.
+fn warn_of_plain_admin(settings: &Settings) {
+    if !settings.admin_addr.ip().is_loopback() {
+        tracing::warn!(addr = %settings.admin_addr,
+            "the admin port can be reached from other machines and is not encrypted: keep it inside a trusted network");
+    }
+}
+
+fn announce(listeners: &Listeners, server_tls: Option<&ServerTls>) -> Result<Announcement, Error> {
+    let scheme = if server_tls.is_some() { "https" } else { "http" };
+    Ok(Announcement {
+        pid: std::process::id(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        s3_url: url(scheme, address(&listeners.s3)?),
+        admin_url: url("http", address(&listeners.admin)?),
+        http_url: url("http", address(&listeners.http)?),
+        ca_file: server_tls.and_then(|server_tls| server_tls.ca_file.clone()),
+    })
+}

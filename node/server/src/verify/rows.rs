@@ -1,0 +1,280 @@
+//! Checks rows against bytes: every live blob is on its backend as its row says, and every version
+//! refers to live blobs. Rows are read again before a problem is reported, as they may have
+//! changed.
+
+use std::sync::Arc;
+
+use futures::{StreamExt, stream};
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::ScanPosition;
+use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
+use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
+use vaultaire_proto::{Answer, Consistency, GroupId, Query};
+
+use crate::admin::FindingKind;
+use crate::operator::backend_names::short_backend;
+use crate::verify::bytes::{CopyStatus, RecordedBlob, check_copy};
+use crate::verify::{Finding, Verifier};
+
+const COPIES_IN_FLIGHT: usize = 16;
+
+/// The copies of one backend for which no request was sent, and the last reason.
+#[derive(Debug, Default)]
+pub(super) struct Unchecked {
+    pub copies: u64,
+    pub why: String,
+}
+
+/// A copy of a live blob.
+struct LiveBlob {
+    location: Location,
+    recorded: RecordedBlob,
+    owner: BlobOwner,
+}
+
+fn live_blob(location: Location, row: BlobRow) -> Option<LiveBlob> {
+    let recorded = RecordedBlob { size_bytes: row.size_bytes, crc64nvme: row.crc64nvme };
+    match row.state {
+        BlobState::Live(owner) => Some(LiveBlob { location, recorded, owner }),
+        BlobState::Garbage { .. } | BlobState::Spent => None,
+    }
+}
+
+impl Verifier {
+    /// Checks the bytes of every live blob of a shard.
+    pub(super) async fn check_blobs(&mut self, shard: GroupId) -> Result<(), Error> {
+        let mut after = None;
+        loop {
+            let catalog = self.proposer.catalog();
+            let fresh = Consistency::Linearizable;
+            let page = queries::blobs(catalog, fresh, shard, after, queries::PAGE).await?;
+            let Some((last, _)) = page.last() else { return Ok(()) };
+            after = Some(*last);
+            let blobs: Vec<LiveBlob> = page
+                .into_iter()
+                .filter(|(location, _)| self.covers(location.backend))
+                .filter_map(|(location, row)| live_blob(location, row))
+                .collect();
+            self.check_page(blobs).await?;
+        }
+    }
+
+    async fn check_page(&mut self, blobs: Vec<LiveBlob>) -> Result<(), Error> {
+        let cluster = self.proposer.catalog().cluster().cluster;
+        let (registry, unresponsive) = (self.registry.clone(), Arc::clone(&self.unresponsive));
+        let checksums = self.options.checksums;
+        let mut compared = stream::iter(blobs)
+            .map(|blob| {
+                let (registry, unresponsive) = (registry.clone(), Arc::clone(&unresponsive));
+                async move {
+                    let key = blob.location.key.backend_key(cluster);
+                    let backend = blob.location.backend;
+                    let backends = (&*registry, &*unresponsive);
+                    let found = check_copy(backends, backend, &key, blob.recorded, checksums).await;
+                    (blob, found)
+                }
+            })
+            .buffer_unordered(COPIES_IN_FLIGHT);
+        while let Some((blob, found)) = compared.next().await {
+            self.count_copy().await?;
+            self.report_copy(&blob, found).await?;
+        }
+        Ok(())
+    }
+
+    async fn report_copy(&mut self, blob: &LiveBlob, found: CopyStatus) -> Result<(), Error> {
+        let size_bytes = blob.recorded.size_bytes;
+        let (kind, detail) = match found {
+            CopyStatus::Intact { checked_bytes } => {
+                self.summary.checked_bytes =
+                    self.summary.checked_bytes.saturating_add(checked_bytes);
+                return Ok(());
+            }
+            CopyStatus::Missing => {
+                (FindingKind::Dangling, format!("{size_bytes} bytes expected, nothing found"))
+            }
+            CopyStatus::WrongSize { found } => {
+                (FindingKind::SizeMismatch, format!("{size_bytes} bytes expected, {found} found"))
+            }
+            CopyStatus::WrongChecksum { why } => (FindingKind::ChecksumMismatch, why),
+            CopyStatus::Unreadable { why } | CopyStatus::NoAnswer { why } => {
+                (FindingKind::Unreadable, why)
+            }
+            CopyStatus::NotAsked { why } => {
+                let unchecked = self.unchecked.entry(blob.location.backend).or_default();
+                *unchecked = Unchecked { copies: unchecked.copies + 1, why };
+                return Ok(());
+            }
+        };
+        // The blob may have been deleted and collected since the page was read.
+        let catalog = self.proposer.catalog();
+        let now = queries::blob_row(catalog, Consistency::Linearizable, blob.location).await?;
+        if !now.is_some_and(|row| matches!(row.state, BlobState::Live(_))) {
+            return Ok(());
+        }
+        if kind != FindingKind::Unreadable {
+            self.targets.damaged.report(blob.location);
+        }
+        if kind == FindingKind::Dangling
+            && let Some(reunion) = &mut self.reunion
+            && reunion.misses(blob.location, size_bytes)
+        {
+            return Ok(());
+        }
+        self.report_blob(kind, blob.location, Some(&blob.owner), detail).await
+    }
+
+    /// Reports once each backend whose copies were not checked: there may be millions of them. Some
+    /// may be gone since, as when a disk is taken away during the check.
+    pub(super) async fn report_unchecked(&mut self, rows: &[BackendRow]) -> Result<(), Error> {
+        if self.unchecked.is_empty() {
+            return Ok(());
+        }
+        let fresh = Consistency::Linearizable;
+        let live = queries::live_data(self.proposer.catalog(), fresh).await?;
+        for (id, Unchecked { copies, why }) in std::mem::take(&mut self.unchecked) {
+            let copies = copies.min(live.get(&id).map_or(0, |(blobs, _)| *blobs));
+            if copies == 0 {
+                continue;
+            }
+            let row = rows.iter().find(|row| row.id == id);
+            self.report(Finding {
+                kind: FindingKind::Unreadable,
+                backend: row.map_or_else(|| id.to_string(), |row| short_backend(row, rows)),
+                unchecked_copies: copies,
+                detail: format!("{copies} copies were not checked: {why}"),
+                ..Finding::default()
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Checks every version of a shard against the rows of its blobs.
+    pub(super) async fn check_versions(&mut self, shard: GroupId) -> Result<(), Error> {
+        let mut after: Option<ScanPosition> = None;
+        loop {
+            let catalog = self.proposer.catalog();
+            let fresh = Consistency::Linearizable;
+            let page = queries::versions(catalog, fresh, shard, after, queries::PAGE).await?;
+            let Some((last, _)) = page.last() else { return Ok(()) };
+            after = Some(last.clone());
+            for (position, entry) in page {
+                let VersionEntry::Object(version) = entry else { continue };
+                let is_of_clients = self.log_bucket != Some(position.bucket);
+                if is_of_clients && self.is_first_row(&position, &version).await? {
+                    self.summary.objects += 1;
+                }
+                self.check_version(&position, version).await?;
+            }
+        }
+    }
+
+    /// Whether no other row counts for this version. The current version of a bucket that is, or
+    /// was, versioned has a row as the head of its key and one among the versions.
+    async fn is_first_row(
+        &self,
+        position: &ScanPosition,
+        version: &Version,
+    ) -> Result<bool, Error> {
+        match (position.version, version.null) {
+            (None, null) => Ok(null),
+            (Some(_), false) => Ok(true),
+            (Some(_), true) => {
+                let head = ScanPosition { version: None, ..position.clone() };
+                Ok(self.current(&head, version).await?.is_none())
+            }
+        }
+    }
+
+    async fn check_version(
+        &mut self,
+        position: &ScanPosition,
+        version: Version,
+    ) -> Result<(), Error> {
+        let version = match version.body {
+            Body::Whole(_) | Body::Parts(_) => Some(version),
+            Body::Manifest { .. } => self.current(position, &version).await?,
+        };
+        let Some(version) = version else { return Ok(()) };
+        for blob in blobs_of(&version) {
+            for location in &blob.copies {
+                let catalog = self.proposer.catalog();
+                let row = queries::blob_row(catalog, Consistency::Stale, *location).await?;
+                let Some(contradiction) = contradiction(blob, row.as_ref()) else { continue };
+                let now = self.current(position, &version).await?;
+                let still = now.as_ref().is_some_and(|now| refers_to(now, location));
+                let row = queries::blob_row(catalog, Consistency::Linearizable, *location).await?;
+                if !still || self::contradiction(blob, row.as_ref()).is_none() {
+                    continue;
+                }
+                let owner = BlobOwner::Version {
+                    bucket: position.bucket,
+                    key: position.key.clone(),
+                    version: version.id,
+                };
+                let kind = FindingKind::Inconsistent;
+                self.report_blob(kind, *location, Some(&owner), contradiction).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the version again, with all its parts. Returns `None` if it is gone.
+    async fn current(
+        &self,
+        position: &ScanPosition,
+        version: &Version,
+    ) -> Result<Option<Version>, Error> {
+        let selector = match (position.version, version.null) {
+            (None, _) => None,
+            (Some(_), true) => Some(VersionSelector::Null),
+            (Some(id), false) => Some(VersionSelector::Id(id)),
+        };
+        let query = Query::Version {
+            bucket: position.bucket,
+            key: position.key.clone(),
+            version: selector,
+            manifest: true,
+        };
+        match self.proposer.catalog().query(query, Consistency::Linearizable).await? {
+            Answer::Version(Some(VersionEntry::Object(now))) if now.id == version.id => {
+                Ok(Some(now))
+            }
+            Answer::Version(_) => Ok(None),
+            _ => Err(Error::UnexpectedAnswer { question: "version" }),
+        }
+    }
+}
+
+fn blobs_of(version: &Version) -> Vec<&Blob> {
+    match &version.body {
+        Body::Whole(blob) => vec![blob],
+        Body::Parts(parts) => parts.iter().map(|part| &part.blob).collect(),
+        Body::Manifest { .. } => Vec::new(),
+    }
+}
+
+fn refers_to(version: &Version, location: &Location) -> bool {
+    blobs_of(version).iter().any(|blob| blob.copies.contains(location))
+}
+
+/// Describes how a blob's row contradicts the version that refers to it.
+fn contradiction(blob: &Blob, row: Option<&BlobRow>) -> Option<String> {
+    let why = match row {
+        None => "the version refers to a blob that has no row",
+        Some(BlobRow { state: BlobState::Garbage { .. }, .. }) => {
+            "the version refers to a blob whose row says garbage"
+        }
+        Some(BlobRow { state: BlobState::Spent, .. }) => {
+            "the version refers to a blob whose row says deleted"
+        }
+        Some(row) if row.size_bytes != blob.size_bytes || row.crc64nvme != blob.crc64nvme => {
+            "size or checksum differ between the version and its blob's row"
+        }
+        Some(_) => return None,
+    };
+    Some(why.to_owned())
+}

@@ -1,0 +1,183 @@
+//! Makes another copy of a blob: reads an existing copy, checks its checksum and size, and writes
+//! it under a fresh key of this node's own epoch, synced. The caller commits the new copy. Until
+//! then nothing refers to it, and after a crash the sweep of the epoch deletes it.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use futures::StreamExt;
+use parking_lot::Mutex;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::row::{BlobOwner, Bucket};
+use vaultaire_proto::{BackendId, ClusterId, GroupId};
+use vaultaire_router::epochs::{Epochs, KeyLease};
+use vaultaire_storage::backend::{Backend, BlobAttributes, ByteStream};
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
+use vaultaire_storage::registry::Registry;
+
+use crate::workers::WorkerContext;
+
+#[derive(Clone, Copy)]
+pub struct CopySource<'source> {
+    pub context: &'source WorkerContext,
+    /// Limits how many bytes are read.
+    pub throttle: &'source Throttle,
+    pub shard: GroupId,
+    /// The blob, with only those copies that may be read.
+    pub blob: &'source Blob,
+    pub attributes: &'source BlobAttributes,
+}
+
+enum CopyError {
+    /// The existing copy cannot be read; another one may work.
+    Source(StorageError),
+    Other(Error),
+}
+
+pub async fn reserve_key(epochs: &Arc<Epochs>, shard: GroupId) -> Result<KeyLease, Error> {
+    let lease = epochs.allocate(shard).await;
+    lease.map_err(|error| Error::Found(error.to_string()))
+}
+
+impl CopySource<'_> {
+    /// Copies the blob to a backend. Returns the lease of the new key, which keeps its epoch open
+    /// until the commit has an outcome, or `None` if no copy can be read at the moment.
+    pub async fn copy(self, to: BackendId) -> Result<Option<KeyLease>, Error> {
+        let lease = reserve_key(&self.context.epochs, self.shard).await?;
+        self.copy_to_key(to, lease).await
+    }
+
+    /// Like [`Self::copy`], under the key of a lease that the caller has.
+    pub async fn copy_to_key(
+        self,
+        to: BackendId,
+        mut lease: KeyLease,
+    ) -> Result<Option<KeyLease>, Error> {
+        let WorkerContext { registry, targets, .. } = self.context;
+        let target = registry.get(to)?;
+        for from in targets.read_order(registry, self.blob) {
+            self.throttle.take(self.blob.size_bytes).await;
+            match self.copy_from(from, &target, &lease).await {
+                Ok(()) => return Ok(Some(lease)),
+                Err(CopyError::Source(error)) => {
+                    tracing::warn!(?from, %error, "a copy cannot be read; trying another");
+                    targets.note(from.backend, &error);
+                    // The failed attempt has used up its key.
+                    lease = reserve_key(&self.context.epochs, self.shard).await?;
+                }
+                Err(CopyError::Other(error)) => {
+                    if let Error::Storage(error) = &error {
+                        targets.note(to, error);
+                    }
+                    return Err(error);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads a whole copy and checks it.
+    pub async fn verify(self, copy: Location) -> Result<(), StorageError> {
+        self.throttle.take(self.blob.size_bytes).await;
+        let mut bytes = self.open(copy).await?;
+        while let Some(chunk) = bytes.next().await {
+            chunk?;
+        }
+        Ok(())
+    }
+
+    async fn open(self, copy: Location) -> Result<ByteStream, StorageError> {
+        open_copy(&self.context.registry, self.cluster(), self.blob, copy).await
+    }
+
+    fn cluster(self) -> ClusterId {
+        self.context.proposer.catalog().cluster().cluster
+    }
+
+    /// The names of an encrypted blob stay encrypted, as the existing copy has them.
+    async fn attributes_of(&self, from: Location) -> Cow<'_, BlobAttributes> {
+        if self.blob.sealing.is_none() {
+            return Cow::Borrowed(self.attributes);
+        }
+        let described = async {
+            let backend = self.context.registry.get(from.backend).ok()?;
+            backend.describe(&from.key.backend_key(self.cluster())).await.ok()
+        };
+        let sealed_name = described.await.and_then(|found| found.attributes.sealed_name);
+        let sealed_name = Some(sealed_name.unwrap_or_default());
+        Cow::Owned(BlobAttributes { sealed_name, ..self.attributes.clone() })
+    }
+
+    async fn copy_from(
+        self,
+        from: Location,
+        target: &Arc<dyn Backend>,
+        lease: &KeyLease,
+    ) -> Result<(), CopyError> {
+        let expected_bytes = self.blob.size_bytes;
+        let bytes = self.open(from).await.map_err(CopyError::Source)?;
+        let captured: Arc<Mutex<Option<StorageError>>> = Arc::default();
+        let body = capture_error(bytes, Arc::clone(&captured));
+        let to = lease.key.backend_key(self.cluster());
+        let attributes = self.attributes_of(from).await;
+        match target.put(&to, &attributes, Some(expected_bytes), body).await {
+            Ok(stored) if stored.size_bytes == expected_bytes => Ok(()),
+            Ok(stored) => {
+                let reason = format!("{} bytes were stored of {expected_bytes}", stored.size_bytes);
+                let subject = format!("{to} on backend {}", target.name());
+                Err(CopyError::Other(StorageError::Corrupt { subject, reason }.into()))
+            }
+            Err(error) => match captured.lock().take() {
+                Some(source_error) => Err(CopyError::Source(source_error)),
+                None => Err(CopyError::Other(error.into())),
+            },
+        }
+    }
+}
+
+/// Opens a copy. The stream ends in an error if the bytes do not match the blob.
+pub async fn open_copy(
+    registry: &Registry,
+    cluster: ClusterId,
+    blob: &Blob,
+    copy: Location,
+) -> Result<ByteStream, StorageError> {
+    let backend = registry.get(copy.backend)?;
+    let key = copy.key.backend_key(cluster);
+    let object = backend.get(&key, None).await?;
+    let expected = ExpectedBlob {
+        crc64nvme: blob.crc64nvme,
+        size_bytes: blob.size_bytes,
+        subject: format!("{key} on backend {}", backend.name()),
+    };
+    Ok(verified(object.stream, expected))
+}
+
+/// The attributes to store a new copy with: those of the first copy, and by now the version.
+pub fn attributes(owner: &BlobOwner, bucket: Option<&Bucket>) -> BlobAttributes {
+    let (key, version) = match owner {
+        BlobOwner::Version { key, version, .. } => (key, version.to_string()),
+        BlobOwner::Part { key, .. } => (key, String::new()),
+    };
+    BlobAttributes {
+        bucket: bucket.map_or_else(String::new, |row| row.name.to_string()),
+        key: key.as_str().to_owned(),
+        version,
+        ..BlobAttributes::default()
+    }
+}
+
+/// Passes a stream on and captures the error that ends it, because a backend's error about a failed
+/// body does not tell whether the source or the target is at fault.
+fn capture_error(stream: ByteStream, captured: Arc<Mutex<Option<StorageError>>>) -> ByteStream {
+    Box::pin(stream.map(move |chunk| {
+        chunk.map_err(|error| {
+            let reported = StorageError::Body { source: error.to_string().into() };
+            *captured.lock() = Some(error);
+            reported
+        })
+    }))
+}

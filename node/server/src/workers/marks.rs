@@ -1,0 +1,114 @@
+//! Notes on this node's disks how far its shards are. If a start finds a later note than the log, the rows
+//! were put back to an earlier moment than the objects (`recovery/put_back.rs`).
+//!
+//! The note is an empty blob whose name is the number of entries that all shards have applied: it can
+//! only rise, unless rows are put back.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::timeout;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::raft::group::Groups;
+use vaultaire_proto::row::ClusterRow;
+use vaultaire_proto::{BackendId, BackendKey, Consistency, NodeId};
+use vaultaire_storage::backend::{Backend, BlobAttributes, LIST_PAGE_MAX, one_chunk_stream};
+use vaultaire_storage::error::{Class, Error as StorageError};
+
+use crate::workers::WorkerContext;
+
+/// Objects that were acknowledged in the last such pause before a loss may not be noticed.
+pub const PAUSE: Duration = Duration::from_secs(10);
+
+/// What the keys of all notes begin with.
+pub const FOLDER: &str = "p/";
+
+/// Whose notes these are. A new generation begins anew, since its logs may be shorter.
+#[derive(Clone, Debug)]
+pub struct MarkFolder(String);
+
+impl MarkFolder {
+    pub fn new(cluster: &ClusterRow, node: NodeId) -> Self {
+        Self(format!("{FOLDER}{}/{}/{node}/", cluster.cluster, cluster.generation))
+    }
+
+    fn key(&self, applied: u64) -> Option<BackendKey> {
+        BackendKey::parse(&format!("{}{applied}", self.0)).ok()
+    }
+
+    /// All notes on a backend. As a rule there is one.
+    async fn noted(
+        &self,
+        backend: &Arc<dyn Backend>,
+    ) -> Result<Vec<(u64, BackendKey)>, StorageError> {
+        let page = backend.list(&self.0, None, LIST_PAGE_MAX).await?;
+        let number = |key: &BackendKey| key.as_str().strip_prefix(&self.0)?.parse().ok();
+        Ok(page.into_iter().filter_map(|blob| Some((number(&blob.key)?, blob.key))).collect())
+    }
+
+    /// How many entries the shards had applied when this was noted last. `None`: nobody knows.
+    pub async fn newest(&self, backend: &Arc<dyn Backend>) -> Option<u64> {
+        let noted = self.noted(backend).await.ok()?;
+        noted.into_iter().map(|(applied, _)| applied).max()
+    }
+}
+
+/// Writes the notes. Stores in a cloud and archives get none, since they charge for each request.
+#[derive(Debug)]
+pub struct Marker {
+    folder: MarkFolder,
+    written: BTreeMap<BackendId, u64>,
+}
+
+impl Marker {
+    pub fn new(folder: MarkFolder) -> Self {
+        Self { folder, written: BTreeMap::new() }
+    }
+
+    pub async fn step(&mut self, groups: &Groups, context: &WorkerContext) {
+        let shards = groups.replicas().iter().filter(|replica| replica.id.is_shard());
+        let applied = shards.filter_map(|shard| Some(shard.table.applied()?.index)).sum();
+        let mut disks = context.registry.all();
+        disks.retain(|backend| {
+            let is_own = backend.kind().is_of_node() && !backend.is_relayed();
+            // Other workers report what is wrong with a disk.
+            let is_well = context.targets.condition(backend.id()).problem.is_none();
+            is_own && is_well && self.written.get(&backend.id()) != Some(&applied)
+        });
+        if disks.is_empty() {
+            return;
+        }
+        let Ok((_, tiers)) = queries::tiers(context.proposer.catalog(), Consistency::Stale).await
+        else {
+            return;
+        };
+        disks.retain(|disk| {
+            !tiers.iter().any(|tier| tier.name == disk.name() && tier.archive_class().is_some())
+        });
+        for disk in disks {
+            match timeout(PAUSE, self.write(&disk, applied)).await {
+                Ok(Ok(())) => drop(self.written.insert(disk.id(), applied)),
+                failed => tracing::debug!(backend = disk.name(), ?failed, "not noted"),
+            }
+        }
+    }
+
+    /// The former notes go last, so that there is always one.
+    async fn write(&self, backend: &Arc<dyn Backend>, applied: u64) -> Result<(), StorageError> {
+        let Some(key) = self.folder.key(applied) else { return Ok(()) };
+        let body = one_chunk_stream(Bytes::new());
+        match backend.put(&key, &BlobAttributes::default(), Some(0), body).await {
+            Ok(_) => {}
+            Err(error) if error.class() == Class::Conflict => {}
+            Err(error) => return Err(error),
+        }
+        for (noted, former) in self.folder.noted(backend).await? {
+            if noted != applied {
+                backend.delete(&former).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,62 @@
+//! The condition of one copy, found by looking at its bytes. A copy counts as damaged only if it was
+//! read whole with another checksum, or is absent from a backend that has just proved its identity. A
+//! disk that is not mounted, or an answer that does not come, proves nothing.
+
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::object::{Blob, Location};
+use vaultaire_storage::registry::Registry;
+
+use crate::verify::bytes::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
+use crate::workers::WorkerContext;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CopyCondition {
+    Good,
+    /// What is wrong with it.
+    Damaged(String),
+    /// Why its backend, which is there, does not give it out: a bad sector, perhaps, or a moment's fault.
+    Unreadable(String),
+    /// Why nobody can tell at the moment.
+    Unknown(String),
+}
+
+/// Looks at a copy. On a disk it is read whole. A store in the cloud is only asked for its size, since
+/// it keeps checksums of its own and charges for what is read.
+pub async fn inspect(
+    context: &WorkerContext,
+    throttle: &Throttle,
+    blob: &Blob,
+    copy: Location,
+) -> CopyCondition {
+    let recorded = RecordedBlob { size_bytes: blob.size_bytes, crc64nvme: blob.crc64nvme };
+    let is_on_disk =
+        context.registry.get(copy.backend).is_ok_and(|backend| backend.kind().is_of_node());
+    if is_on_disk {
+        throttle.take(blob.size_bytes).await;
+    }
+    let key = copy.key.backend_key(context.proposer.catalog().cluster().cluster);
+    let backends = (&*context.registry, &UnresponsiveBackends::default());
+    let status = check_copy(backends, copy.backend, &key, recorded, is_on_disk).await;
+    judge(&context.registry, copy, status).await
+}
+
+/// What the status of a copy says about its condition.
+pub async fn judge(registry: &Registry, copy: Location, status: CopyStatus) -> CopyCondition {
+    let found = match status {
+        CopyStatus::Intact { .. } => return CopyCondition::Good,
+        CopyStatus::Missing => CopyCondition::Damaged("it is missing".to_owned()),
+        CopyStatus::WrongSize { found } => CopyCondition::Damaged(format!("it has {found} bytes")),
+        CopyStatus::WrongChecksum { why } => CopyCondition::Damaged(why),
+        CopyStatus::Unreadable { why } => CopyCondition::Unreadable(why),
+        CopyStatus::NoAnswer { why } | CopyStatus::NotAsked { why } => {
+            return CopyCondition::Unknown(why);
+        }
+    };
+    match registry.get(copy.backend) {
+        Ok(backend) => match backend.identify().await {
+            Ok(()) => found,
+            Err(error) => CopyCondition::Unknown(error.to_string()),
+        },
+        Err(error) => CopyCondition::Unknown(error.to_string()),
+    }
+}

@@ -1,0 +1,140 @@
+//! How far the scrub of each backend is. A pass over a large disk takes weeks, and a node is restarted
+//! more often, so this is kept in a small file of the data directory. If it is lost, the pass begins anew.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+use vaultaire_cluster::data_dir::files::{self, Readers};
+use vaultaire_proto::{BackendId, BlobKey, TimeMs};
+
+const FILE: &str = "scrub.json";
+const FORMAT: u32 = 1;
+
+/// How often the file is written.
+const SAVE_EVERY: Duration = Duration::from_secs(60);
+
+/// One pass over all copies of a backend.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pass {
+    pub began_ms: u64,
+    pub ended_ms: Option<u64>,
+    pub shard: u16,
+    /// The last copy of the shard that was looked at.
+    #[serde(with = "blob_key")]
+    pub after: Option<BlobKey>,
+    pub copies: u64,
+    pub bytes: u64,
+    pub damaged: u64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Saved {
+    format: u32,
+    backends: BTreeMap<u32, Pass>,
+}
+
+#[derive(Debug)]
+pub struct PassFile {
+    path: PathBuf,
+    saved: Saved,
+    save_at: Instant,
+}
+
+impl Pass {
+    fn begin(now: TimeMs) -> Self {
+        Self { began_ms: now.0, shard: 1, ..Self::default() }
+    }
+
+    pub fn is_at_start(&self) -> bool {
+        self.shard <= 1 && self.after.is_none()
+    }
+
+    pub fn count(&mut self, copies: u64, bytes: u64, damaged: u64) {
+        self.copies = self.copies.saturating_add(copies);
+        self.bytes = self.bytes.saturating_add(bytes);
+        self.damaged = self.damaged.saturating_add(damaged);
+    }
+
+    /// Goes on with the next shard, or ends the pass.
+    pub fn end_shard(&mut self, shards: u16, now: TimeMs) {
+        self.after = None;
+        match self.shard >= shards {
+            true => self.ended_ms = Some(now.0),
+            false => self.shard = self.shard.saturating_add(1),
+        }
+    }
+
+    /// How much of the backend was looked at, by shards.
+    pub fn percent(&self, shards: u16) -> u64 {
+        match self.ended_ms {
+            Some(_) => 100,
+            None => u64::from(self.shard.saturating_sub(1)) * 100 / u64::from(shards.max(1)),
+        }
+    }
+}
+
+impl PassFile {
+    pub fn open(data_dir: &Path) -> Self {
+        let path = data_dir.join(FILE);
+        let read = std::fs::read(&path).ok();
+        let saved = read.and_then(|bytes| serde_json::from_slice::<Saved>(&bytes).ok());
+        let saved = saved.filter(|saved| saved.format == FORMAT).unwrap_or_default();
+        Self { path, saved, save_at: Instant::now() + SAVE_EVERY }
+    }
+
+    /// The pass of a backend that is under way or due. `None`: the next one begins later.
+    pub fn pass(&mut self, backend: BackendId, now: TimeMs, every: Duration) -> Option<Pass> {
+        let pass = self.saved.backends.entry(backend.0).or_insert_with(|| Pass::begin(now));
+        if pass.ended_ms.is_some() {
+            let rested = now.0.saturating_sub(pass.began_ms);
+            if u128::from(rested) < every.as_millis() {
+                return None;
+            }
+            *pass = Pass::begin(now);
+        }
+        Some(pass.clone())
+    }
+
+    pub fn set(&mut self, backend: BackendId, pass: Pass) {
+        self.saved.backends.insert(backend.0, pass);
+    }
+
+    /// Writes the file now and then. Nothing but repeated reads depends on it.
+    pub fn save_if_due(&mut self) {
+        if Instant::now() < self.save_at {
+            return;
+        }
+        self.save_at = Instant::now() + SAVE_EVERY;
+        self.saved.format = FORMAT;
+        let bytes = serde_json::to_vec(&self.saved).expect("numbers and texts can be written");
+        if let Err(error) = files::write(&self.path, &bytes, Readers::Everyone) {
+            tracing::warn!(%error, "how far the scrub is could not be noted");
+        }
+    }
+}
+
+/// A key as hexadecimal digits.
+mod blob_key {
+    use serde::{Deserialize, Deserializer, Serializer};
+    use vaultaire_proto::BlobKey;
+
+    pub fn serialize<S: Serializer>(key: &Option<BlobKey>, to: S) -> Result<S::Ok, S::Error> {
+        match key {
+            Some(key) => to.serialize_some(&hex::encode(key.to_bytes())),
+            None => to.serialize_none(),
+        }
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<BlobKey>, D::Error> {
+        let text = Option::<String>::deserialize(from)?;
+        let read = |text: String| {
+            let mut bytes = [0; BlobKey::ENCODED_LEN];
+            hex::decode_to_slice(text, &mut bytes).map_err(serde::de::Error::custom)?;
+            Ok(BlobKey::from_bytes(bytes))
+        };
+        text.map(read).transpose()
+    }
+}

@@ -1,0 +1,36 @@
+//! Finishes changes of buckets and backends that must reach every shard before they count, if the
+//! node that pushed them crashed. Such a change is an unsettled row. Pushing it twice is harmless.
+
+use std::time::Duration;
+
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::Consistency;
+use vaultaire_proto::settle::{settle_backend, settle_bucket};
+
+pub const PAUSE: Duration = Duration::from_secs(5);
+
+/// Settles everything once; a failure is logged and retried in the next step.
+pub async fn step(proposer: &Proposer) {
+    if let Err(error) = settle_all(proposer).await {
+        tracing::warn!(%error, "unsettled rows are left for the next round");
+    }
+}
+
+pub async fn settle_all(proposer: &Proposer) -> Result<(), Error> {
+    // A row that is settled meanwhile costs a push that changes nothing.
+    let (catalog, stale) = (proposer.catalog(), Consistency::Stale);
+    for bucket in queries::unsettled_buckets(catalog, stale).await? {
+        tracing::info!(bucket = %bucket.name, generation = bucket.generation, "settling a bucket again");
+        settle_bucket(catalog, bucket).await?;
+    }
+    for backend in queries::backends(catalog, stale).await? {
+        // A new backend is settled by its own node once it is open: from then on an empty disk is a
+        // lost one.
+        if !backend.settled && backend.generation > 1 {
+            settle_backend(catalog, backend).await?;
+        }
+    }
+    Ok(())
+}
