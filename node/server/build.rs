@@ -3,6 +3,8 @@
 use std::error::Error;
 use std::path::PathBuf;
 
+use prost_build::{Service, ServiceGenerator};
+
 const FOLDER: &str = "vaultaire/admin/v1";
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -17,11 +19,41 @@ fn main() -> Result<(), Box<dyn Error>> {
     // With source info, reflection also shows the comments of the files.
     compiler.include_source_info(true).include_imports(true).open_files(files)?;
     std::fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
-    tonic_prost_build::configure()
+    prost_build::Config::new()
         // These fields are only passed on, and `Bytes` can be without a copy.
-        .bytes(".vaultaire.admin.v1.CreateBackupResponse.chunk")
-        .bytes(".vaultaire.admin.v1.ReadObjectResponse.chunk")
-        .emit_rerun_if_changed(false)
+        .bytes([
+            ".vaultaire.admin.v1.CreateBackupResponse.chunk",
+            ".vaultaire.admin.v1.ReadObjectResponse.chunk",
+        ])
+        .service_generator(Box::new(Methods::default()))
         .compile_fds(compiler.file_descriptor_set())?;
     Ok(())
+}
+
+/// Gives each request the path and the answer of its method, and lists the routes of all methods.
+#[derive(Default)]
+struct Methods {
+    routes: String,
+}
+
+impl ServiceGenerator for Methods {
+    fn generate(&mut self, service: Service, code: &mut String) {
+        for method in service.methods {
+            assert!(!method.client_streaming, "{} must take one message", method.proto_name);
+            let path = format!("/{}.{}/{}", service.package, service.proto_name, method.proto_name);
+            let (request, mut answer) = (method.input_type, method.output_type);
+            if method.server_streaming {
+                answer = format!("crate::grpc::method::Answers<{answer}>");
+            }
+            *code += &format!(
+                "impl crate::grpc::method::Method for {request} {{ const PATH: &'static str = {path:?}; type Answer = {answer}; }}"
+            );
+            self.routes += &format!("crate::grpc::handler::Route::of::<{request}>(),");
+        }
+    }
+
+    fn finalize_package(&mut self, _package: &str, code: &mut String) {
+        *code +=
+            &format!("pub static ROUTES: &[crate::grpc::handler::Route] = &[{}];", self.routes);
+    }
 }

@@ -40,7 +40,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Unseals the secrets of access keys, and the keys of the ring. The key that sealed them belongs to the crate `node`.
+/// Unseals the secrets of access keys, and the keys of the ring. The key that sealed them belongs to the node.
 pub trait Unseal: Send + Sync + fmt::Debug {
     /// Returns `None` if the secret was sealed with another key or is damaged.
     fn unseal(&self, row: &AccessKey) -> Option<Secret>;

@@ -1,4 +1,4 @@
-//! The settings of the running S3 front. The crate `node` reads them from its configuration.
+//! The settings of the running S3 front. The node reads them from its configuration.
 
 use std::sync::Arc;
 

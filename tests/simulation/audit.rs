@@ -17,7 +17,7 @@ use vaultaire_proto::state::{invariants, snapshot};
 use vaultaire_proto::{
     Answer, BackendId, BackendKey, BlobKey, Catalog, Consistency, GroupId, Query,
 };
-use vaultaire_server::workers::marks;
+use vaultaire_server::recovery::marks;
 
 use super::bootstrap::{BUCKET, CLUSTER, COLD, SHARDS, TIERS};
 use super::client::Clients;

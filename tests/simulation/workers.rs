@@ -13,16 +13,17 @@ use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{Answer, Consistency, GroupId, NodeId, Query};
 use vaultaire_router::place::{Accepts, Candidate, NodeLocation};
 use vaultaire_server::config::settings::{GcSettings, RepairSettings, TieringSettings};
+use vaultaire_server::garbage::brake::Brake;
+use vaultaire_server::garbage::collector::{self, Collector};
+use vaultaire_server::garbage::sweep::{self, Sweeper};
+use vaultaire_server::lifecycle::worker::{self, LifecycleWorker};
+use vaultaire_server::members::leaders::{self, LeaderBalancer};
+use vaultaire_server::members::{fences, membership};
 use vaultaire_server::observe::metrics::Metrics;
-use vaultaire_server::workers::brake::Brake;
-use vaultaire_server::workers::garbage::{self, Collector};
-use vaultaire_server::workers::leaders::{self, LeaderBalancer};
-use vaultaire_server::workers::lifecycle::{self, LifecycleWorker};
-use vaultaire_server::workers::marks::{self, MarkFolder, Marker};
-use vaultaire_server::workers::repair::{self, Repairer};
-use vaultaire_server::workers::sweep::{self, Sweeper};
-use vaultaire_server::workers::transitions::{self, MoveLimits, Mover};
-use vaultaire_server::workers::{Leads, WorkerContext, fences, membership};
+use vaultaire_server::recovery::marks::{self, MarkFolder, Marker};
+use vaultaire_server::repair::{self, Repairer};
+use vaultaire_server::tiers::mover::{self, MoveLimits, Mover};
+use vaultaire_server::workers::{Leads, WorkerContext};
 use vaultaire_storage::registry::Registry;
 
 use super::bootstrap::{CLUSTER, COLD, SHARDS, TIERS};
@@ -69,7 +70,7 @@ pub async fn run(ready: Arc<RunningNode>, id: NodeId, proposer: Proposer, regist
         Repairer::new(Arc::new(Throttle::new(RepairSettings::default().bytes_per_second)));
     let repairs = repeated!(repairer.step(&context), repair::PAUSE);
     let mut mover = Mover::new(Arc::new(MoveLimits::new(&TieringSettings::default())));
-    let moves = repeated!(mover.step(&context), transitions::PAUSE);
+    let moves = repeated!(mover.step(&context), mover::PAUSE);
     let members = repeated!(membership::step(&ready.groups, &proposer, &pool), membership::PAUSE);
     let mut leaders = LeaderBalancer::default();
     let leads = repeated!(leaders.step(&ready.groups, &proposer), leaders::PAUSE);
@@ -80,9 +81,9 @@ pub async fn run(ready: Arc<RunningNode>, id: NodeId, proposer: Proposer, regist
         }
     };
     let mut rules = LifecycleWorker::new(RATE);
-    let expiries = repeated!(rules.step(&context), lifecycle::PAUSE);
+    let expiries = repeated!(rules.step(&context), worker::PAUSE);
     let mut collector = Collector::new(RATE);
-    let garbage = repeated!(collector.step(&context), garbage::PAUSE);
+    let garbage = repeated!(collector.step(&context), collector::PAUSE);
     let mut sweeper = Sweeper::new(RATE);
     let sweeps = repeated!(sweeper.step(&context), sweep::pause(&context.garbage));
     let removed = repeated!(fences::step(&context), fences::PAUSE);

@@ -1,4 +1,5 @@
-//! `vaultaire bucket archive`: whether objects of a bucket may go to archives, and how they come back.
+//! `vaultaire archive`: whether the objects of a bucket may go to archives, and what reading them does
+//! there. `bucket archive` is another name of `archive rules`.
 
 use std::time::Duration;
 
@@ -7,8 +8,16 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::BUCKETS;
 
-use crate::client::{Target, refused};
+use crate::client::{NodeArgs, Target};
 use crate::output::Output;
+use crate::restore;
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    Rules(Args),
+    /// Restore archived objects for some days, so that they can be read.
+    Restore(restore::Args),
+}
 
 /// Say whether objects of a bucket may go to archives, and what reading them does there.
 ///
@@ -37,11 +46,18 @@ pub struct Args {
     wait: Option<Duration>,
 }
 
+pub async fn run_command(args: NodeArgs<Command>, output: Output) -> Result<(), Error> {
+    match args.command {
+        Command::Rules(rules) => run(rules, &args.target, output).await,
+        Command::Restore(objects) => restore::run(objects, output).await,
+    }
+}
+
 pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
-    let mut client = target.archives().await?;
+    let client = target.connect().await?;
     let bucket = format!("{BUCKETS}{}", args.name);
     let request = admin::GetArchiveRulesRequest { bucket: bucket.clone() };
-    let former = client.get_archive_rules(request).await.map_err(refused)?.into_inner().rules;
+    let former = client.call(request).await?.rules;
     let Args { allow, off, auto_restore, days, speed, wait, .. } = &args;
     let changes = auto_restore.is_some() || days.is_some() || speed.is_some() || wait.is_some();
     if changes && !allow && former.is_none() {
@@ -68,7 +84,7 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
             };
             let rules = (!off).then_some(rules);
             let request = admin::SetArchiveRulesRequest { bucket, rules };
-            client.set_archive_rules(request).await.map_err(refused)?.into_inner().rules
+            client.call(request).await?.rules
         }
     };
     let value = json!({

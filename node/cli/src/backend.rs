@@ -11,7 +11,7 @@ use vaultaire_server::grpc::names::BACKENDS;
 
 use crate::backend::fields::{state, to_json};
 use crate::backend::life::ChangeOptions;
-use crate::client::{Client, NodeArgs, refused};
+use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};
 
 pub type Args = NodeArgs<Command>;
@@ -78,9 +78,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
 }
 
-async fn list(mut client: Client, output: Output) -> Result<(), Error> {
+async fn list(client: Client, output: Output) -> Result<(), Error> {
     let request = admin::ListBackendsRequest::default();
-    let backends = client.list_backends(request).await.map_err(refused)?.into_inner().backends;
+    let backends = client.call(request).await?.backends;
     let value = json!({ "backends": backends.iter().map(to_json).collect::<Vec<_>>() });
     output.print(&value, || rows(&backends))
 }
@@ -130,9 +130,9 @@ fn notes(backend: &admin::Backend) -> String {
     notes.join("; ")
 }
 
-async fn check(mut client: Client, output: Output, name: &str) -> Result<(), Error> {
+async fn check(client: Client, output: Output, name: &str) -> Result<(), Error> {
     let request = admin::CheckBackendRequest { name: format!("{BACKENDS}{name}") };
-    let probes = client.check_backend(request).await.map_err(refused)?.into_inner().probes;
+    let probes = client.call(request).await?.probes;
     let broken =
         probes.iter().filter(|probe| probe.outcome() == admin::ProbeOutcome::Failed).count();
     let value = json!({
@@ -163,12 +163,12 @@ async fn check(mut client: Client, output: Output, name: &str) -> Result<(), Err
     }
 }
 
-async fn release(mut client: Client, output: Output, name: &str) -> Result<(), Error> {
+async fn release(client: Client, output: Output, name: &str) -> Result<(), Error> {
     let request = admin::ReleaseBackendRequest {
         name: format!("{BACKENDS}{name}"),
         ..admin::ReleaseBackendRequest::default()
     };
-    let released = client.release_backend(request).await.map_err(refused)?.into_inner();
+    let released = client.call(request).await?;
     let until_ms = released.released_until_ms;
     let value = json!({ "name": name, "released_until_ms": until_ms });
     output.print(&value, || {

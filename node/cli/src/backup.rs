@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use serde_json::json;
-use tonic::Streaming;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::data_dir::{discovery, files};
 use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
+use vaultaire_server::grpc::method::Answers;
 
 use crate::client::{NodeArgs, Target, refused};
 use crate::output::{Output, STDOUT, bare, bytes, dollars, table, time};
@@ -55,9 +55,9 @@ async fn create(
     output: Output,
 ) -> Result<(), Error> {
     let passphrase = passphrase(passphrase_file)?.expose().to_owned();
-    let mut client = target.backups().await?;
+    let client = target.connect().await?;
     let request = admin::CreateBackupRequest { passphrase };
-    let pieces = client.create_backup(request).await.map_err(refused)?.into_inner();
+    let pieces = client.call(request).await?;
     if path == Path::new(STDOUT) {
         return receive(pieces, &mut std::io::stdout(), path).await.map(drop);
     }
@@ -94,7 +94,7 @@ struct Written {
 
 /// Writes a backup as it comes.
 async fn receive(
-    mut pieces: Streaming<admin::CreateBackupResponse>,
+    mut pieces: Answers<admin::CreateBackupResponse>,
     to: &mut dyn Write,
     path: &Path,
 ) -> Result<Written, Error> {
@@ -110,9 +110,8 @@ async fn receive(
 }
 
 async fn list(target: &Target, output: Output) -> Result<(), Error> {
-    let mut client = target.backups().await?;
-    let found = client.list_backups(admin::ListBackupsRequest {}).await.map_err(refused)?;
-    let found = found.into_inner();
+    let client = target.connect().await?;
+    let found = client.call(admin::ListBackupsRequest {}).await?;
     let backups = found.backups.iter().map(|backup| {
         json!({
             "backend": bare(&backup.backend),

@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::{BUCKETS, USERS};
 
-use crate::client::{Client, NodeArgs, refused};
+use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};
 use crate::{archive, quota, tiering};
 
@@ -104,7 +104,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
 }
 
 async fn create(
-    mut client: Client,
+    client: Client,
     output: Output,
     name: &str,
     owner: &str,
@@ -117,16 +117,16 @@ async fn create(
         versioning: versioning.into(),
         ..admin::CreateBucketRequest::default()
     };
-    let created = client.create_bucket(request).await.map_err(refused)?.into_inner();
+    let created = client.call(request).await?;
     let bucket = created.bucket.unwrap_or_default();
     output.print(&to_json(&bucket), || format!("created bucket {name}, owned by {owner}"))
 }
 
-async fn list(mut client: Client, output: Output, prefix: String) -> Result<(), Error> {
+async fn list(client: Client, output: Output, prefix: String) -> Result<(), Error> {
     let mut buckets = Vec::new();
     let mut request = admin::ListBucketsRequest { page_size: 0, page_token: String::new(), prefix };
     for _ in 0..PAGES_MAX {
-        let page = client.list_buckets(request.clone()).await.map_err(refused)?.into_inner();
+        let page = client.call(request.clone()).await?;
         buckets.extend(page.buckets);
         if page.next_page_token.is_empty() {
             break;
@@ -140,9 +140,9 @@ async fn list(mut client: Client, output: Output, prefix: String) -> Result<(), 
     })
 }
 
-async fn info(mut client: Client, output: Output, name: &str) -> Result<(), Error> {
+async fn info(client: Client, output: Output, name: &str) -> Result<(), Error> {
     let request = admin::GetBucketRequest { name: format!("{BUCKETS}{name}") };
-    let found = client.get_bucket(request).await.map_err(refused)?.into_inner();
+    let found = client.call(request).await?;
     let bucket = found.bucket.unwrap_or_default();
     output.print(&to_json(&bucket), || {
         format!(
@@ -162,13 +162,13 @@ async fn info(mut client: Client, output: Output, name: &str) -> Result<(), Erro
 }
 
 async fn copies(
-    mut client: Client,
+    client: Client,
     output: Output,
     name: &str,
     request: admin::SetBucketCopiesRequest,
 ) -> Result<(), Error> {
     let dry_run = request.validate_only;
-    let set = client.set_bucket_copies(request).await.map_err(refused)?.into_inner();
+    let set = client.call(request).await?;
     let bucket = set.bucket.unwrap_or_default();
     output.print(&to_json(&bucket), || match dry_run {
         true => format!("this can be done; bucket {name} has {}", copies_text(&bucket)),
@@ -191,10 +191,10 @@ fn spread(bucket: &admin::Bucket) -> &'static str {
     }
 }
 
-async fn delete(mut client: Client, output: Output, name: &str) -> Result<(), Error> {
+async fn delete(client: Client, output: Output, name: &str) -> Result<(), Error> {
     let request =
         admin::DeleteBucketRequest { name: format!("{BUCKETS}{name}"), request_id: String::new() };
-    client.delete_bucket(request).await.map_err(refused)?;
+    client.call(request).await?;
     output.print(&json!({ "deleted": name }), || format!("deleted bucket {name}"))
 }
 

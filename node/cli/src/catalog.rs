@@ -60,8 +60,8 @@ async fn take_back(target: &Target, url: &str, dry_run: bool, output: Output) ->
         prefix: prefix.to_owned(),
         validate_only: dry_run,
     };
-    let mut client = target.connect().await?;
-    let mut stream = client.take_back(request).await.map_err(refused)?.into_inner();
+    let client = target.connect().await?;
+    let mut stream = client.call(request).await?;
     let (mut objects, mut left_out, mut listed) = (0_u64, 0_u64, Vec::new());
     while let Some(object) = stream.message().await.map_err(refused)? {
         let counted = if object.refusal.is_empty() { &mut objects } else { &mut left_out };
@@ -98,8 +98,8 @@ async fn reconcile(
     output: Output,
 ) -> Result<(), Error> {
     let found = Found::list(target, read_clouds, output).await?;
-    let mut client = target.cluster().await?;
-    let info = client.get_info(admin::GetInfoRequest {}).await.map_err(refused)?.into_inner();
+    let client = target.connect().await?;
+    let info = client.call(admin::GetInfoRequest {}).await?;
     let is_kept = info.has_unknown;
     let mut next = match is_kept {
         true => Next::Decide,
@@ -107,8 +107,8 @@ async fn reconcile(
     };
     if let Some(accepted) = let_go {
         found.ensure_few(accepted)?;
-        client.let_unknown_go(admin::LetUnknownGoRequest {}).await.map_err(refused)?;
-        let info = client.get_info(admin::GetInfoRequest {}).await.map_err(refused)?.into_inner();
+        client.call(admin::LetUnknownGoRequest {}).await?;
+        let info = client.call(admin::GetInfoRequest {}).await?;
         next = match info.deletions_paused_since_ms {
             Some(_) => Next::Resume,
             None => Next::Done,
@@ -163,8 +163,8 @@ impl Found {
             read_clouds,
             ..admin::VerifyRequest::default()
         };
-        let mut client = target.connect().await?;
-        let mut stream = client.verify(request).await.map_err(refused)?.into_inner();
+        let client = target.connect().await?;
+        let mut stream = client.call(request).await?;
         let bar = output.bar(BAR, 0);
         let mut found = Self::default();
         while let Some(response) = stream.message().await.map_err(refused)? {

@@ -6,28 +6,20 @@ mod admin_tests;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bytes::Bytes;
 use clap::{Args, Subcommand};
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Request, Response, Status, Streaming};
 use vaultaire_cluster::data_dir::discovery::{self, StartingNode};
 use vaultaire_cluster::data_dir::identity;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin::access_service_client::AccessServiceClient;
-use vaultaire_server::admin::admin_service_client::AdminServiceClient;
-use vaultaire_server::admin::archive_service_client::ArchiveServiceClient;
-use vaultaire_server::admin::backup_service_client::BackupServiceClient;
-use vaultaire_server::admin::cluster_service_client::ClusterServiceClient;
-use vaultaire_server::admin::evacuation_service_client::EvacuationServiceClient;
-use vaultaire_server::admin::event_service_client::EventServiceClient;
-use vaultaire_server::admin::export_service_client::ExportServiceClient;
-use vaultaire_server::admin::lifecycle_service_client::LifecycleServiceClient;
-use vaultaire_server::admin::operation_service_client::OperationServiceClient;
-use vaultaire_server::admin::quota_service_client::QuotaServiceClient;
-use vaultaire_server::admin::tier_service_client::TierServiceClient;
+use vaultaire_server::grpc::method::{Answer, Answers, Method, RawCodec, encode};
 
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 
@@ -61,23 +53,38 @@ pub struct Target {
     token_file: Option<PathBuf>,
 }
 
-type Connection = InterceptedService<Channel, Bearer>;
-pub type Client = AdminServiceClient<Connection>;
-pub type AccessClient = AccessServiceClient<Connection>;
-pub type EventClient = EventServiceClient<Connection>;
-pub type QuotaClient = QuotaServiceClient<Connection>;
-pub type LifecycleClient = LifecycleServiceClient<Connection>;
-pub type ClusterClient = ClusterServiceClient<Connection>;
-pub type OperationClient = OperationServiceClient<Connection>;
-pub type TierClient = TierServiceClient<Connection>;
-pub type ArchiveClient = ArchiveServiceClient<Connection>;
-pub type EvacuationClient = EvacuationServiceClient<Connection>;
-pub type BackupClient = BackupServiceClient<Connection>;
-pub type ExportClient = ExportServiceClient<Connection>;
+/// A connection to the admin port of a node.
+#[derive(Clone, Debug)]
+pub struct Client(Grpc<InterceptedService<Channel, Bearer>>);
+
+impl Client {
+    pub async fn call<M: Method>(&self, request: M) -> Result<M::Answer, Error> {
+        Ok(self.try_call(&request).await.map_err(refused)?.into_inner())
+    }
+
+    /// For callers that look at the code of a refusal.
+    pub async fn try_call<M: Method>(&self, request: &M) -> Result<Response<M::Answer>, Status> {
+        let (metadata, messages, extensions) =
+            self.send(M::PATH, encode(request)).await?.into_parts();
+        let answer = M::Answer::from_messages(Answers(Box::pin(messages))).await?;
+        Ok(Response::from_parts(metadata, answer, extensions))
+    }
+
+    async fn send(
+        &self,
+        path: &'static str,
+        message: Bytes,
+    ) -> Result<Response<Streaming<Bytes>>, Status> {
+        let mut grpc = self.0.clone();
+        grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
+        grpc.server_streaming(Request::new(message), PathAndQuery::from_static(path), RawCodec)
+            .await
+    }
+}
 
 /// Adds the token to every call.
 #[derive(Clone, Debug)]
-pub struct Bearer(MetadataValue<Ascii>);
+struct Bearer(MetadataValue<Ascii>);
 
 impl Interceptor for Bearer {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
@@ -92,64 +99,14 @@ impl Target {
         Self { data_dir: Some(data_dir.to_owned()), admin: None, token_file: None }
     }
 
-    /// Connects to the admin service. The error says how to start a node.
+    /// Connects to the admin port. The error says how to start a node.
     pub async fn connect(&self) -> Result<Client, Error> {
-        let client = AdminServiceClient::new(self.connection().await?);
-        Ok(client.max_decoding_message_size(ANSWER_BYTES_MAX))
-    }
-
-    pub async fn cluster(&self) -> Result<ClusterClient, Error> {
-        Ok(ClusterServiceClient::new(self.connection().await?))
-    }
-
-    pub async fn access(&self) -> Result<AccessClient, Error> {
-        Ok(AccessServiceClient::new(self.connection().await?))
-    }
-
-    pub async fn lifecycle(&self) -> Result<LifecycleClient, Error> {
-        Ok(LifecycleServiceClient::new(self.connection().await?))
-    }
-
-    pub async fn events(&self) -> Result<EventClient, Error> {
-        Ok(EventServiceClient::new(self.connection().await?))
-    }
-
-    pub async fn quotas(&self) -> Result<QuotaClient, Error> {
-        Ok(QuotaServiceClient::new(self.connection().await?))
-    }
-
-    pub async fn operations(&self) -> Result<OperationClient, Error> {
-        Ok(OperationServiceClient::new(self.connection().await?))
-    }
-
-    pub async fn archives(&self) -> Result<ArchiveClient, Error> {
-        Ok(ArchiveServiceClient::new(self.connection().await?))
-    }
-
-    pub async fn exports(&self) -> Result<ExportClient, Error> {
-        let client = ExportServiceClient::new(self.connection().await?);
-        Ok(client.max_decoding_message_size(ANSWER_BYTES_MAX))
-    }
-
-    pub async fn evacuation(&self) -> Result<EvacuationClient, Error> {
-        let client = EvacuationServiceClient::new(self.connection().await?);
-        Ok(client.max_decoding_message_size(ANSWER_BYTES_MAX))
-    }
-
-    pub async fn backups(&self) -> Result<BackupClient, Error> {
-        Ok(BackupServiceClient::new(self.connection().await?))
-    }
-
-    pub async fn tiers(&self) -> Result<TierClient, Error> {
-        Ok(TierServiceClient::new(self.connection().await?))
-    }
-
-    async fn connection(&self) -> Result<Connection, Error> {
         let (channel, token) = self.channel().await?;
         let bearer = format!("Bearer {}", token.expose()).parse().map(Bearer);
         let no_token =
             |_| Error::Usage("the token file holds something that is no token".to_owned());
-        Ok(InterceptedService::new(channel, bearer.map_err(no_token)?))
+        let grpc = Grpc::new(InterceptedService::new(channel, bearer.map_err(no_token)?));
+        Ok(Client(grpc.max_decoding_message_size(ANSWER_BYTES_MAX)))
     }
 
     async fn channel(&self) -> Result<(Channel, Secret), Error> {
@@ -234,6 +191,9 @@ pub fn refused(status: Status) -> Error {
                 "the node cannot answer now: {why}; `vaultaire info` tells what is wrong"
             ))
         }
+        Code::Unimplemented => Error::Admin(
+            "the release of that node does not know this command: upgrade it".to_owned(),
+        ),
         Code::Internal | Code::DataLoss | Code::Unknown => {
             let id = status.metadata().get("x-request-id").and_then(|id| id.to_str().ok());
             let id = id.unwrap_or("unknown");

@@ -20,7 +20,7 @@ use vaultaire_server::config::file::Config;
 use vaultaire_server::config::settings::{NodeKind, Peer, Settings};
 use vaultaire_server::grpc::names::NODES;
 
-use crate::client::{ClusterClient, NodeArgs, Target, refused};
+use crate::client::{Client, NodeArgs, Target};
 use crate::output::{Output, all_bare, bare, table, time};
 use crate::{cluster_restore, compare, operations, recover};
 
@@ -126,10 +126,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             };
             join_and_print(&config, &member, &token_file, role, output).await
         }
-        Command::Token { valid, many } => token(target.cluster().await?, valid, many, output).await,
+        Command::Token { valid, many } => token(target.connect().await?, valid, many, output).await,
         Command::Recover(args) => recover::run(args, output).await,
         Command::Restore(args) => cluster_restore::run(args, output).await,
-        Command::Members => members(target.cluster().await?, output).await,
+        Command::Members => members(target.connect().await?, output).await,
         Command::Promote { node, wait } => {
             set_role(&target, node, admin::MemberRole::Voter, wait, output).await
         }
@@ -146,10 +146,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             };
             remove(&target, request, wait, output).await
         }
-        Command::TransferLeader { to } => transfer(target.cluster().await?, to, output).await,
-        Command::Snapshot => snapshot(target.cluster().await?, output).await,
-        Command::Compare => compare::run(target.cluster().await?, output).await,
-        Command::ConfirmTime { date } => confirm_time(target.cluster().await?, date, output).await,
+        Command::TransferLeader { to } => transfer(target.connect().await?, to, output).await,
+        Command::Snapshot => snapshot(target.connect().await?, output).await,
+        Command::Compare => compare::run(target.connect().await?, output).await,
+        Command::ConfirmTime { date } => confirm_time(target.connect().await?, date, output).await,
     }
 }
 
@@ -241,23 +241,18 @@ pub async fn join_cluster(
     Ok((admission.node, admission.cluster))
 }
 
-async fn token(
-    mut client: ClusterClient,
-    valid: Duration,
-    many: bool,
-    output: Output,
-) -> Result<(), Error> {
+async fn token(client: Client, valid: Duration, many: bool, output: Output) -> Result<(), Error> {
     let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
     let request = admin::CreateJoinTokenRequest { valid_ms, many };
-    let made = client.create_join_token(request).await.map_err(refused)?.into_inner();
+    let made = client.call(request).await?;
     let value = json!({ "token": made.token, "expires_at_ms": made.expires_at_ms });
     // Alone on its line, so that it can be written to a file.
     output.print(&value, || made.token.clone())
 }
 
-async fn members(mut client: ClusterClient, output: Output) -> Result<(), Error> {
+async fn members(client: Client, output: Output) -> Result<(), Error> {
     let request = admin::ListMembersRequest {};
-    let members = client.list_members(request).await.map_err(refused)?.into_inner().members;
+    let members = client.call(request).await?.members;
     let value = json!({ "members": members.iter().map(to_json).collect::<Vec<_>>() });
     output.print(&value, || {
         let number = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), |n| n.to_string());
@@ -288,8 +283,8 @@ async fn set_role(
 ) -> Result<(), Error> {
     let name = format!("{NODES}{node}");
     let request = admin::SetRoleRequest { name, role: role.into(), request_id: String::new() };
-    let mut client = target.cluster().await?;
-    let changed = client.set_role(request).await.map_err(refused)?.into_inner();
+    let client = target.connect().await?;
+    let changed = client.call(request).await?;
     report_change(target, changed.member.unwrap_or_default(), &changed.operation, wait, output)
         .await
 }
@@ -301,8 +296,8 @@ async fn remove(
     output: Output,
 ) -> Result<(), Error> {
     let dry_run = request.validate_only;
-    let mut client = target.cluster().await?;
-    let changed = client.remove_member(request).await.map_err(refused)?.into_inner();
+    let client = target.connect().await?;
+    let changed = client.call(request).await?;
     let member = changed.member.unwrap_or_default();
     match dry_run {
         true => output.print(&to_json(&member), || {
@@ -321,10 +316,10 @@ async fn report_change(
     output: Output,
 ) -> Result<(), Error> {
     if wait {
-        operations::wait(target.operations().await?, output, operation).await?;
+        operations::wait(target.connect().await?, output, operation).await?;
         let request = admin::ListMembersRequest {};
-        let mut client = target.cluster().await?;
-        let members = client.list_members(request).await.map_err(refused)?.into_inner().members;
+        let client = target.connect().await?;
+        let members = client.call(request).await?.members;
         let name = member.name.clone();
         member = members.into_iter().find(|one| one.name == name).unwrap_or(member);
     }
@@ -340,10 +335,10 @@ async fn report_change(
     })
 }
 
-async fn transfer(mut client: ClusterClient, to: Option<u64>, output: Output) -> Result<(), Error> {
+async fn transfer(client: Client, to: Option<u64>, output: Output) -> Result<(), Error> {
     let name = to.map(|node| format!("{NODES}{node}")).unwrap_or_default();
     let request = admin::TransferLeaderRequest { name };
-    let groups = client.transfer_leader(request).await.map_err(refused)?.into_inner().groups;
+    let groups = client.call(request).await?.groups;
     let groups = all_bare(&groups);
     output.print(&json!({ "groups": groups }), || match groups.is_empty() {
         true => "the node leads nothing".to_owned(),
@@ -351,9 +346,9 @@ async fn transfer(mut client: ClusterClient, to: Option<u64>, output: Output) ->
     })
 }
 
-async fn snapshot(mut client: ClusterClient, output: Output) -> Result<(), Error> {
+async fn snapshot(client: Client, output: Output) -> Result<(), Error> {
     let request = admin::TakeSnapshotRequest {};
-    let taken = client.take_snapshot(request).await.map_err(refused)?.into_inner();
+    let taken = client.call(request).await?;
     let indexes = taken.durable_indexes;
     output.print(&json!({ "durable_indexes": indexes }), || {
         let rows = (0_u16..)
@@ -363,13 +358,9 @@ async fn snapshot(mut client: ClusterClient, output: Output) -> Result<(), Error
     })
 }
 
-async fn confirm_time(
-    mut client: ClusterClient,
-    date: String,
-    output: Output,
-) -> Result<(), Error> {
+async fn confirm_time(client: Client, date: String, output: Output) -> Result<(), Error> {
     let request = admin::ConfirmTimeRequest { date };
-    let now_ms = client.confirm_time(request).await.map_err(refused)?.into_inner().now_ms;
+    let now_ms = client.call(request).await?.now_ms;
     output.print(&json!({ "now_ms": now_ms }), || {
         format!("the cluster goes by its clocks again: it is {}", time(now_ms))
     })

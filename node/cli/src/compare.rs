@@ -5,15 +5,15 @@ use vaultaire_cluster::data_dir::recovery_hints::REJOIN;
 use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 
-use crate::client::{ClusterClient, refused};
+use crate::client::Client;
 use crate::output::{Output, bare, table};
 
 /// How many digits of a digest the table has.
 const DIGEST_SHOWN: usize = 12;
 
-pub async fn run(mut client: ClusterClient, output: Output) -> Result<(), Error> {
+pub async fn run(client: Client, output: Output) -> Result<(), Error> {
     let request = admin::CompareReplicasRequest {};
-    let groups = client.compare_replicas(request).await.map_err(refused)?.into_inner().groups;
+    let groups = client.call(request).await?.groups;
     output.print(&json!({ "groups": groups.iter().map(to_json).collect::<Vec<_>>() }), || {
         text(&groups)
     })?;

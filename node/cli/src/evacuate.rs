@@ -9,14 +9,15 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use tonic::{Code, Response, Status};
+use tonic::{Code, Status};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_server::admin;
+use vaultaire_server::grpc::method::Method;
 use vaultaire_server::grpc::names::TIERS;
 
 use self::manifest::{Manifest, ManifestHeader};
-use crate::client::{EvacuationClient, Target, refused};
+use crate::client::{Client, Target, refused};
 use crate::output::{Output, bytes, dollars};
 
 /// How long a call is repeated while nodes are restarted, and how often.
@@ -71,7 +72,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let (from, to, speed) = (tier(&args.from), tier(&args.to), args.speed.clone());
     let mut node = Node { target: args.target.clone(), client: None };
     let request = admin::PlanEvacuationRequest { from: from.clone(), to: to.clone(), speed };
-    let plan = node.call(async |client| client.plan_evacuation(request.clone()).await).await?;
+    let plan = node.call(&request).await?;
     let takes = duration(&plan);
     ensure_within(&args, &plan, takes)?;
     if args.dry_run {
@@ -86,7 +87,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     };
     let mut manifest = Manifest::open(&path, &header)?;
     let keep = |kept| admin::KeepBytesRequest { tier: from.clone(), kept };
-    node.call(async |client| client.keep_bytes(keep(true)).await).await?;
+    node.call(&keep(true)).await?;
     let bar = output.bar("{wide_bar} {pos} of {len} versions, {eta} left", plan.versions);
     let mut work = Work { node, to, speed: args.speed.clone(), bar };
     if plan.archived_versions > 0 {
@@ -99,9 +100,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         let (mut page_token, mut found) = (String::new(), 0);
         loop {
             let request = admin::ListEvacueesRequest { tier: from.clone(), page_token };
-            let list =
-                async |client: &mut EvacuationClient| client.list_evacuees(request.clone()).await;
-            let page = work.node.call(list).await?;
+            let page = work.node.call(&request).await?;
             found += page.versions.len();
             manifest.note_leaving(&page.versions)?;
             work.move_all(&mut manifest, page.versions).await?;
@@ -115,13 +114,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         }
     }
     let request = admin::MoveBackupsRequest { from: from.clone(), to: work.to.clone() };
-    let ask = async |client: &mut EvacuationClient| {
-        unless_older(client.move_backups(request.clone()).await)
-    };
-    let backups = work.node.call(ask).await?.unwrap_or_default().moved;
+    let backups = work.node.call_unless_older(&request).await?.unwrap_or_default().moved;
     work.bar.finish_and_clear();
     let total = manifest.finish()?;
-    work.node.call(async |client| client.keep_bytes(keep(false)).await).await?;
+    work.node.call(&keep(false)).await?;
     let value = json!({
         "from": args.from,
         "to": args.to,
@@ -160,27 +156,32 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
 /// The node that is asked. It may be restarted meanwhile.
 struct Node {
     target: Target,
-    client: Option<EvacuationClient>,
+    client: Option<Client>,
 }
 
 impl Node {
-    /// Repeats a call until the node answers.
-    async fn call<T>(
+    async fn call<M: Method>(&mut self, request: &M) -> Result<M::Answer, Error> {
+        self.call_unless_older(request).await?.ok_or_else(|| refused(Status::unimplemented("")))
+    }
+
+    /// Repeats a call until the node answers. `None`: its release does not know the call.
+    async fn call_unless_older<M: Method>(
         &mut self,
-        ask: impl AsyncFn(&mut EvacuationClient) -> Result<Response<T>, Status>,
-    ) -> Result<T, Error> {
+        request: &M,
+    ) -> Result<Option<M::Answer>, Error> {
         let until = Instant::now() + RETRY_FOR;
         loop {
-            let error = match &mut self.client {
-                None => match self.target.evacuation().await {
+            let error = match &self.client {
+                None => match self.target.connect().await {
                     Ok(client) => {
                         self.client = Some(client);
                         continue;
                     }
                     Err(error) => error,
                 },
-                Some(client) => match ask(client).await {
-                    Ok(answer) => return Ok(answer.into_inner()),
+                Some(client) => match client.try_call(request).await {
+                    Ok(answer) => return Ok(Some(answer.into_inner())),
+                    Err(status) if status.code() == Code::Unimplemented => return Ok(None),
                     Err(status) => {
                         let may_pass = matches!(
                             status.code(),
@@ -221,20 +222,15 @@ impl Work {
         let mut page_token = String::new();
         loop {
             let request = admin::ListEvacueesRequest { tier: from.to_owned(), page_token };
-            let list =
-                async |client: &mut EvacuationClient| client.list_evacuees(request.clone()).await;
-            let page = self.node.call(list).await?;
+            let page = self.node.call(&request).await?;
             for versions in page.versions.chunks(BATCH) {
                 let names =
                     versions.iter().map(|one| admin::Evacuee { parts: Vec::new(), ..one.clone() });
                 let speed = self.speed.clone();
                 let request =
                     admin::RestoreEvacueesRequest { versions: names.collect(), speed, days };
-                let ask = async |client: &mut EvacuationClient| {
-                    unless_older(client.restore_evacuees(request.clone()).await)
-                };
                 // An older node restores each page when its turn comes.
-                if self.node.call(ask).await?.is_none() {
+                if self.node.call_unless_older(&request).await?.is_none() {
                     return Ok(());
                 }
             }
@@ -261,9 +257,7 @@ impl Work {
                 versions: names.collect(),
                 speed: self.speed.clone(),
             };
-            let ask =
-                async |client: &mut EvacuationClient| client.move_evacuees(request.clone()).await;
-            let moved = self.node.call(ask).await?;
+            let moved = self.node.call(&request).await?;
             manifest.note_arrived(&versions, &moved)?;
             let settled = moved.arrived.len() + moved.gone.len();
             self.bar.inc(u64::try_from(settled).unwrap_or(u64::MAX));
@@ -284,15 +278,6 @@ impl Work {
 fn restored_days(plan: &admin::PlanEvacuationResponse) -> u32 {
     let days = duration(plan).as_secs() / (24 * HOUR_S);
     u32::try_from(days).unwrap_or(u32::MAX).saturating_add(RESTORED_DAYS)
-}
-
-/// The answer, or `None` from a node whose release does not know the call.
-fn unless_older<T>(answer: Result<Response<T>, Status>) -> Result<Response<Option<T>>, Status> {
-    match answer {
-        Ok(answer) => Ok(answer.map(Some)),
-        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-        Err(status) => Err(status),
-    }
 }
 
 /// How long it takes at most: archives first, then the bytes at the pace of one node.

@@ -16,7 +16,7 @@ use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::BUCKETS;
 
-use crate::client::{Target, refused};
+use crate::client::Target;
 use crate::output::{Output, all_bare, bare, bytes, table, time};
 use crate::{prices, run_command, transition};
 
@@ -69,11 +69,11 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
     let (bucket, key) = transition::parse(url, false)?;
     let request =
         admin::ExplainObjectRequest { bucket: format!("{BUCKETS}{bucket}"), key: key.to_owned() };
-    let mut client = target.tiers().await?;
-    let found = client.explain_object(request).await.map_err(refused)?.into_inner();
+    let client = target.connect().await?;
+    let found = client.call(request).await?;
     let record: Option<Record> = serde_json::from_str(&found.record_json).ok();
     let tiers = all_bare(&found.tiers);
-    let listed = client.list_tiers(admin::ListTiersRequest {}).await.map_err(refused)?.into_inner();
+    let listed = client.call(admin::ListTiersRequest {}).await?;
     let is_hot = |tier: &admin::Tier| tier.takes_new_objects && found.tiers.contains(&tier.name);
     let was_sent =
         !found.moves_to.is_empty() || !(tiers.is_empty() || listed.tiers.iter().any(is_hot));

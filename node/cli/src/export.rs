@@ -6,17 +6,18 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use serde_json::json;
-use tonic::{Code, Streaming};
+use tonic::Code;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::TimeMs;
 use vaultaire_server::admin::{self, ObjectSummary, ReadObjectResponse};
 use vaultaire_server::config::file::Config;
+use vaultaire_server::grpc::method::Answers;
 use vaultaire_server::grpc::names::BUCKETS;
 use vaultaire_storage::config::{BackendConfig, DiskConfig};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::export::{Destination, PlainObject};
 
-use crate::client::{ExportClient, Target, refused};
+use crate::client::{Client, Target, refused};
 use crate::output::{Output, bytes, line};
 
 const OBJECTS_IN_FLIGHT: usize = 8;
@@ -57,19 +58,19 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let (name, config) = destination(&args)?;
     let export = Export {
         bucket: format!("{BUCKETS}{}", args.bucket),
-        client: args.target.exports().await?,
+        client: args.target.connect().await?,
         destination: Destination::open(&name, &config).await?,
         written: AtomicU64::new(0),
         written_bytes: AtomicU64::new(0),
         gone: AtomicU64::new(0),
     };
-    let mut client = export.client.clone();
+    let client = export.client.clone();
     let (mut seen, mut folders, mut left_out) = (0_u64, 0_u64, Vec::new());
     let mut page_token = String::new();
     loop {
         let (bucket, prefix) = (export.bucket.clone(), args.prefix.clone());
         let request = admin::ListObjectsRequest { bucket, prefix, page_token };
-        let page = client.list_objects(request).await.map_err(refused)?.into_inner();
+        let page = client.call(request).await?;
         seen = seen.saturating_add(page.objects.len() as u64);
         // Consoles keep such empty objects for the folders that they show.
         let is_folder =
@@ -140,7 +141,7 @@ fn destination(args: &Args) -> Result<(String, BackendConfig), Error> {
 
 struct Export {
     bucket: String,
-    client: ExportClient,
+    client: Client,
     destination: Destination,
     written: AtomicU64,
     written_bytes: AtomicU64,
@@ -173,9 +174,8 @@ impl Export {
         if existing.is_some_and(|existing| existing.is_current(object.size_bytes, modified)) {
             return Ok(());
         }
-        let mut client = self.client.clone();
         let (bucket, key) = (self.bucket.clone(), object.key.clone());
-        let opened = client.read_object(admin::ReadObjectRequest { bucket, key }).await;
+        let opened = self.client.try_call(&admin::ReadObjectRequest { bucket, key }).await;
         let mut answers = match opened {
             Ok(opened) => opened.into_inner(),
             // It was deleted since it was listed.
@@ -204,8 +204,8 @@ impl Export {
     }
 }
 
-fn chunks(answers: Streaming<ReadObjectResponse>) -> vaultaire_storage::backend::ByteStream {
-    Box::pin(answers.map(|answer| {
+fn chunks(answers: Answers<ReadObjectResponse>) -> vaultaire_storage::backend::ByteStream {
+    Box::pin(answers.0.map(|answer| {
         let chunk = answer.map(|answer| answer.chunk);
         chunk.map_err(|status| StorageError::Body { source: Box::new(status) })
     }))

@@ -5,7 +5,7 @@ use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 
-use crate::client::{NodeArgs, refused};
+use crate::client::NodeArgs;
 use crate::output::{Output, time};
 
 pub type Args = NodeArgs<Command>;
@@ -23,13 +23,13 @@ pub enum Command {
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    let mut client = args.target.cluster().await?;
+    let client = args.target.connect().await?;
     let paused = match args.command {
         Command::Pause => true,
         Command::Resume => false,
     };
     let request = admin::PauseDeletionsRequest { paused };
-    let since_ms = client.pause_deletions(request).await.map_err(refused)?.into_inner().since_ms;
+    let since_ms = client.call(request).await?.since_ms;
     let value = json!({ "deletions_paused_since_ms": since_ms });
     output.print(&value, || match since_ms {
         Some(since_ms) => paused_text(since_ms),

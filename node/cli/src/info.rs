@@ -8,15 +8,15 @@ use vaultaire_cluster::runtime::clock::difference::Difference;
 use vaultaire_proto::TimeMs;
 use vaultaire_server::admin;
 
-use crate::client::{Target, refused};
+use crate::client::Target;
 use crate::cluster::{phase_name, role_name};
 use crate::gc;
 use crate::output::{Output, all_bare, bare, bytes, table};
 
 pub async fn run(target: Target, output: Output) -> Result<(), Error> {
-    let mut client = target.cluster().await?;
+    let client = target.connect().await?;
     let request = admin::GetInfoRequest {};
-    let info = client.get_info(request).await.map_err(refused)?.into_inner();
+    let info = client.call(request).await?;
     let paused = info.deletions_paused_since_ms;
     let value = json!({
         "nodes": info.nodes.iter().map(to_json).collect::<Vec<_>>(),

@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::{KEYS, USERS};
 
-use crate::client::{Client, NodeArgs, refused};
+use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, table, time};
 
 const PAGES_MAX: usize = 10_000;
@@ -40,10 +40,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
 }
 
-async fn create(mut client: Client, output: Output, name: &str) -> Result<(), Error> {
+async fn create(client: Client, output: Output, name: &str) -> Result<(), Error> {
     let request =
         admin::CreateKeyRequest { user: format!("{USERS}{name}"), request_id: String::new() };
-    let created = client.create_key(request).await.map_err(refused)?.into_inner();
+    let created = client.call(request).await?;
     let key = created.key.unwrap_or_default();
     let value = json!({
         "name": name,
@@ -60,12 +60,12 @@ async fn create(mut client: Client, output: Output, name: &str) -> Result<(), Er
     })
 }
 
-async fn list(mut client: Client, output: Output, name: Option<&str>) -> Result<(), Error> {
+async fn list(client: Client, output: Output, name: Option<&str>) -> Result<(), Error> {
     let user = name.map(|name| format!("{USERS}{name}")).unwrap_or_default();
     let mut request = admin::ListKeysRequest { page_size: 0, page_token: String::new(), user };
     let mut keys = Vec::new();
     for _ in 0..PAGES_MAX {
-        let page = client.list_keys(request.clone()).await.map_err(refused)?.into_inner();
+        let page = client.call(request.clone()).await?;
         keys.extend(page.keys);
         if page.next_page_token.is_empty() {
             break;
@@ -81,10 +81,10 @@ async fn list(mut client: Client, output: Output, name: Option<&str>) -> Result<
     })
 }
 
-async fn delete(mut client: Client, output: Output, access_key: &str) -> Result<(), Error> {
+async fn delete(client: Client, output: Output, access_key: &str) -> Result<(), Error> {
     let request =
         admin::DeleteKeyRequest { name: format!("{KEYS}{access_key}"), request_id: String::new() };
-    client.delete_key(request).await.map_err(refused)?;
+    client.call(request).await?;
     output.print(&json!({ "deleted": access_key }), || format!("deleted access key {access_key}"))
 }
 

@@ -16,7 +16,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_storage::pipeline::seal::{self, HEADER_BYTES, Header, MasterKey, Opener};
 
-use crate::client::{NodeArgs, Target, refused};
+use crate::client::{NodeArgs, Target};
 use crate::output::{Output, STDOUT};
 
 pub type Args = NodeArgs<Command>;
@@ -94,9 +94,8 @@ fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Error> {
 }
 
 async fn export(target: &Target, path: &Path, output: Output) -> Result<(), Error> {
-    let mut client = target.access().await?;
-    let ring = client.get_key_ring(admin::GetKeyRingRequest {}).await.map_err(refused)?;
-    let ring = ring.into_inner();
+    let client = target.connect().await?;
+    let ring = client.call(admin::GetKeyRingRequest {}).await?;
     let Some(newest) = ring.keys.last().map(|key| key.number) else {
         return Err(Error::Unmet(
             "there is no key yet: the cluster makes the first one when every node runs a release that can encrypt"
@@ -126,7 +125,7 @@ async fn export(target: &Target, path: &Path, output: Output) -> Result<(), Erro
     // Noted only once the file is there for good: from then on, objects depend on it.
     write_new(path, format!("{text}\n").as_bytes())?;
     let note = admin::NoteKeyExportRequest { number: newest };
-    client.note_key_export(note).await.map_err(refused)?;
+    client.call(note).await?;
     if path == Path::new(STDOUT) {
         return Ok(());
     }
@@ -170,13 +169,12 @@ fn keys(exported: &Export, sealer: &Sealer) -> Result<Vec<MasterKey>, Error> {
 async fn import(target: &Target, path: &Path, output: Output) -> Result<(), Error> {
     let (exported, theirs) = read(path)?;
     let keys = keys(&exported, &theirs)?;
-    let mut client = match target.access().await {
+    let client = match target.connect().await {
         Ok(client) => client,
         Err(Error::NoNode { .. }) => return restore(target, &exported, output),
         Err(error) => return Err(error),
     };
-    let ring = client.get_key_ring(admin::GetKeyRingRequest {}).await.map_err(refused)?;
-    let ring = ring.into_inner();
+    let ring = client.call(admin::GetKeyRingRequest {}).await?;
     ensure_same_cluster(&exported, &ring.cluster_id)?;
     let sealer = Sealer::open(Path::new(&ring.secrets_file))?;
     let mut added = Vec::new();
@@ -186,7 +184,7 @@ async fn import(target: &Target, path: &Path, output: Output) -> Result<(), Erro
         }
         let sealed_key = sealer.seal_ring_key(key.number, key.expose());
         let request = admin::AddRingKeyRequest { number: key.number, sealed_key };
-        client.add_ring_key(request).await.map_err(refused)?;
+        client.call(request).await?;
         added.push(key.number);
     }
     output.print(&json!({ "added": added }), || match added.len() {
@@ -229,9 +227,9 @@ fn restore(target: &Target, exported: &Export, output: Output) -> Result<(), Err
 }
 
 async fn rotate(target: &Target, output: Output) -> Result<(), Error> {
-    let mut client = target.access().await?;
+    let client = target.connect().await?;
     let request = admin::AddRingKeyRequest { number: 0, sealed_key: Vec::new() };
-    let number = client.add_ring_key(request).await.map_err(refused)?.into_inner().number;
+    let number = client.call(request).await?.number;
     output.print(&json!({ "number": number }), || {
         format!(
             "key {number} is there; new objects use it after the next `vaultaire keys export FILE`"

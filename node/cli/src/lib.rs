@@ -17,6 +17,7 @@ pub mod explain;
 pub mod export;
 pub mod gc;
 pub mod generate_trace;
+pub mod help;
 pub mod info;
 pub mod key;
 pub mod keys;
@@ -44,17 +45,20 @@ pub mod transition;
 pub mod user;
 pub mod verify;
 pub mod webhook;
+pub mod workers;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use futures::future::LocalBoxFuture;
 use vaultaire_cluster::error::{Error, Exit};
 use vaultaire_proto::planted::{self, NotBuilt};
 use vaultaire_server::observe::telemetry::{self, Style};
 use vaultaire_storage::backends::disk;
 
-use crate::client::Target;
+use crate::client::{NodeArgs, Target};
 use crate::output::Output;
 
 /// The environment variable that names a deliberate bug, for tests that must find it.
@@ -91,11 +95,17 @@ enum Command {
     Info(Target),
     /// Show how the node and its groups are doing.
     Status(Target),
+    /// Show the background work of the node.
+    Workers(Target),
     /// Create, list and delete buckets.
     Bucket(bucket::Args),
     /// Create, list and delete access keys.
+    AccessKey(key::Args),
+    /// The same as `access-key`.
     Key(key::Args),
     /// Export, restore and rotate the keys that objects are encrypted with.
+    Encryption(keys::Args),
+    /// The same as `encryption`.
     Keys(keys::Args),
     /// Limit users by policies and groups.
     User(user::UserArgs),
@@ -115,11 +125,13 @@ enum Command {
     Backup(backup::Args),
     /// Look through bytes that a recovered or restored cluster does not know.
     Catalog(catalog::Args),
-    /// Show tiers, say what they cost, and stop or resume moves between them.
+    /// Show tiers and what they cost, and move objects between them, by hand or by plan.
     Tier(tier::Args),
-    /// Move an object, or all with a key prefix, to another tier.
+    /// The same as `tier move`.
     Transition(transition::Args),
-    /// Restore archived objects for some days, so that they can be read.
+    /// Let objects go to archives, and restore them from there.
+    Archive(NodeArgs<archive::Command>),
+    /// The same as `archive restore`.
     Restore(restore::Args),
     /// Move everything from one tier to another, and keep a record of it.
     Evacuate(evacuate::Args),
@@ -133,7 +145,7 @@ enum Command {
     Verify(verify::Args),
     /// Show what tiers have saved, net of every fee.
     Savings(savings::Args),
-    /// Plan now where objects should be, and tell what that saves.
+    /// `learner run` is the same as `tier plan`.
     Learner(savings::LearnerArgs),
     /// Show what an access log would have cost under each policy, and at best.
     Simulate(Box<simulate::args::Args>),
@@ -155,7 +167,7 @@ enum Command {
 
 pub fn main() -> ExitCode {
     vaultaire_cluster::peer::install_tls_provider();
-    let cli = Cli::parse();
+    let cli = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
     let outcome = plant().and_then(|()| dispatch(cli));
     let exit = match outcome {
         Ok(()) => Exit::Ok,
@@ -165,6 +177,15 @@ pub fn main() -> ExitCode {
         }
     };
     ExitCode::from(exit as u8)
+}
+
+fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
+    let mut command = help::grouped(Cli::command());
+    let matches = command.try_get_matches_from_mut(&words).map_err(|error| {
+        let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into()).collect();
+        help::with_tip(error, &command, &words)
+    })?;
+    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
 /// Enables a deliberate bug in this process. Release builds refuse, since they contain none.
@@ -183,9 +204,10 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Server(args) => run_node(|| server::run(args, output)),
         Command::Info(target) => run_command(info::run(target, output)),
         Command::Status(target) => run_command(status::run(target, output)),
+        Command::Workers(target) => run_command(workers::run(target, output)),
         Command::Bucket(args) => run_command(bucket::run(args, output)),
-        Command::Key(args) => run_command(key::run(args, output)),
-        Command::Keys(args) => run_command(keys::run(args, output)),
+        Command::AccessKey(args) | Command::Key(args) => run_command(key::run(args, output)),
+        Command::Encryption(args) | Command::Keys(args) => run_command(keys::run(args, output)),
         Command::User(args) => run_command(user::run_user(args, output)),
         Command::Group(args) => run_command(user::run_group(args, output)),
         Command::Lifecycle(args) => run_command(lifecycle::run(args, output)),
@@ -197,6 +219,7 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Catalog(args) => run_command(catalog::run(args, output)),
         Command::Tier(args) => run_command(tier::run(args, output)),
         Command::Transition(args) => run_command(transition::run(args, output)),
+        Command::Archive(args) => run_command(archive::run_command(args, output)),
         Command::Restore(args) => run_command(restore::run(args, output)),
         Command::Evacuate(args) => run_command(evacuate::run(args, output)),
         Command::VerifyManifest(args) => run_command(evacuate::check::run(args, output)),
@@ -225,17 +248,18 @@ fn run_node<F: Future<Output = Result<(), Error>>>(task: impl FnOnce() -> F) -> 
     telemetry::start(Style::for_stderr());
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.max_blocking_threads(BLOCKING_THREADS_MAX);
-    block_on(builder, task())
+    block_on(builder, Box::pin(task()))
 }
 
 /// Runs a command that asks a node and ends, on one thread.
 fn run_command(task: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
-    block_on(tokio::runtime::Builder::new_current_thread(), task)
+    block_on(tokio::runtime::Builder::new_current_thread(), Box::pin(task))
 }
 
+/// The task is boxed, so that the runtime is compiled once and not for each command.
 fn block_on(
     mut builder: tokio::runtime::Builder,
-    task: impl Future<Output = Result<(), Error>>,
+    task: LocalBoxFuture<'_, Result<(), Error>>,
 ) -> Result<(), Error> {
     let runtime =
         builder.enable_all().build().map_err(|error| Error::engine("the async runtime", error))?;
@@ -247,8 +271,6 @@ fn block_on(
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]
@@ -312,6 +334,7 @@ mod tests {
             "vaultaire config check f.toml",
             "vaultaire completions bash",
             "vaultaire man pages",
+            "vaultaire workers --json",
         ] {
             let parsed = command.clone().try_get_matches_from(line.split(' '));
             assert!(parsed.is_ok(), "{line}: {:?}", parsed.err());

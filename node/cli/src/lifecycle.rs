@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::BUCKETS;
 
-use crate::client::{NodeArgs, refused};
+use crate::client::NodeArgs;
 use crate::output::{Output, bytes, dollars};
 
 pub type Args = NodeArgs<Command>;
@@ -25,17 +25,17 @@ pub enum Command {
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    let mut client = args.target.lifecycle().await?;
+    let client = args.target.connect().await?;
     match args.command {
         Command::Preview { bucket, days } => {
             let request =
                 admin::PreviewLifecycleRequest { bucket: format!("{BUCKETS}{bucket}"), days };
-            let preview = client.preview_lifecycle(request).await.map_err(refused)?.into_inner();
+            let preview = client.call(request).await?;
             output.print(&to_json(&preview), || text(&bucket, &preview))
         }
         Command::Confirm { bucket } => {
             let request = admin::ConfirmLifecycleRequest { bucket: format!("{BUCKETS}{bucket}") };
-            client.confirm_lifecycle(request).await.map_err(refused)?;
+            client.call(request).await?;
             let value = json!({ "bucket": bucket, "state": "active" });
             output.print(&value, || format!("the lifecycle rules of {bucket} are carried out"))
         }

@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::OPERATIONS;
 
-use crate::client::{OperationClient, Target, refused};
+use crate::client::{Client, Target, refused};
 use crate::output::{Output, bare, table};
 
 const BAR: &str = "{msg} {wide_bar} {pos}/{len} {prefix}, {per_sec}, {eta} left";
@@ -32,7 +32,7 @@ enum Command {
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    let client = args.target.operations().await?;
+    let client = args.target.connect().await?;
     match args.command {
         None | Some(Command::List) => list(client, output).await,
         Some(Command::Wait { name }) => {
@@ -42,9 +42,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
 }
 
-async fn list(mut client: OperationClient, output: Output) -> Result<(), Error> {
+async fn list(client: Client, output: Output) -> Result<(), Error> {
     let request = admin::ListOperationsRequest {};
-    let listed = client.list_operations(request).await.map_err(refused)?.into_inner().operations;
+    let listed = client.call(request).await?.operations;
     let value = json!({ "operations": listed.iter().map(to_json).collect::<Vec<_>>() });
     output.print(&value, || {
         if listed.is_empty() {
@@ -64,14 +64,10 @@ async fn list(mut client: OperationClient, output: Output) -> Result<(), Error> 
 }
 
 /// Waits for the end of an operation, and returns its last state.
-pub async fn wait(
-    mut client: OperationClient,
-    output: Output,
-    name: &str,
-) -> Result<admin::Operation, Error> {
+pub async fn wait(client: Client, output: Output, name: &str) -> Result<admin::Operation, Error> {
     let bar = output.bar(BAR, 0);
     let request = admin::WatchOperationRequest { name: name.to_owned() };
-    let mut updates = client.watch_operation(request).await.map_err(refused)?.into_inner();
+    let mut updates = client.call(request).await?;
     while let Some(operation) = updates.message().await.map_err(refused)? {
         if operation.done {
             bar.finish_and_clear();

@@ -5,9 +5,9 @@ use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::quota::Quota;
 use vaultaire_server::admin;
-use vaultaire_server::operator::quotas::Usage;
+use vaultaire_server::quotas::Usage;
 
-use crate::client::{Target, refused};
+use crate::client::Target;
 use crate::output::{Output, bare, bytes};
 
 /// What to change. Nothing: the quota is only shown.
@@ -32,7 +32,7 @@ pub async fn run(
     target: &Target,
     output: Output,
 ) -> Result<(), Error> {
-    let mut client = target.quotas().await?;
+    let client = target.connect().await?;
     let name = format!("{collection}{}", args.name);
     let changes = args.none || args.size.is_some() || args.objects.is_some();
     let quota = match changes {
@@ -40,11 +40,11 @@ pub async fn run(
             let size_bytes_max = args.size.map(|size| size.as_u64());
             let request =
                 admin::SetQuotaRequest { name, size_bytes_max, objects_max: args.objects };
-            client.set_quota(request).await.map_err(refused)?.into_inner().quota
+            client.call(request).await?.quota
         }
         false => {
             let request = admin::GetQuotaRequest { name };
-            client.get_quota(request).await.map_err(refused)?.into_inner().quota
+            client.call(request).await?.quota
         }
     };
     let quota = quota.unwrap_or_default();

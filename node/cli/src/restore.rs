@@ -39,8 +39,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         days: args.days,
         speed: args.speed.clone().unwrap_or_default(),
     };
-    let mut client = args.target.archives().await?;
-    let mut updates = client.restore_objects(request).await.map_err(refused)?.into_inner();
+    let client = args.target.connect().await?;
+    let mut updates = client.call(request).await?;
     let bar = if output.is_watched() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
     let mut last = admin::RestoreObjectsResponse::default();
     while let Some(update) = updates.message().await.map_err(refused)? {

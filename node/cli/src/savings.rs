@@ -8,7 +8,7 @@ use vaultaire_learner::live::savings::{Day, Demonstration, Planned, Savings};
 use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_server::admin;
 
-use crate::client::{NodeArgs, Target, refused};
+use crate::client::{NodeArgs, Target};
 use crate::output::{Output, bytes, dollars, table, time};
 
 /// Moves that are shown to people; programs get more.
@@ -27,26 +27,32 @@ pub type LearnerArgs = NodeArgs<LearnerCommand>;
 
 #[derive(Clone, Copy, Debug, Subcommand)]
 pub enum LearnerCommand {
-    /// Plan now instead of after midnight. Objects of live buckets move.
-    Run {
-        /// Also show what each simple rule would have cost, and the least that was possible.
-        #[arg(long)]
-        compare: bool,
-    },
+    Run(PlanArgs),
+}
+
+/// Plan now instead of after midnight. Objects of live buckets move.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct PlanArgs {
+    /// Also show what each simple rule would have cost, and the least that was possible.
+    #[arg(long)]
+    compare: bool,
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    let mut client = args.target.tiers().await?;
+    let client = args.target.connect().await?;
     let request = admin::GetSavingsRequest {};
-    let found = client.get_savings(request).await.map_err(refused)?.into_inner().savings_json;
+    let found = client.call(request).await?.savings_json;
     show(&found, args.bucket.as_deref(), output)
 }
 
 pub async fn learn(args: LearnerArgs, output: Output) -> Result<(), Error> {
-    let LearnerCommand::Run { compare } = args.command;
-    let mut client = args.target.tiers().await?;
-    let request = admin::RunLearnerRequest { compare };
-    let found = client.run_learner(request).await.map_err(refused)?.into_inner().savings_json;
+    let LearnerCommand::Run(options) = args.command;
+    plan(options, &args.target, output).await
+}
+
+pub async fn plan(args: PlanArgs, target: &Target, output: Output) -> Result<(), Error> {
+    let request = admin::RunLearnerRequest { compare: args.compare };
+    let found = target.connect().await?.call(request).await?.savings_json;
     show(&found, None, output)
 }
 

@@ -8,12 +8,12 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::TimeMs;
 use vaultaire_server::start::notify;
 
-use crate::cli_join;
 use crate::dev::demo;
 use crate::liveness::Liveness;
 use crate::output::Output;
 use crate::reload::{self, SettingsSource};
 use crate::run::{Overrides, Signals, run_until_stopped, start};
+use crate::self_join;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {

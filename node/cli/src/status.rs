@@ -7,13 +7,13 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 
 use crate::backend::{self, fields};
-use crate::client::{Target, refused};
+use crate::client::Target;
 use crate::output::{Output, bare, bytes, table};
 
 pub async fn run(target: Target, output: Output) -> Result<(), Error> {
-    let mut client = target.connect().await?;
+    let client = target.connect().await?;
     let request = admin::GetStatusRequest::default();
-    let status = client.get_status(request).await.map_err(refused)?.into_inner();
+    let status = client.call(request).await?;
     output.print(&to_json(&status), || text(&status))
 }
 

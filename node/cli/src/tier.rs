@@ -10,8 +10,9 @@ use vaultaire_proto::money::NanoUsd;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::TIERS;
 
-use crate::client::{NodeArgs, TierClient, refused};
+use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};
+use crate::{savings, tiering, transition};
 
 pub type Args = NodeArgs<Command>;
 
@@ -37,6 +38,11 @@ pub enum Command {
         #[arg(value_name = "TIER=PRICE", value_parser = assignment)]
         prices: Vec<String>,
     },
+    /// Move an object, or all with a key prefix, to another tier.
+    Move(transition::Args),
+    /// Let the learner plan for a bucket: at first it only tells what moving would save.
+    Bucket(tiering::Args),
+    Plan(savings::PlanArgs),
     /// Move nothing between tiers until `resume`. Moving objects wait, and can be read as ever.
     Pause,
     /// Let objects move again.
@@ -44,22 +50,27 @@ pub enum Command {
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    let client = args.target.tiers().await?;
-    match args.command {
-        Command::List => list(client, output).await,
-        Command::Price { tier, price } => set_price(client, output, &tier, price).await,
-        Command::Prices { book: None, .. } => show_book(client, output).await,
-        Command::Prices { book: Some(book), prices } => {
-            set_book(client, output, &book, &prices).await
+    let Args { command, target } = args;
+    match command {
+        Command::List => list(target.connect().await?, output).await,
+        Command::Price { tier, price } => {
+            set_price(target.connect().await?, output, &tier, price).await
         }
-        Command::Pause => pause(client, output, true).await,
-        Command::Resume => pause(client, output, false).await,
+        Command::Prices { book: None, .. } => show_book(target.connect().await?, output).await,
+        Command::Prices { book: Some(book), prices } => {
+            set_book(target.connect().await?, output, &book, &prices).await
+        }
+        Command::Move(objects) => transition::run(objects, output).await,
+        Command::Bucket(bucket) => tiering::run(bucket, &target, output).await,
+        Command::Plan(options) => savings::plan(options, &target, output).await,
+        Command::Pause => pause(target.connect().await?, output, true).await,
+        Command::Resume => pause(target.connect().await?, output, false).await,
     }
 }
 
-async fn list(mut client: TierClient, output: Output) -> Result<(), Error> {
+async fn list(client: Client, output: Output) -> Result<(), Error> {
     let request = admin::ListTiersRequest {};
-    let listed = client.list_tiers(request).await.map_err(refused)?.into_inner();
+    let listed = client.call(request).await?;
     let value = json!({
         "tiers": listed.tiers.iter().map(to_json).collect::<Vec<_>>(),
         "moving_objects": listed.moving_objects,
@@ -111,14 +122,9 @@ fn to_json(tier: &admin::Tier) -> Value {
     })
 }
 
-async fn set_price(
-    mut client: TierClient,
-    output: Output,
-    tier: &str,
-    price: String,
-) -> Result<(), Error> {
+async fn set_price(client: Client, output: Output, tier: &str, price: String) -> Result<(), Error> {
     let request = admin::SetTierPriceRequest { name: format!("{TIERS}{tier}"), price };
-    let set = client.set_tier_price(request).await.map_err(refused)?.into_inner().tier;
+    let set = client.call(request).await?.tier;
     let set = set.unwrap_or_default();
     output.print(&to_json(&set), || match set.price.as_str() {
         "" => format!("{tier} has no price: objects in it stay where they are"),
@@ -126,9 +132,9 @@ async fn set_price(
     })
 }
 
-async fn show_book(mut client: TierClient, output: Output) -> Result<(), Error> {
+async fn show_book(client: Client, output: Output) -> Result<(), Error> {
     let request = admin::GetPriceBookRequest {};
-    let text = client.get_price_book(request).await.map_err(refused)?.into_inner().text;
+    let text = client.call(request).await?.text;
     output.print(&json!({ "price_book": text }), || match text.is_empty() {
         true => "the cluster has no price book: `vaultaire tier prices NAME|FILE` gives it one; `vaultaire prices show` shows \
                  those that come along"
@@ -145,7 +151,7 @@ fn assignment(text: &str) -> Result<String, String> {
 }
 
 async fn set_book(
-    mut client: TierClient,
+    client: Client,
     output: Output,
     book: &str,
     prices: &[String],
@@ -159,16 +165,16 @@ async fn set_book(
     };
     let lines: String = prices.iter().map(|price| format!("{TIERS}{price}\n")).collect();
     let request = admin::SetPriceBookRequest { text: lines + &text };
-    let name = client.set_price_book(request).await.map_err(refused)?.into_inner().name;
+    let name = client.call(request).await?.name;
     output.print(&json!({ "price_book": name }), || match prices {
         [] => format!("tiers cost what {name} says; `vaultaire tier price TIER PRICE` says which of its prices is whose"),
         prices => format!("tiers cost what {name} says: {}", prices.join(", ")),
     })
 }
 
-async fn pause(mut client: TierClient, output: Output, paused: bool) -> Result<(), Error> {
+async fn pause(client: Client, output: Output, paused: bool) -> Result<(), Error> {
     let request = admin::PauseTransitionsRequest { paused };
-    let since = client.pause_transitions(request).await.map_err(refused)?.into_inner().since_ms;
+    let since = client.call(request).await?.since_ms;
     output.print(&json!({ "paused_since_ms": since }), || match since {
         Some(since) => paused_text(since),
         None => "objects move between tiers again".to_owned(),

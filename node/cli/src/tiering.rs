@@ -7,7 +7,7 @@ use vaultaire_proto::money::NanoUsd;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::{BUCKETS, TIERS};
 
-use crate::client::{Target, TierClient, refused};
+use crate::client::{Client, Target};
 use crate::output::{Output, all_bare, bare};
 
 /// Let the learner plan for a bucket: at first it only tells what moving would save.
@@ -63,7 +63,7 @@ fn risk(text: &str) -> Result<Risk, String> {
 }
 
 pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
-    let client = target.tiers().await?;
+    let client = target.connect().await?;
     let bucket = format!("{BUCKETS}{}", args.name);
     let changes =
         args.live || args.shadow || args.off || !args.tiers.is_empty() || args.risk.is_some();
@@ -84,14 +84,14 @@ pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Erro
     output.print(&to_json(&tiering), || summary(&args.name, &tiering))
 }
 
-async fn get(mut client: TierClient, bucket: &str) -> Result<admin::Tiering, Error> {
+async fn get(client: Client, bucket: &str) -> Result<admin::Tiering, Error> {
     let request = admin::GetTieringRequest { bucket: bucket.to_owned() };
-    let found = client.get_tiering(request).await.map_err(refused)?.into_inner();
+    let found = client.call(request).await?;
     Ok(found.tiering.unwrap_or_default())
 }
 
 async fn set(
-    mut client: TierClient,
+    client: Client,
     bucket: String,
     args: &Args,
     live: bool,
@@ -105,7 +105,7 @@ async fn set(
     let off = args.off;
     let request =
         admin::SetTieringRequest { bucket, tiers, live, risk_millimonths, off, risk_nano_usd };
-    let set = client.set_tiering(request).await.map_err(refused)?.into_inner();
+    let set = client.call(request).await?;
     Ok(set.tiering.unwrap_or_default())
 }
 

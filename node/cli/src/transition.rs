@@ -61,8 +61,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         validate_only: args.dry_run,
         wait: args.wait,
     };
-    let mut client = args.target.tiers().await?;
-    let mut updates = client.send_to_tier(request).await.map_err(refused)?.into_inner();
+    let client = args.target.connect().await?;
+    let mut updates = client.call(request).await?;
     let bar = if output.is_watched() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
     let mut last = admin::SendToTierResponse::default();
     while let Some(update) = updates.message().await.map_err(refused)? {

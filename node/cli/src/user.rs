@@ -8,7 +8,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::USERS;
 
-use crate::client::{NodeArgs, refused};
+use crate::client::NodeArgs;
 use crate::output::{Output, table};
 use crate::{policy, quota};
 
@@ -51,12 +51,12 @@ pub enum GroupCommand {
 }
 
 pub async fn run_user(args: UserArgs, output: Output) -> Result<(), Error> {
-    let mut client = args.target.access().await?;
+    let client = args.target.connect().await?;
     match args.command {
         UserCommand::Quota(quota_args) => quota::run(quota_args, USERS, &args.target, output).await,
         UserCommand::Show { name } => {
             let request = admin::GetUserRulesRequest { user: format!("{USERS}{name}") };
-            let rules = client.get_user_rules(request).await.map_err(refused)?.into_inner();
+            let rules = client.call(request).await?;
             let value = json!({ "name": name, "policy": rules.policy, "groups": rules.groups });
             output.print(&value, || match (rules.policy.as_str(), rules.groups.is_empty()) {
                 ("", true) => {
@@ -69,7 +69,7 @@ pub async fn run_user(args: UserArgs, output: Output) -> Result<(), Error> {
             let policy = file.as_deref().map(policy::read).transpose()?.unwrap_or_default();
             let has_policy = !policy.is_empty();
             let request = admin::SetUserPolicyRequest { user: format!("{USERS}{name}"), policy };
-            client.set_user_policy(request).await.map_err(refused)?;
+            client.call(request).await?;
             output.print(&json!({ "name": name }), || match has_policy {
                 true => format!("{name} may do what its policies allow, and no more"),
                 false => format!("{name} has no policy of its own any more"),
@@ -78,7 +78,7 @@ pub async fn run_user(args: UserArgs, output: Output) -> Result<(), Error> {
         UserCommand::Groups { name, groups } => {
             let user = format!("{USERS}{name}");
             let request = admin::SetUserGroupsRequest { user, groups: groups.clone() };
-            client.set_user_groups(request).await.map_err(refused)?;
+            client.call(request).await?;
             let value = json!({ "name": name, "groups": groups });
             output.print(&value, || match groups.is_empty() {
                 true => format!("{name} is in no group"),
@@ -89,11 +89,11 @@ pub async fn run_user(args: UserArgs, output: Output) -> Result<(), Error> {
 }
 
 pub async fn run_group(args: GroupArgs, output: Output) -> Result<(), Error> {
-    let mut client = args.target.access().await?;
+    let client = args.target.connect().await?;
     match args.command {
         GroupCommand::List => {
             let request = admin::ListUserGroupsRequest {};
-            let listed = client.list_user_groups(request).await.map_err(refused)?.into_inner();
+            let listed = client.call(request).await?;
             let to_json =
                 |group: &admin::UserGroup| json!({ "name": group.name, "policy": group.policy });
             let value = json!({ "groups": listed.groups.iter().map(to_json).collect::<Vec<_>>() });
@@ -113,12 +113,12 @@ pub async fn run_group(args: GroupArgs, output: Output) -> Result<(), Error> {
         GroupCommand::Policy { name, file } => {
             let group = admin::UserGroup { name: name.clone(), policy: policy::read(&file)? };
             let request = admin::PutUserGroupRequest { group: Some(group) };
-            client.put_user_group(request).await.map_err(refused)?;
+            client.call(request).await?;
             output.print(&json!({ "name": name }), || format!("group {name} has this policy"))
         }
         GroupCommand::Delete { name } => {
             let request = admin::DeleteUserGroupRequest { name: name.clone() };
-            client.delete_user_group(request).await.map_err(refused)?;
+            client.call(request).await?;
             output.print(&json!({ "deleted": name }), || format!("deleted group {name}"))
         }
     }

@@ -46,13 +46,13 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             print_note(&format!("note: {}. With --no-checksums no bytes are read", read.text()));
         }
     }
-    let mut client = args.target.connect().await?;
+    let client = args.target.connect().await?;
     let request = admin::VerifyRequest {
         checksums: !args.no_checksums,
         backend: args.backend.map(|name| format!("{BACKENDS}{name}")).unwrap_or_default(),
         ..admin::VerifyRequest::default()
     };
-    let mut stream = client.verify(request).await.map_err(refused)?.into_inner();
+    let mut stream = client.call(request).await?;
     let bar = output.bar(BAR, 0);
     let mut findings = Vec::new();
     let mut summary = None;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 
-use crate::client::{NodeArgs, refused};
+use crate::client::NodeArgs;
 use crate::output::{Output, table, time};
 
 pub type Args = NodeArgs<Command>;
@@ -32,11 +32,11 @@ pub enum Command {
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    let mut client = args.target.events().await?;
+    let client = args.target.connect().await?;
     match args.command {
         Command::List => {
             let request = admin::ListWebhooksRequest {};
-            let listed = client.list_webhooks(request).await.map_err(refused)?.into_inner();
+            let listed = client.call(request).await?;
             let webhooks = listed.webhooks;
             let value = json!({ "webhooks": webhooks.iter().map(to_json).collect::<Vec<_>>() });
             output.print(&value, || {
@@ -53,7 +53,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 None => String::new(),
             };
             let request = admin::PutWebhookRequest { name: name.clone(), url, token };
-            client.put_webhook(request).await.map_err(refused)?;
+            client.call(request).await?;
             let arn = format!("arn:vaultaire:sqs::{name}:webhook");
             output.print(&json!({ "name": name, "arn": arn }), || {
                 format!("buckets can report to {name}: name it {arn} in their notifications")
@@ -61,7 +61,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         }
         Command::Delete { name } => {
             let request = admin::DeleteWebhookRequest { name: name.clone() };
-            client.delete_webhook(request).await.map_err(refused)?;
+            client.call(request).await?;
             output.print(&json!({ "deleted": name }), || format!("deleted webhook {name}"))
         }
     }

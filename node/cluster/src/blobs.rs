@@ -1,5 +1,5 @@
 //! Access to the backends of other nodes over gRPC. To its users a remote backend is like any
-//! other. `workers::backends` decides which ones exist.
+//! other. The server's `backends::sync` decides which ones exist.
 //!
 //! In reading order: `faults` (errors that survive the transfer), `upload` (a body as messages),
 //! `client` (a backend of another node), `relay` (a shared store that only other nodes have

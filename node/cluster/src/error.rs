@@ -1,4 +1,5 @@
-//! Every way in which a node or one of its commands can fail, each with what to do next.
+//! Every way in which a node or one of its commands can fail, each with what to do next. The three
+//! crates of a node share it, since most errors pass through all of them to the operator.
 //! `status.rs` maps these errors to gRPC codes; S3 errors belong to the router.
 
 use std::io;

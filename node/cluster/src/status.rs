@@ -22,6 +22,15 @@ pub fn wrong_token() -> Status {
     Status::unauthenticated("this is not the token in admin.token of the node's data directory")
 }
 
+pub fn unknown_method(path: &str) -> Status {
+    Status::unimplemented(format!("this release has no method {path}"))
+}
+
+/// A message that cannot be decoded. gRPC gives that the code of a bug.
+pub fn malformed(why: &str) -> Status {
+    Status::internal(why)
+}
+
 /// A call of another node that is malformed, meant for another node, or from outside the cluster.
 pub fn foreign_peer(why: &str) -> Status {
     tracing::warn!(why, "a call from another node is refused");

@@ -6,7 +6,9 @@
 //! In reading order: `book` (prices of the cluster's tiers), `budgets` (what moves may lose),
 //! `stock` (objects and their tiers), `moves` (where they went, and when), `gather` (all input of
 //! a plan), `planner` (makes, stores and carries out a plan), `records` (why objects were moved),
-//! `renewals` (keeps restored copies), `schedule` (when to plan, and on which node).
+//! `renewals` (keeps restored copies), `schedule` (when to plan, and on which node), `log_files` (all
+//! that `simulate --cluster` needs). This file answers operators: how buckets use tiers, what that has
+//! saved, and why an object is where it is.
 
 pub mod book;
 pub mod budgets;
@@ -17,3 +19,306 @@ pub mod records;
 pub mod renewals;
 pub mod schedule;
 pub mod stock;
+pub mod log_files;
+
+use std::sync::Arc;
+
+use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_learner::bill::pricing::TierStep;
+use vaultaire_learner::live::quote::{Quote, quotes};
+use vaultaire_proto::command::SetTiering;
+use vaultaire_proto::object::{TierAssignment, VersionEntry};
+use vaultaire_proto::prices::{Book, Tier as Priced};
+use vaultaire_proto::row::{Bucket, Tiering};
+use vaultaire_proto::{Consistency, ObjectKey, Operation, Rejection};
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::{Effect, reads};
+use crate::grpc::names;
+use crate::learning::planner::{PlanOptions, Planner};
+use crate::tiers::transfer;
+use crate::{admin, handlers};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// The default loss budget: what a bucket costs in three months. With one month, a bucket whose
+/// objects may all move waits so long for its first savings that it pays a fifth more in the first
+/// eight months than without any limit.
+const RISK_MILLIMONTHS: u32 = 3000;
+
+handlers! {
+    GetTieringRequest => get_tiering, reads;
+    SetTieringRequest => set_tiering, |request| Effect::on(&request.bucket);
+    RunLearnerRequest => run, |_| Effect::on("a plan for all buckets");
+    GetSavingsRequest => savings, reads;
+    ExplainObjectRequest => explain, reads;
+}
+
+/// The tiers that a bucket uses: none if nothing was set.
+async fn tiering(ctx: &AdminContext, bucket: &Bucket) -> Result<Tiering, Error> {
+    let all = queries::tierings(ctx.proposer.catalog(), FRESH).await?;
+    let found = all.into_iter().find(|(id, _)| *id == bucket.id);
+    Ok(found.map(|(_, tiering)| tiering).unwrap_or_default())
+}
+
+async fn to_proto(ctx: &AdminContext, bucket: &Bucket) -> Result<admin::Tiering, Error> {
+    let Tiering { tiers, live, budget_nano_usd, .. } = tiering(ctx, bucket).await?;
+    let shares = ctx.planner.shares(bucket.id).await?;
+    let savings = ctx.planner.savings().await?.unwrap_or_default();
+    let saved = planner::saved(&savings, bucket.name.as_str());
+    Ok(admin::Tiering {
+        bucket: format!("{}{}", names::BUCKETS, bucket.name),
+        tiers: tiers.iter().map(|tier| format!("{}{tier}", names::TIERS)).collect(),
+        live,
+        budget_nano_usd,
+        risked_nano_usd: shares.values().map(|share| share.risked).fold(0, u64::saturating_add),
+        allowed_nano_usd: budget_nano_usd.saturating_add(saved),
+    })
+}
+
+async fn get_tiering(
+    ctx: &AdminContext,
+    request: admin::GetTieringRequest,
+) -> Result<admin::GetTieringResponse, Error> {
+    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    Ok(admin::GetTieringResponse { tiering: Some(to_proto(ctx, &bucket).await?) })
+}
+
+/// Returns once every shard knows the change: nothing more leaves a bucket that is only watched.
+async fn set_tiering(
+    ctx: &AdminContext,
+    request: admin::SetTieringRequest,
+) -> Result<admin::SetTieringResponse, Error> {
+    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let former = tiering(ctx, &bucket).await?;
+    let (tiers, budget_nano_usd) = match request.off {
+        true => (Vec::new(), former.budget_nano_usd),
+        false => {
+            ctx.refresh_targets().await?;
+            let book = gather::bucket_book(&ctx.planner.objects, &bucket).await?;
+            let archives = transfer::archives(ctx).await?;
+            let tiers = wanted_tiers(ctx, &bucket, &request, &former, &book, &archives)?;
+            for tier in &tiers {
+                transfer::ensure_archive_allowed(ctx, &bucket, tier).await?;
+            }
+            (tiers, budget(ctx, &bucket, &request, &former, &book).await?)
+        }
+    };
+    let live = request.live && !request.off;
+    if live {
+        refuse_transitions(ctx, &bucket).await?;
+    }
+    let set = SetTiering { bucket: bucket.id, live, tiers, budget_nano_usd };
+    ctx.propose(&format!("bucket {}", bucket.name), Operation::SetTiering(set)).await?;
+    let now = tiering(ctx, &bucket).await?;
+    // Shards keep what they have risked so far. The next plans distribute the rest.
+    let mut shares = ctx.planner.shares(bucket.id).await?;
+    shares.values_mut().for_each(|share| share.allowed = share.risked);
+    ctx.planner.configure(bucket.id, &now, &shares).await?;
+    Ok(admin::SetTieringResponse { tiering: Some(to_proto(ctx, &bucket).await?) })
+}
+
+/// Lifecycle rules that send objects to tiers would undo what the planner does, and the other way
+/// round.
+async fn refuse_transitions(ctx: &AdminContext, bucket: &Bucket) -> Result<(), Error> {
+    let extras = queries::bucket_extras(ctx.proposer.catalog(), FRESH, bucket.id).await?;
+    match extras.lifecycle.iter().any(|rule| rule.all_transitions().next().is_some()) {
+        false => Ok(()),
+        true => Err(Error::Unmet(format!(
+            "lifecycle rules of bucket {} send its objects to tiers, and the two would undo each other's moves: remove the transitions from its rules first",
+            bucket.name
+        ))),
+    }
+}
+
+/// The requested tiers, or those that the bucket has, or all with a price that are no archives. Each
+/// must exist, have a price, and have room for as many copies as new objects get.
+fn wanted_tiers(
+    ctx: &AdminContext,
+    bucket: &Bucket,
+    request: &admin::SetTieringRequest,
+    former: &Tiering,
+    book: &Book,
+    archives: &[String],
+) -> Result<Vec<String>, Error> {
+    let priced = || {
+        let names = book.tiers.iter().map(|tier| &tier.name);
+        names.filter(|name| !archives.contains(name)).cloned().collect::<Vec<_>>()
+    };
+    let asked = request.tiers.iter().map(|name| names::tier(ctx, name));
+    let asked: Vec<String> = asked.collect::<Result<_, _>>()?;
+    let mut wanted = match (asked.is_empty(), former.tiers.is_empty()) {
+        (false, _) => asked,
+        (true, false) => former.tiers.clone(),
+        (true, true) => priced(),
+    };
+    let hot = &book.hot_tier().name;
+    if !wanted.contains(hot) {
+        // New objects go there in any case.
+        wanted.insert(0, hot.clone());
+    }
+    let copies = bucket.copies.unwrap_or_default();
+    for tier in &wanted {
+        if book.tier(tier).is_none() {
+            return Err(Error::Unmet(format!(
+                "tier {tier} has no price: say what it costs with `vaultaire tier price {tier} PRICE`"
+            )));
+        }
+        let fits = ctx.targets.choose_in_tier(&ctx.registry, tier, &[], copies);
+        fits.map_err(|unfit| Error::Unmet(unfit.to_string()))?;
+    }
+    match wanted.len() {
+        1 => Err(Error::Unmet(format!(
+            "there is one tier, {hot}, so that nothing could move: add a backend of another name, and say what it costs with \
+             `vaultaire tier price`"
+        ))),
+        _ => Ok(wanted),
+    }
+}
+
+/// The most that moving may lose: an amount, or months of the bucket's cost in the hot tier.
+async fn budget(
+    ctx: &AdminContext,
+    bucket: &Bucket,
+    request: &admin::SetTieringRequest,
+    former: &Tiering,
+    book: &Book,
+) -> Result<u64, Error> {
+    let months = match (request.risk_nano_usd, request.risk_millimonths) {
+        (Some(amount), _) => return check_budget(request, amount),
+        (None, 0) if former.budget_nano_usd > 0 => return Ok(former.budget_nano_usd),
+        (None, 0) => RISK_MILLIMONTHS,
+        (None, months) => months,
+    };
+    let catalog = ctx.proposer.catalog();
+    let mut size_bytes = 0_u64;
+    for shard in ctx.proposer.shards() {
+        let row = queries::shard_bucket(catalog, FRESH, shard, bucket.id).await?;
+        size_bytes = size_bytes.saturating_add(row.map_or(0, |row| row.size_bytes));
+    }
+    let month = month_nano_usd(book, book.hot_tier(), size_bytes);
+    let amount = i128::from(month) * i128::from(months) / 1000;
+    check_budget(request, u64::try_from(amount).unwrap_or(0))
+}
+
+fn check_budget(request: &admin::SetTieringRequest, budget: u64) -> Result<u64, Error> {
+    match budget == 0 && request.live {
+        true => Err(Error::Unmet(
+            "moving could lose nothing at all, so that nothing would move: a month of a bucket that holds next to nothing costs \
+             nothing; say it in dollars, such as --risk 2usd"
+                .to_owned(),
+        )),
+        false => Ok(budget),
+    }
+}
+
+/// What it costs to store this many bytes in a tier for a month.
+pub fn month_nano_usd(book: &Book, tier: &Priced, size_bytes: u64) -> i64 {
+    let amount = tier.storage.0.saturating_mul(i128::from(size_bytes));
+    i64::try_from(amount / i128::from(book.gigabyte.bytes())).unwrap_or(i64::MAX)
+}
+
+async fn run(
+    ctx: &AdminContext,
+    request: admin::RunLearnerRequest,
+) -> Result<admin::RunLearnerResponse, Error> {
+    let wanted = PlanOptions { compare: request.compare, all: true, until_s: None };
+    let (planner, now) = (Arc::clone(&ctx.planner), ctx.proposer.clock().now());
+    // A task of its own, so that a caller who leaves neither interrupts the plan nor starts a
+    // second one beside it.
+    let planned = tokio::spawn(async move { planner.run(now, wanted).await }).await;
+    let savings = planned.map_err(|error| Error::engine("the learner", error))??;
+    Ok(admin::RunLearnerResponse { savings_json: to_text(&planner::json(&savings)?) })
+}
+
+async fn savings(
+    ctx: &AdminContext,
+    _: admin::GetSavingsRequest,
+) -> Result<admin::GetSavingsResponse, Error> {
+    let found = ctx.planner.read(planner::SAVINGS).await?;
+    let found = found.ok_or_else(|| {
+        Error::Unmet(
+            "nothing was planned yet: `vaultaire bucket tiering BUCKET` watches a bucket, and `vaultaire learner run` plans at once"
+                .to_owned(),
+        )
+    })?;
+    Ok(admin::GetSavingsResponse { savings_json: to_text(&found) })
+}
+
+fn to_text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+async fn explain(
+    ctx: &AdminContext,
+    request: admin::ExplainObjectRequest,
+) -> Result<admin::ExplainObjectResponse, Error> {
+    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let key =
+        ObjectKey::parse(&request.key).map_err(|invalid| Error::Usage(invalid.to_string()))?;
+    let catalog = ctx.proposer.catalog();
+    let found = queries::version(catalog, FRESH, bucket.id, key.clone(), None).await?;
+    let Some(VersionEntry::Object(version)) = found else {
+        return Err(rejected(&format!("s3://{}/{key}", bucket.name), Rejection::NoSuchKey));
+    };
+    let rows = queries::backends(catalog, FRESH).await?;
+    let blobs = crate::tiers::mover::version_move::blobs_of(version.clone());
+    let held = blobs.iter().flat_map(|blob| &blob.copies).filter_map(|copy| {
+        rows.iter().find(|row| row.id == copy.backend).map(|row| row.name.clone())
+    });
+    let mut held: Vec<String> = held.collect();
+    held.sort();
+    held.dedup();
+    let sent = version.tiered.as_ref();
+    let moves_to = sent.filter(|sent| held != [sent.tier.clone()]);
+    let since = sent.map_or(version.modified, |sent| sent.since);
+    let in_log = |time| ctx.planner.notes.clock.of(time).0 / 1000;
+    // Of an object on its way it is not known when it came to where it is. It was there no
+    // earlier than it was written.
+    let at_s = in_log(if moves_to.is_none() { since } else { version.modified });
+    let book = gather::bucket_book(&ctx.planner.objects, &bucket).await.ok();
+    let costs = book.map(|book| {
+        let entered = held.first().and_then(|tier| Some(TierStep { at_s, tier: book.tier(tier)? }));
+        let now_s = in_log(ctx.proposer.clock().now());
+        costs(&book, quotes(&book, version.size_bytes, entered, now_s))
+    });
+    Ok(admin::ExplainObjectResponse {
+        size_bytes: version.size_bytes,
+        tiers: held.iter().map(|tier| format!("{}{tier}", names::TIERS)).collect(),
+        since_ms: since.0,
+        moves_to: moves_to
+            .map_or_else(String::new, |sent| format!("{}{}", names::TIERS, sent.tier)),
+        record_json: find_record(&ctx.planner, (bucket.name.as_str(), key.as_str()), sent).await?,
+        costs: costs.unwrap_or_default(),
+    })
+}
+
+fn costs(book: &Book, quotes: Vec<Quote>) -> Vec<admin::TierCost> {
+    let costs = book.tiers.iter().zip(quotes).map(|(tier, quote)| admin::TierCost {
+        tier: format!("{}{}", names::TIERS, tier.name),
+        month_nano_usd: quote.month,
+        move_nano_usd: quote.moving,
+        read_nano_usd: quote.read,
+    });
+    costs.collect()
+}
+
+/// The decision that sent the object to its tier, or else what the last plan decided about it.
+async fn find_record(
+    planner: &Planner,
+    object: (&str, &str),
+    sent: Option<&TierAssignment>,
+) -> Result<String, Error> {
+    let until_s = planner.savings().await?.map_or(0, |savings| savings.until);
+    let sent_s = sent.map(|sent| planner.notes.clock.of(sent.since).0 / 1000);
+    let mut found = None;
+    if sent_s.is_some() {
+        found = records::find(&planner.objects, object, (sent_s, until_s)).await?;
+    }
+    if found.is_none() {
+        found = records::find(&planner.objects, object, (None, until_s)).await?;
+    }
+    Ok(found.and_then(|record| serde_json::to_string(&record).ok()).unwrap_or_default())
+}

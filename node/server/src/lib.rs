@@ -1,23 +1,45 @@
 //! A running node, around the catalog of `vaultaire_cluster` and the S3 front of `vaultaire_router`.
 //!
-//! `start` assembles a node. `grpc` and `observe` serve it next to the S3 router, and `operator`
-//! carries out what operators ask for. `workers` make the stored bytes match the rows, and `verify`
-//! checks that they do. `backup` keeps the rows elsewhere, and `recovery` lets one node go on
-//! without the others.
+//! `start` assembles it. Below that the code lies by subject: a subject's file answers its calls of
+//! the admin API, and its folder has its workers and whatever else it needs.
 
 pub mod start;
 pub mod config;
 
-pub mod admin;
-pub mod grpc;
-pub mod operator;
-pub mod observe;
-pub mod workers;
+// What clients store, and who they are.
+pub mod buckets;
+pub mod users;
+pub mod quotas;
+pub mod encryption;
+pub mod lifecycle;
+pub mod webhooks;
+pub mod settle;
+
+// Where the bytes are.
+pub mod backends;
+pub mod repair;
+pub mod garbage;
 pub mod verify;
-pub mod recovery;
-pub mod backup;
+
+// What they cost.
+pub mod tiers;
+pub mod archives;
+pub mod evacuation;
 pub mod accesses;
 pub mod learning;
+
+// The cluster, and its bad days.
+pub mod members;
+pub mod operations;
+pub mod time;
+pub mod backup;
+pub mod recovery;
+
+// What every subject uses.
+pub mod admin;
+pub mod grpc;
+pub mod workers;
+pub mod observe;
 
 #[cfg(test)]
 mod world;

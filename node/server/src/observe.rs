@@ -4,3 +4,4 @@ pub mod telemetry;
 pub mod metrics;
 pub mod readiness;
 pub mod http;
+pub mod status;

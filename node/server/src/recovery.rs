@@ -1,7 +1,8 @@
 //! Lets one node go on as the cluster when the others are lost: with the rows that it has, or with
 //! those of a backup. This happens while the node is stopped, and only leaves a note in its data
 //! directory. The next start carries it out (`raft::takeover`), and begins a new generation
-//! (`vaultaire_proto::state::generation`), which nodes of the former one cannot disturb.
+//! (`vaultaire_proto::state::generation`), which nodes of the former one cannot disturb. Bytes that
+//! no row knows then are kept until an operator takes them back (`salvage`) or lets them go.
 
 pub mod former_cluster;
 pub mod put_back;
@@ -9,3 +10,43 @@ pub mod replay;
 pub mod restored;
 pub mod survey;
 pub mod survivor;
+pub mod salvage;
+pub mod generations;
+pub mod marks;
+
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::Operation;
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::Effect;
+use crate::verify::{Options, Verifier};
+use crate::{admin, handlers};
+
+/// How many findings may wait to be ignored.
+const EVENTS_MAX: usize = 64;
+
+handlers! {
+    LetUnknownGoRequest => let_unknown_go, |_| Effect::on("deletions");
+}
+
+/// Lets deletions begin after a recovery, once sweeps can find all that no row knows.
+async fn let_unknown_go(
+    ctx: &AdminContext,
+    _: admin::LetUnknownGoRequest,
+) -> Result<admin::LetUnknownGoResponse, Error> {
+    ctx.ensure_groups()?;
+    ctx.refresh_targets().await?;
+    let (proposer, registry) = (ctx.proposer.clone(), Arc::clone(&ctx.registry));
+    let targets = Arc::clone(&ctx.targets);
+    let options = Options { adopts: true, ..Options::default() };
+    // Nobody waits for single findings here.
+    let (events, mut ignored) = mpsc::channel(EVENTS_MAX);
+    let adopted = Verifier::new(proposer, registry, targets, options, events).adopt_epochs();
+    let (adopted, ()) = tokio::join!(adopted, async { while ignored.recv().await.is_some() {} });
+    adopted?;
+    ctx.propose("deletions", Operation::LetUnknownGo).await?;
+    Ok(admin::LetUnknownGoResponse {})
+}

@@ -1,15 +1,14 @@
 //! From settings to a running node, and back down. `node` has the order of all steps; its first
-//! half is `engine`, or `gateway` for a node without rows. The other modules are single steps.
+//! half is `engine`, or `gateway` for a node without rows. `workers` lists the background work.
+//! The other modules are single steps.
 
 pub mod node;
 pub mod engine;
 pub mod gateway;
+pub mod workers;
 pub mod open_files;
 pub mod listen;
 pub mod live_settings;
 pub mod bootstrap;
-pub mod missing_backends;
-pub mod moved_disks;
 pub mod notify;
 pub mod stopwatch;
-pub mod unsealer;

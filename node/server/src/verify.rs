@@ -8,6 +8,7 @@ pub mod compare;
 pub mod orphans;
 mod reunion;
 pub mod rows;
+pub mod calls;
 
 #[cfg(test)]
 mod tests;
@@ -29,7 +30,7 @@ use vaultaire_router::targets::BackendSelector;
 use vaultaire_storage::registry::Registry;
 
 use crate::admin::{FindingKind, VerifyPhase, VerifyProgress, VerifySummary};
-use crate::operator::backend_names::short_backend;
+use crate::backends::labels::short_backend;
 use crate::verify::bytes::UnresponsiveBackends;
 use crate::verify::reunion::Reunion;
 use crate::verify::rows::Unchecked;

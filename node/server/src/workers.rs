@@ -1,40 +1,15 @@
-//! Background workers. Each carries out what the replicated rows ask for, such as deleting garbage
-//! or repairing copies. All work to do is in the rows, so a restarted worker loses nothing.
+//! Background work. Each worker carries out what the replicated rows ask for, such as deleting garbage
+//! or repairing copies. All work to do is in the rows, so a restarted worker loses nothing. The workers
+//! lie with their subjects, and `start::workers` lists them.
 
-pub mod backends;
-pub mod backups;
-pub mod brake;
-pub mod copying;
-pub mod deletions;
-pub mod epochs;
-pub mod events;
-pub mod fences;
-pub mod garbage;
-pub mod generations;
-pub mod leaders;
-pub mod lifecycle;
-pub mod marks;
-pub mod membership;
-pub mod quotas;
-pub mod repair;
-pub mod restores;
-pub mod scrub;
-pub mod settle;
-pub mod sweep;
-pub mod time;
-pub mod transitions;
-
-#[cfg(test)]
-mod hanging;
-#[cfg(test)]
-mod tests;
-
-use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use vaultaire_cluster::catalog::commands::Proposer;
@@ -48,8 +23,8 @@ use vaultaire_storage::registry::Registry;
 
 use crate::accesses::notes::AccessLogBuffer;
 use crate::config::settings::GcSettings;
+use crate::garbage::brake::Brake;
 use crate::observe::metrics::Metrics;
-use crate::workers::brake::Brake;
 
 /// How long `Workers::stop` waits for steps that are still running.
 const STOP_MAX: Duration = Duration::from_secs(10);
@@ -108,35 +83,55 @@ impl WorkerContext {
     }
 }
 
+/// A step over some state, repeated with a pause after each run. A stop drops the running step at its
+/// next await, so every step must be safe to start over.
+pub struct Worker<S> {
+    /// What `vaultaire workers` calls it.
+    pub name: &'static str,
+    pub pause: Duration,
+    pub state: S,
+    pub step: for<'a> fn(&'a mut S) -> BoxFuture<'a, ()>,
+}
+
+/// How a worker is doing.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct WorkerStatus {
+    pub name: &'static str,
+    pub pause: Duration,
+    /// Steps that have ended, and those of them that ended in a panic.
+    pub steps: u64,
+    pub panics: u64,
+    pub last_step: Option<Duration>,
+    /// `None` during a pause.
+    pub busy_since: Option<Instant>,
+}
+
 /// Owns all background tasks of a node.
 #[derive(Debug, Default)]
 pub struct Workers {
     stop: CancellationToken,
     tasks: TaskTracker,
+    statuses: Mutex<Vec<Arc<Mutex<WorkerStatus>>>>,
 }
 
 impl Workers {
-    /// Spawns a task that runs `step` forever, with a pause after each run, until `stop` is called.
-    /// A stop drops the running step at its next await, so every step must be safe to start over. A
-    /// step that panics is logged and does not end the task.
-    pub fn spawn_periodic<F>(&self, pause: Duration, mut step: impl FnMut() -> F + Send + 'static)
-    where
-        F: Future<Output = ()> + Send,
-    {
-        let stop = self.stop.clone();
-        self.tasks.spawn(async move {
-            let steps = async {
-                loop {
-                    if AssertUnwindSafe(step()).catch_unwind().await.is_err() {
-                        tracing::error!(
-                            "a worker's step panicked, which is a bug; it is tried again"
-                        );
-                    }
-                    moments::pause(pause).await;
-                }
-            };
-            stop.run_until_cancelled(steps).await;
-        });
+    /// Runs a worker until `stop` is called.
+    pub fn spawn<S: Send + 'static>(&self, worker: Worker<S>) {
+        let (name, pause) = (worker.name, worker.pause);
+        self.spawn_steps(WorkerStatus { name, pause, ..WorkerStatus::default() }, Box::new(worker));
+    }
+
+    fn spawn_steps(&self, status: WorkerStatus, worker: Box<dyn Step>) {
+        let (stop, status) = (self.stop.clone(), Arc::new(Mutex::new(status)));
+        self.statuses.lock().push(Arc::clone(&status));
+        self.tasks.spawn(stop.run_until_cancelled_owned(repeat(worker, status)));
+    }
+
+    /// How every worker is doing, by name.
+    pub fn statuses(&self) -> Vec<WorkerStatus> {
+        let mut all: Vec<_> = self.statuses.lock().iter().map(|status| *status.lock()).collect();
+        all.sort_by_key(|status| status.name);
+        all
     }
 
     /// Stops all workers and waits up to `STOP_MAX` for them.
@@ -150,36 +145,70 @@ impl Workers {
     }
 }
 
-#[cfg(test)]
-mod ownership {
-    use std::sync::atomic::{AtomicU32, Ordering};
+/// A worker without the type of its state, so that the task around it is compiled once.
+trait Step: Send {
+    fn step(&mut self) -> BoxFuture<'_, ()>;
+}
 
+impl<S: Send> Step for Worker<S> {
+    fn step(&mut self) -> BoxFuture<'_, ()> {
+        (self.step)(&mut self.state)
+    }
+}
+
+/// A step that panics is logged, and does not end the worker.
+async fn repeat(mut worker: Box<dyn Step>, status: Arc<Mutex<WorkerStatus>>) {
+    loop {
+        let began = Instant::now();
+        status.lock().busy_since = Some(began);
+        let has_panicked = AssertUnwindSafe(worker.step()).catch_unwind().await.is_err();
+        let WorkerStatus { name, pause, .. } = {
+            let mut status = status.lock();
+            status.steps += 1;
+            status.panics += u64::from(has_panicked);
+            (status.last_step, status.busy_since) = (Some(began.elapsed()), None);
+            *status
+        };
+        if has_panicked {
+            tracing::error!(
+                worker = name,
+                "a worker's step panicked, which is a bug; it is tried again"
+            );
+        }
+        moments::pause(pause).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn one_owner_stops_every_worker() {
-        let workers = Workers::default();
-        let steps = Arc::new(AtomicU32::new(0));
-        let counted = Arc::clone(&steps);
-        workers.spawn_periodic(Duration::from_millis(1), move || {
-            let counted = Arc::clone(&counted);
-            async move {
-                counted.fetch_add(1, Ordering::SeqCst);
-            }
+    #[tokio::test(start_paused = true)]
+    async fn workers_outlive_their_panics_tell_how_they_are_and_stop_together() {
+        let (workers, pause) = (Workers::default(), Duration::from_millis(1));
+        workers.spawn(Worker {
+            name: "hangs",
+            pause,
+            state: (),
+            step: |()| Box::pin(std::future::pending()),
         });
-        workers.spawn_periodic(Duration::ZERO, std::future::pending);
-        let panics = Arc::new(AtomicU32::new(0));
-        let counted = Arc::clone(&panics);
-        workers.spawn_periodic(Duration::from_millis(1), move || {
-            let count = counted.fetch_add(1, Ordering::SeqCst);
-            async move { assert!(count > 0, "the first step fails, the worker goes on") }
+        workers.spawn(Worker {
+            name: "fails once",
+            pause,
+            state: 0,
+            step: |count| {
+                *count += 1;
+                Box::pin(async { assert!(*count > 1, "the first step fails") })
+            },
         });
-        while steps.load(Ordering::SeqCst) < 3 || panics.load(Ordering::SeqCst) < 3 {
-            tokio::time::sleep(Duration::from_millis(1)).await;
+        while workers.statuses()[0].steps < 3 {
+            tokio::time::sleep(pause).await;
         }
         workers.stop().await;
-        let after = steps.load(Ordering::SeqCst);
-        tokio::time::sleep(Duration::from_millis(20)).await;
-        assert_eq!(steps.load(Ordering::SeqCst), after);
+        let [failing, hanging] = workers.statuses()[..] else { panic!("there are two workers") };
+        assert_eq!((failing.name, failing.panics, failing.busy_since), ("fails once", 1, None));
+        assert!(hanging.steps == 0 && hanging.busy_since.is_some(), "{hanging:?}");
+        tokio::time::sleep(20 * pause).await;
+        assert_eq!(workers.statuses()[0].steps, failing.steps);
     }
 }

@@ -25,10 +25,10 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 use vaultaire_storage::registry::Registry;
 
 use crate::config::settings::GcSettings;
+use crate::garbage::brake::Brake;
 use crate::observe::metrics::Metrics;
-use crate::operator::users::ensure_user;
+use crate::users::ensure_user;
 use crate::workers::WorkerContext;
-use crate::workers::brake::Brake;
 
 pub const NODE: NodeId = NodeId(1);
 pub const SHARD: GroupId = GroupId(1);

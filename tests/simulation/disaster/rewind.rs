@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use vaultaire_proto::GroupId;
-use vaultaire_server::workers::marks;
+use vaultaire_server::recovery::marks;
 
 use super::Site;
 use super::load::Load;

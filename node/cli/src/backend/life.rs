@@ -6,7 +6,7 @@ use vaultaire_server::admin;
 use vaultaire_server::grpc::names::BACKENDS;
 
 use super::fields::{state, to_json};
-use crate::client::{Client, OperationClient, Target, refused};
+use crate::client::{Client, Target, refused};
 use crate::operations;
 use crate::output::{Output, bare, bytes, table};
 
@@ -40,13 +40,12 @@ pub async fn change(
 ) -> Result<(), Error> {
     request.validate_only = options.dry_run;
     let to = request.change();
-    let mut client = target.connect().await?;
-    let changed = client.change_backend(request).await.map_err(refused)?.into_inner();
+    let client = target.connect().await?;
+    let changed = client.call(request).await?;
     let admin::ChangeBackendResponse { backend, operation } = changed;
     let mut backend = backend.unwrap_or_default();
     if options.wait {
-        let waits = target.operations().await?;
-        backend = wait_until_empty(&mut client, waits, output, (backend, operation)).await?;
+        backend = wait_until_empty(&client, output, (backend, operation)).await?;
     }
     output.print(&to_json(&backend), || summary(&backend, to, options))
 }
@@ -75,22 +74,21 @@ fn summary(backend: &admin::Backend, to: admin::BackendChange, options: ChangeOp
 
 /// Waits until the backend is empty, and returns its final state.
 async fn wait_until_empty(
-    client: &mut Client,
-    waits: OperationClient,
+    client: &Client,
     output: Output,
     (backend, operation): (admin::Backend, String),
 ) -> Result<admin::Backend, Error> {
-    operations::wait(waits, output, &operation).await?;
+    operations::wait(client.clone(), output, &operation).await?;
     let request = admin::ListBackendsRequest::default();
-    let listed = client.list_backends(request).await.map_err(refused)?.into_inner().backends;
+    let listed = client.call(request).await?.backends;
     let now = listed.into_iter().find(|listed| listed.backend_id == backend.backend_id);
     // A lost backend is removed once it is empty.
     Ok(now.unwrap_or(admin::Backend { live_blobs: 0, live_bytes: 0, ..backend }))
 }
 
-pub async fn losses(mut client: Client, output: Output, name: &str) -> Result<(), Error> {
+pub async fn losses(client: Client, output: Output, name: &str) -> Result<(), Error> {
     let request = admin::ListLossesRequest { name: format!("{BACKENDS}{name}") };
-    let mut stream = client.list_losses(request).await.map_err(refused)?.into_inner();
+    let mut stream = client.call(request).await?;
     let (mut listed, mut count, mut size_bytes) = (Vec::new(), 0_u64, 0_u64);
     while let Some(loss) = stream.message().await.map_err(refused)? {
         count += 1;

@@ -1,9 +1,13 @@
 //! A whole node in this process, called over its admin port like by any gRPC client.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use bytes::Bytes;
 use tokio_stream::StreamExt;
-use tonic::Code;
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
+use tonic::{Code, Request};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
@@ -12,11 +16,11 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ListServiceResponse, ServerReflectionRequest};
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_server::admin;
-use vaultaire_server::admin::admin_service_client::AdminServiceClient;
 use vaultaire_server::config::file::Config;
+use vaultaire_server::grpc::method::{RawCodec, decode};
 use vaultaire_server::start::node::Node;
 
-use crate::client::{Client, Target};
+use crate::client::{Bearer, Client, Target};
 
 const ANY: &str = "127.0.0.1:0";
 
@@ -44,6 +48,12 @@ impl Running {
 
     async fn channel(&self) -> Channel {
         Channel::from_shared(self.url.clone()).unwrap().connect().await.unwrap()
+    }
+
+    /// A client with a token that is not the node's.
+    async fn stranger(&self) -> Client {
+        let bearer = Bearer("Bearer wrong".parse().unwrap());
+        Client(Grpc::new(InterceptedService::new(self.channel().await, bearer)))
     }
 
     async fn client(&self) -> Client {
@@ -83,31 +93,51 @@ async fn health_and_reflection_need_no_token_and_everything_else_does() {
         panic!("no list of services");
     };
     assert!(service.iter().any(|one| one.name == "vaultaire.admin.v1.AdminService"), "{service:?}");
-    let mut nobody = AdminServiceClient::new(channel);
-    let refused = nobody.get_status(admin::GetStatusRequest {}).await.unwrap_err();
+    let refused = running.stranger().await.try_call(&admin::GetStatusRequest {}).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
-    running.client().await.get_status(admin::GetStatusRequest {}).await.unwrap();
+    running.client().await.try_call(&admin::GetStatusRequest {}).await.unwrap();
+    running.node.stop().await.unwrap();
+}
+
+/// Programs of users call with the codec of their gRPC library, and expect exactly one message.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_is_unary_on_the_wire_and_an_unknown_one_is_unimplemented() {
+    let running = Running::start().await;
+    let mut grpc = running.client().await.0;
+    let mut call = async |path, message: &'static [u8]| {
+        grpc.ready().await.unwrap();
+        let request = Request::new(Bytes::from_static(message));
+        grpc.unary(request, PathAndQuery::from_static(path), RawCodec).await
+    };
+    let path = "/vaultaire.admin.v1.AdminService/ListWorkers";
+    let listed: admin::ListWorkersResponse =
+        decode(call(path, b"").await.unwrap().into_inner()).unwrap();
+    assert!(listed.workers.iter().any(|worker| worker.name == "garbage"), "{listed:?}");
+    assert!(listed.workers.windows(2).all(|pair| pair[0].name < pair[1].name), "{listed:?}");
+    assert_eq!(call(path, b"\xff").await.unwrap_err().code(), Code::Internal);
+    let unknown = call("/vaultaire.admin.v1.AdminService/Nothing", b"").await.unwrap_err();
+    assert_eq!(unknown.code(), Code::Unimplemented);
     running.node.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_call_has_one_effect() {
     let running = Running::start().await;
-    let mut client = running.client().await;
+    let client = running.client().await;
     let key =
         admin::CreateKeyRequest { user: "users/alice".to_owned(), request_id: "7f".to_owned() };
-    let first = client.create_key(key.clone()).await.unwrap().into_inner();
+    let first = client.try_call(&key).await.unwrap().into_inner();
     assert_eq!(first.secret_key.len(), 40);
-    let again = client.create_key(key).await.unwrap_err();
+    let again = client.try_call(&key).await.unwrap_err();
     assert_eq!(again.code(), Code::AlreadyExists, "the secret is shown once: {again:?}");
     let create =
         admin::CreateBucketRequest { request_id: "80".to_owned(), ..bucket_of("alice", "photos") };
-    let made = client.create_bucket(create.clone()).await.unwrap().into_inner();
-    let repeated = client.create_bucket(create.clone()).await.unwrap().into_inner();
+    let made = client.try_call(&create).await.unwrap().into_inner();
+    let repeated = client.try_call(&create).await.unwrap().into_inner();
     assert_eq!(repeated.bucket, made.bucket);
     let other = admin::CreateBucketRequest { request_id: "81".to_owned(), ..create };
-    assert_eq!(client.create_bucket(other).await.unwrap_err().code(), Code::AlreadyExists);
-    let keys = client.list_keys(admin::ListKeysRequest::default()).await.unwrap().into_inner().keys;
+    assert_eq!(client.try_call(&other).await.unwrap_err().code(), Code::AlreadyExists);
+    let keys = client.try_call(&admin::ListKeysRequest::default()).await.unwrap().into_inner().keys;
     assert_eq!(keys.len(), 1);
     running.node.stop().await.unwrap();
 }
@@ -115,37 +145,37 @@ async fn a_repeated_call_has_one_effect() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_deletion_is_done_and_takes_no_other_bucket() {
     let running = Running::start().await;
-    let mut client = running.client().await;
+    let client = running.client().await;
     let key = admin::CreateKeyRequest { user: "users/alice".to_owned(), request_id: String::new() };
-    client.create_key(key).await.unwrap();
+    client.try_call(&key).await.unwrap();
     let create = bucket_of("alice", "photos");
-    client.create_bucket(create.clone()).await.unwrap();
+    client.try_call(&create).await.unwrap();
     let delete = admin::DeleteBucketRequest {
         name: "buckets/photos".to_owned(),
         request_id: "7f".to_owned(),
     };
     for _ in 0..3 {
-        client.delete_bucket(delete.clone()).await.unwrap();
+        client.try_call(&delete).await.unwrap();
     }
     let other = admin::DeleteBucketRequest { request_id: "80".to_owned(), ..delete.clone() };
-    assert_eq!(client.delete_bucket(other).await.unwrap_err().code(), Code::NotFound);
-    client.create_bucket(create).await.unwrap();
-    client.delete_bucket(delete).await.unwrap();
+    assert_eq!(client.try_call(&other).await.unwrap_err().code(), Code::NotFound);
+    client.try_call(&create).await.unwrap();
+    client.try_call(&delete).await.unwrap();
     let get = admin::GetBucketRequest { name: "buckets/photos".to_owned() };
-    client.get_bucket(get).await.expect("the new bucket of that name is another one");
+    client.try_call(&get).await.expect("the new bucket of that name is another one");
     running.node.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_answer_and_every_refusal_has_an_id() {
     let running = Running::start().await;
-    let mut client = running.client().await;
-    let status = client.get_status(admin::GetStatusRequest {}).await.unwrap();
-    let verify = client.verify(admin::VerifyRequest::default()).await.unwrap();
+    let client = running.client().await;
+    let status = client.try_call(&admin::GetStatusRequest {}).await.unwrap();
+    let verify = client.try_call(&admin::VerifyRequest::default()).await.unwrap();
     let absent = admin::GetBucketRequest { name: "buckets/absent".to_owned() };
-    let refused = client.get_bucket(absent).await.unwrap_err();
+    let refused = client.try_call(&absent).await.unwrap_err();
     let nowhere = admin::VerifyRequest { backend: "backends/x".to_owned(), ..Default::default() };
-    let unverified = client.verify(nowhere).await.unwrap_err();
+    let unverified = client.try_call(&nowhere).await.unwrap_err();
     assert_eq!(unverified.code(), Code::NotFound);
     let ids: std::collections::BTreeSet<String> =
         [status.metadata(), verify.metadata(), refused.metadata(), unverified.metadata()]
@@ -158,26 +188,26 @@ async fn every_answer_and_every_refusal_has_an_id() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backend_is_released_for_an_hour_and_by_a_repeated_call_not_for_longer() {
     let running = Running::start().await;
-    let mut client = running.client().await;
+    let client = running.client().await;
     let release = admin::ReleaseBackendRequest {
         name: "backends/memory".to_owned(),
         validate_only: true,
         request_id: "7f".to_owned(),
     };
-    let shown = async |client: &mut Client| {
-        let list = client.list_backends(admin::ListBackendsRequest::default()).await.unwrap();
-        let status = client.get_status(admin::GetStatusRequest {}).await.unwrap();
+    let shown = async |client: &Client| {
+        let list = client.try_call(&admin::ListBackendsRequest::default()).await.unwrap();
+        let status = client.try_call(&admin::GetStatusRequest {}).await.unwrap();
         let (list, status) = (list.into_inner().backends, status.into_inner().backends);
         assert_eq!(list[0].released_until_ms.is_some(), status[0].released_until_ms.is_some());
         assert_eq!(list[0].held_deletions, None);
         list[0].released_until_ms
     };
-    client.release_backend(release.clone()).await.unwrap();
-    assert_eq!(shown(&mut client).await, None, "validated only");
+    client.try_call(&release).await.unwrap();
+    assert_eq!(shown(&client).await, None, "validated only");
     let release = admin::ReleaseBackendRequest { validate_only: false, ..release };
-    let first = client.release_backend(release.clone()).await.unwrap().into_inner();
-    assert!(shown(&mut client).await.is_some());
-    let again = client.release_backend(release.clone()).await.unwrap().into_inner();
+    let first = client.try_call(&release).await.unwrap().into_inner();
+    assert!(shown(&client).await.is_some());
+    let again = client.try_call(&release).await.unwrap().into_inner();
     assert_eq!(again, first);
     for (name, code) in [("backends/tape", Code::NotFound), ("memory", Code::InvalidArgument)] {
         for validate_only in [true, false] {
@@ -186,12 +216,11 @@ async fn a_backend_is_released_for_an_hour_and_by_a_repeated_call_not_for_longer
                 validate_only,
                 ..release.clone()
             };
-            let refused = client.release_backend(wrong).await.unwrap_err();
+            let refused = client.try_call(&wrong).await.unwrap_err();
             assert_eq!(refused.code(), code, "{refused:?}");
         }
     }
-    let mut nobody = AdminServiceClient::new(running.channel().await);
-    let refused = nobody.release_backend(release).await.unwrap_err();
+    let refused = running.stranger().await.try_call(&release).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
     running.node.stop().await.unwrap();
 }
@@ -200,7 +229,7 @@ async fn a_backend_is_released_for_an_hour_and_by_a_repeated_call_not_for_longer
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backend_that_answers_is_not_given_up_unasked() {
     let running = Running::start().await;
-    let mut client = running.client().await;
+    let client = running.client().await;
     let lose = admin::ChangeBackendRequest {
         name: "backends/memory".to_owned(),
         change: admin::BackendChange::Lose.into(),
@@ -208,12 +237,12 @@ async fn a_backend_that_answers_is_not_given_up_unasked() {
     };
     for validate_only in [true, false] {
         let lose = admin::ChangeBackendRequest { validate_only, ..lose.clone() };
-        let refused = client.change_backend(lose).await.unwrap_err();
+        let refused = client.try_call(&lose).await.unwrap_err();
         assert_eq!(refused.code(), Code::FailedPrecondition, "{refused:?}");
         assert!(refused.message().contains("--accept-loss 0"), "{refused:?}");
     }
     let accepted = admin::ChangeBackendRequest { accepted_losses: Some(0), ..lose };
-    let lost = client.change_backend(accepted).await.unwrap().into_inner().backend.unwrap();
+    let lost = client.try_call(&accepted).await.unwrap().into_inner().backend.unwrap();
     assert_eq!(lost.state(), admin::BackendState::Lost);
     running.node.stop().await.unwrap();
 }
@@ -221,18 +250,18 @@ async fn a_backend_that_answers_is_not_given_up_unasked() {
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_follow_each_other_without_gaps() {
     let running = Running::start().await;
-    let mut client = running.client().await;
+    let client = running.client().await;
     for name in ["c", "a", "b"] {
         let user = format!("users/{name}");
         let request = admin::CreateKeyRequest { user, request_id: String::new() };
-        client.create_key(request).await.unwrap();
-        client.create_bucket(bucket_of(name, &format!("bucket-{name}"))).await.unwrap();
+        client.try_call(&request).await.unwrap();
+        client.try_call(&bucket_of(name, &format!("bucket-{name}"))).await.unwrap();
     }
     let mut request =
         admin::ListBucketsRequest { page_size: 1, ..admin::ListBucketsRequest::default() };
     let mut names = Vec::new();
     loop {
-        let page = client.list_buckets(request.clone()).await.unwrap().into_inner();
+        let page = client.try_call(&request).await.unwrap().into_inner();
         assert!(page.buckets.len() <= 1);
         names.extend(page.buckets.into_iter().map(|bucket| bucket.name));
         if page.next_page_token.is_empty() {
@@ -242,6 +271,6 @@ async fn pages_follow_each_other_without_gaps() {
     }
     assert_eq!(names, ["buckets/bucket-a", "buckets/bucket-b", "buckets/bucket-c"]);
     let bad = admin::ListUsersRequest { page_size: 0, page_token: "?".to_owned() };
-    assert_eq!(client.list_users(bad).await.unwrap_err().code(), Code::InvalidArgument);
+    assert_eq!(client.try_call(&bad).await.unwrap_err().code(), Code::InvalidArgument);
     running.node.stop().await.unwrap();
 }

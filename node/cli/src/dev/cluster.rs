@@ -25,7 +25,7 @@ use vaultaire_server::start::notify;
 use super::Args;
 use super::demo::{self, Demo};
 use super::node_files::{Member, SECRET_FILE, check_ports, configure};
-use crate::client::{ClusterClient, Target, refused};
+use crate::client::{Client, Target};
 use crate::cluster;
 use crate::output::{Output, table};
 use crate::run::Signals;
@@ -242,15 +242,15 @@ async fn start_all(members: Vec<Member>) -> Result<Vec<RunningNode>, Error> {
     Ok(nodes)
 }
 
-async fn client(node: &RunningNode) -> Result<ClusterClient, Error> {
-    Target::local(&node.member.data_dir).cluster().await
+async fn client(node: &RunningNode) -> Result<Client, Error> {
+    Target::local(&node.member.data_dir).connect().await
 }
 
 /// Removes a member of this name that has never run. It was let in, and the start was cut short before
 /// its keys were saved: the cluster would wait for it for ever.
-async fn forget_unstarted(client: &mut ClusterClient, node_name: &str) -> Result<(), Error> {
+async fn forget_unstarted(client: &Client, node_name: &str) -> Result<(), Error> {
     let request = admin::ListMembersRequest {};
-    let members = client.list_members(request).await.map_err(refused)?.into_inner().members;
+    let members = client.call(request).await?.members;
     let is_left_over = |member: &admin::Member| {
         member.node_name == node_name
             && member.incarnation == 0
@@ -258,18 +258,18 @@ async fn forget_unstarted(client: &mut ClusterClient, node_name: &str) -> Result
     };
     if let Some(admin::Member { name, .. }) = members.into_iter().find(is_left_over) {
         let request = admin::RemoveMemberRequest { name, ..admin::RemoveMemberRequest::default() };
-        client.remove_member(request).await.map_err(refused)?;
+        client.call(request).await?;
     }
     Ok(())
 }
 
 /// Waits until no change of the members is in progress.
 async fn wait_until_settled(node: &RunningNode) -> Result<(), Error> {
-    let mut client = client(node).await?;
+    let client = client(node).await?;
     let deadline = Instant::now() + READY_MAX;
     loop {
         let request = admin::ListMembersRequest {};
-        let members = client.list_members(request).await.map_err(refused)?.into_inner().members;
+        let members = client.call(request).await?.members;
         let done = |member: &admin::Member| {
             matches!(member.phase(), admin::MemberPhase::Member | admin::MemberPhase::Removed)
         };
@@ -306,13 +306,13 @@ impl Member {
 
     async fn join(&self, first: &RunningNode) -> Result<(), Error> {
         let settings = cluster::read_settings(&self.config)?;
-        let mut client = client(first).await?;
-        forget_unstarted(&mut client, &settings.node_name).await?;
+        let client = client(first).await?;
+        forget_unstarted(&client, &settings.node_name).await?;
         wait_until_settled(first).await?;
         let request = admin::CreateJoinTokenRequest::default();
-        let token = client.create_join_token(request).await.map_err(refused)?.into_inner().token;
+        let token = client.call(request).await?.token;
         let request = admin::ListMembersRequest {};
-        let members = client.list_members(request).await.map_err(refused)?.into_inner().members;
+        let members = client.call(request).await?.members;
         let address = members.first().map(|member| member.address.clone()).unwrap_or_default();
         cluster::join_cluster(settings, &address, &token, self.role).await.map(|_| ())
     }

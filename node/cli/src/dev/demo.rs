@@ -21,7 +21,7 @@ use vaultaire_storage::backends::cloud::plain::{BucketCredentials, PlainBucket};
 use vaultaire_storage::config::secret::Secret;
 
 use super::ARCHIVE;
-use crate::client::{Target, TierClient, refused};
+use crate::client::{Client, Target, refused};
 use crate::output::dollars;
 
 /// The length of the demonstration, on the clock of the log and in real time.
@@ -148,8 +148,8 @@ impl Demo {
     }
 
     async fn run_days(&self) -> Result<(), Error> {
-        let mut client = Target::local(&self.data_dir).tiers().await?;
-        self.set_prices(&mut client).await?;
+        let client = Target::local(&self.data_dir).connect().await?;
+        self.set_prices(&client).await?;
         let other = format!("{}-contracts", self.bucket);
         self.create(&other).await?;
         let (bucket, contracts) = (self.open(&self.bucket)?, self.open(&other)?);
@@ -163,14 +163,14 @@ impl Demo {
                 if self.archives {
                     self.allow_archive().await?;
                 }
-                enable_tiering(&mut client, &self.bucket, &self.tiers()).await?;
-                enable_tiering(&mut client, &other, &TIERS_OF_CONTRACTS).await?;
+                enable_tiering(&client, &self.bucket, &self.tiers()).await?;
+                enable_tiering(&client, &other, &TIERS_OF_CONTRACTS).await?;
             }
             let ends = day * u32::try_from(today + 1).unwrap_or(u32::MAX);
             // A late day shortens the pause after it, so that days match those of the log.
             tokio::time::sleep(ends.saturating_sub(self.elapsed())).await;
             if (today + 1).is_multiple_of(REPORT_EVERY_DAYS) {
-                report(&mut client, today + 1).await;
+                report(&client, today + 1).await;
             }
         }
         Ok(())
@@ -184,7 +184,7 @@ impl Demo {
 
     /// Lets objects of the bucket go to the archive. Readers wait for them there.
     async fn allow_archive(&self) -> Result<(), Error> {
-        let mut client = Target::local(&self.data_dir).archives().await?;
+        let client = Target::local(&self.data_dir).connect().await?;
         let rules = admin::ArchiveRules {
             restores: true,
             days: 1,
@@ -193,21 +193,21 @@ impl Demo {
         };
         let bucket = format!("{BUCKETS}{}", self.bucket);
         let request = admin::SetArchiveRulesRequest { bucket, rules: Some(rules) };
-        client.set_archive_rules(request).await.map_err(refused)?;
+        client.call(request).await?;
         Ok(())
     }
 
     /// Creates a bucket for the owner of the first one, unless it exists.
     async fn create(&self, name: &str) -> Result<(), Error> {
-        let mut client = Target::local(&self.data_dir).connect().await?;
+        let client = Target::local(&self.data_dir).connect().await?;
         let request = admin::GetBucketRequest { name: format!("{BUCKETS}{}", self.bucket) };
-        let found = client.get_bucket(request).await.map_err(refused)?.into_inner();
+        let found = client.call(request).await?;
         let request = admin::CreateBucketRequest {
             name: format!("{BUCKETS}{name}"),
             owner: found.bucket.unwrap_or_default().owner,
             ..admin::CreateBucketRequest::default()
         };
-        match client.create_bucket(request).await {
+        match client.try_call(&request).await {
             Err(status) if status.code() != Code::AlreadyExists => Err(refused(status)),
             _ => Ok(()),
         }
@@ -227,23 +227,23 @@ impl Demo {
         Ok(FailoverBucket { buckets: buckets.map_err(failed)?, answers: AtomicUsize::new(0) })
     }
 
-    async fn set_prices(&self, client: &mut TierClient) -> Result<(), Error> {
+    async fn set_prices(&self, client: &Client) -> Result<(), Error> {
         let request = admin::SetPriceBookRequest { text: BOOK.to_owned() };
-        client.set_price_book(request).await.map_err(refused)?;
+        client.call(request).await?;
         for (tier, price) in PRICES.into_iter().chain(self.archives.then_some(ARCHIVE)) {
             let name = format!("{TIERS}{tier}");
             let request = admin::SetTierPriceRequest { name, price: price.to_owned() };
-            client.set_tier_price(request).await.map_err(refused)?;
+            client.call(request).await?;
         }
         Ok(())
     }
 }
 
 /// Says what was saved so far. The demonstration goes on if that is not known.
-async fn report(client: &mut TierClient, day: u64) {
+async fn report(client: &Client, day: u64) {
     let demonstration = Demonstration { day, days: SIMULATED_DAYS };
-    let found = client.get_savings(admin::GetSavingsRequest {}).await.ok();
-    let savings = found.and_then(|found| serde_json::from_str(&found.get_ref().savings_json).ok());
+    let found = client.call(admin::GetSavingsRequest {}).await.ok();
+    let savings = found.and_then(|found| serde_json::from_str(&found.savings_json).ok());
     let savings: Savings = savings.unwrap_or_default();
     match savings.enlarged(Demonstration::SCALE).saved() {
         0 => tracing::info!("{demonstration}: nothing is saved yet"),
@@ -290,11 +290,7 @@ impl FailoverBucket {
 }
 
 /// Lets the objects of a bucket move between these tiers, or between all if there are none.
-async fn enable_tiering(
-    client: &mut TierClient,
-    bucket: &str,
-    tiers: &[&str],
-) -> Result<(), Error> {
+async fn enable_tiering(client: &Client, bucket: &str, tiers: &[&str]) -> Result<(), Error> {
     let request = admin::SetTieringRequest {
         bucket: format!("{BUCKETS}{bucket}"),
         tiers: tiers.iter().map(|tier| format!("{TIERS}{tier}")).collect(),
@@ -302,7 +298,7 @@ async fn enable_tiering(
         risk_nano_usd: Some(RISK_NANO_USD),
         ..admin::SetTieringRequest::default()
     };
-    client.set_tiering(request).await.map_err(refused)?;
+    client.call(request).await?;
     Ok(())
 }
 

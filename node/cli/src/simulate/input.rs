@@ -15,7 +15,7 @@ use vaultaire_learner::logs::{Log, csv};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::Tier;
 use vaultaire_server::admin;
-use vaultaire_server::grpc::log_files::{ClusterPrices, INVENTORY, MOVES, PRICES, PricedTier};
+use vaultaire_server::learning::log_files::{ClusterPrices, INVENTORY, MOVES, PRICES, PricedTier};
 use vaultaire_server::learning::moves::RecordedMoves;
 use vaultaire_server::learning::{book, stock};
 
@@ -195,9 +195,9 @@ fn read_if_sent(path: &Path) -> Result<Option<String>, Error> {
 }
 
 async fn fetch(target: &Target, folder: &Path, log: &Path) -> Result<(), Error> {
-    let mut client = target.tiers().await?;
+    let client = target.connect().await?;
     let request = admin::ReadAccessLogRequest {};
-    let mut parts = client.read_access_log(request).await.map_err(refused)?.into_inner();
+    let mut parts = client.call(request).await?;
     let mut file: Option<(PathBuf, File)> = None;
     let mut is_complete = false;
     while let Some(part) = parts.message().await.map_err(refused)? {

@@ -4,7 +4,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::prices::Book;
 use vaultaire_server::admin;
 
-use crate::client::{Target, refused};
+use crate::client::Target;
 use crate::output::{bare, bytes, dollars};
 
 /// The reading of everything in one store.
@@ -21,19 +21,18 @@ pub struct StoreRead {
 
 /// The stores that a check of this backend, or of all, reads. Nothing is read in archives.
 pub async fn reads(target: &Target, only: Option<&str>) -> Result<Vec<StoreRead>, Error> {
-    let listed = target.connect().await?.list_backends(admin::ListBackendsRequest::default()).await;
-    let mut stores = listed.map_err(refused)?.into_inner().backends;
+    let client = target.connect().await?;
+    let listed = client.call(admin::ListBackendsRequest::default()).await;
+    let mut stores = listed?.backends;
     stores.retain(|one| {
         one.node.is_none() && one.live_blobs > 0 && only.is_none_or(|only| only == bare(&one.name))
     });
     if stores.is_empty() {
         return Ok(Vec::new());
     }
-    let mut client = target.tiers().await?;
-    let tiers =
-        client.list_tiers(admin::ListTiersRequest {}).await.map_err(refused)?.into_inner().tiers;
-    let book = client.get_price_book(admin::GetPriceBookRequest {}).await.map_err(refused)?;
-    let book = Book::parse(&book.into_inner().text).ok();
+    let tiers = client.call(admin::ListTiersRequest {}).await?.tiers;
+    let book = client.call(admin::GetPriceBookRequest {}).await?;
+    let book = Book::parse(&book.text).ok();
     let reads = stores.iter().filter_map(|store| {
         let tier = tiers.iter().find(|tier| bare(&tier.name) == bare(&store.name));
         StoreRead::of(store, tier.map_or("", |tier| &tier.price), book.as_ref())

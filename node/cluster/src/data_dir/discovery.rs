@@ -1,5 +1,5 @@
 //! How commands find a running node: it writes its addresses and a bearer token into its data
-//! directory. `cli/client.rs` makes the calls.
+//! directory. The command line's `client` makes the calls.
 
 use std::path::{Path, PathBuf};
 

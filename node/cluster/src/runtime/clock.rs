@@ -8,7 +8,7 @@
 //!
 //! A start after which the clock is far ahead of the last change may follow a long absence, or an empty
 //! battery. Rules and locks would end by it. So time is held: it goes on from the last change until
-//! somebody confirms it (`workers::time`).
+//! somebody confirms it (the server's `time`).
 
 pub mod difference;
 pub mod kernel;

@@ -26,7 +26,7 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 use vaultaire_storage::registry::Registry;
 
 use crate::accesses::sealing::{self, SealedObject};
-use crate::workers::copying;
+use crate::backends::blob_copy;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -89,7 +89,7 @@ impl InternalBucket {
         let size_bytes = u64::try_from(stored.len()).unwrap_or(u64::MAX);
         let chosen = self.targets.choose(&self.registry, copies, size_bytes);
         let chosen = chosen.map_err(|shortage| Error::Unmet(shortage.to_string()))?;
-        let lease = copying::reserve_key(&self.epochs, shard).await?;
+        let lease = blob_copy::reserve_key(&self.epochs, shard).await?;
         let backend_key = lease.key.backend_key(self.proposer.catalog().cluster().cluster);
         let attributes = CopyAttributes {
             bucket: bucket.name.to_string(),
@@ -149,7 +149,7 @@ impl InternalBucket {
 
     async fn read(&self, blob: &Blob, copy: Location) -> Result<Bytes, Error> {
         let cluster = self.proposer.catalog().cluster().cluster;
-        let bytes = copying::open_copy(&self.registry, cluster, blob, copy).await?;
+        let bytes = blob_copy::open_copy(&self.registry, cluster, blob, copy).await?;
         sealing::open(&self.keys, blob, collect(bytes).await?).await
     }
 

@@ -1,12 +1,15 @@
-//! Resource names of the admin API: a collection, a slash, and the thing's own name.
+//! Resource names of the admin API: a collection, a slash, and the thing's own name. Some
+//! functions only check a name, and those with a context also look it up.
 
 use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::row::BackendRow;
-use vaultaire_proto::{BackendId, BucketName, NodeId, Rejection};
+use vaultaire_proto::row::{BackendRow, Bucket, BucketPhase};
+use vaultaire_proto::{BackendId, BucketName, Consistency, NodeId, Rejection, UserId};
 use vaultaire_storage::error::Error as StorageError;
 
-use crate::operator::backend_names::{full_backend, listed, short_backend};
+use crate::backends::labels::{full_backend, listed, short_backend};
+use crate::grpc::context::AdminContext;
 
 pub const BUCKETS: &str = "buckets/";
 pub const USERS: &str = "users/";
@@ -58,6 +61,35 @@ pub fn user(name: &str) -> Result<&str, Error> {
         return Err(Error::Usage(format!("user name `{own}` {rule}")));
     }
     Ok(own)
+}
+
+/// Finds a bucket that is not deleted by its resource name.
+pub async fn find_bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
+    let own = bucket(name)?;
+    let subject = format!("bucket {own}");
+    let found = queries::bucket(ctx.proposer.catalog(), Consistency::Linearizable, own).await?;
+    match found {
+        Some(row) if row.phase != BucketPhase::Deleted => Ok(row),
+        Some(_) | None => Err(rejected(&subject, Rejection::NoSuchBucket)),
+    }
+}
+
+pub async fn find_user(ctx: &AdminContext, name: &str) -> Result<UserId, Error> {
+    let found = queries::user_by_name(ctx.proposer.catalog(), user(name)?).await?;
+    found.map(|user| user.id).ok_or_else(|| rejected(name, Rejection::NoSuchUser))
+}
+
+/// The tier of a resource name. The error for an unknown one names those that exist.
+pub fn tier(ctx: &AdminContext, name: &str) -> Result<String, Error> {
+    let own = within(TIERS, name)?;
+    let known = ctx.targets.tiers();
+    match known.iter().any(|tier| tier == own) {
+        true => Ok(own.to_owned()),
+        false => Err(Error::Usage(format!(
+            "there is no tier {own}: tiers are names of backends, and there are {}",
+            known.join(", ")
+        ))),
+    }
 }
 
 /// The backend with this full or short name. A name that several nodes use is refused as ambiguous.

@@ -1,15 +1,13 @@
 //! Answers that are streams, each made by a task of its own.
 
 use futures::TryStreamExt;
-use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::status;
 
-pub type Answers<T> = BoxStream<'static, Result<T, Status>>;
+use crate::grpc::method::Answers;
 
 /// Streams what `work` sends until it ends or the node stops. Its error is the last answer. `work`
 /// waits while a slow caller has `waiting_max` answers to read.
@@ -30,5 +28,5 @@ where
             let _ = answers.send(Err(error)).await;
         }
     });
-    Box::pin(ReceiverStream::new(received).map_err(|error| status::of(&error)))
+    Answers(Box::pin(ReceiverStream::new(received).map_err(|error| status::of(&error))))
 }

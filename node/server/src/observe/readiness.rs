@@ -27,9 +27,9 @@ use vaultaire_storage::backend::Backend;
 use vaultaire_storage::registry::Registry;
 use vaultaire_storage::space::Space;
 
+use crate::backends::missing::MissingBackends;
 use crate::config::certificate::RenewedCertificate;
 use crate::observe::metrics::Metrics;
-use crate::start::missing_backends::MissingBackends;
 
 /// The greatest difference between this node's clock and that of a client that signs requests.
 const SIGNED_WITHIN_MS: u64 = limits::CLOCK_SKEW_SECONDS_MAX as u64 * 1000;

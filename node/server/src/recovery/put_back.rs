@@ -22,7 +22,7 @@ use vaultaire_router::epochs::OwnLog;
 use vaultaire_storage::backend::{Backend, LIST_PAGE_MAX};
 use vaultaire_storage::registry::Registry;
 
-use crate::workers::marks::MarkFolder;
+use crate::recovery::marks::MarkFolder;
 
 /// Most keys of an epoch tell the same, so a few pages of a store are enough.
 const PAGES_MAX: usize = 10;

@@ -18,10 +18,10 @@ use vaultaire_proto::{
 use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::registry::Registry;
 
+use crate::backends::missing::MissingBackends;
+use crate::backends::moved_disks;
 use crate::config::settings::{FirstStart, GcSettings, NamedBackend, Settings, Takes};
-use crate::operator::users::{create_key, ensure_user};
-use crate::start::missing_backends::MissingBackends;
-use crate::start::moved_disks;
+use crate::users::{create_key, ensure_user};
 
 const FRESH: Consistency = Consistency::Linearizable;
 

@@ -35,16 +35,15 @@ use vaultaire_proto::{Catalog, ClusterId, NodeId};
 use vaultaire_router::epochs::Epochs;
 use vaultaire_storage::registry::Registry;
 
+use crate::backends::sync::BackendSync;
+use crate::backends::trials::Trials;
+use crate::backends::write_to::WriteTo;
 use crate::config::settings::{NodeKind, SHARDS, Settings};
-use crate::operator::key_ring;
+use crate::garbage::brake::Brake;
 use crate::recovery::{put_back, survivor};
 use crate::start::bootstrap::{self, OpenedBackends};
 use crate::start::stopwatch::Stopwatch;
-use crate::workers::backends::BackendSync;
-use crate::workers::backends::trials::Trials;
-use crate::workers::backends::write_to::WriteTo;
-use crate::workers::brake::Brake;
-use crate::workers::settle;
+use crate::{encryption, settle};
 
 /// The folder of the data directory for incoming snapshots.
 const SNAPSHOTS: &str = "snapshots";
@@ -180,7 +179,7 @@ impl Engine {
         watch.follow(proposer.catalog()).await?;
         if identity.is_none() {
             // The only node there is can read what it encrypts.
-            key_ring::step(&proposer, &support, &sealer).await;
+            encryption::step(&proposer, &support, &sealer).await;
         }
         if !first_made {
             data_dir.note_first_made()?;

@@ -20,10 +20,10 @@ use vaultaire_proto::{Answer, ClusterId, Consistency, GroupId, Query};
 use vaultaire_router::epochs::Epochs;
 
 use crate::config::settings::{NodeKind, Settings};
+use crate::garbage::brake::Brake;
 use crate::start::bootstrap;
 use crate::start::engine::{self, Engine, PeerState, StartInputs};
 use crate::start::stopwatch::Stopwatch;
-use crate::workers::brake::Brake;
 
 /// Pause between attempts to find a node that answers, and how often their failure is logged.
 const PAUSE: Duration = Duration::from_millis(200);

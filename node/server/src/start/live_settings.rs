@@ -10,7 +10,7 @@ use vaultaire_router::cors;
 
 use crate::config::certificate::RenewedCertificate;
 use crate::config::settings::Settings;
-use crate::workers::transitions::MoveLimits;
+use crate::tiers::mover::MoveLimits;
 
 #[derive(Debug)]
 pub struct LiveSettings {

@@ -1,9 +1,7 @@
 //! A running node: starts everything in order, and stops it in the reverse order.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use tokio::net::TcpListener;
@@ -14,9 +12,7 @@ use vaultaire_cluster::data_dir::discovery::{self, Announcement, StartingNode};
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::gateway::roster;
 use vaultaire_cluster::peer::pool::PeerPool;
-use vaultaire_cluster::peer::{command_level, wall_clocks};
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::startup;
 use vaultaire_proto::catalog::WAIT_MAX;
@@ -29,40 +25,25 @@ use crate::accesses::clock::LogClock;
 use crate::accesses::notes::AccessLogBuffer;
 use crate::accesses::objects::InternalBucket;
 use crate::accesses::writer::{self, AccessLogWriter, NodeRun};
-use crate::backup::create::BackupSource;
 use crate::config::settings::Settings;
 use crate::config::tls::{self, ServerTls};
-use crate::grpc;
+use crate::encryption::unsealer::SecretUnsealer;
+use crate::grpc::context::AdminContext;
+use crate::grpc::recent_requests::RecentRequests;
 use crate::learning::planner::Planner;
-use crate::learning::schedule::{self, DailyPlanner};
 use crate::observe::http::page_guard::PageGuard;
 use crate::observe::http::{self, HttpState};
 use crate::observe::metrics::Metrics;
-use crate::observe::readiness::{self, NodeReadiness, Watched};
-use crate::operator::context::AdminContext;
-use crate::operator::key_ring;
-use crate::operator::recent_requests::RecentRequests;
-use crate::start::bootstrap::OpenedBackends;
+use crate::observe::readiness::{NodeReadiness, Watched};
 use crate::start::engine::{Engine, PeerPort, StartInputs};
 use crate::start::listen::{self, Listeners, address, url};
 use crate::start::live_settings::LiveSettings;
 use crate::start::stopwatch::{Stopwatch, Timing};
-use crate::start::unsealer::SecretUnsealer;
-use crate::start::{gateway, missing_backends, open_files};
-use crate::verify::compare::{self, Comparer};
-use crate::workers::backups::BackupKeeper;
-use crate::workers::events::EventSender;
-use crate::workers::garbage::Collector;
-use crate::workers::leaders::LeaderBalancer;
-use crate::workers::lifecycle::LifecycleWorker;
-use crate::workers::marks::{MarkFolder, Marker};
-use crate::workers::quotas::QuotaWatch;
-use crate::workers::repair::Repairer;
-use crate::workers::restores::Restorer;
-use crate::workers::scrub::Scrubber;
-use crate::workers::sweep::Sweeper;
-use crate::workers::transitions::Mover;
-use crate::workers::{self, WorkerContext, Workers, backends, epochs, membership, settle};
+use crate::start::workers::{WorkerParts, spawn_all, worker_context};
+use crate::start::{gateway, open_files};
+use crate::verify::compare::Comparer;
+use crate::workers::{Worker, Workers};
+use crate::{grpc, time};
 
 /// How long a stop waits for the servers to finish the requests in progress.
 const SERVERS_STOP_MAX: Duration = Duration::from_secs(35);
@@ -91,7 +72,7 @@ pub struct Node {
     ready: Arc<NodeReadiness>,
     live: Arc<LiveSettings>,
     pool: Arc<PeerPool>,
-    workers: Workers,
+    workers: Arc<Workers>,
     /// The S3 port stops first, so that load balancers and operators can watch it drain.
     stop_s3: CancellationToken,
     stop_rest: CancellationToken,
@@ -153,7 +134,7 @@ impl Node {
             ready: Arc::clone(&http_state.ready),
             live,
             pool: Arc::clone(&engine.pool),
-            workers: Workers::default(),
+            workers: Arc::default(),
             stop_s3: CancellationToken::new(),
             stop_rest,
             s3: TaskTracker::new(),
@@ -174,7 +155,7 @@ impl Node {
         });
         // Each start calls this once.
         let _ = engine.about.diagnosis.set(Arc::clone(&node.ready) as _);
-        workers::time::wait(&engine.clock, &engine.proposer, &engine.support()).await;
+        time::wait(&engine.clock, &engine.proposer, &engine.support()).await;
         let ports = ClientPorts { s3: listeners.s3, admin: listeners.admin, server_tls, token };
         node.serve(engine, &settings, ports, &http_state);
         node.announcement.write(node.data_dir.path())?;
@@ -259,7 +240,13 @@ impl Node {
             .at_most(self.connections_max)
             .idle_timeout(settings.idle_timeout);
         self.s3.spawn(server.run(self.stop_s3.clone()));
-        let comparer = self.compare_replicas(&engine, &metrics);
+        let comparer = Arc::new(Comparer::new(
+            engine.proposer.clone(),
+            Arc::clone(&engine.pool),
+            Arc::clone(&engine.about),
+            Arc::clone(&engine.groups),
+            Arc::clone(&metrics),
+        ));
         let admin = AdminContext {
             proposer: engine.proposer.clone().answering_within(WAIT_MAX),
             clock: Arc::clone(&engine.clock),
@@ -279,13 +266,14 @@ impl Node {
             data_dir: self.data_dir.path().to_owned(),
             pool: Arc::clone(&engine.pool),
             about: Arc::clone(&engine.about),
-            comparer,
+            comparer: Arc::clone(&comparer),
             cut: engine.cut,
             started: Instant::now(),
             deletions: RecentRequests::default(),
             brake: Arc::clone(&engine.brake),
             move_limits: Arc::clone(&self.live.moves),
             releases: RecentRequests::default(),
+            workers: Arc::clone(&self.workers),
             stop: self.stop_rest.clone(),
         };
         self.rest.spawn(async move {
@@ -293,10 +281,15 @@ impl Node {
                 tracing::error!(%error, "the admin port stopped");
             }
         });
-        if engine.gateway {
-            self.follow_members(&engine);
-        }
-        self.start_workers(&engine, settings, metrics, (notes, planner));
+        let parts = WorkerParts {
+            context: worker_context(&engine, settings, metrics, notes),
+            support: engine.support(),
+            engine,
+            ready: Arc::clone(&self.ready),
+            comparer,
+            data_dir: self.data_dir.path().to_owned(),
+        };
+        spawn_all(&self.workers, parts, planner, settings, &self.live);
     }
 
     /// Stores the access log regularly, and once more when the node stops.
@@ -313,224 +306,11 @@ impl Node {
             AccessLogWriter::new(notes, objects.clone(), engine.support(), metrics, life, every);
         let writer = Arc::new(Mutex::new(writer));
         self.log = Some(Arc::clone(&writer));
-        self.repeat(
-            writer::PAUSE,
-            writer,
-            |writer| async move { writer.lock().await.step().await },
-        );
-    }
-
-    /// Repeats a step until the node stops, each time with a clone of `shared`.
-    fn repeat<S, F>(&self, pause: Duration, shared: S, step: impl Fn(S) -> F + Send + 'static)
-    where
-        S: Clone + Send + 'static,
-        F: Future<Output = ()> + Send,
-    {
-        self.workers.spawn_periodic(pause, move || step(shared.clone()));
-    }
-
-    /// Compares replicas regularly, and whenever the admin API asks for it.
-    fn compare_replicas(&self, engine: &Engine, metrics: &Arc<Metrics>) -> Arc<Comparer> {
-        let comparer = Arc::new(Comparer::new(
-            engine.proposer.clone(),
-            Arc::clone(&engine.pool),
-            Arc::clone(&engine.about),
-            Arc::clone(&engine.groups),
-            Arc::clone(metrics),
-        ));
-        self.repeat(compare::PAUSE, Arc::clone(&comparer), |comparer| async move {
-            comparer.step().await
-        });
-        comparer
-    }
-
-    fn start_workers(
-        &self,
-        engine: &Engine,
-        settings: &Settings,
-        metrics: Arc<Metrics>,
-        (notes, planner): (Option<Arc<AccessLogBuffer>>, Arc<Planner>),
-    ) {
-        self.watch_backends(&engine.backends, &metrics);
-        let groups = Arc::clone(&engine.groups);
-        let context = Arc::new(WorkerContext {
-            proposer: engine.proposer.clone(),
-            registry: Arc::clone(&engine.backends.registry),
-            leads: Arc::new(move |group| {
-                let found = groups.replicas().iter().find(|replica| replica.id == group);
-                found.is_some_and(|replica| replica.leads())
-            }),
-            garbage: settings.garbage.clone(),
-            brake: Arc::clone(&engine.brake),
-            targets: Arc::clone(&engine.watch.targets),
-            epochs: Arc::clone(&engine.epochs),
-            metrics,
-            notes,
-        });
-        let schedule = Arc::new(DailyPlanner {
-            planner,
-            clock: Arc::clone(&engine.clock) as _,
-            node: engine.node,
-            leads: Arc::clone(&context.leads),
-            rests_until_s: AtomicU64::new(0),
-            kept_until_s: AtomicU64::new(0),
-        });
-        self.repeat(schedule::PAUSE, schedule, |schedule| async move { schedule.step().await });
-        let (groups, proposer) = (Arc::clone(&engine.groups), engine.proposer.clone());
-        let shared = (Arc::clone(&self.ready), proposer.clone());
-        self.repeat(readiness::CONTACT_PAUSE, shared, |(ready, proposer)| async move {
-            ready.keep_contact(proposer.catalog()).await
-        });
-        let shared = (Arc::clone(&self.ready), Arc::clone(&engine.pool), Arc::clone(&engine.about));
-        self.repeat(readiness::CONTACT_PAUSE, shared, |(ready, pool, about)| async move {
-            ready.check_clock(wall_clocks::offset(&pool, &about)).await
-        });
-        let shared = (Arc::clone(&engine.clock), proposer.clone(), engine.support());
-        self.repeat(workers::time::PAUSE, shared, |(clock, proposer, support)| async move {
-            workers::time::step(&clock, &proposer, &support).await
-        });
-        let shared = (Arc::clone(&engine.epochs), Arc::clone(&engine.clock));
-        self.repeat(epochs::PAUSE, shared, |(epochs, clock)| epochs::step(epochs, clock));
-        self.repeat(settle::PAUSE, proposer.clone(), |proposer| async move {
-            settle::step(&proposer).await
-        });
-        let shared = (Arc::clone(&groups), proposer.clone(), Arc::clone(&engine.pool));
-        self.repeat(membership::PAUSE, shared, |(groups, proposer, pool)| async move {
-            membership::step(&groups, &proposer, &pool).await
-        });
-        let shared = (proposer.clone(), Arc::clone(&engine.watch));
-        self.repeat(backends::PAUSE, shared, |(proposer, watch)| async move {
-            watch.step(proposer.catalog()).await
-        });
-        let shared = (engine.support(), groups.replicas().first().cloned());
-        self.repeat(command_level::PAUSE, shared, |(support, control)| async move {
-            match control {
-                Some(control) if control.leads() => support.step().await,
-                Some(_) => {}
-                None => support.follow().await,
-            }
-        });
-        let shared = (engine.support(), proposer.clone(), Arc::clone(&engine.sealer));
-        let control = groups.replicas().first().cloned();
-        self.repeat(
-            key_ring::PAUSE,
-            (shared, control),
-            |((support, proposer, sealer), control)| async move {
-                if control.is_some_and(|control| control.leads()) {
-                    key_ring::step(&proposer, &support, &sealer).await;
-                }
-            },
-        );
-        let shared = (Arc::new(Mutex::new(LeaderBalancer::default())), groups, proposer);
-        self.repeat(workers::leaders::PAUSE, shared, |(leaders, groups, proposer)| async move {
-            leaders.lock().await.step(&groups, &proposer).await
-        });
-        let folder = MarkFolder::new(context.proposer.catalog().cluster(), engine.node);
-        let marker = Arc::new(Mutex::new(Marker::new(folder)));
-        let shared = (marker, Arc::clone(&engine.groups), Arc::clone(&context));
-        self.repeat(workers::marks::PAUSE, shared, |(marker, groups, context)| async move {
-            marker.lock().await.step(&groups, &context).await
-        });
-        let rate = settings.garbage.deletes_per_second;
-        let shared = (Arc::new(Mutex::new(Collector::new(rate))), Arc::clone(&context));
-        self.repeat(workers::garbage::PAUSE, shared, |(collector, context)| async move {
-            collector.lock().await.step(&context).await
-        });
-        let shared = (Arc::new(Mutex::new(LifecycleWorker::new(rate))), Arc::clone(&context));
-        self.repeat(workers::lifecycle::PAUSE, shared, |(worker, context)| async move {
-            worker.lock().await.step(&context).await
-        });
-        let shared = (Arc::new(Mutex::new(QuotaWatch::default())), Arc::clone(&context));
-        self.repeat(workers::quotas::PAUSE, shared, |(watch, context)| async move {
-            watch.lock().await.step(&context).await
-        });
-        if let Some(backup) = &settings.backup {
-            let keeper = BackupKeeper {
-                settings: backup.clone(),
-                source: BackupSource::new(
-                    &context.proposer,
-                    &engine.groups,
-                    &engine.sealer,
-                    engine.authority.as_ref(),
-                ),
-                registry: Arc::clone(&context.registry),
-                proposer: context.proposer.clone(),
-                support: engine.support(),
-                metrics: Arc::clone(&context.metrics),
-                newest: BTreeMap::new(),
-                failures: BTreeMap::new(),
-                logged: BTreeMap::new(),
-            };
-            let keeper = Arc::new(Mutex::new(keeper));
-            self.repeat(workers::backups::PAUSE, keeper, |keeper| async move {
-                keeper.lock().await.step().await
-            });
-        }
-        match EventSender::new(Arc::clone(&engine.sealer)) {
-            Ok(sender) => {
-                let shared = (Arc::new(Mutex::new(sender)), Arc::clone(&context));
-                self.repeat(workers::events::PAUSE, shared, |(sender, context)| async move {
-                    sender.lock().await.step(&context).await
-                });
-            }
-            Err(error) => tracing::error!(%error, "this node sends nothing to webhooks"),
-        }
-        let shared = (Arc::clone(&context.registry), Arc::clone(&engine.pool));
-        self.repeat(workers::generations::PAUSE, shared, |(registry, pool)| async move {
-            workers::generations::step(&registry, &pool).await
-        });
-        self.repeat(workers::fences::PAUSE, Arc::clone(&context), |context| async move {
-            workers::fences::step(&context).await
-        });
-        let shared = (
-            Arc::new(Mutex::new(Repairer::new(Arc::clone(&self.live.repair)))),
-            Arc::clone(&context),
-        );
-        self.repeat(workers::repair::PAUSE, shared, |(repairer, context)| async move {
-            repairer.lock().await.step(&context).await
-        });
-        let scrubber = Scrubber::new(settings.repair.scrub_every, self.data_dir.path());
-        let shared = (Arc::new(Mutex::new(scrubber)), Arc::clone(&context));
-        self.repeat(workers::scrub::PAUSE, shared, |(scrubber, context)| async move {
-            scrubber.lock().await.step(&context).await
-        });
-        let shared =
-            (Arc::new(Mutex::new(Mover::new(Arc::clone(&self.live.moves)))), Arc::clone(&context));
-        self.repeat(workers::transitions::PAUSE, shared, |(mover, context)| async move {
-            mover.lock().await.step(&context).await
-        });
-        let shared = (Arc::new(Mutex::new(Restorer::default())), Arc::clone(&context));
-        self.repeat(workers::restores::PAUSE, shared, |(restorer, context)| async move {
-            restorer.lock().await.step(&context).await
-        });
-        let shared = (Arc::new(Mutex::new(Sweeper::new(rate))), context);
-        let pause = workers::sweep::pause(&settings.garbage);
-        self.repeat(pause, shared, |(sweeper, context)| async move {
-            sweeper.lock().await.step(&context).await
-        });
-    }
-
-    /// Keeps a gateway's list of the other nodes up to date.
-    fn follow_members(&self, engine: &Engine) {
-        let data_dir = self.data_dir.path().to_owned();
-        let shared = (Arc::clone(&engine.pool), engine.proposer.clone(), data_dir);
-        self.repeat(roster::PAUSE, shared, |(pool, proposer, data_dir)| async move {
-            roster::step(&pool, proposer.catalog(), &data_dir).await
-        });
-    }
-
-    /// Reports the state of the backends as metrics, and keeps trying to open the missing ones.
-    fn watch_backends(&self, backends: &OpenedBackends, metrics: &Arc<Metrics>) {
-        for backend in backends.registry.all() {
-            metrics.backend_opened(backend.name());
-        }
-        for name in backends.absent.names() {
-            metrics.backend_absent(&name);
-        }
-        let OpenedBackends { registry, absent, .. } = backends;
-        let shared = (Arc::clone(registry), Arc::clone(absent), Arc::clone(metrics));
-        self.repeat(missing_backends::PAUSE, shared, |(registry, absent, metrics)| async move {
-            absent.step(&registry, &metrics).await
+        self.workers.spawn(Worker {
+            name: "access-log",
+            pause: writer::PAUSE,
+            state: writer,
+            step: |writer| Box::pin(async { writer.lock().await.step().await }),
         });
     }
 

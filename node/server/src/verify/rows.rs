@@ -14,7 +14,7 @@ use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{Answer, Consistency, GroupId, Query};
 
 use crate::admin::FindingKind;
-use crate::operator::backend_names::short_backend;
+use crate::backends::labels::short_backend;
 use crate::verify::bytes::{CopyStatus, RecordedBlob, check_copy};
 use crate::verify::{Finding, Verifier};
 

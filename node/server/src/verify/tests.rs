@@ -11,11 +11,11 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 
 use crate::admin::{FindingKind, VerifySummary};
 use crate::config::settings::GcSettings;
+use crate::garbage::collector::Collector;
+use crate::garbage::sweep::Sweeper;
 use crate::verify::rows::Unchecked;
 use crate::verify::{Event, Events, Finding, Options, Verifier};
 use crate::workers::WorkerContext;
-use crate::workers::garbage::Collector;
-use crate::workers::sweep::Sweeper;
 use crate::world::TestCluster;
 
 fn quick() -> GcSettings {

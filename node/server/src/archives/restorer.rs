@@ -1,0 +1,268 @@
+//! Restores archived versions. The command `RequestRestore` only records that somebody wants to read
+//! one. The shard's leader asks the archives for its blobs, looks again and again whether they can
+//! be read, and then says until when. Asking is idempotent, so nothing is lost or paid for twice if
+//! the worker restarts or if two of them do the same.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use tokio::time::Instant;
+use vaultaire_cluster::catalog::commands::unexpected;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::command::archives::FinishRestore;
+use vaultaire_proto::object::{Blob, VersionEntry};
+use vaultaire_proto::row::RestoreRow;
+use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response, TimeMs};
+use vaultaire_storage::backend::{RestoreOrder, RestoreStatus};
+use vaultaire_storage::error::Error as StorageError;
+
+use crate::tiers::mover::version_move::blobs_of;
+use crate::workers::WorkerContext;
+
+pub const PAUSE: Duration = Duration::from_secs(1);
+
+const PAGE: usize = 500;
+
+const VERSIONS_IN_FLIGHT: usize = 16;
+const BLOBS_IN_FLIGHT: usize = 8;
+
+/// A pass rests a second for so many restores that it has looked at.
+const ROWS_PER_SECOND: u32 = 5000;
+const REST_MAX: Duration = Duration::from_secs(60);
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// Follows the restores of every shard that this node leads.
+#[derive(Debug, Default)]
+pub struct Restorer {
+    passes: BTreeMap<GroupId, Pass>,
+}
+
+/// The last pass over the restores of a shard.
+#[derive(Clone, Copy, Debug)]
+struct Pass {
+    began: TimeMs,
+    next: Instant,
+}
+
+impl Restorer {
+    pub async fn step(&mut self, context: &WorkerContext) {
+        self.passes.retain(|shard, _| (context.leads)(*shard));
+        for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
+            let last = self.passes.get(&shard).copied();
+            if last.is_some_and(|last| Instant::now() < last.next) {
+                continue;
+            }
+            let began = context.proposer.clock().now();
+            match pass(context, shard, last.map(|last| last.began), began).await {
+                Ok(rest) => {
+                    self.passes.insert(shard, Pass { began, next: Instant::now() + rest });
+                }
+                Err(error) => {
+                    tracing::warn!(%shard, %error, "restores are left for the next look");
+                }
+            }
+        }
+    }
+}
+
+/// Looks at every restore that is due, and ends those whose copies have expired. Returns how long to
+/// rest. Both are done in turn, so that what is asked for again is not taken back.
+async fn pass(
+    context: &WorkerContext,
+    shard: GroupId,
+    last: Option<TimeMs>,
+    now: TimeMs,
+) -> Result<Duration, Error> {
+    let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+    loop {
+        let expired = queries::expired_restores(catalog, stale, shard, now, PAGE).await?;
+        let count = expired.len();
+        let ended = stream::iter(expired.into_iter().map(|row| end(context, shard, row)))
+            .buffer_unordered(VERSIONS_IN_FLIGHT)
+            .filter(|ended| std::future::ready(*ended))
+            .count()
+            .await;
+        if count < PAGE || ended == 0 {
+            break;
+        }
+    }
+    let (mut after, mut seen) = (0, 0_u32);
+    loop {
+        let rows = queries::restores(catalog, stale, shard, after, PAGE).await?;
+        let Some(last_row) = rows.last() else { break };
+        after = last_row.number;
+        seen = seen.saturating_add(u32::try_from(rows.len()).unwrap_or(u32::MAX));
+        let is_due = |row: &RestoreRow| is_due(row.requested, last, now);
+        let due = rows.into_iter().filter(is_due).map(|row| async move {
+            let number = row.number;
+            if let Err(error) = follow(context, shard, row, last).await {
+                tracing::warn!(%shard, restore = number, %error, "an archived object cannot be restored yet");
+            }
+        });
+        let due: Vec<_> = due.collect();
+        stream::iter(due).buffer_unordered(VERSIONS_IN_FLIGHT).collect::<()>().await;
+    }
+    Ok(Duration::from_secs(u64::from(seen / ROWS_PER_SECOND)).min(REST_MAX))
+}
+
+/// Whether a restore is looked at by this pass. Archives charge for each look.
+fn is_due(requested: TimeMs, last: Option<TimeMs>, now: TimeMs) -> bool {
+    let looks = |at: TimeMs| looks_within(at.0.saturating_sub(requested.0) / 1000);
+    last.is_none_or(|last| last < requested || looks(last) < looks(now))
+}
+
+/// How often an archive is asked within so many seconds after a request: at first each second, and
+/// then whenever a quarter more time has passed, or half an hour.
+fn looks_within(seconds: u64) -> u32 {
+    const PAUSE_MAX_S: u64 = 1800;
+    let next = |at: &u64| Some(at + (at / 4).clamp(1, PAUSE_MAX_S));
+    let looks = std::iter::successors(Some(1_u64), next).take_while(|at| *at <= seconds);
+    u32::try_from(looks.count()).unwrap_or(u32::MAX)
+}
+
+/// The blobs of a version, and what it says about the restore. `None`: it is another one by now.
+async fn version_of(
+    context: &WorkerContext,
+    row: &RestoreRow,
+) -> Result<Option<(vaultaire_proto::object::archived::Restore, Vec<Blob>)>, Error> {
+    let selector = match row.null {
+        true => VersionSelector::Null,
+        false => VersionSelector::Id(row.version),
+    };
+    let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+    let key = row.key.clone();
+    let found = queries::version(catalog, stale, row.bucket, key, Some(selector)).await?;
+    let Some(version) = found.and_then(VersionEntry::object) else { return Ok(None) };
+    let restore = version.archived.as_ref().and_then(|archived| archived.restore);
+    let restore = restore.filter(|restore| restore.number == row.number);
+    Ok(restore.map(|restore| (restore, blobs_of(version))))
+}
+
+/// Asks for what is missing, and ends the restore if everything can be read.
+async fn follow(
+    context: &WorkerContext,
+    shard: GroupId,
+    row: RestoreRow,
+    last: Option<TimeMs>,
+) -> Result<(), Error> {
+    let Some((restore, blobs)) = version_of(context, &row).await? else { return Ok(()) };
+    let days_ms = u64::from(restore.days).saturating_mul(DAY_MS);
+    let until = restore.requested.plus_ms(days_ms);
+    let order = RestoreOrder { speed: restore.speed, days: restore.days, until };
+    // Once all of them were asked for, the first that cannot be read tells enough.
+    let is_asked = last.is_some_and(|last| last > restore.requested);
+    let asked = blobs.iter().map(|blob| restore_blob(context, blob, order));
+    let asked: Vec<_> = asked.collect();
+    let mut statuses = stream::iter(asked).buffered(if is_asked { 1 } else { BLOBS_IN_FLIGHT });
+    let (mut is_readable, mut first_end) = (true, None::<TimeMs>);
+    while let Some(status) = statuses.next().await {
+        match status? {
+            RestoreStatus::Underway if is_asked => return Ok(()),
+            RestoreStatus::Underway => is_readable = false,
+            RestoreStatus::Readable { until: Some(until) } => {
+                first_end = Some(first_end.map_or(until, |first| first.min(until)));
+            }
+            RestoreStatus::Readable { until: None } => {}
+        }
+    }
+    if !is_readable {
+        return Ok(());
+    }
+    let now = context.proposer.clock().now();
+    let until = first_end.unwrap_or_else(|| now.plus_ms(days_ms));
+    let finish = Operation::FinishRestore(FinishRestore { restore: row.number, until });
+    if commit(context, shard, &row, finish).await? {
+        note(context, &row, restore.requested..until).await?;
+    }
+    Ok(())
+}
+
+/// Tells the ledger of a restore. It knows objects by their keys, and so only current versions.
+async fn note(context: &WorkerContext, row: &RestoreRow, time: Range<TimeMs>) -> Result<(), Error> {
+    let Some(notes) = &context.notes else { return Ok(()) };
+    let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+    let current = queries::version(catalog, stale, row.bucket, row.key.clone(), None).await?;
+    if current.and_then(VersionEntry::object).is_some_and(|version| version.id == row.version)
+        && let Some(bucket) = queries::bucket_by_id(catalog, stale, row.bucket).await?
+    {
+        notes.restored(time, bucket.name.as_str(), row.key.as_str());
+    }
+    Ok(())
+}
+
+/// Asks for one copy of a blob. If its backend does not answer, another one may.
+async fn restore_blob(
+    context: &WorkerContext,
+    blob: &Blob,
+    order: RestoreOrder,
+) -> Result<RestoreStatus, StorageError> {
+    let cluster = context.proposer.catalog().cluster().cluster;
+    let mut failed = None;
+    for copy in context.targets.read_order(&context.registry, blob) {
+        let key = copy.key.backend_key(cluster);
+        let asked = async { context.registry.get(copy.backend)?.restore(&key, order).await };
+        match asked.await {
+            Ok(status) => return Ok(status),
+            Err(error) => failed = Some(error),
+        }
+    }
+    Err(failed.unwrap_or(StorageError::Stopped { operation: "a restore without copies" }))
+}
+
+/// Gives a version back to its archives. Returns whether that is done.
+async fn end(context: &WorkerContext, shard: GroupId, row: RestoreRow) -> bool {
+    let ended = async {
+        let Some(until) = row.until else { return Ok(()) };
+        let cluster = context.proposer.catalog().cluster().cluster;
+        let blobs = version_of(context, &row).await?.map(|(_, blobs)| blobs).unwrap_or_default();
+        for copy in blobs.iter().flat_map(|blob| &blob.copies) {
+            let backend = context.registry.get(copy.backend)?;
+            backend.end_restore(&copy.key.backend_key(cluster)).await?;
+        }
+        let expired = Operation::EndRestore(FinishRestore { restore: row.number, until });
+        commit(context, shard, &row, expired).await.map(drop)
+    };
+    let ended: Result<(), Error> = ended.await;
+    if let Err(error) = &ended {
+        tracing::warn!(%shard, key = %row.key, %error, "a restored copy that has expired is not given back yet");
+    }
+    ended.is_ok()
+}
+
+/// Returns whether the command had an effect.
+async fn commit(
+    context: &WorkerContext,
+    shard: GroupId,
+    row: &RestoreRow,
+    operation: Operation,
+) -> Result<bool, Error> {
+    match context.proposer.commit(shard, operation).await? {
+        Response::Done => Ok(true),
+        // The version was deleted, has moved, or is asked for again.
+        Response::Rejected(Rejection::Superseded | Rejection::NotDue) => Ok(false),
+        other => Err(unexpected(&format!("the restore of {}", row.key), "restore", other)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_archive_is_asked_often_at_first_and_seldom_later() {
+        assert_eq!((looks_within(0), looks_within(1), looks_within(4)), (0, 1, 4));
+        let (hour, half_a_day) = (looks_within(3600), looks_within(12 * 3600));
+        assert!(hour < 40 && half_a_day < hour + 30, "{hour} and {half_a_day}");
+        let at = |seconds: u64| TimeMs(1_000_000 + seconds * 1000);
+        assert!(is_due(at(0), None, at(0)), "nobody knows what a former leader did");
+        assert!(is_due(at(5), Some(at(4)), at(5)));
+        assert!(is_due(at(0), Some(at(1)), at(2)));
+        assert!(!is_due(at(0), Some(at(4000)), at(4001)));
+        assert!(is_due(at(0), Some(at(4000)), at(6000)));
+    }
+}

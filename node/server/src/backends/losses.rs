@@ -1,0 +1,223 @@
+//! Blobs that have no copy outside a backend, and so would be lost with it.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
+use vaultaire_proto::{BackendId, Consistency, GroupId};
+
+use crate::backends::labels::full_backend;
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::reads;
+use crate::grpc::method::Answers;
+use crate::grpc::{names, streams};
+use crate::repair::first_location;
+use crate::{admin, handlers};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// How many losses wait for a slow caller before the scan waits too.
+const LOSSES_MAX: usize = 64;
+
+/// How many blobs are looked up at the same time. They share one confirmation of the leader.
+const LOOKUPS_IN_FLIGHT: usize = 64;
+
+/// How many of the affected objects an error names.
+const EXAMPLES_MAX: usize = 3;
+
+/// How long a backend may take to identify itself before it counts as unreachable.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+
+handlers! {
+    ListLossesRequest => list, reads;
+}
+
+/// Streams every blob of a backend that has no copy elsewhere.
+async fn list(
+    ctx: &AdminContext,
+    request: admin::ListLossesRequest,
+) -> Result<Answers<admin::Loss>, Error> {
+    let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+    let backend = names::backend(&request.name, &rows)?.id;
+    let proposer = ctx.proposer.clone();
+    Ok(streams::start(&ctx.stop, LOSSES_MAX, move |sender| async move {
+        for shard in proposer.shards() {
+            stream_shard(&proposer, shard, backend, &sender).await?;
+        }
+        Ok(())
+    }))
+}
+
+async fn stream_shard(
+    proposer: &Proposer,
+    shard: GroupId,
+    backend: BackendId,
+    sender: &mpsc::Sender<Result<admin::Loss, Error>>,
+) -> Result<(), Error> {
+    let mut scan = SoleCopyScan::new(proposer, shard, backend).await?;
+    while let Some(page) = scan.page().await? {
+        for (row, _) in page {
+            // A failed send means that the caller has left.
+            if let Some(loss) = loss(proposer, row).await?
+                && sender.send(Ok(loss)).await.is_err()
+            {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The backends that this node can reach, and that identify themselves correctly.
+pub async fn answering(ctx: &AdminContext) -> BTreeSet<BackendId> {
+    let asked = ctx.registry.all().into_iter().map(|backend| async move {
+        let answer = timeout(ANSWER_MAX, backend.identify()).await;
+        matches!(answer, Ok(Ok(()))).then(|| backend.id())
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Blobs that would be lost together with some backends.
+#[derive(Debug, Default)]
+pub struct OnlyCopies {
+    pub blobs: u64,
+    examples: Vec<String>,
+    /// Backends that have other copies of them and cannot be reached.
+    silent: Vec<String>,
+}
+
+impl fmt::Display for OnlyCopies {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let examples = self.examples.join(", ");
+        write!(out, "{} blob(s) (such as {examples}) have no other copy", self.blobs)?;
+        match self.silent.is_empty() {
+            true => Ok(()),
+            false => write!(out, " than on {}, which cannot be reached", self.silent.join(" and ")),
+        }
+    }
+}
+
+/// Counts the blobs that are on these backends, and on no other that answers.
+pub async fn only_copies(
+    ctx: &AdminContext,
+    going: &[BackendId],
+    answering: &BTreeSet<BackendId>,
+) -> Result<OnlyCopies, Error> {
+    let (proposer, mut only) = (&ctx.proposer, OnlyCopies::default());
+    let rows = queries::backends(proposer.catalog(), FRESH).await?;
+    let mut elsewhere = BTreeSet::new();
+    for backend in going {
+        for shard in proposer.shards() {
+            let mut scan = SoleCopyScan::new(proposer, shard, *backend).await?;
+            scan.other_backends.retain(|id| answering.contains(id) && !going.contains(id));
+            while let Some(page) = scan.page().await? {
+                for (row, blob) in page {
+                    elsewhere.extend(blob.copies.iter().map(|copy| copy.backend));
+                    only.count(proposer, row).await?;
+                }
+            }
+        }
+    }
+    let is_silent = |row: &&BackendRow| {
+        elsewhere.contains(&row.id) && !row.state.is_gone() && !going.contains(&row.id)
+    };
+    only.silent = rows.iter().filter(is_silent).map(full_backend).collect();
+    let gone = |rows: &[BackendRow]| rows.iter().filter(|row| row.state.is_gone()).count();
+    match gone(&queries::backends(proposer.catalog(), FRESH).await?) == gone(&rows) {
+        true => Ok(only),
+        false => Err(Error::Unmet(
+            "another backend was given up meanwhile, which may have had the other copies: try again"
+                .to_owned(),
+        )),
+    }
+}
+
+impl OnlyCopies {
+    async fn count(&mut self, proposer: &Proposer, row: BlobRow) -> Result<(), Error> {
+        self.blobs = self.blobs.saturating_add(1);
+        if self.examples.len() < EXAMPLES_MAX
+            && let Some(loss) = loss(proposer, row).await?
+        {
+            self.examples.push(format!("{}/{}", loss.bucket, loss.object_key));
+        }
+        Ok(())
+    }
+}
+
+/// Reads what one shard has on a backend, page by page.
+pub struct SoleCopyScan<'node> {
+    proposer: &'node Proposer,
+    shard: GroupId,
+    /// The backends where another copy counts.
+    other_backends: BTreeSet<BackendId>,
+    after: Location,
+}
+
+impl<'node> SoleCopyScan<'node> {
+    /// At first, another copy counts on every backend that is not lost or removed.
+    pub async fn new(
+        proposer: &'node Proposer,
+        shard: GroupId,
+        backend: BackendId,
+    ) -> Result<Self, Error> {
+        let states = queries::shard_backends(proposer.catalog(), FRESH, shard).await?;
+        let other_backends =
+            states.iter().filter(|(id, row)| *id != backend && !row.state.is_gone());
+        let other_backends = other_backends.map(|(id, _)| *id).collect();
+        Ok(Self { proposer, shard, other_backends, after: first_location(backend) })
+    }
+
+    /// The blobs of the next page that have no other copy that counts. `None` at the end.
+    pub async fn page(&mut self) -> Result<Option<Vec<(BlobRow, Blob)>>, Error> {
+        let (catalog, shard, backend) = (self.proposer.catalog(), self.shard, self.after.backend);
+        let page = queries::blobs(catalog, FRESH, shard, Some(self.after), queries::PAGE).await?;
+        let here: Vec<_> =
+            page.into_iter().take_while(|(copy, _)| copy.backend == backend).collect();
+        let Some((last, _)) = here.last() else { return Ok(None) };
+        self.after = *last;
+        let lookups: Vec<_> = here
+            .into_iter()
+            .map(|(copy, row)| async move {
+                let blob = queries::blob_of(catalog, FRESH, shard, copy).await?;
+                Ok::<_, Error>(blob.map(|blob| (row, blob)))
+            })
+            .collect();
+        let mut found = stream::iter(lookups).buffered(LOOKUPS_IN_FLIGHT);
+        let mut alone = Vec::new();
+        while let Some(looked) = found.try_next().await? {
+            let counts = |copy: &Location| self.other_backends.contains(&copy.backend);
+            alone.extend(looked.filter(|(_, blob)| !blob.copies.iter().any(counts)));
+        }
+        Ok(Some(alone))
+    }
+}
+
+/// The object or part that a live blob belongs to.
+pub async fn loss(proposer: &Proposer, row: BlobRow) -> Result<Option<admin::Loss>, Error> {
+    let BlobState::Live(owner) = row.state else { return Ok(None) };
+    let (bucket, key, version_id, upload_id) = match owner {
+        BlobOwner::Version { bucket, key, version } => {
+            (bucket, key, version.to_string(), String::new())
+        }
+        BlobOwner::Part { bucket, key, upload, .. } => {
+            (bucket, key, String::new(), upload.to_string())
+        }
+    };
+    let name = queries::bucket_by_id(proposer.catalog(), Consistency::Stale, bucket).await?;
+    Ok(Some(admin::Loss {
+        bucket: name.map_or_else(|| bucket.to_string(), |row| row.name.to_string()),
+        object_key: key.to_string(),
+        version_id,
+        upload_id,
+        size_bytes: row.size_bytes,
+    }))
+}

@@ -1,0 +1,379 @@
+//! Keeps the registry and the write targets in line with the backends that the rows name, on this
+//! node and on others. New objects go to backends with the names that this node's configuration
+//! prefers. Unreachable backends are skipped until they answer again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::timeout;
+use vaultaire_cluster::blobs::client::{PeerBackend, name_with_node};
+use vaultaire_cluster::blobs::relay::RelayedBackend;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::pool::PeerPool;
+use vaultaire_proto::row::{BackendRow, BackendState, NodePhase, NodeRow, Tier};
+use vaultaire_proto::{Catalog, Consistency, NodeId};
+use vaultaire_router::place::{Accepts, Candidate, NodeLocation};
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_storage::backend::{Backend, BackendKind};
+use vaultaire_storage::registry::Registry;
+
+use crate::backends::missing::MissingBackends;
+use crate::backends::trials::{Trials, WriteTrial};
+use crate::backends::write_to::WriteTo;
+
+pub const PAUSE: Duration = Duration::from_secs(2);
+
+/// A backend that takes longer than this to identify itself is skipped.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What this worker updates, and the sources that it uses.
+#[derive(Debug)]
+pub struct BackendSync {
+    pub pool: Arc<PeerPool>,
+    pub registry: Arc<Registry>,
+    pub targets: Arc<BackendSelector>,
+    /// Backends of this node that could not be opened.
+    pub absent: Arc<MissingBackends>,
+    pub write_to: WriteTo,
+    pub trials: Trials,
+}
+
+impl BackendSync {
+    /// Applies the rows, then checks which backends answer.
+    pub async fn step(&self, catalog: &dyn Catalog) {
+        if let Err(error) = self.follow(catalog).await {
+            tracing::warn!(%error, "backends stay as they are known for the next round");
+        }
+        self.probe().await;
+    }
+
+    /// Applies the rows, and asks again those that failed a moment ago, since a request depends on
+    /// them now.
+    pub async fn refresh(&self, catalog: &dyn Catalog) -> Result<(), Error> {
+        self.follow(catalog).await?;
+        self.probe().await;
+        Ok(())
+    }
+
+    /// Makes registry and targets match the rows.
+    pub async fn follow(&self, catalog: &dyn Catalog) -> Result<(), Error> {
+        let nodes = queries::nodes(catalog, Consistency::Stale).await?;
+        let rows = queries::backends(catalog, Consistency::Stale).await?;
+        let (mut candidates, mut zones) = (Vec::new(), ZoneNumbers::default());
+        let (_, tiers) = queries::tiers(catalog, Consistency::Stale).await?;
+        let pools = Pools::new(&self.write_to, &rows, &tiers);
+        for row in &rows {
+            self.register(row);
+            candidates.extend(self.candidate(row, &pools, &nodes, &mut zones));
+        }
+        let is_written = |candidate: &Candidate| candidate.takes == Accepts::NewObjects;
+        let has_no_target = !candidates.iter().any(is_written);
+        self.targets.replace(candidates);
+        self.targets.name_pools(pools.names);
+        self.targets.refuse(has_no_target.then(|| self.write_to.advice(&rows)));
+        Ok(())
+    }
+
+    /// Adds a backend of another node to the registry, or removes one that is lost or removed. A
+    /// failure is only logged, so that it affects no other backend.
+    fn register(&self, row: &BackendRow) {
+        if row.state.is_gone() {
+            if self.registry.remove(row.id).is_some() {
+                tracing::warn!(backend = row.name, id = %row.id, state = ?row.state, "a backend is not used any more");
+            }
+            return;
+        }
+        // This node's own backends are opened at its start, or later by `Absent`.
+        if row.node == Some(self.pool.node()) || self.absent.why(row.id).is_some() {
+            return;
+        }
+        let known = self.registry.get(row.id).ok();
+        // A disk has the name of its node, and may have been moved to another one.
+        let name = row.node.map(|node| name_with_node(&row.name, node));
+        let has_moved =
+            |known: &Arc<dyn Backend>| name.as_ref().is_some_and(|name| name != known.name());
+        if known.as_ref().is_some_and(has_moved) {
+            drop(self.registry.remove(row.id));
+        } else if known.is_some() {
+            return;
+        }
+        self.add(row);
+    }
+
+    fn add(&self, row: &BackendRow) {
+        let Some(kind) = BackendKind::parse(&row.kind) else {
+            tracing::warn!(backend = row.name, kind = row.kind, node = ?row.node, "a backend of a kind that this release does not know");
+            return;
+        };
+        let (id, pool) = (row.id, Arc::clone(&self.pool));
+        let backend: Arc<dyn Backend> = match row.node {
+            Some(node) => {
+                let name = name_with_node(&row.name, node);
+                Arc::new(PeerBackend { id, name, kind, node, pool })
+            }
+            None => Arc::new(RelayedBackend::new(id, &row.name, kind, pool)),
+        };
+        match self.registry.insert(backend) {
+            Ok(()) => {
+                tracing::info!(backend = row.name, node = ?row.node, "another node's backend can be reached from here");
+            }
+            Err(error) => {
+                tracing::warn!(backend = row.name, node = ?row.node, %error, "another node's backend cannot be reached from here: this node calls one of its own by that name");
+            }
+        }
+    }
+
+    /// Decides what a backend may take: nothing unless all shards know it and its node stays.
+    fn candidate(
+        &self,
+        row: &BackendRow,
+        pools: &Pools,
+        nodes: &[NodeRow],
+        zones: &mut ZoneNumbers,
+    ) -> Option<Candidate> {
+        if row.state.is_gone() {
+            return None;
+        }
+        let pool = pools.names.iter().position(|name| *name == row.name)?;
+        let leaves = |node: &NodeRow| match node.phase {
+            NodePhase::Leaving | NodePhase::Removed => true,
+            NodePhase::Member | NodePhase::Joining | NodePhase::Changing => false,
+        };
+        let gone = nodes.iter().any(|node| row.node == Some(node.id) && leaves(node));
+        let takes = match row.state == BackendState::Active && row.settled && !gone {
+            false => Accepts::Nothing,
+            true if pool < pools.written => Accepts::NewObjects,
+            true => Accepts::Copies,
+        };
+        Some(Candidate {
+            backend: row.id,
+            pool,
+            home: row.node.map(|node| zones.home(node, nodes)),
+            local: row.node.is_none_or(|node| node == self.pool.node()),
+            takes,
+        })
+    }
+
+    /// Asks the disks and the backends of other nodes whether they are well, and how much room they
+    /// have. Stores charge for each request: those of this node are only asked if they failed or take
+    /// long, so that no further request has to find out whether they are down.
+    async fn probe(&self) {
+        let is_asked = |one: &Arc<dyn Backend>| {
+            let is_free = one.is_relayed() || one.kind() == BackendKind::Disk;
+            is_free || self.targets.is_doubtful(one.id())
+        };
+        let probes = self.registry.all().into_iter().filter(is_asked).map(|backend| async move {
+            let id = backend.id();
+            let answer = timeout(PROBE_TIMEOUT, backend.space()).await;
+            self.trials.note_answer(&*backend, matches!(answer, Ok(Ok(_))));
+            match answer {
+                Ok(Ok(space)) => {
+                    let trial = self.trials.try_write(&*backend, self.targets.is_doubtful(id));
+                    match trial.await {
+                        WriteTrial::None => {}
+                        WriteTrial::Good => self.targets.set_unwritable(id, None),
+                        WriteTrial::Failed { why, is_proof: true } => {
+                            self.targets.set_unwritable(id, Some(why));
+                        }
+                        // It stays suspect until there is a proof.
+                        WriteTrial::Failed { why, is_proof: false } => {
+                            self.targets.measured(id, space);
+                            return self.targets.suspect(id, &why);
+                        }
+                    }
+                    self.targets.measured(id, space);
+                    match backend.is_relayed() {
+                        true => self.targets.clear(id),
+                        false => self.targets.answers(id),
+                    }
+                }
+                Ok(Err(error)) => self.targets.suspect(id, &error.to_string()),
+                Err(_) => self.targets.suspect(
+                    id,
+                    "it does not answer: look at its disk, its node and the network between them",
+                ),
+            }
+        });
+        join_all(probes).await;
+        self.targets.set_away(self.trials.away());
+    }
+}
+
+struct Pools {
+    /// All names of backends: first those for new objects in order of preference, then the others.
+    names: Vec<String>,
+    /// How many of the names are for new objects.
+    written: usize,
+}
+
+impl Pools {
+    /// No new object goes to an archive, where nobody could read it.
+    fn new(write_to: &WriteTo, rows: &[BackendRow], tiers: &[Tier]) -> Self {
+        let archives: Vec<&String> = tiers
+            .iter()
+            .filter(|tier| tier.archive_class().is_some())
+            .map(|tier| &tier.name)
+            .collect();
+        let instant = rows.iter().filter(|row| !archives.contains(&&row.name)).cloned();
+        let mut write_to = write_to.names(&instant.collect::<Vec<_>>());
+        write_to.retain(|name| !archives.contains(&name));
+        let others: BTreeSet<&String> =
+            rows.iter().map(|row| &row.name).filter(|name| !write_to.contains(name)).collect();
+        let written = write_to.len();
+        let names = write_to.iter().chain(others).cloned().collect();
+        Self { names, written }
+    }
+}
+
+/// Numbers the names of zones and regions for the duration of one step.
+#[derive(Debug, Default)]
+struct ZoneNumbers(BTreeMap<String, u32>);
+
+impl ZoneNumbers {
+    fn home(&mut self, node: NodeId, nodes: &[NodeRow]) -> NodeLocation {
+        let row = nodes.iter().find(|row| row.id == node);
+        let (zone, region) = row.map_or(("", ""), |row| (&*row.zone, &*row.region));
+        NodeLocation { node, zone: self.number(zone), region: self.number(region) }
+    }
+
+    fn number(&mut self, name: &str) -> u32 {
+        let next = u32::try_from(self.0.len()).unwrap_or(u32::MAX);
+        *self.0.entry(name.to_owned()).or_insert(next)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_cluster::catalog::commands::Proposer;
+    use vaultaire_proto::catalog::local::LocalCatalog;
+    use vaultaire_proto::row::CopyPolicy;
+    use vaultaire_proto::settle::settle_backend;
+    use vaultaire_proto::time::ManualClock;
+    use vaultaire_proto::{BackendId, ClusterId, GroupId, Operation, Response, TimeMs};
+    use vaultaire_storage::backends::memory::Memory;
+
+    use super::*;
+
+    struct World {
+        proposer: Proposer,
+        watch: BackendSync,
+    }
+
+    impl World {
+        fn new() -> Self {
+            let clock = Arc::new(ManualClock::new(TimeMs(1)));
+            let catalog = Arc::new(LocalCatalog::new(1, clock.clone()));
+            let pool = Arc::new(PeerPool::new(ClusterId([1; 16]), NodeId(1), None));
+            let (registry, targets) = (Arc::default(), Arc::default());
+            let absent = Arc::new(MissingBackends::new(std::path::Path::new("none"), NodeId(1)));
+            let watch = BackendSync {
+                pool,
+                registry,
+                targets,
+                absent,
+                write_to: WriteTo::default(),
+                trials: Trials::default(),
+            };
+            Self { proposer: Proposer::new(catalog, clock), watch }
+        }
+
+        /// Adds a backend of a node, or one that all nodes share if `node` is 0.
+        async fn put(&self, name: &str, kind: &str, node: u64) -> BackendId {
+            let (name, kind) = (name.to_owned(), kind.to_owned());
+            let node = (node > 0).then_some(NodeId(node));
+            self.settle(Operation::PutBackend { name, kind, state: BackendState::Active, node })
+                .await
+        }
+
+        async fn set(&self, backend: BackendId, state: BackendState) {
+            self.settle(Operation::SetBackendState { backend, state }).await;
+        }
+
+        /// Changes a backend, and tells all shards.
+        async fn settle(&self, change: Operation) -> BackendId {
+            let changed = self.proposer.commit(GroupId::CONTROL, change).await.unwrap();
+            let Response::Backend(row) = changed else { panic!("{changed:?}") };
+            settle_backend(self.proposer.catalog(), row).await.unwrap().id
+        }
+
+        async fn seen(&self) -> Vec<String> {
+            self.watch.follow(self.proposer.catalog()).await.unwrap();
+            let all = self.watch.registry.all();
+            all.iter().map(|backend| backend.name().to_owned()).collect()
+        }
+
+        /// The backends that a new object would be written to.
+        async fn chosen(&self) -> Option<Vec<String>> {
+            self.watch.follow(self.proposer.catalog()).await.unwrap();
+            let (targets, registry) = (&self.watch.targets, &self.watch.registry);
+            let chosen = targets.choose(registry, CopyPolicy::default(), 0).ok()?;
+            let mut names: Vec<String> =
+                chosen.iter().map(|id| registry.get(*id).unwrap().name().to_owned()).collect();
+            names.sort();
+            Some(names)
+        }
+    }
+
+    #[tokio::test]
+    async fn the_registry_has_what_other_nodes_have() {
+        let world = World::new();
+        world.put("hot", "disk", 1).await;
+        let second = world.put("hot", "disk", 2).await;
+        let third = world.put("hot", "disk", 3).await;
+        world.set(third, BackendState::Draining).await;
+        assert_eq!(world.seen().await, ["hot@2", "hot@3"], "its own is opened elsewhere");
+        assert_eq!(world.watch.registry.get(second).unwrap().kind(), BackendKind::Disk);
+        let cloud = world.put("cloud", "s3", 0).await;
+        assert_eq!(world.seen().await, ["hot@2", "hot@3", "cloud"], "over a node that has it");
+        world.set(cloud, BackendState::Lost).await;
+        world.set(second, BackendState::Lost).await;
+        assert_eq!(world.seen().await, ["hot@3"]);
+        world.set(third, BackendState::Removed).await;
+        assert_eq!(world.seen().await, Vec::<String>::new());
+    }
+
+    #[tokio::test]
+    async fn one_that_cannot_be_had_hides_no_other() {
+        let world = World::new();
+        world.put("odd", "tape", 2).await;
+        world.put("hot", "disk", 2).await;
+        world.put("cold", "disk", 2).await;
+        world.watch.registry.insert(Arc::new(Memory::new(BackendId(99), "hot@2"))).unwrap();
+        assert_eq!(world.seen().await, ["cold@2", "hot@2"]);
+    }
+
+    #[tokio::test]
+    async fn where_no_name_is_said_the_first_one_stays_the_one() {
+        let world = World::new();
+        let first = [world.put("hot", "disk", 2).await, world.put("hot", "disk", 3).await];
+        let hot = Some(vec!["hot@2".to_owned(), "hot@3".to_owned()]);
+        assert_eq!(world.chosen().await, hot);
+        for node in 2..=4 {
+            world.put("cold", "disk", node).await;
+        }
+        assert_eq!(world.chosen().await, hot, "another name changes nothing");
+        for id in first {
+            world.set(id, BackendState::Draining).await;
+        }
+        let chosen = world.chosen().await.unwrap();
+        assert!(chosen.len() == 2 && chosen.iter().all(|name| name.starts_with("cold@")));
+    }
+
+    #[tokio::test]
+    async fn where_nothing_new_can_be_stored_it_is_said_what_to_do() {
+        let mut world = World::new();
+        world.put("hot", "disk", 2).await;
+        assert_eq!(world.chosen().await.map(|names| names.len()), Some(1));
+        assert_eq!(world.watch.targets.refusal(), None);
+        world.watch.write_to.configured = vec!["warm".to_owned()];
+        assert_eq!(world.chosen().await, None);
+        let refusal = world.watch.targets.refusal().unwrap();
+        assert!(refusal.contains("called warm") && refusal.contains("such as hot"), "{refusal}");
+        world.put("warm", "disk", 2).await;
+        assert_eq!(world.chosen().await, Some(vec!["warm@2".to_owned()]));
+        assert_eq!(world.watch.targets.refusal(), None);
+    }
+}

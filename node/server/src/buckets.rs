@@ -1,0 +1,230 @@
+//! Buckets: the same commands as for S3, on behalf of a named user. `export` hands out their objects.
+
+pub mod export;
+pub mod object_pages;
+
+use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id};
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, Spread, Versioning};
+use vaultaire_proto::settle::settle_bucket;
+use vaultaire_proto::{
+    BucketId, BucketName, Consistency, GroupId, Operation, Rejection, Response, UserId,
+};
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::{Effect, reads};
+use crate::grpc::names;
+use crate::grpc::pages::{bad_token, page_size};
+use crate::{admin, handlers};
+
+/// The most buckets of one page: each costs a query per shard.
+const PAGE_MAX: usize = 100;
+
+handlers! {
+    ListBucketsRequest => list, reads;
+    GetBucketRequest => get, reads;
+    CreateBucketRequest => create,
+        |request| Effect::on(&request.name).with_id(&request.request_id);
+    SetBucketCopiesRequest => set_copies, |request| {
+        Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only)
+    };
+    DeleteBucketRequest => delete,
+        |request| Effect::on(&request.name).with_id(&request.request_id);
+}
+
+async fn list(
+    ctx: &AdminContext,
+    request: admin::ListBucketsRequest,
+) -> Result<admin::ListBucketsResponse, Error> {
+    let limit = page_size(request.page_size, PAGE_MAX);
+    let after = match request.page_token.as_str() {
+        "" => None,
+        token => Some(BucketName::parse(token).map_err(|_| bad_token())?),
+    };
+    let catalog = ctx.proposer.catalog();
+    let fresh = Consistency::Linearizable;
+    let rows = queries::buckets(catalog, fresh, after, request.prefix, limit).await?;
+    let next_page_token = match rows.last() {
+        Some(last) if rows.len() >= limit => last.name.to_string(),
+        Some(_) | None => String::new(),
+    };
+    let mut buckets = Vec::new();
+    for row in rows {
+        if row.phase != BucketPhase::Deleted {
+            buckets.push(to_proto(ctx, row).await?);
+        }
+    }
+    Ok(admin::ListBucketsResponse { buckets, next_page_token })
+}
+
+async fn get(
+    ctx: &AdminContext,
+    request: admin::GetBucketRequest,
+) -> Result<admin::GetBucketResponse, Error> {
+    let row = names::find_bucket(ctx, &request.name).await?;
+    Ok(admin::GetBucketResponse { bucket: Some(to_proto(ctx, row).await?) })
+}
+
+async fn create(
+    ctx: &AdminContext,
+    request: admin::CreateBucketRequest,
+) -> Result<admin::CreateBucketResponse, Error> {
+    let name = names::new_bucket(&request.name)?;
+    let owner = names::user(&request.owner)?;
+    let catalog = ctx.proposer.catalog();
+    let Some(owner) = queries::user_by_name(catalog, owner).await? else {
+        return Err(rejected(&request.owner, Rejection::NoSuchUser));
+    };
+    let region = match request.region.as_str() {
+        "" => catalog.cluster().region.clone(),
+        region => region.to_owned(),
+    };
+    let subject = format!("bucket {name}");
+    let id = request_id("CreateBucket", &request.name, &request.request_id);
+    let operation = Operation::CreateBucket { name, owner: owner.id, region };
+    let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
+    let row = expect_bucket(accepted(&subject, response)?)?;
+    // Only a settled bucket can be changed again.
+    let mut row = settle_bucket(catalog, row).await?;
+    if let Some(versioning) = asked_versioning(request.versioning) {
+        let operation = Operation::SetVersioning { bucket: row.id, versioning };
+        let response = ctx.proposer.commit_accepted(&subject, GroupId::CONTROL, operation);
+        row = settle_bucket(catalog, expect_bucket(response.await?)?).await?;
+    }
+    Ok(admin::CreateBucketResponse { bucket: Some(to_proto(ctx, row).await?) })
+}
+
+/// The requested versioning, unless a new bucket has it anyway.
+fn asked_versioning(asked: i32) -> Option<Versioning> {
+    match admin::Versioning::try_from(asked) {
+        Ok(admin::Versioning::Enabled) => Some(Versioning::Enabled),
+        Ok(admin::Versioning::Suspended) => Some(Versioning::Suspended),
+        Ok(admin::Versioning::Off | admin::Versioning::Unspecified) | Err(_) => None,
+    }
+}
+
+/// Applies to every PUT that begins from now on. The repair worker adapts existing objects.
+async fn set_copies(
+    ctx: &AdminContext,
+    request: admin::SetBucketCopiesRequest,
+) -> Result<admin::SetBucketCopiesResponse, Error> {
+    let row = names::find_bucket(ctx, &request.name).await?;
+    let spread = match request.spread() {
+        admin::Spread::Node | admin::Spread::Unspecified => Spread::Node,
+        admin::Spread::Zone => Spread::Zone,
+        admin::Spread::Region => Spread::Region,
+    };
+    if request.copies > CopyPolicy::COUNT_MAX {
+        let most = CopyPolicy::COUNT_MAX;
+        return Err(Error::Usage(format!("an object has {most} copies at most")));
+    }
+    let copies = (request.copies > 0).then_some(CopyPolicy { count: request.copies, spread });
+    let row = match request.validate_only {
+        true => row,
+        false => {
+            let subject = format!("bucket {}", row.name);
+            let id = request_id("SetBucketCopies", &request.name, &request.request_id);
+            let operation = Operation::SetCopies { bucket: row.id, copies };
+            let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
+            expect_bucket(accepted(&subject, response)?)?
+        }
+    };
+    Ok(admin::SetBucketCopiesResponse { bucket: Some(to_proto(ctx, row).await?) })
+}
+
+async fn delete(
+    ctx: &AdminContext,
+    request: admin::DeleteBucketRequest,
+) -> Result<admin::DeleteBucketResponse, Error> {
+    let id = request_id("DeleteBucket", &request.name, &request.request_id);
+    let row = match ctx.deletions.outcome(id) {
+        Some(bucket) => find_by_id(ctx, &request.name, bucket).await?,
+        None => names::find_bucket(ctx, &request.name).await?,
+    };
+    if row.phase == BucketPhase::Deleted {
+        return Ok(admin::DeleteBucketResponse {});
+    }
+    if !request.request_id.is_empty() {
+        ctx.deletions.remember(id, row.id);
+    }
+    let subject = format!("bucket {}", row.name);
+    let operation = Operation::DeleteBucket { bucket: row.id };
+    let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
+    let deleting = expect_bucket(accepted(&subject, response)?)?;
+    let settled = settle_bucket(ctx.proposer.catalog(), deleting).await?;
+    match settled.phase {
+        BucketPhase::Deleted => Ok(admin::DeleteBucketResponse {}),
+        BucketPhase::Open => Err(rejected(&subject, Rejection::BucketNotEmpty)),
+        BucketPhase::Deleting => Err(rejected(&subject, Rejection::OperationAborted)),
+    }
+}
+
+async fn find_by_id(ctx: &AdminContext, name: &str, id: BucketId) -> Result<Bucket, Error> {
+    let found =
+        queries::bucket_by_id(ctx.proposer.catalog(), Consistency::Linearizable, id).await?;
+    found.ok_or_else(|| rejected(name, Rejection::NoSuchBucket))
+}
+
+fn expect_bucket(response: Response) -> Result<Bucket, Error> {
+    let Response::Bucket(row) = response else {
+        return Err(Error::UnexpectedAnswer { question: "a bucket command" });
+    };
+    Ok(row)
+}
+
+/// A bucket with what all shards together store of it.
+async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, Error> {
+    let catalog = ctx.proposer.catalog();
+    let held = ctx
+        .proposer
+        .shards()
+        .map(|shard| queries::shard_bucket(catalog, Consistency::Stale, shard, row.id));
+    let (mut objects, mut size_bytes) = (0_u64, 0_u64);
+    for held in futures::future::try_join_all(held).await?.into_iter().flatten() {
+        objects = objects.saturating_add(held.objects);
+        size_bytes = size_bytes.saturating_add(held.size_bytes);
+    }
+    let copies = row.copies.unwrap_or_default();
+    Ok(admin::Bucket {
+        name: format!("{}{}", names::BUCKETS, row.name),
+        bucket_id: row.id.0,
+        owner: owner(ctx, row.owner).await?,
+        region: row.region,
+        created_ms: row.created.0,
+        versioning: versioning(row.versioning).into(),
+        state: state(row.phase).into(),
+        objects,
+        size_bytes,
+        copies: copies.count,
+        spread: match copies.spread {
+            Spread::Node => admin::Spread::Node,
+            Spread::Zone => admin::Spread::Zone,
+            Spread::Region => admin::Spread::Region,
+        }
+        .into(),
+    })
+}
+
+/// The name of a user, as `users/alice`; a deleted user is shown by id.
+pub async fn owner(ctx: &AdminContext, id: UserId) -> Result<String, Error> {
+    let found = queries::user(ctx.proposer.catalog(), Consistency::Stale, id).await?;
+    let name = found.map_or_else(|| id.to_string(), |user| user.name);
+    Ok(format!("{}{name}", names::USERS))
+}
+
+fn versioning(versioning: Versioning) -> admin::Versioning {
+    match versioning {
+        Versioning::Off => admin::Versioning::Off,
+        Versioning::Enabled => admin::Versioning::Enabled,
+        Versioning::Suspended => admin::Versioning::Suspended,
+    }
+}
+
+fn state(phase: BucketPhase) -> admin::BucketState {
+    match phase {
+        BucketPhase::Open => admin::BucketState::Open,
+        BucketPhase::Deleting => admin::BucketState::Deleting,
+        BucketPhase::Deleted => admin::BucketState::Unspecified,
+    }
+}

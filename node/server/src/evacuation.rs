@@ -1,0 +1,178 @@
+//! `vaultaire evacuate`: the calls by which the command empties a tier, a page of `evacuees` at a time.
+
+pub mod evacuees;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::{BackendId, BucketId, ObjectKey, VersionId};
+
+use crate::admin::{
+    self, KeepBytesRequest, KeepBytesResponse, ListEvacueesRequest, ListEvacueesResponse,
+    MoveBackupsRequest, MoveBackupsResponse, MoveEvacueesRequest, MoveEvacueesResponse,
+    PlanEvacuationRequest, PlanEvacuationResponse, RestoreEvacueesRequest, RestoreEvacueesResponse,
+};
+use crate::backup::stored;
+use crate::evacuation::evacuees::{
+    Cursor, Evacuation, Evacuee, MoveResult, NamedVersion, TierBackends, backend_names,
+};
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::{Effect, reads};
+use crate::grpc::{names, pages};
+use crate::tiers::mover::version_move::blobs_of;
+use crate::tiers::transfer;
+use crate::{archives, handlers};
+
+/// The most versions that one call moves.
+const VERSIONS_MAX: usize = 2000;
+
+handlers! {
+    PlanEvacuationRequest => plan, reads;
+    KeepBytesRequest => keep_bytes, |request| {
+        Effect::on(&format!("{} {}", request.tier, if request.kept { "kept" } else { "let go" }))
+    };
+    ListEvacueesRequest => list, reads;
+    MoveEvacueesRequest => move_versions, reads;
+    RestoreEvacueesRequest => restore_versions, reads;
+    MoveBackupsRequest => move_backups, |request| Effect::on(&request.from);
+}
+
+async fn keep_bytes(
+    ctx: &AdminContext,
+    request: KeepBytesRequest,
+) -> Result<KeepBytesResponse, Error> {
+    evacuees::keep_bytes(ctx, names::within(names::TIERS, &request.tier)?, request.kept).await?;
+    Ok(KeepBytesResponse {})
+}
+
+async fn restore_versions(
+    ctx: &Arc<AdminContext>,
+    request: RestoreEvacueesRequest,
+) -> Result<RestoreEvacueesResponse, Error> {
+    ctx.ensure_groups()?;
+    let speed = archives::speed(&request.speed)?;
+    let versions = named_versions(&request.versions)?;
+    let requested = evacuees::restore_all(ctx, versions, (request.days, speed)).await?;
+    Ok(RestoreEvacueesResponse { requested })
+}
+
+async fn move_backups(
+    ctx: &AdminContext,
+    request: MoveBackupsRequest,
+) -> Result<MoveBackupsResponse, Error> {
+    ctx.ensure_groups()?;
+    let (from, to) = (names::tier(ctx, &request.from)?, names::tier(ctx, &request.to)?);
+    Ok(MoveBackupsResponse { moved: stored::move_all(ctx, &from, &to).await? })
+}
+
+async fn plan(
+    ctx: &AdminContext,
+    request: PlanEvacuationRequest,
+) -> Result<PlanEvacuationResponse, Error> {
+    ctx.ensure_groups()?;
+    ctx.refresh_targets().await?;
+    let (from, to) = (names::tier(ctx, &request.from)?, names::tier(ctx, &request.to)?);
+    if from == to {
+        return Err(Error::Usage(format!("everything in {from} is there already")));
+    }
+    if ctx.targets.takes_new_objects(&from) {
+        return Err(Error::Unmet(format!(
+            "new objects still go to {from}: take {from} out of `write_to` in every node's configuration, and leave {to} there; then restart the nodes one after the other"
+        )));
+    }
+    if transfer::archives(ctx).await?.contains(&to) {
+        return Err(Error::Unmet(format!(
+            "{to} is an archive, where nothing can be read back: choose a tier that answers at once"
+        )));
+    }
+    let fits = ctx.targets.choose_in_tier(&ctx.registry, &to, &[], Default::default());
+    fits.map_err(|unfit| Error::Unmet(unfit.to_string()))?;
+    evacuees::plan(ctx, (&from, &to), archives::speed(&request.speed)?).await
+}
+
+async fn list(
+    ctx: &AdminContext,
+    request: ListEvacueesRequest,
+) -> Result<ListEvacueesResponse, Error> {
+    ctx.ensure_groups()?;
+    let tier = TierBackends::of(ctx, names::within(names::TIERS, &request.tier)?).await?;
+    let cursor = Cursor::parse(&request.page_token).ok_or_else(pages::bad_token)?;
+    let (versions, next) = evacuees::list(ctx, &tier, cursor).await?;
+    let names = backend_names(ctx).await?;
+    Ok(ListEvacueesResponse {
+        versions: versions.iter().map(|one| to_proto(ctx, one, &names)).collect(),
+        next_page_token: next.map_or_else(String::new, |next| next.to_text()),
+    })
+}
+
+async fn move_versions(
+    ctx: &Arc<AdminContext>,
+    request: MoveEvacueesRequest,
+) -> Result<MoveEvacueesResponse, Error> {
+    ctx.ensure_groups()?;
+    let to = names::tier(ctx, &request.to)?;
+    let speed = archives::speed(&request.speed)?;
+    let versions = named_versions(&request.versions)?;
+    let results = Evacuation { ctx: Arc::clone(ctx), to, speed }.move_all(versions).await?;
+    let names = backend_names(ctx).await?;
+    let mut answer = MoveEvacueesResponse::default();
+    for (place, result) in (0..).zip(results) {
+        match result {
+            MoveResult::Arrived(evacuee) => answer.arrived.push(to_proto(ctx, &evacuee, &names)),
+            MoveResult::Gone => answer.gone.push(place),
+            MoveResult::Waits(Some(why)) if answer.problem.is_empty() => answer.problem = why,
+            MoveResult::Waits(_) => {}
+        }
+    }
+    Ok(answer)
+}
+
+/// Reads the names of versions that one call is about.
+fn named_versions(evacuees: &[admin::Evacuee]) -> Result<Vec<NamedVersion>, Error> {
+    if evacuees.len() > VERSIONS_MAX {
+        return Err(Error::Usage(format!("one call takes {VERSIONS_MAX} versions at most")));
+    }
+    let named = evacuees.iter().map(|evacuee| {
+        let key = ObjectKey::parse(&evacuee.key);
+        let key = key.map_err(|invalid| Error::Usage(invalid.to_string()))?;
+        let id = VersionId::parse(&evacuee.version_id)
+            .map_err(|_| Error::Usage("that is no version id".to_owned()))?;
+        let selector = if evacuee.null { VersionSelector::Null } else { VersionSelector::Id(id) };
+        Ok(NamedVersion { bucket: BucketId(evacuee.bucket_id), key, selector, id })
+    });
+    named.collect()
+}
+
+fn to_proto(
+    ctx: &AdminContext,
+    evacuee: &Evacuee,
+    names: &BTreeMap<BackendId, String>,
+) -> admin::Evacuee {
+    let Evacuee { bucket, key, version } = evacuee;
+    let cluster = ctx.proposer.catalog().cluster().cluster;
+    let parts = blobs_of(version.clone()).into_iter().map(|blob| admin::StoredBytes {
+        size_bytes: blob.size_bytes,
+        crc64nvme: blob.crc64nvme,
+        copies: blob
+            .copies
+            .iter()
+            .map(|copy| admin::StoredCopy {
+                backend_id: copy.backend.0,
+                backend: names.get(&copy.backend).cloned().unwrap_or_default(),
+                key: copy.key.backend_key(cluster).to_string(),
+            })
+            .collect(),
+    });
+    admin::Evacuee {
+        bucket: format!("{}{}", names::BUCKETS, bucket.name),
+        bucket_id: bucket.id.0,
+        key: key.as_str().to_owned(),
+        version_id: version.id.to_string(),
+        null: version.null,
+        size_bytes: version.size_bytes,
+        etag: version.etag.to_string(),
+        parts: parts.collect(),
+    }
+}

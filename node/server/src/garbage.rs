@@ -1,0 +1,68 @@
+//! The deletion of bytes that nothing refers to, and how operators stop it or let it go on.
+//!
+//! The `collector` deletes what rows call garbage. Uploads belong to write `epochs`, whose `sweep`
+//! deletes what was never committed. The `brake` limits both.
+
+pub mod collector;
+pub mod epochs;
+pub mod sweep;
+pub mod brake;
+pub mod deletions;
+
+#[cfg(test)]
+mod hanging_backend;
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+use vaultaire_cluster::catalog::commands::request_id;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::{Consistency, Operation, TimeMs};
+
+use crate::garbage::brake::RELEASE;
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::Effect;
+use crate::{admin, backends, handlers};
+
+handlers! {
+    PauseDeletionsRequest => pause,
+        |request| Effect::on(if request.paused { "stopped" } else { "let go on" });
+    ReleaseBackendRequest => release, |request| {
+        Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only)
+    };
+}
+
+/// Once a pause is committed, no worker begins another batch of deletions.
+async fn pause(
+    ctx: &AdminContext,
+    request: admin::PauseDeletionsRequest,
+) -> Result<admin::PauseDeletionsResponse, Error> {
+    let operation = Operation::PauseDeletions { paused: request.paused };
+    ctx.propose("deletions", operation).await?;
+    let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Linearizable).await?;
+    Ok(admin::PauseDeletionsResponse { since_ms: status.deletions_wait_since().map(|at| at.0) })
+}
+
+/// Lifts the brake of this node on a backend. It must be open here, since this node deletes from no
+/// other.
+async fn release(
+    ctx: &AdminContext,
+    request: admin::ReleaseBackendRequest,
+) -> Result<admin::ReleaseBackendResponse, Error> {
+    let backend = backends::named(ctx, &request.name).await?;
+    let answer = |until: TimeMs| Ok(admin::ReleaseBackendResponse { released_until_ms: until.0 });
+    let until = backends::time_after(ctx, RELEASE);
+    if request.validate_only {
+        return answer(until);
+    }
+    let id = request_id("ReleaseBackend", &request.name, &request.request_id);
+    if let Some(until) = ctx.releases.outcome(id) {
+        return answer(until);
+    }
+    ctx.brake.release(backend.id());
+    if !request.request_id.is_empty() {
+        ctx.releases.remember(id, until);
+    }
+    answer(until)
+}

@@ -1,0 +1,192 @@
+//! Deletes the bytes of garbage, which are blobs that nothing refers to any more. A node does this
+//! only for shards that it leads, at a limited rate, and within what the safety brake (`brake.rs`)
+//! allows. Which garbage is due comes from a linearizable read. Garbage never becomes live again,
+//! so the answer still holds when the bytes are deleted.
+//!
+//! Each backend has its own rounds and its own rate limit, so a slow or silent one delays no other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_util::task::AbortOnDropHandle;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::object::Location;
+use vaultaire_proto::row::Garbage;
+use vaultaire_proto::steps::{self, CrashPoint};
+use vaultaire_proto::{BackendId, Consistency, GroupId, Operation};
+use vaultaire_storage::backend::Backend;
+
+use crate::garbage::deletions::{DELETES_IN_FLIGHT, delete_all};
+use crate::workers::WorkerContext;
+
+pub const PAUSE: Duration = Duration::from_secs(1);
+
+const PAGE: usize = 500;
+
+/// How long a step waits for running rounds before backends that are done start a new one.
+const ROUND_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Time limit for a batch of deletions. After it the round ends; the rows remain.
+const BATCH_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Deletes due garbage on every backend, in every shard that this node leads.
+#[derive(Debug)]
+pub struct Collector {
+    deletes_per_second: u32,
+    /// The rate limit of each backend, kept between rounds.
+    throttles: BTreeMap<BackendId, Arc<Throttle>>,
+    /// The running round of each backend. Dropping the collector aborts them.
+    rounds: BTreeMap<BackendId, AbortOnDropHandle<()>>,
+}
+
+impl Collector {
+    /// `deletes_per_second` applies to each backend separately.
+    pub fn new(deletes_per_second: u32) -> Self {
+        Self { deletes_per_second, throttles: BTreeMap::new(), rounds: BTreeMap::new() }
+    }
+
+    /// Starts a round on every backend without one, then waits up to `ROUND_WAIT_MAX` for all.
+    pub async fn step(&mut self, context: &WorkerContext) {
+        for backend in context.registry.all() {
+            let id = backend.id();
+            if self.rounds.contains_key(&id) {
+                continue;
+            }
+            let fresh = || Arc::new(Throttle::new(self.deletes_per_second.into()));
+            let throttle = Arc::clone(self.throttles.entry(id).or_insert_with(fresh));
+            let context = context.clone();
+            let round =
+                tokio::spawn(async move { collect_backend(&context, &backend, &throttle).await });
+            self.rounds.insert(id, AbortOnDropHandle::new(round));
+        }
+        let all = futures::future::join_all(self.rounds.values_mut());
+        // Longer rounds continue in the background. The panic hook has logged any panic.
+        let _ = tokio::time::timeout(ROUND_WAIT_MAX, all).await;
+        self.rounds.retain(|_, round| !round.is_finished());
+        for backend in context.registry.all() {
+            let hold = context.brake.hold(backend.id(), |shard| (context.leads)(shard));
+            context.metrics.deletions_held(backend.name(), hold.is_some());
+        }
+    }
+}
+
+/// Runs one round on a backend, over all shards that this node leads.
+async fn collect_backend(context: &WorkerContext, backend: &Arc<dyn Backend>, throttle: &Throttle) {
+    for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
+        match collect_shard(context, backend, throttle, shard).await {
+            Ok(()) => {}
+            // `vaultaire info` and the metrics show a pause, so it is not logged every second.
+            Err(Error::DeletionsPaused) => return,
+            Err(error) => {
+                tracing::warn!(%shard, backend = backend.name(), %error, "garbage is left for the next round");
+            }
+        }
+    }
+}
+
+/// Deletes until a page is not full, nothing of a page could be deleted, or the brake holds.
+async fn collect_shard(
+    context: &WorkerContext,
+    backend: &Arc<dyn Backend>,
+    throttle: &Throttle,
+    shard: GroupId,
+) -> Result<(), Error> {
+    while !context.brake.is_held(shard, backend.id()) {
+        let until = context.collected_until().await?;
+        let catalog = context.proposer.catalog();
+        // Mostly there is none, and finding that out should not bother other nodes.
+        let stale = Consistency::Stale;
+        if queries::garbage(catalog, stale, shard, backend.id(), until, 1).await?.is_empty() {
+            break;
+        }
+        let fresh = Consistency::Linearizable;
+        let due = queries::garbage(catalog, fresh, shard, backend.id(), until, PAGE).await?;
+        if !due.is_empty() {
+            steps::reach(CrashPoint::GarbageFound);
+        }
+        let (blobs, result) = delete_page(context, backend, throttle, shard, &due).await;
+        let collected = blobs.len();
+        if collected > 0 {
+            steps::reach(CrashPoint::GarbageDeleted);
+            let operation = Operation::Collected { blobs };
+            context.proposer.commit_accepted("garbage", shard, operation).await?;
+            steps::reach(CrashPoint::GarbageCollected);
+            context.metrics.garbage_collected(collected);
+        }
+        result?;
+        if due.len() < PAGE || collected == 0 {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Deletes the bytes of a page of garbage. Returns the blobs that are certainly deleted, and an
+/// error if an operator has paused deletions.
+async fn delete_page(
+    context: &WorkerContext,
+    backend: &Arc<dyn Backend>,
+    throttle: &Throttle,
+    shard: GroupId,
+    due: &[Garbage],
+) -> (Vec<Location>, Result<(), Error>) {
+    let catalog = context.proposer.catalog();
+    let cluster = catalog.cluster().cluster;
+    let mut deleted = Vec::new();
+    for chunk in due.chunks(DELETES_IN_FLIGHT) {
+        // Moved blobs live on in another tier, so the brake does not count them.
+        let charged_bytes = |row: &Garbage| if row.moved { 0 } else { row.size_bytes };
+        let sizes: Vec<u64> = chunk.iter().map(charged_bytes).collect();
+        let admitted = match context.brake.admit(catalog, shard, backend.as_ref(), &sizes).await {
+            Ok(admitted) => admitted,
+            Err(error) => {
+                tracing::warn!(%shard, backend = backend.name(), %error, "garbage waits: how much may go is not known");
+                break;
+            }
+        };
+        let (sizes, chunk) = (&sizes[..admitted.count], &chunk[..admitted.count]);
+        for _ in chunk {
+            throttle.take(1).await;
+        }
+        // Checked last, because waiting for the brake and the rate limit can take long.
+        if let Err(paused) = context.may_collect(backend.id()).await {
+            context.brake.give_back(&admitted, sizes);
+            return (deleted, Err(paused));
+        }
+        let keyed = chunk.iter().map(|row| (*row, row.location.key.backend_key(cluster)));
+        let batch = delete_all(backend, keyed.collect());
+        let Ok(outcomes) = tokio::time::timeout(BATCH_TIMEOUT, batch).await else {
+            // Some blobs may be deleted already. The retry counts them again, as their rows remain.
+            context.brake.give_back(&admitted, sizes);
+            tracing::warn!(backend = backend.name(), "garbage waits: the backend does not answer");
+            break;
+        };
+        let outcomes = match outcomes {
+            Ok(outcomes) => outcomes,
+            Err(error) => {
+                context.brake.give_back(&admitted, sizes);
+                return (deleted, Err(error.into()));
+            }
+        };
+        let before = deleted.len();
+        let mut failed = Vec::new();
+        for (row, outcome) in outcomes {
+            match outcome {
+                Ok(()) => deleted.push(row.location),
+                Err(error) => {
+                    failed.push(charged_bytes(&row));
+                    tracing::warn!(backend = backend.name(), %error, "garbage could not be deleted");
+                }
+            }
+        }
+        context.brake.give_back(&admitted, &failed);
+        // If a whole batch failed, leave the backend alone until the next round.
+        if deleted.len() == before {
+            break;
+        }
+    }
+    (deleted, Ok(()))
+}

@@ -1,0 +1,127 @@
+//! What answers a call of the admin API. Every answer gets a request id here, and every change is
+//! logged.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use tonic::Response;
+use tonic::metadata::MetadataValue;
+use ulid::Ulid;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::status::{self, Reply};
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::method::{Answer, Answers, Method, decode};
+
+/// Metadata of every answer and every error: the id under which the call is in the log.
+const REQUEST_ID: &str = "x-request-id";
+
+/// A request that the server can answer. A method of the protobuf files without one does not compile.
+pub trait Handler: Method {
+    fn effect(&self) -> Effect;
+    fn answer(
+        self,
+        ctx: &Arc<AdminContext>,
+    ) -> impl Future<Output = Result<Self::Answer, Error>> + Send;
+}
+
+/// Gives requests their handlers. Each line has the function that answers, and the [`Effect`].
+#[macro_export]
+macro_rules! handlers {
+    ($($request:ident => $answer:path, $effect:expr;)*) => { $(
+        impl $crate::grpc::handler::Handler for $crate::admin::$request {
+            fn effect(&self) -> $crate::grpc::handler::Effect {
+                let effect: fn(&Self) -> _ = $effect;
+                effect(self)
+            }
+
+            async fn answer(self, ctx: &std::sync::Arc<AdminContext>) -> Result<Self::Answer, Error> {
+                $answer(ctx, self).await
+            }
+        }
+    )* };
+}
+
+/// What a call changes, for the log.
+#[derive(Debug, Default)]
+pub struct Effect {
+    /// `None` if nothing changes.
+    subject: Option<String>,
+    /// The id by which the caller may repeat the call.
+    request_id: String,
+}
+
+impl Effect {
+    pub fn on(subject: &str) -> Self {
+        Self { subject: Some(subject.to_owned()), request_id: String::new() }
+    }
+
+    pub fn with_id(self, request_id: &str) -> Self {
+        Self { request_id: request_id.to_owned(), ..self }
+    }
+
+    /// Nothing changes if the request is only validated.
+    pub fn unless(self, validate_only: bool) -> Self {
+        if validate_only { Self::default() } else { self }
+    }
+}
+
+/// The effect of a call that changes nothing.
+pub fn reads<R>(_request: &R) -> Effect {
+    Effect::default()
+}
+
+/// The handler of a method, without its types.
+#[derive(Clone, Copy, Debug)]
+pub struct Route {
+    pub path: &'static str,
+    pub answer: fn(Arc<AdminContext>, Bytes) -> PendingReply,
+}
+
+type PendingReply = BoxFuture<'static, Reply<Answers<Bytes>>>;
+
+impl Route {
+    pub const fn of<H: Handler>() -> Self {
+        Self {
+            path: H::PATH,
+            answer: |ctx, message| {
+                Box::pin(async move {
+                    let request: H = decode(message)?;
+                    let effect = request.effect();
+                    reply(H::PATH, effect, request.answer(&ctx).await.map(Answer::into_messages))
+                })
+            },
+        }
+    }
+}
+
+/// Logs the outcome of a call, and makes an answer of it.
+fn reply(
+    path: &str,
+    effect: Effect,
+    outcome: Result<Answers<Bytes>, Error>,
+) -> Reply<Answers<Bytes>> {
+    let (call, id) = (path.rsplit('/').next(), Ulid::new().to_string());
+    let Effect { subject, request_id } = effect;
+    // An id is letters and digits, which metadata takes.
+    let value = MetadataValue::try_from(id.as_str()).ok();
+    match outcome {
+        Ok(answer) => {
+            match subject {
+                Some(subject) => tracing::info!(call, id, subject, request_id, "admin change"),
+                None => tracing::debug!(call, id, "admin question answered"),
+            }
+            let mut response = Response::new(answer);
+            value.and_then(|value| response.metadata_mut().insert(REQUEST_ID, value));
+            Ok(response)
+        }
+        Err(error) => {
+            let subject = subject.unwrap_or_default();
+            tracing::info!(call, id, subject, request_id, %error, "admin call refused");
+            let mut status = status::of(&error);
+            value.and_then(|value| status.metadata_mut().insert(REQUEST_ID, value));
+            Err(status)
+        }
+    }
+}

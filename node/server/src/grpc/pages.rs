@@ -1,0 +1,18 @@
+//! Lists that come a page at a time.
+
+use vaultaire_cluster::error::Error;
+
+/// The requested page size, within the server's limit. Zero requests the limit.
+pub fn page_size(asked: u32, most: usize) -> usize {
+    match usize::try_from(asked) {
+        Ok(0) | Err(_) => most,
+        Ok(asked) => asked.min(most),
+    }
+}
+
+/// A page token that this server did not make.
+pub fn bad_token() -> Error {
+    Error::Usage(
+        "the page token is not one that this server gave out; start from the first page".to_owned(),
+    )
+}

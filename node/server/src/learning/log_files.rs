@@ -1,0 +1,182 @@
+//! `ReadAccessLog`: all that `vaultaire simulate --cluster` needs, as a stream of files. These are the
+//! parts of the access log, the moves, the prices, and at last an inventory of all buckets.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_learner::live::terms::Terms;
+use vaultaire_proto::row::{Bucket, BucketPhase};
+use vaultaire_proto::{BucketId, Consistency};
+
+use crate::accesses::objects::{ListedObject, is_lost};
+use crate::accesses::{self, upkeep};
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::reads;
+use crate::grpc::method::Answers;
+use crate::grpc::streams;
+use crate::learning::moves::RecordedMoves;
+use crate::learning::stock::{self, StoredObjects};
+use crate::learning::{gather, planner};
+use crate::{admin, handlers};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// Bytes of one message, and how many messages wait for a slow caller.
+const CHUNK_BYTES: usize = 256 << 10;
+const CHUNKS_MAX: usize = 8;
+
+/// Commands of older releases take every file but the inventory for a part of the log, unless its
+/// name begins with a dot. Nodes of older releases send no such files.
+pub const MOVES: &str = ".moves.jsonl";
+pub const PRICES: &str = ".prices.json";
+pub const INVENTORY: &str = "inventory.csv";
+
+handlers! {
+    ReadAccessLogRequest => stream, reads;
+}
+
+/// The content of [`PRICES`].
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClusterPrices {
+    /// The time of the log up to which all this is known.
+    pub now_s: u64,
+    /// The text of the price book. Empty: the cluster has none.
+    pub book: String,
+    /// The tier that takes new objects.
+    pub hot: String,
+    pub tiers: Vec<PricedTier>,
+    /// Those under which most bytes are stored.
+    pub terms: Terms,
+    /// The buckets that have other terms.
+    pub other_buckets: Vec<String>,
+}
+
+/// What is not said of a tier is empty.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PricedTier {
+    pub name: String,
+    pub price: String,
+    pub storage_class: String,
+}
+
+type Chunks = mpsc::Sender<Result<admin::ReadAccessLogResponse, Error>>;
+
+async fn stream(
+    ctx: &Arc<AdminContext>,
+    _: admin::ReadAccessLogRequest,
+) -> Result<Answers<admin::ReadAccessLogResponse>, Error> {
+    let shared = Arc::clone(ctx);
+    Ok(streams::start(&ctx.stop, CHUNKS_MAX, |chunks| async move { send(&shared, &chunks).await }))
+}
+
+async fn send(ctx: &AdminContext, chunks: &Chunks) -> Result<(), Error> {
+    let (objects, clock) = (&ctx.planner.objects, ctx.planner.notes.clock);
+    let mut moves = RecordedMoves::default();
+    if let Some(bucket) = objects.bucket().await? {
+        for listed in upkeep::current(objects.all(&bucket, accesses::PREFIX).await?) {
+            let name = listed.key.as_str().replace('/', "-");
+            if !send_file(chunks, name, &read(ctx, &bucket, &listed).await?).await {
+                return Ok(());
+            }
+        }
+        for listed in upkeep::current(objects.all(&bucket, accesses::MOVES).await?) {
+            match read(ctx, &bucket, &listed).await {
+                // Plans go on without it too.
+                Err(error) if is_lost(&error) => {
+                    tracing::warn!(%error, "a record of moves is lost")
+                }
+                bytes => moves.add_lines(&String::from_utf8_lossy(&bytes?)),
+            }
+        }
+    }
+    let buckets = all_buckets(ctx).await?;
+    let names = buckets.iter().map(|row| (row.id, row.name.to_string())).collect();
+    let stock = stock::take(ctx.proposer.catalog(), ctx.proposer.shards(), &names).await?;
+    let prices = prices(ctx, &buckets, &stock).await?;
+    moves.complete((&stock, &names), &prices.hot, clock);
+    let (mut lines, mut inventory) = (Vec::new(), Vec::new());
+    moves.write(&mut lines).map_err(|error| Error::engine("the moves", error))?;
+    let written = stock::inventory(&stock, &names, clock, &mut inventory);
+    written.map_err(|error| Error::engine("the inventory", error))?;
+    let prices = planner::json(&prices)?;
+    for (name, bytes) in [(MOVES, &lines[..]), (PRICES, &prices[..]), (INVENTORY, &inventory[..])] {
+        send_file(chunks, name.to_owned(), bytes).await;
+    }
+    Ok(())
+}
+
+async fn read(
+    ctx: &AdminContext,
+    bucket: &Bucket,
+    listed: &ListedObject,
+) -> Result<bytes::Bytes, Error> {
+    ctx.planner.objects.get(bucket, &listed.key).await?.ok_or_else(|| {
+        Error::Unmet("the access log was tidied up while it was read: ask again".to_owned())
+    })
+}
+
+async fn prices(
+    ctx: &AdminContext,
+    buckets: &[Bucket],
+    stock: &StoredObjects,
+) -> Result<ClusterPrices, Error> {
+    let objects = &ctx.planner.objects;
+    let mut sizes: BTreeMap<BucketId, u64> = BTreeMap::new();
+    for ((bucket, _), object) in stock {
+        let size_bytes = sizes.entry(*bucket).or_default();
+        *size_bytes = size_bytes.saturating_add(object.size_bytes);
+    }
+    let mut by_terms: BTreeMap<Terms, (u64, Vec<String>)> = BTreeMap::new();
+    for bucket in buckets {
+        let (size_bytes, names) =
+            by_terms.entry(gather::terms(objects, bucket).await?).or_default();
+        *size_bytes = size_bytes.saturating_add(sizes.get(&bucket.id).copied().unwrap_or(0));
+        names.push(bucket.name.to_string());
+    }
+    let most = by_terms.iter().max_by_key(|(_, (size_bytes, _))| *size_bytes);
+    let terms = most.map(|(terms, _)| terms.clone()).unwrap_or_default();
+    by_terms.remove(&terms);
+    let (book, tiers) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
+    let tiers = tiers.into_iter().map(|tier| PricedTier {
+        name: tier.name,
+        price: tier.price,
+        storage_class: tier.storage_class,
+    });
+    Ok(ClusterPrices {
+        now_s: ctx.planner.notes.clock.of(ctx.proposer.clock().now()).0 / 1000,
+        book,
+        hot: gather::hot_tier(objects),
+        tiers: tiers.collect(),
+        terms,
+        other_buckets: by_terms.into_values().flat_map(|(_, names)| names).collect(),
+    })
+}
+
+/// Returns false if the caller has left.
+async fn send_file(chunks: &Chunks, mut name: String, bytes: &[u8]) -> bool {
+    for chunk in bytes.chunks(CHUNK_BYTES) {
+        let message =
+            admin::ReadAccessLogResponse { name: std::mem::take(&mut name), chunk: chunk.to_vec() };
+        if chunks.send(Ok(message)).await.is_err() {
+            return false;
+        }
+    }
+    true
+}
+
+async fn all_buckets(ctx: &AdminContext) -> Result<Vec<Bucket>, Error> {
+    let (mut all, mut after) = (Vec::new(), None);
+    loop {
+        let catalog = ctx.proposer.catalog();
+        let page = queries::buckets(catalog, FRESH, after, String::new(), queries::PAGE).await?;
+        let Some(last) = page.last() else { return Ok(all) };
+        after = Some(last.name.clone());
+        all.extend(page.into_iter().filter(|row| row.phase != BucketPhase::Deleted));
+    }
+}

@@ -1,0 +1,260 @@
+//! Carries out the lifecycle rules of buckets, where this node leads the control group. Things
+//! expire only at midnight, so every bucket is read once a day, and again after a change of its
+//! configuration.
+//!
+//! New rules are first checked: if they would remove more than `gc.brake_percent` of the bucket at
+//! once, they wait for an operator. The brake on deleted bytes comes too late for that, since the
+//! rows would be gone.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::{FutureExt, StreamExt, stream};
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::command::{Expire, SendToTier, Target, shard_of};
+use vaultaire_proto::lifecycle::{Expired, day};
+use vaultaire_proto::row::lifecycle::LifecycleState;
+use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
+use vaultaire_proto::settle::settle_bucket;
+use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection, Response, TimeMs};
+
+use crate::lifecycle::scan::{BucketScan, DueChanges, DueMove, Preview, TieredRules};
+use crate::workers::WorkerContext;
+
+pub const PAUSE: Duration = Duration::from_secs(5);
+
+const COMMANDS_IN_FLIGHT: usize = 32;
+
+/// At this percentage, rules never wait.
+const ALL_PERCENT: u32 = 100;
+
+#[derive(Debug)]
+pub struct LifecycleWorker {
+    throttle: Throttle,
+    /// The day and the generation of each bucket when it was read last.
+    done: BTreeMap<BucketId, (u64, u64)>,
+}
+
+/// Whether a bucket has to be read again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    Done,
+    Again,
+}
+
+impl LifecycleWorker {
+    /// Removes at most so many versions per second.
+    pub fn new(deletes_per_second: u32) -> Self {
+        Self { throttle: Throttle::new(deletes_per_second.into()), done: BTreeMap::new() }
+    }
+
+    /// Reads the buckets that are due.
+    pub async fn step(&mut self, context: &WorkerContext) {
+        if !(context.leads)(GroupId::CONTROL) {
+            self.done.clear();
+            return;
+        }
+        if let Err(error) = self.read_buckets(context).await {
+            tracing::warn!(%error, "lifecycle rules are left for the next look");
+        }
+    }
+
+    async fn read_buckets(&mut self, context: &WorkerContext) -> Result<(), Error> {
+        let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+        let former = std::mem::take(&mut self.done);
+        let mut is_paused = false;
+        let mut after = None;
+        loop {
+            let page =
+                queries::buckets(catalog, stale, after, String::new(), queries::PAGE).await?;
+            let Some(last) = page.last() else { return Ok(()) };
+            after = Some(last.name.clone());
+            for row in page {
+                let now = context.proposer.clock().now();
+                let seen = (day(now), row.generation);
+                if former.get(&row.id) == Some(&seen) {
+                    self.done.insert(row.id, seen);
+                    continue;
+                }
+                if row.phase != BucketPhase::Open || !row.settled {
+                    continue;
+                }
+                let progress = match row.rules.lifecycle {
+                    LifecycleState::Absent | LifecycleState::Held => continue,
+                    LifecycleState::Active if is_paused => continue,
+                    LifecycleState::Unchecked => check(context, &row, now).await,
+                    LifecycleState::Active => self.carry_out(context, &row, now).await,
+                };
+                match progress {
+                    Ok(Progress::Done) => {
+                        self.done.insert(row.id, seen);
+                    }
+                    Ok(Progress::Again) => {}
+                    Err(Error::DeletionsPaused) => is_paused = true,
+                    Err(error) => {
+                        tracing::warn!(bucket = %row.name, %error, "the lifecycle rules of a bucket are left for the next look");
+                    }
+                }
+            }
+        }
+    }
+
+    async fn carry_out(
+        &self,
+        context: &WorkerContext,
+        bucket: &Bucket,
+        now: TimeMs,
+    ) -> Result<Progress, Error> {
+        // Reading a large bucket for nothing would be repeated for as long as the pause lasts.
+        context.may_delete().await?;
+        let Some(rules) = rules(context, bucket).await? else {
+            return Ok(Progress::Again);
+        };
+        let mut scan = BucketScan::new(context.proposer.catalog(), bucket.id, &rules, now);
+        while let Some(page) = scan.page().await? {
+            if page == DueChanges::default() {
+                continue;
+            }
+            context.may_delete().await?;
+            if !(context.leads)(GroupId::CONTROL) {
+                return Ok(Progress::Again);
+            }
+            let expiries = page.expired.into_iter();
+            let expiries = expiries.map(|expired| self.expire(context, bucket, expired).boxed());
+            let moves = page.moves.into_iter().map(|due| self.send(context, bucket, due).boxed());
+            let changes: Vec<_> = expiries.chain(moves).collect();
+            let mut outcomes = stream::iter(changes).buffer_unordered(COMMANDS_IN_FLIGHT);
+            while let Some(outcome) = outcomes.next().await {
+                if outcome? == Progress::Again {
+                    return Ok(Progress::Again);
+                }
+            }
+        }
+        Ok(Progress::Done)
+    }
+
+    async fn expire(
+        &self,
+        context: &WorkerContext,
+        bucket: &Bucket,
+        expired: Expired,
+    ) -> Result<Progress, Error> {
+        self.throttle.take(1).await;
+        let Expired { key, what, due, tags, .. } = expired;
+        let shard = shard_of(bucket.id, &key, context.proposer.catalog().cluster().shards);
+        let target = Target { bucket: bucket.id, bucket_generation: bucket.generation, key };
+        let expire = Operation::Expire(Expire { target, owner: bucket.owner, due, what, tags });
+        match context.proposer.commit(shard, expire).await? {
+            Response::Deleted(_) | Response::Done => {
+                context.metrics.expired();
+                Ok(Progress::Done)
+            }
+            Response::Rejected(rejection) => Ok(after(rejection)),
+            _ => Err(Error::UnexpectedAnswer { question: "expiry" }),
+        }
+    }
+
+    /// Lets an object go to another tier. `tiers::mover` moves its bytes.
+    async fn send(
+        &self,
+        context: &WorkerContext,
+        bucket: &Bucket,
+        due_move: DueMove,
+    ) -> Result<Progress, Error> {
+        self.throttle.take(1).await;
+        let DueMove { key, version, tier, after: former, due, tags, .. } = due_move;
+        let shard = shard_of(bucket.id, &key, context.proposer.catalog().cluster().shards);
+        let target = Target { bucket: bucket.id, bucket_generation: bucket.generation, key };
+        let send = SendToTier { target, version, tier, after: former, risk_nano_usd: None };
+        match context.proposer.commit(shard, Operation::SendWhenDue { send, due, tags }).await? {
+            Response::SentToTier { .. } => {
+                context.metrics.sent_by_rule();
+                Ok(Progress::Done)
+            }
+            Response::Rejected(rejection) => Ok(after(rejection)),
+            _ => Err(Error::UnexpectedAnswer { question: "transition by a rule" }),
+        }
+    }
+}
+
+/// What follows from the refusal of a change that is due.
+fn after(rejection: Rejection) -> Progress {
+    match rejection {
+        Rejection::NotDue => {
+            tracing::warn!(
+                "the clock of this node is ahead of the others, so lifecycle rules do nothing by it; set it right"
+            );
+            Progress::Again
+        }
+        Rejection::StaleConfig | Rejection::ConfigAhead => Progress::Again,
+        // It was replaced, removed, locked or sent elsewhere meanwhile.
+        _ => Progress::Done,
+    }
+}
+
+/// The rules that a bucket had at the generation of `bucket`, or None if it has changed since.
+async fn rules(context: &WorkerContext, bucket: &Bucket) -> Result<Option<TieredRules>, Error> {
+    let (catalog, fresh) = (context.proposer.catalog(), Consistency::Linearizable);
+    let extras = queries::bucket_extras(catalog, fresh, bucket.id).await?;
+    // Only in this order does an equal generation mean that the rules belong to it.
+    let row = queries::bucket_by_id(catalog, fresh, bucket.id).await?;
+    if row.is_none_or(|row| row.generation != bucket.generation) {
+        return Ok(None);
+    }
+    TieredRules::of(catalog, &context.targets, bucket.id, extras.lifecycle).await.map(Some)
+}
+
+/// What the rules of a bucket would do at a time.
+pub async fn preview(
+    proposer: &Proposer,
+    bucket: &Bucket,
+    rules: &TieredRules,
+    at: TimeMs,
+) -> Result<Preview, Error> {
+    let scan = BucketScan::new(proposer.catalog(), bucket.id, rules, at);
+    Preview::of(scan, bucket.versioning == Versioning::Enabled).await
+}
+
+/// Lets new rules be carried out, or holds them.
+async fn check(context: &WorkerContext, bucket: &Bucket, now: TimeMs) -> Result<Progress, Error> {
+    let Some(rules) = rules(context, bucket).await? else {
+        return Ok(Progress::Again);
+    };
+    let percent = context.garbage.brake_percent;
+    let preview = preview(&context.proposer, bucket, &rules, now).await?;
+    let state = match percent < ALL_PERCENT && preview.exceeds(percent) {
+        true => LifecycleState::Held,
+        false => LifecycleState::Active,
+    };
+    if state == LifecycleState::Held {
+        tracing::warn!(bucket = %bucket.name, percent,
+            "new lifecycle rules would remove more than this share of the bucket at once, so they wait: `vaultaire lifecycle preview` tells how much, and `vaultaire lifecycle confirm` lets them");
+    }
+    decide(&context.proposer, bucket, state).await?;
+    Ok(Progress::Again)
+}
+
+/// Sets whether the rules are carried out that a bucket has at its generation.
+pub async fn decide(
+    proposer: &Proposer,
+    bucket: &Bucket,
+    state: LifecycleState,
+) -> Result<(), Error> {
+    let change = BucketChange::CheckLifecycle { generation: bucket.generation, state };
+    let change = Operation::ChangeBucket { bucket: bucket.id, change };
+    let subject = format!("bucket {}", bucket.name);
+    match proposer.commit_accepted(&subject, GroupId::CONTROL, change).await? {
+        Response::Bucket(row) => {
+            settle_bucket(proposer.catalog(), row).await?;
+            Ok(())
+        }
+        _ => Err(Error::UnexpectedAnswer { question: "lifecycle rules" }),
+    }
+}

@@ -1,0 +1,70 @@
+//! `vaultaire info`: asks every node for its state, and names those that do not answer.
+
+use std::collections::BTreeMap;
+
+use futures::future::{join, join_all};
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::command_level;
+use vaultaire_proto::Consistency;
+use vaultaire_proto::row::{NodePhase, NodeRow};
+use vaultaire_proto::wire::v1 as wire;
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::reads;
+use crate::grpc::names;
+use crate::members::node_reports::{NodeReply, ask_one, entries_behind, furthest};
+use crate::{admin, handlers, members};
+
+handlers! {
+    GetInfoRequest => info, reads;
+}
+
+async fn info(
+    ctx: &AdminContext,
+    _: admin::GetInfoRequest,
+) -> Result<admin::GetInfoResponse, Error> {
+    let rows = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await?;
+    let rows: Vec<NodeRow> =
+        rows.into_iter().filter(|row| row.phase != NodePhase::Removed).collect();
+    // Errors are ignored: a gateway may ask an older node, which does not know this query.
+    let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Stale);
+    let status = command_level::answer(status);
+    let (replies, status): (Vec<NodeReply>, _) =
+        join(join_all(rows.iter().map(|row| ask_one(ctx, row.id))), status).await;
+    let furthest = furthest(&replies);
+    let nodes = rows.iter().zip(replies).map(|(row, reply)| to_proto(row, reply, &furthest));
+    let status = status.unwrap_or_default();
+    Ok(admin::GetInfoResponse {
+        nodes: nodes.collect(),
+        deletions_paused_since_ms: status.deletions_wait_since().map(|at| at.0),
+        has_unknown: status.unknown_since.is_some(),
+    })
+}
+
+fn to_proto(row: &NodeRow, reply: NodeReply, furthest: &BTreeMap<u32, u64>) -> admin::NodeInfo {
+    let (report, error) = match reply {
+        Ok(report) => (report, String::new()),
+        Err(why) => (wire::DescribeResponse::default(), why),
+    };
+    let behind_entries = entries_behind(&report, furthest);
+    let leads = report.groups.iter().filter(|state| state.leads);
+    admin::NodeInfo {
+        name: format!("{}{}", names::NODES, row.id),
+        node_name: row.name.clone(),
+        role: members::role_of(row).into(),
+        phase: members::phase_of(row).into(),
+        zone: row.zone.clone(),
+        region: row.region.clone(),
+        version: report.version,
+        uptime_ms: report.uptime_ms,
+        leads: leads.map(|state| format!("{}{}", names::GROUPS, state.group)).collect(),
+        term: report.groups.iter().map(|state| state.term).max().unwrap_or_default(),
+        behind_entries,
+        disk_free_bytes: report.disk_free_bytes,
+        disk_total_bytes: report.disk_total_bytes,
+        error,
+        clock_ms: report.clock_ms,
+        problems: report.problems,
+    }
+}

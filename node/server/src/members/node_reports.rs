@@ -1,0 +1,71 @@
+//! What the nodes report about themselves, and how far each is behind the others.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::peer::command_level;
+use vaultaire_proto::row::NodePhase;
+use vaultaire_proto::wire::v1 as wire;
+use vaultaire_proto::{Consistency, NodeId};
+
+use crate::grpc::context::AdminContext;
+
+/// What a node reports about itself, or why it does not answer.
+pub type NodeReply = Result<wire::DescribeResponse, String>;
+
+/// Asks a node for its report.
+pub async fn ask_one(ctx: &AdminContext, node: NodeId) -> NodeReply {
+    command_level::describe(&ctx.pool, &ctx.about, node).await
+}
+
+/// How many log entries a node is behind the most advanced one, in the group where that is the
+/// most. `None` if it does not answer.
+pub async fn behind(ctx: &AdminContext, node: NodeId) -> Option<u64> {
+    let rows = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await.ok()?;
+    let here = rows.iter().filter(|row| row.phase != NodePhase::Removed);
+    let replies: Vec<(NodeId, NodeReply)> =
+        join_all(here.map(|row| async { (row.id, ask_one(ctx, row.id).await) })).await;
+    let own = replies.iter().find(|(id, _)| *id == node)?.1.clone().ok()?;
+    let all: Vec<NodeReply> = replies.into_iter().map(|(_, reply)| reply).collect();
+    entries_behind(&own, &furthest(&all))
+}
+
+/// How many log entries a node is behind, in the group where that is the most.
+pub fn entries_behind(
+    report: &wire::DescribeResponse,
+    furthest: &BTreeMap<u32, u64>,
+) -> Option<u64> {
+    let behind = report.groups.iter().map(|state| {
+        let most = furthest.get(&state.group).copied().unwrap_or_default();
+        most.saturating_sub(state.applied)
+    });
+    behind.max()
+}
+
+/// The highest index that any node has applied, for each group.
+pub fn furthest(replies: &[NodeReply]) -> BTreeMap<u32, u64> {
+    let mut furthest = BTreeMap::new();
+    for state in replies.iter().flatten().flat_map(|reply| &reply.groups) {
+        let applied = furthest.entry(state.group).or_insert(state.applied);
+        *applied = state.applied.max(*applied);
+    }
+    furthest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_behind_by_what_another_has_applied_more() {
+        let state = |group, applied| wire::GroupState { group, term: 3, leads: false, applied };
+        let report = |groups| Ok(wire::DescribeResponse { groups, ..Default::default() });
+        let all = [
+            report(vec![state(0, 10), state(1, 50)]),
+            Err("no answer".to_owned()),
+            report(vec![state(0, 12), state(1, 20)]),
+        ];
+        assert_eq!(furthest(&all), BTreeMap::from([(0, 12), (1, 50)]));
+    }
+}

@@ -1,0 +1,191 @@
+//! `vaultaire status` and `workers`: how this node and its groups are doing. They need no quorum, and
+//! show what this node has applied.
+
+use std::path::Path;
+use std::time::Duration;
+
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::raft::replica::{GroupMetrics, Role};
+use vaultaire_proto::row::BucketPhase;
+use vaultaire_proto::row::events::Outbox;
+use vaultaire_proto::{BucketName, Consistency, UserId};
+
+use crate::encryption::{self, KeyRing};
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::reads;
+use crate::grpc::names;
+use crate::{admin, backends, handlers};
+
+/// How many pages are counted before a number means "at least".
+const PAGES_MAX: usize = 100;
+
+handlers! {
+    GetStatusRequest => status, reads;
+    ListWorkersRequest => workers, reads;
+}
+
+async fn status(
+    ctx: &AdminContext,
+    _: admin::GetStatusRequest,
+) -> Result<admin::GetStatusResponse, Error> {
+    let catalog = ctx.proposer.catalog();
+    let cluster = catalog.cluster();
+    let nodes = queries::nodes(catalog, Consistency::Stale).await?.len();
+    let tables = ctx.data_dir.join("tables");
+    let tables_bytes = tokio::task::spawn_blocking(move || folder_bytes(&tables)).await;
+    let uptime = ctx.started.elapsed().as_millis();
+    // A gateway may ask an older node, which does not know these two.
+    let ring = encryption::read(&ctx.proposer, Consistency::Stale).await.ok();
+    let outbox = outbox(ctx).await.unwrap_or_default();
+    Ok(admin::GetStatusResponse {
+        node: format!("{}{}", names::NODES, ctx.node),
+        node_name: ctx.node_name.clone(),
+        cluster_id: cluster.cluster.to_string(),
+        generation: cluster.generation,
+        region: cluster.region.clone(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        uptime_ms: u64::try_from(uptime).unwrap_or(u64::MAX),
+        groups: ctx.groups.metrics().iter().map(group).collect(),
+        journal: Some(journal(ctx)),
+        tables: Some(admin::Tables { size_bytes: tables_bytes.unwrap_or_default() }),
+        backends: backends::all(ctx, Consistency::Stale).await?,
+        counts: Some(counts(ctx).await?),
+        nodes: u32::try_from(nodes).unwrap_or(u32::MAX),
+        ring_key: ring.as_ref().map_or(0, KeyRing::newest),
+        exported_ring_key: ring.map_or(0, |ring| ring.exported),
+        events_waiting: outbox.waiting,
+        events_lost: outbox.lost,
+    })
+}
+
+async fn workers(
+    ctx: &AdminContext,
+    _: admin::ListWorkersRequest,
+) -> Result<admin::ListWorkersResponse, Error> {
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let workers = ctx.workers.statuses().into_iter().map(|status| admin::Worker {
+        name: status.name.to_owned(),
+        pause_ms: millis(status.pause),
+        steps: status.steps,
+        panics: status.panics,
+        last_step_ms: status.last_step.map(millis),
+        busy_ms: status.busy_since.map(|since| millis(since.elapsed())),
+    });
+    let node = format!("{}{}", names::NODES, ctx.node);
+    Ok(admin::ListWorkersResponse { node, workers: workers.collect() })
+}
+
+/// What waits for all webhooks together.
+async fn outbox(ctx: &AdminContext) -> Result<Outbox, Error> {
+    let mut sum = Outbox::default();
+    for shard in ctx.proposer.shards() {
+        let outboxes = queries::outboxes(ctx.proposer.catalog(), Consistency::Stale, shard).await?;
+        for (_, outbox) in outboxes {
+            sum.waiting = sum.waiting.saturating_add(outbox.waiting);
+            sum.lost = sum.lost.saturating_add(outbox.lost);
+        }
+    }
+    Ok(sum)
+}
+
+fn group(metrics: &GroupMetrics) -> admin::Group {
+    let role = match metrics.role {
+        Role::Leader => admin::Role::Leader,
+        Role::Follower => admin::Role::Follower,
+        Role::Candidate => admin::Role::Candidate,
+        Role::Learner => admin::Role::Learner,
+        Role::Stopped => admin::Role::Shutdown,
+    };
+    // Raft numbers its entries from one: zero means that there is none yet.
+    let some = |index: u64| (index > 0).then_some(index);
+    admin::Group {
+        name: format!("{}{}", names::GROUPS, metrics.group),
+        role: role.into(),
+        term: metrics.term,
+        leader: metrics.leader.map(|id| format!("{}{id}", names::NODES)).unwrap_or_default(),
+        last_index: some(metrics.last_log),
+        committed_index: some(metrics.committed),
+        applied_index: some(metrics.applied),
+        purged_index: some(metrics.purged),
+        snapshot_index: some(metrics.snapshot),
+    }
+}
+
+fn journal(ctx: &AdminContext) -> admin::Journal {
+    let stats = ctx.groups.journal();
+    let (cut_bytes, cut_detail) = match &ctx.cut {
+        Some(cut) => {
+            (cut.bytes, format!("segment {}, offset {}: a torn tail", cut.segment, cut.offset))
+        }
+        None => (0, String::new()),
+    };
+    admin::Journal {
+        syncs: stats.syncs,
+        records: stats.records,
+        segments: stats.segments,
+        size_bytes: stats.live_bytes,
+        cut_bytes,
+        cut_detail,
+    }
+}
+
+/// The bytes of all files below a folder; files that vanish while they are counted do not count.
+fn folder_bytes(folder: &Path) -> u64 {
+    let mut bytes = 0_u64;
+    let mut folders = vec![folder.to_owned()];
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
+            match entry.metadata() {
+                Ok(metadata) if metadata.is_dir() => folders.push(entry.path()),
+                Ok(metadata) => bytes = bytes.saturating_add(metadata.len()),
+                Err(_) => {}
+            }
+        }
+    }
+    bytes
+}
+
+/// Objects and bytes are exact, since the shards count them as they apply.
+async fn counts(ctx: &AdminContext) -> Result<admin::Counts, Error> {
+    let mut counts = admin::Counts::default();
+    count_buckets(ctx, &mut counts).await?;
+    let catalog = ctx.proposer.catalog();
+    let stale = Consistency::Stale;
+    let mut after: Option<UserId> = None;
+    for _ in 0..PAGES_MAX {
+        let page = queries::users(catalog, stale, after, queries::PAGE).await?;
+        let Some(last) = page.last() else { break };
+        after = Some(last.id);
+        counts.users += u64::try_from(page.len()).unwrap_or(u64::MAX);
+    }
+    let mut after: Option<String> = None;
+    for _ in 0..PAGES_MAX {
+        let page = queries::access_keys(catalog, stale, None, after, queries::PAGE).await?;
+        let Some(last) = page.last() else { break };
+        after = Some(last.access_key.clone());
+        counts.keys += u64::try_from(page.len()).unwrap_or(u64::MAX);
+    }
+    Ok(counts)
+}
+
+async fn count_buckets(ctx: &AdminContext, counts: &mut admin::Counts) -> Result<(), Error> {
+    let catalog = ctx.proposer.catalog();
+    let stale = Consistency::Stale;
+    let mut after: Option<BucketName> = None;
+    for _ in 0..PAGES_MAX {
+        let page = queries::buckets(catalog, stale, after, String::new(), queries::PAGE).await?;
+        let Some(last) = page.last() else { break };
+        after = Some(last.name.clone());
+        for bucket in page.iter().filter(|bucket| bucket.phase != BucketPhase::Deleted) {
+            counts.buckets += 1;
+            for shard in ctx.proposer.shards() {
+                if let Some(held) = queries::shard_bucket(catalog, stale, shard, bucket.id).await? {
+                    counts.objects = counts.objects.saturating_add(held.objects);
+                    counts.size_bytes = counts.size_bytes.saturating_add(held.size_bytes);
+                }
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,325 @@
+//! Repairs copies: replaces those on drained or lost backends, and adds, moves or drops copies
+//! until each bucket has the number and spread that it wants. The shard's leader does this. It
+//! walks over the live blobs of each backend that must be emptied and, again and again, over all
+//! others. Every change is a compare-and-set (`state/copy.rs`), so nothing is lost if the worker
+//! restarts or if two of them do the same.
+//!
+//! R1: read a remaining copy and check it. R2: write it under a fresh key of this node's own epoch,
+//! and sync. R3: `PutCopy` makes it a copy, usually in place of another one. After a crash between
+//! R2 and R3 the sweep of the epoch deletes the new bytes. Surplus copies are dropped.
+
+mod blob_repair;
+mod condition;
+mod damaged;
+pub mod scrub;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use tokio::time::Instant;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::object::Location;
+use vaultaire_proto::row::{BackendState, BlobState, ShardBackend};
+use vaultaire_proto::settle::settle_backend;
+use vaultaire_proto::{
+    BackendId, BlobKey, Consistency, EpochId, GroupId, NodeId, Operation, TimeMs,
+};
+
+use crate::repair::blob_repair::{BackendStates, BlobRepair, RepairOutcome};
+use crate::repair::damaged::DamagedCopyQueue;
+use crate::workers::WorkerContext;
+
+pub const PAUSE: Duration = Duration::from_secs(1);
+
+/// Blobs per step of a walk, so that no walk waits until another is finished.
+const PAGE: usize = 512;
+
+const COPIES_IN_FLIGHT: usize = 8;
+
+/// Pause of a walk after a pass that changed nothing, doubled each time.
+const REST_MIN: Duration = Duration::from_secs(5);
+const REST_MAX: Duration = Duration::from_secs(300);
+
+/// Repairs the copies of every shard that this node leads.
+#[derive(Debug)]
+pub struct Repairer {
+    throttle: Arc<Throttle>,
+    walks: BTreeMap<(GroupId, Walk), WalkProgress>,
+    /// The backends of each shard when it was looked at last.
+    backends: BTreeMap<GroupId, BTreeMap<BackendId, BackendState>>,
+    damaged: DamagedCopyQueue,
+    /// The backends that new objects had to do without when this looked last.
+    out: BTreeSet<BackendId>,
+}
+
+/// The blobs that a walk covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Walk {
+    /// Blobs with a copy on a backend that must be emptied.
+    Leave(BackendId),
+    Census,
+}
+
+/// The position of a walk, and the results of the current pass.
+#[derive(Debug)]
+struct WalkProgress {
+    after: Option<Location>,
+    tally: Tally,
+    /// The results of the pass before.
+    last: Tally,
+    /// When the next pass may begin, and how long this pause is. `None` after a pass with changes.
+    rest: Option<(Instant, Duration)>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Tally {
+    moved: u64,
+    /// Blobs without any readable copy.
+    unreadable: u64,
+    /// Blobs for which no backend can take a copy.
+    without_target: u64,
+    failed: u64,
+}
+
+impl Repairer {
+    /// The throttle limits the bytes that are copied.
+    pub fn new(throttle: Arc<Throttle>) -> Self {
+        Self {
+            throttle,
+            walks: BTreeMap::new(),
+            backends: BTreeMap::new(),
+            damaged: DamagedCopyQueue::default(),
+            out: BTreeSet::new(),
+        }
+    }
+
+    /// Repairs one page of every walk, and what was reported as damaged.
+    pub async fn step(&mut self, context: &WorkerContext) {
+        self.damaged.step(context, &self.throttle).await;
+        let out = context.targets.out();
+        // One that is back can take the copies that new objects lack.
+        if !self.out.is_subset(&out) {
+            for (_, census) in self.walks.iter_mut().filter(|((_, walk), _)| *walk == Walk::Census)
+            {
+                census.rest = None;
+            }
+        }
+        self.out = out;
+        for shard in context.proposer.shards() {
+            if !(context.leads)(shard) {
+                self.walks.retain(|(of, _), _| *of != shard);
+                continue;
+            }
+            if let Err(error) = self.repair_shard(context, shard).await {
+                tracing::warn!(%shard, %error, "copies are left for the next look");
+            }
+        }
+        let found =
+            |count: fn(&Tally) -> u64| self.walks.values().map(|walk| count(&walk.last)).sum();
+        context
+            .metrics
+            .copies_missing(found(|last| last.without_target), found(|last| last.unreadable));
+        if (context.leads)(GroupId::CONTROL)
+            && let Err(error) = remove_lost_backends(context).await
+        {
+            tracing::warn!(%error, "lost backends are left for the next look");
+        }
+    }
+
+    async fn repair_shard(&mut self, context: &WorkerContext, shard: GroupId) -> Result<(), Error> {
+        let catalog = context.proposer.catalog();
+        let rows = queries::shard_backends(catalog, Consistency::Stale, shard).await?;
+        let states = backend_states(&rows);
+        let mut walks = vec![Walk::Census];
+        for (backend, row) in &rows {
+            if row.state.is_gone() {
+                forget_garbage(context, shard, *backend).await?;
+            }
+            if states.leaving.contains(backend) && row.live_blobs > 0 {
+                walks.push(Walk::Leave(*backend));
+            }
+        }
+        self.walks.retain(|(of, walk), _| *of != shard || walks.contains(walk));
+        // A backend that came or went may leave blobs short of copies, or have room for them.
+        let backends: BTreeMap<_, _> = rows.iter().map(|(id, row)| (*id, row.state)).collect();
+        if self.backends.get(&shard) != Some(&backends) {
+            if let Some(census) = self.walks.get_mut(&(shard, Walk::Census)) {
+                census.rest = None;
+            }
+            self.backends.insert(shard, backends);
+        }
+        for walk in walks {
+            self.repair_page(context, shard, walk, &states).await?;
+        }
+        Ok(())
+    }
+
+    async fn repair_page(
+        &mut self,
+        context: &WorkerContext,
+        shard: GroupId,
+        walk: Walk,
+        states: &BackendStates,
+    ) -> Result<(), Error> {
+        let progress = self.walks.entry((shard, walk)).or_insert_with(|| WalkProgress::new(walk));
+        if progress.rest.is_some_and(|(until, _)| until > Instant::now()) {
+            return Ok(());
+        }
+        let catalog = context.proposer.catalog();
+        let page = queries::blobs(catalog, Consistency::Stale, shard, progress.after, PAGE).await?;
+        let in_walk: Vec<_> =
+            page.into_iter().take_while(|(location, _)| walk.covers(*location)).collect();
+        let last = in_walk.last().map(|(location, _)| *location);
+        let throttle = &self.throttle;
+        let repairs = in_walk.into_iter().filter_map(|(copy, row)| {
+            let leaves = states.leaving.contains(&copy.backend);
+            match row.state {
+                BlobState::Live(owner) if leaves == (walk != Walk::Census) => {
+                    Some(BlobRepair { context, throttle, shard, copy, owner, states })
+                }
+                BlobState::Live(_) | BlobState::Garbage { .. } | BlobState::Spent => None,
+            }
+        });
+        let runs: Vec<_> = repairs.map(BlobRepair::run).collect();
+        let mut outcomes = stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT);
+        while let Some(outcome) = outcomes.next().await {
+            progress.tally.count(outcome);
+        }
+        match last {
+            Some(last) => progress.after = Some(last),
+            None => {
+                let has_moved = progress.tally.moved > 0;
+                progress.end(shard, walk);
+                // If a copy went to another pool, the next census moves the others after it.
+                if has_moved && let Some(census) = self.walks.get_mut(&(shard, Walk::Census)) {
+                    census.rest = None;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Sorts backends by what their state in the shard means for copies.
+fn backend_states(rows: &[(BackendId, ShardBackend)]) -> BackendStates {
+    let of = |matches: fn(BackendState) -> bool| -> BTreeSet<BackendId> {
+        rows.iter().filter(|(_, row)| matches(row.state)).map(|(id, _)| *id).collect()
+    };
+    BackendStates {
+        leaving: of(|state| state != BackendState::Active),
+        gone: of(BackendState::is_gone),
+    }
+}
+
+impl Walk {
+    fn covers(self, location: Location) -> bool {
+        match self {
+            Self::Leave(backend) => location.backend == backend,
+            Self::Census => true,
+        }
+    }
+
+    fn start(self) -> Option<Location> {
+        match self {
+            Self::Leave(backend) => Some(first_location(backend)),
+            Self::Census => None,
+        }
+    }
+}
+
+impl WalkProgress {
+    fn new(walk: Walk) -> Self {
+        Self { after: walk.start(), tally: Tally::default(), last: Tally::default(), rest: None }
+    }
+
+    /// Ends a pass. The next one begins at once if this one had effects, or else after a pause.
+    fn end(&mut self, shard: GroupId, walk: Walk) {
+        self.last = std::mem::take(&mut self.tally);
+        let Tally { moved, unreadable, without_target, failed } = self.last;
+        self.after = walk.start();
+        if moved > 0 {
+            tracing::info!(%shard, ?walk, moved, "copies were made, moved or let go of");
+            self.rest = None;
+            return;
+        }
+        let pause = self.rest.map_or(REST_MIN, |(_, pause)| (pause * 2).min(REST_MAX));
+        self.rest = Some((Instant::now() + pause, pause));
+        if unreadable > 0 {
+            tracing::error!(%shard, ?walk, blobs = unreadable,
+                "the last copy of these was on a lost backend; `vaultaire backend losses` lists them");
+        }
+        if without_target > 0 {
+            tracing::warn!(%shard, ?walk, blobs = without_target,
+                "these want a copy elsewhere, and no backend can take it: their pool, or one that takes new objects, \
+                 needs a node that has none yet, in a failure domain that has none where the bucket says so; or a node that has a \
+                 copy does not answer: start it, or give its disk up");
+        }
+        if failed > 0 {
+            tracing::warn!(%shard, ?walk, failed, "some copies could not be moved and are tried again");
+        }
+    }
+}
+
+impl Tally {
+    fn count(&mut self, outcome: RepairOutcome) {
+        let count = match outcome {
+            RepairOutcome::NothingToDo => return,
+            // A change by somebody else is progress as well.
+            RepairOutcome::Moved | RepairOutcome::Superseded => &mut self.moved,
+            RepairOutcome::Unreadable => &mut self.unreadable,
+            RepairOutcome::WithoutTarget => &mut self.without_target,
+            RepairOutcome::Failed => &mut self.failed,
+        };
+        *count = count.saturating_add(1);
+    }
+}
+
+/// A location below every blob of a backend: epochs are log indexes, which begin at one.
+pub fn first_location(backend: BackendId) -> Location {
+    let (shard, node, epoch) = (GroupId(0), NodeId(0), EpochId(0));
+    Location { backend, key: BlobKey { generation: 0, shard, node, epoch, seq: 0 } }
+}
+
+/// Marks all garbage of a lost or removed backend as collected, since nothing can be deleted there.
+async fn forget_garbage(
+    context: &WorkerContext,
+    shard: GroupId,
+    backend: BackendId,
+) -> Result<(), Error> {
+    let (catalog, far) = (context.proposer.catalog(), TimeMs(u64::MAX - 1));
+    loop {
+        let fresh = Consistency::Linearizable;
+        let page = queries::garbage(catalog, fresh, shard, backend, far, PAGE).await?;
+        if page.is_empty() {
+            return Ok(());
+        }
+        let blobs = page.iter().map(|row| row.location).collect();
+        context.proposer.commit_accepted("garbage", shard, Operation::Collected { blobs }).await?;
+    }
+}
+
+/// Removes lost backends without live blobs. As every shard knows their state, they stay empty.
+async fn remove_lost_backends(context: &WorkerContext) -> Result<(), Error> {
+    let (catalog, fresh) = (context.proposer.catalog(), Consistency::Linearizable);
+    let rows = queries::backends(catalog, Consistency::Stale).await?;
+    for row in rows.into_iter().filter(|row| row.state == BackendState::Lost && row.settled) {
+        let (live_blobs, _) = queries::live_data_of(catalog, fresh, row.id).await?;
+        if live_blobs == 0 {
+            let set = Operation::SetBackendState { backend: row.id, state: BackendState::Removed };
+            context.proposer.commit_accepted("a lost backend", GroupId::CONTROL, set).await?;
+            let rows = queries::backends(catalog, fresh).await?;
+            if let Some(removed) = rows.into_iter().find(|found| found.id == row.id) {
+                settle_backend(catalog, removed).await?;
+            }
+            tracing::info!(backend = row.name, id = %row.id, "everything that this lost backend held has copies elsewhere");
+        }
+    }
+    Ok(())
+}

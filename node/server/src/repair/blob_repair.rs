@@ -1,0 +1,227 @@
+//! Repairs one blob: finds its next step towards what the bucket wants, and takes it.
+
+use std::collections::BTreeSet;
+
+use vaultaire_cluster::catalog::commands::unexpected;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::command::PutCopy;
+use vaultaire_proto::object::{Blob, Body, Location, VersionEntry};
+use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::{BlobOwner, CopyPolicy};
+use vaultaire_proto::{
+    Answer, BackendId, Consistency, GroupId, Operation, Query, Rejection, Response, steps,
+};
+use vaultaire_router::epochs::KeyLease;
+use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
+
+use crate::backends::blob_copy::{self, CopySource};
+use crate::repair::condition::{CopyCondition, inspect};
+use crate::workers::WorkerContext;
+
+/// Backends that must not keep copies, as the shard knows them.
+#[derive(Debug)]
+pub struct BackendStates {
+    /// Every backend that is not active.
+    pub leaving: BTreeSet<BackendId>,
+    /// The lost and removed ones among them, which cannot be read.
+    pub gone: BTreeSet<BackendId>,
+}
+
+/// The repair of a blob, found by one of its live copies.
+pub struct BlobRepair<'step> {
+    pub context: &'step WorkerContext,
+    pub throttle: &'step Throttle,
+    pub shard: GroupId,
+    pub copy: Location,
+    pub owner: BlobOwner,
+    pub states: &'step BackendStates,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    /// Write a copy to a backend, in addition to the copy `beside` or in its place.
+    Put {
+        to: BackendId,
+        beside: Location,
+        replaces: bool,
+    },
+    Drop(Location),
+    Nothing(RepairOutcome),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RepairOutcome {
+    NothingToDo,
+    /// A copy was added, moved or dropped.
+    Moved,
+    /// The object or its copies changed meanwhile.
+    Superseded,
+    Unreadable,
+    WithoutTarget,
+    /// The next pass tries again.
+    Failed,
+}
+
+impl BlobRepair<'_> {
+    pub async fn run(self) -> RepairOutcome {
+        self.attempt().await.unwrap_or_else(|error| {
+            tracing::warn!(copy = ?self.copy, %error, "a copy could not be moved");
+            RepairOutcome::Failed
+        })
+    }
+
+    async fn attempt(&self) -> Result<RepairOutcome, Error> {
+        let Self { context, throttle, shard, .. } = *self;
+        // A stale answer is safe, as every change is a compare-and-set.
+        let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+        let Some(blob) = queries::blob_of(catalog, stale, shard, self.copy).await? else {
+            return Ok(RepairOutcome::Superseded);
+        };
+        let readable = |copy: &Location| !self.states.gone.contains(&copy.backend);
+        let left: Vec<Location> = blob.copies.iter().copied().filter(readable).collect();
+        if left.is_empty() {
+            return Ok(RepairOutcome::Unreadable);
+        }
+        let bucket = queries::bucket_by_id(catalog, stale, self.owner.bucket()).await?;
+        let copies = bucket.as_ref().and_then(|row| row.copies).unwrap_or_default();
+        let (to, beside, replaces) = match self.next_action(&blob, copies) {
+            Action::Nothing(outcome) => return Ok(outcome),
+            Action::Drop(copy) => return self.drop_copy(&blob, copy).await,
+            Action::Put { to, beside, replaces } => (to, beside, replaces),
+        };
+        let put = PutCopy { blob: blob.clone(), beside, replaces };
+        let left = Blob { copies: left, ..blob };
+        let attributes = blob_copy::attributes(&self.owner, bucket.as_ref());
+        let source = CopySource { context, throttle, shard, blob: &left, attributes: &attributes };
+        match source.copy(to).await? {
+            Some(lease) => self.commit(put, to, lease).await,
+            // The remaining copies cannot be read at the moment, but their backends may come back.
+            None => Ok(RepairOutcome::Failed),
+        }
+    }
+
+    /// Decides on one step towards what the bucket wants.
+    fn next_action(&self, blob: &Blob, copies: CopyPolicy) -> Action {
+        let BackendStates { leaving, gone } = self.states;
+        let is_lost = gone.contains(&self.copy.backend);
+        let left = || blob.copies.iter().copied().filter(|copy| !gone.contains(&copy.backend));
+        let (mut drained, kept): (Vec<Location>, Vec<Location>) =
+            left().partition(|copy| leaving.contains(&copy.backend));
+        // A blob whose copies can all stay is handled once, for the first of them.
+        let is_staying = !leaving.contains(&self.copy.backend);
+        if is_staying && (kept.iter().min() != Some(&self.copy) || !drained.is_empty()) {
+            return Action::Nothing(RepairOutcome::NothingToDo);
+        }
+        drained.sort_by_key(|copy| *copy != self.copy);
+        let ids = |some: &[Location]| some.iter().map(|copy| copy.backend).collect::<Vec<_>>();
+        let lost = blob.copies.len().saturating_sub(kept.len()).saturating_sub(drained.len());
+        let held = HeldCopies { kept: &ids(&kept), leaving: &ids(&drained), lost };
+        let at = |id: BackendId| drained.iter().chain(&kept).copied().find(|one| one.backend == id);
+        let nothing = Action::Nothing(RepairOutcome::NothingToDo);
+        match self.context.targets.upkeep(&self.context.registry, held, copies) {
+            UpkeepStep::Wait => Action::Nothing(RepairOutcome::WithoutTarget),
+            UpkeepStep::Add(to) => Action::Put { to, beside: self.copy, replaces: is_lost },
+            UpkeepStep::Move(from, to) => {
+                at(from).map_or(nothing, |beside| Action::Put { to, beside, replaces: true })
+            }
+            // A copy that cannot be read is the first to drop.
+            UpkeepStep::Keep | UpkeepStep::Drop(_) if is_lost => Action::Drop(self.copy),
+            UpkeepStep::Drop(id) => at(id).map_or(nothing, Action::Drop),
+            UpkeepStep::Keep if is_staying => nothing,
+            UpkeepStep::Keep => Action::Nothing(RepairOutcome::WithoutTarget),
+        }
+    }
+
+    /// Lets go of a copy, once one that stays was looked at. If all of those are damaged, and this one
+    /// is not, one of them is replaced first.
+    async fn drop_copy(&self, blob: &Blob, copy: Location) -> Result<RepairOutcome, Error> {
+        let Self { context, throttle, states, .. } = *self;
+        let stays = |other: &Location| *other != copy && !states.gone.contains(&other.backend);
+        let mut damaged = None;
+        let mut unknown = None;
+        let mut has_good = false;
+        for other in blob.copies.iter().copied().filter(stays) {
+            match inspect(context, throttle, blob, other).await {
+                CopyCondition::Good => {
+                    has_good = true;
+                    break;
+                }
+                CopyCondition::Damaged(why) => damaged = Some((other, why)),
+                CopyCondition::Unreadable(why) | CopyCondition::Unknown(why) => unknown = Some(why),
+            }
+        }
+        match (has_good, damaged, unknown) {
+            (true, ..) => self.commit_drop(copy).await,
+            (false, Some((other, why)), _) => {
+                let owner = self.owner.clone();
+                BlobRepair { copy: other, owner, ..*self }.replace(blob.clone(), &why).await
+            }
+            (false, None, why) => Err(Error::Found(why.unwrap_or_default())),
+        }
+    }
+
+    async fn commit_drop(&self, copy: Location) -> Result<RepairOutcome, Error> {
+        match self.context.proposer.commit(self.shard, Operation::DropCopy { copy }).await? {
+            Response::Done => {
+                steps::reach(steps::CrashPoint::CopyDropped);
+                Ok(RepairOutcome::Moved)
+            }
+            Response::Rejected(Rejection::Superseded) => Ok(RepairOutcome::Superseded),
+            other => Err(unexpected(&format!("the copy at {copy:?}"), "drop copy", other)),
+        }
+    }
+
+    /// R3: makes the new bytes a copy of the blob.
+    pub async fn commit(
+        &self,
+        put: PutCopy,
+        to: BackendId,
+        lease: KeyLease,
+    ) -> Result<RepairOutcome, Error> {
+        let context = self.context;
+        steps::reach(steps::CrashPoint::CopyMade);
+        let put = match planted::is(PlantedFault::CopyUnchecked) {
+            true => self.with_current_blob(put).await?,
+            false => put,
+        };
+        let size_bytes = put.blob.size_bytes;
+        let new = Location { backend: to, key: lease.key };
+        let put = PutCopy { blob: Blob { copies: vec![new], ..put.blob }, ..put };
+        let committed = context.proposer.commit(self.shard, Operation::PutCopy(put)).await;
+        drop(lease);
+        match committed? {
+            Response::Done => {
+                steps::reach(steps::CrashPoint::CopyAdded);
+                context.metrics.copy_moved(size_bytes);
+                Ok(RepairOutcome::Moved)
+            }
+            // `Unknown`: a retry after a lost answer. The next pass sees what the command did.
+            Response::Rejected(Rejection::Superseded | Rejection::Unknown) => {
+                Ok(RepairOutcome::Superseded)
+            }
+            Response::Rejected(Rejection::EpochClosed) => {
+                context.epochs.forget(&new.key);
+                Ok(RepairOutcome::Failed)
+            }
+            other => Err(unexpected(&format!("a copy at {new:?}"), "put copy", other)),
+        }
+    }
+
+    /// A planted fault: copies the blob of whichever version is current.
+    async fn with_current_blob(&self, put: PutCopy) -> Result<PutCopy, Error> {
+        let BlobOwner::Version { bucket, key, .. } = &self.owner else { return Ok(put) };
+        let query =
+            Query::Version { bucket: *bucket, key: key.clone(), version: None, manifest: false };
+        let catalog = self.context.proposer.catalog();
+        let current = catalog.query(query, Consistency::Linearizable).await?;
+        let Answer::Version(Some(VersionEntry::Object(version))) = current else { return Ok(put) };
+        let Body::Whole(blob) = version.body else { return Ok(put) };
+        let beside = match blob.copies.contains(&put.beside) {
+            true => Some(put.beside),
+            false => blob.copies.first().copied(),
+        };
+        Ok(beside.map_or(put.clone(), |beside| PutCopy { blob, beside, ..put }))
+    }
+}

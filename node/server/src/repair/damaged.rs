@@ -1,0 +1,173 @@
+//! Replaces damaged copies. Reads, `vaultaire verify` and the scrub report them, on whichever node they
+//! run. Each report is checked against the rows and the bytes first. The new copy takes the place of
+//! the damaged one on the same backend, after a good one was read: where every node has a copy already,
+//! there is no other place for it. If no copy is good, all of them stay.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use tokio::time::Instant;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::command::PutCopy;
+use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::BlobState;
+use vaultaire_proto::{BackendId, Consistency};
+
+use crate::backends::blob_copy::{self, CopySource};
+use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
+use crate::repair::condition::{CopyCondition, inspect};
+use crate::repair::{COPIES_IN_FLIGHT, PAGE, backend_states};
+use crate::workers::WorkerContext;
+
+/// How long a copy waits that could not be replaced, as when the others do not answer.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
+
+/// After so many attempts, a copy that its disk does not give out counts as damaged.
+const UNREADABLE_MIN: u32 = 3;
+
+/// The most copies that wait for another attempt. Later reports bring back the others.
+const POSTPONED_MAX: usize = 10_000;
+
+/// So many damaged copies on one backend in an hour are rather a fault of the whole backend.
+const SUSPICIOUS_COUNT: u64 = 100;
+const SUSPICIOUS_WITHIN: Duration = Duration::from_secs(3600);
+
+/// The reported copies that still have to be looked at.
+#[derive(Debug, Default)]
+pub struct DamagedCopyQueue {
+    /// With the number of failed attempts.
+    waiting: BTreeMap<Location, u32>,
+    postponed: BTreeMap<Location, (Instant, u32)>,
+    /// How many copies of a backend were replaced, and since when they are counted.
+    replaced: BTreeMap<BackendId, (Instant, u64)>,
+}
+
+impl DamagedCopyQueue {
+    /// Looks after a page of the reported copies.
+    pub async fn step(&mut self, context: &WorkerContext, throttle: &Throttle) {
+        // Other reports wait where they are, and are bounded there.
+        if self.waiting.len() < PAGE {
+            let news = context.targets.damaged.take().into_iter();
+            let news = news.filter(|copy| !self.postponed.contains_key(copy));
+            let news = news.filter(|_| !planted::is(PlantedFault::DamageKept));
+            self.waiting.extend(news.map(|copy| (copy, 0)));
+        }
+        let now = Instant::now();
+        let due = self.postponed.extract_if(.., |_, (at, _)| *at <= now);
+        self.waiting.extend(due.map(|(copy, (_, attempts))| (copy, attempts)));
+        let page: Vec<_> =
+            self.waiting.iter().take(PAGE).map(|(copy, attempts)| (*copy, *attempts)).collect();
+        let replaced = page.into_iter().map(|(copy, attempts)| async move {
+            let outcome = replace(context, throttle, copy, attempts).await;
+            let outcome = outcome.unwrap_or_else(|error| {
+                // Nothing is known yet, and there may be thousands of them.
+                tracing::debug!(?copy, %error, "a copy that may be damaged is looked at again later");
+                RepairOutcome::Failed
+            });
+            (copy, attempts, outcome)
+        });
+        let runs: Vec<_> = replaced.collect();
+        let mut outcomes = stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT);
+        while let Some((copy, attempts, outcome)) = outcomes.next().await {
+            self.waiting.remove(&copy);
+            match outcome {
+                RepairOutcome::Moved => self.count(context, copy.backend),
+                RepairOutcome::Failed | RepairOutcome::WithoutTarget
+                    if self.postponed.len() < POSTPONED_MAX =>
+                {
+                    let next = (Instant::now() + RETRY_AFTER, attempts.saturating_add(1));
+                    self.postponed.insert(copy, next);
+                }
+                RepairOutcome::Failed
+                | RepairOutcome::WithoutTarget
+                | RepairOutcome::NothingToDo
+                | RepairOutcome::Superseded
+                | RepairOutcome::Unreadable => {}
+            }
+        }
+    }
+
+    fn count(&mut self, context: &WorkerContext, backend: BackendId) {
+        context.metrics.copy_replaced();
+        let now = Instant::now();
+        let (since, count) = self.replaced.entry(backend).or_insert((now, 0));
+        if now.duration_since(*since) > SUSPICIOUS_WITHIN {
+            (*since, *count) = (now, 0);
+        }
+        *count = count.saturating_add(1);
+        if *count == SUSPICIOUS_COUNT {
+            tracing::error!(%backend, copies = *count,
+                "many copies on this backend were damaged or missing within an hour, and were replaced: check the disk, and drain it if it fails");
+        }
+    }
+}
+
+/// Replaces a copy if it is damaged.
+async fn replace(
+    context: &WorkerContext,
+    throttle: &Throttle,
+    copy: Location,
+    attempts: u32,
+) -> Result<RepairOutcome, Error> {
+    let (catalog, fresh) = (context.proposer.catalog(), Consistency::Linearizable);
+    let shard = copy.key.shard;
+    let rows = queries::shard_backends(catalog, Consistency::Stale, shard).await?;
+    let states = backend_states(&rows);
+    // What has to leave its backend is copied from a good copy anyway.
+    if states.leaving.contains(&copy.backend) {
+        return Ok(RepairOutcome::NothingToDo);
+    }
+    let Some(blob) = queries::blob_of(catalog, fresh, shard, copy).await? else {
+        return Ok(RepairOutcome::Superseded);
+    };
+    let why = match inspect(context, throttle, &blob, copy).await {
+        CopyCondition::Good => return Ok(RepairOutcome::NothingToDo),
+        CopyCondition::Damaged(why) => why,
+        CopyCondition::Unreadable(why) if attempts >= UNREADABLE_MIN => why,
+        CopyCondition::Unreadable(why) | CopyCondition::Unknown(why) => {
+            return Err(Error::Found(why));
+        }
+    };
+    // It may have been replaced and collected while its bytes were looked at.
+    let row = queries::blob_row(catalog, fresh, copy).await?;
+    let Some(BlobState::Live(owner)) = row.map(|row| row.state) else {
+        return Ok(RepairOutcome::Superseded);
+    };
+    let repair = BlobRepair { context, throttle, shard, copy, owner, states: &states };
+    repair.replace(blob, &why).await
+}
+
+impl BlobRepair<'_> {
+    /// Puts a new copy in the place of this damaged one.
+    pub async fn replace(&self, blob: Blob, why: &str) -> Result<RepairOutcome, Error> {
+        let Self { context, throttle, shard, copy, .. } = *self;
+        let is_left =
+            |other: &Location| *other != copy && !self.states.gone.contains(&other.backend);
+        let left: Vec<Location> = blob.copies.iter().copied().filter(is_left).collect();
+        if left.is_empty() {
+            tracing::error!(?copy, owner = ?self.owner, why,
+                "the only copy of these bytes is damaged; it stays, since a part of it may be of use");
+            return Ok(RepairOutcome::Unreadable);
+        }
+        let bucket = queries::bucket_by_id(
+            context.proposer.catalog(),
+            Consistency::Stale,
+            self.owner.bucket(),
+        );
+        let attributes = blob_copy::attributes(&self.owner, bucket.await?.as_ref());
+        let put = PutCopy { blob: blob.clone(), beside: copy, replaces: true };
+        let left = Blob { copies: left, ..blob };
+        let source = CopySource { context, throttle, shard, blob: &left, attributes: &attributes };
+        match source.copy(copy.backend).await? {
+            Some(lease) => {
+                tracing::warn!(?copy, why, "a damaged copy is replaced by a good one");
+                self.commit(put, copy.backend, lease).await
+            }
+            None => Ok(RepairOutcome::Failed),
+        }
+    }
+}

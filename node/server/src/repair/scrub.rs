@@ -1,0 +1,293 @@
+//! Looks at every copy at leisure, so that damage is found while another copy is good. What is wrong is
+//! reported to the repair worker.
+//!
+//! Each node reads its own disks. For stores in the cloud, the leader of the control group compares
+//! lists with rows: reading them would cost more than storing them, and they keep checksums of their own.
+
+pub mod passes;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::object::Location;
+use vaultaire_proto::row::{BlobRow, BlobState};
+use vaultaire_proto::{BackendId, BackendKey, BlobKey, Consistency, GroupId};
+use vaultaire_storage::backend::Backend;
+
+use crate::repair::first_location;
+use crate::repair::scrub::passes::{Pass, PassFile};
+use crate::verify::bytes::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
+use crate::workers::WorkerContext;
+
+pub const PAUSE: Duration = Duration::from_secs(1);
+
+/// Copies per step, so that no disk waits long for another one.
+const PAGE: usize = 256;
+
+const COPIES_IN_FLIGHT: usize = 2;
+
+/// A disk is read at this rate, or faster if a pass would take longer than [`PASS_MAX`].
+const BYTES_PER_SECOND_MIN: u64 = 8 << 20;
+const PASS_MAX: Duration = Duration::from_secs(28 * 24 * 60 * 60);
+
+/// What a small copy counts as, since a disk has to look for it.
+const COPY_BYTES_MIN: u64 = 64 << 10;
+
+const LIST_PAGE: usize = 1000;
+
+#[derive(Debug)]
+pub struct Scrubber {
+    /// The time between the beginnings of two passes. Zero: there are none.
+    every: Duration,
+    file: PassFile,
+    throttles: BTreeMap<BackendId, Arc<Throttle>>,
+}
+
+/// What was found on one page.
+struct ScrubbedPage {
+    /// Where the next page begins. `None`: this was the last one of the shard.
+    after: Option<Location>,
+    copies: u64,
+    bytes: u64,
+    damaged: u64,
+}
+
+impl Scrubber {
+    pub fn new(every: Duration, data_dir: &Path) -> Self {
+        Self { every, file: PassFile::open(data_dir), throttles: BTreeMap::new() }
+    }
+
+    /// Looks at one page of each backend that is due.
+    pub async fn step(&mut self, context: &WorkerContext) {
+        if self.every.is_zero() {
+            return;
+        }
+        let leads_control = (context.leads)(GroupId::CONTROL);
+        let is_ours = |backend: &Arc<dyn Backend>| match backend.kind().is_of_node() {
+            true => !backend.is_relayed(),
+            false => leads_control,
+        };
+        let now = context.proposer.clock().now();
+        let mut due = Vec::new();
+        for backend in context.registry.all().into_iter().filter(is_ours) {
+            let pass = self.file.pass(backend.id(), now, self.every);
+            if let Some(pass) = pass {
+                let throttle = self.throttle(context, backend.id(), &pass).await;
+                due.push((backend, pass, throttle));
+            }
+        }
+        let pages = due.into_iter().map(|(backend, pass, throttle)| async move {
+            let page = scrub_page(context, &backend, &pass, &throttle).await;
+            (backend, pass, page)
+        });
+        for (backend, pass, page) in join_all(pages).await {
+            match page {
+                Ok(page) => self.advance(context, &backend, pass, &page),
+                Err(error) => {
+                    tracing::debug!(backend = backend.name(), %error, "the scrub goes on later");
+                }
+            }
+        }
+        self.file.save_if_due();
+    }
+
+    /// The rate at which a backend is read. It is found once for each pass.
+    async fn throttle(
+        &mut self,
+        context: &WorkerContext,
+        backend: BackendId,
+        pass: &Pass,
+    ) -> Arc<Throttle> {
+        if let Some(throttle) = self.throttles.get(&backend)
+            && !pass.is_at_start()
+        {
+            return Arc::clone(throttle);
+        }
+        let catalog = context.proposer.catalog();
+        let live = queries::live_data_of(catalog, Consistency::Stale, backend).await;
+        let (copies, bytes) = live.unwrap_or_default();
+        let bytes = bytes.max(copies.saturating_mul(COPY_BYTES_MIN));
+        let rate = (bytes / PASS_MAX.as_secs()).max(BYTES_PER_SECOND_MIN);
+        let throttle = Arc::new(Throttle::new(rate));
+        self.throttles.insert(backend, Arc::clone(&throttle));
+        throttle
+    }
+
+    fn advance(
+        &mut self,
+        context: &WorkerContext,
+        backend: &Arc<dyn Backend>,
+        mut pass: Pass,
+        page: &ScrubbedPage,
+    ) {
+        context.metrics.copies_scrubbed(page.copies, page.bytes);
+        let shards = context.proposer.catalog().cluster().shards;
+        let now = context.proposer.clock().now();
+        pass.count(page.copies, page.bytes, page.damaged);
+        match page.after {
+            Some(after) => pass.after = Some(after.key),
+            None => pass.end_shard(shards, now),
+        }
+        context.metrics.scrub_progress(backend.name(), pass.percent(shards), pass.ended_ms);
+        if pass.ended_ms.is_some() {
+            let Pass { copies, bytes, damaged, .. } = pass;
+            tracing::info!(
+                backend = backend.name(),
+                copies,
+                bytes,
+                damaged,
+                "every copy was looked at"
+            );
+        }
+        self.file.set(backend.id(), pass);
+    }
+}
+
+async fn scrub_page(
+    context: &WorkerContext,
+    backend: &Arc<dyn Backend>,
+    pass: &Pass,
+    throttle: &Throttle,
+) -> Result<ScrubbedPage, Error> {
+    let start = match pass.after {
+        Some(key) => Location { backend: backend.id(), key },
+        None => first_location(backend.id()),
+    };
+    match backend.kind().is_of_node() {
+        true => {
+            // A disk that is not mounted must not look as if all copies were gone. A store would charge
+            // for the question; the repair worker asks it before it replaces anything.
+            backend.identify().await?;
+            read_page(context, backend, (GroupId(pass.shard), start), throttle).await
+        }
+        false => compare_epoch(context, backend, (GroupId(pass.shard), start), throttle).await,
+    }
+}
+
+/// The rows of a backend after a location, and whether others follow.
+async fn rows_after(
+    context: &WorkerContext,
+    (shard, start): (GroupId, Location),
+    limit: usize,
+) -> Result<Vec<(Location, BlobRow)>, Error> {
+    let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+    let mut page = queries::blobs(catalog, stale, shard, Some(start), limit).await?;
+    page.retain(|(location, _)| location.backend == start.backend);
+    Ok(page)
+}
+
+/// Reads the next copies of a disk.
+async fn read_page(
+    context: &WorkerContext,
+    backend: &Arc<dyn Backend>,
+    position: (GroupId, Location),
+    throttle: &Throttle,
+) -> Result<ScrubbedPage, Error> {
+    let rows = rows_after(context, position, PAGE).await?;
+    let after = rows.last().map(|(location, _)| *location);
+    let cluster = context.proposer.catalog().cluster().cluster;
+    let unresponsive = UnresponsiveBackends::default();
+    let live = rows.into_iter().filter(|(_, row)| matches!(row.state, BlobState::Live(_)));
+    let checks: Vec<_> = live
+        .map(|(location, row)| {
+            let backends = (&*context.registry, &unresponsive);
+            async move {
+                throttle.take(row.size_bytes.max(COPY_BYTES_MIN)).await;
+                let recorded =
+                    RecordedBlob { size_bytes: row.size_bytes, crc64nvme: row.crc64nvme };
+                let key = location.key.backend_key(cluster);
+                let status = check_copy(backends, backend.id(), &key, recorded, true).await;
+                (location, row.size_bytes, status)
+            }
+        })
+        .collect();
+    let mut page = ScrubbedPage { after, copies: 0, bytes: 0, damaged: 0 };
+    let mut checks = stream::iter(checks).buffer_unordered(COPIES_IN_FLIGHT);
+    while let Some((location, size_bytes, status)) = checks.next().await {
+        page.copies = page.copies.saturating_add(1);
+        page.bytes = page.bytes.saturating_add(size_bytes);
+        let is_wrong = match status {
+            CopyStatus::Missing
+            | CopyStatus::WrongSize { .. }
+            | CopyStatus::WrongChecksum { .. }
+            | CopyStatus::Unreadable { .. } => true,
+            // The disk does not answer, which says nothing about this copy.
+            CopyStatus::Intact { .. }
+            | CopyStatus::NoAnswer { .. }
+            | CopyStatus::NotAsked { .. } => false,
+        };
+        if is_wrong && context.targets.damaged.report(location) {
+            page.damaged = page.damaged.saturating_add(1);
+        }
+    }
+    Ok(page)
+}
+
+/// Compares the next write epoch of a store with the list of its keys.
+async fn compare_epoch(
+    context: &WorkerContext,
+    backend: &Arc<dyn Backend>,
+    (shard, start): (GroupId, Location),
+    throttle: &Throttle,
+) -> Result<ScrubbedPage, Error> {
+    let mut rows = rows_after(context, (shard, start), LIST_PAGE).await?;
+    let Some((first, _)) = rows.first().cloned() else {
+        return Ok(ScrubbedPage { after: None, copies: 0, bytes: 0, damaged: 0 });
+    };
+    let epoch = |location: &Location| BlobKey { seq: 0, ..location.key };
+    let is_of_epoch = |(location, _): &(Location, BlobRow)| epoch(location) == epoch(&first);
+    while let Some((last, _)) = rows.last().cloned().filter(|last| is_of_epoch(last)) {
+        let next = rows_after(context, (shard, last), LIST_PAGE).await?;
+        if next.is_empty() {
+            break;
+        }
+        rows.extend(next);
+    }
+    rows.retain(is_of_epoch);
+    let found = list_epoch(context, backend, &first.key, throttle).await?;
+    let after = rows.last().map(|(location, _)| *location);
+    let mut page = ScrubbedPage { after, copies: 0, bytes: 0, damaged: 0 };
+    for (location, row) in rows {
+        if !matches!(row.state, BlobState::Live(_)) {
+            continue;
+        }
+        page.copies = page.copies.saturating_add(1);
+        if found.get(&location.key) != Some(&row.size_bytes)
+            && context.targets.damaged.report(location)
+        {
+            page.damaged = page.damaged.saturating_add(1);
+        }
+    }
+    Ok(page)
+}
+
+/// The sizes of all keys that a store has of an epoch.
+async fn list_epoch(
+    context: &WorkerContext,
+    backend: &Arc<dyn Backend>,
+    epoch: &BlobKey,
+    throttle: &Throttle,
+) -> Result<BTreeMap<BlobKey, u64>, Error> {
+    let cluster = context.proposer.catalog().cluster().cluster;
+    let prefix = epoch.epoch_prefix(cluster);
+    let (mut found, mut after) = (BTreeMap::new(), None::<BackendKey>);
+    loop {
+        throttle.take(COPY_BYTES_MIN).await;
+        let page = backend.list(&prefix, after.as_ref(), LIST_PAGE).await?;
+        let Some(last) = page.last() else { return Ok(found) };
+        after = Some(last.key.clone());
+        found.extend(page.iter().filter_map(|listed| {
+            Some((BlobKey::from_backend_key(&listed.key, cluster)?, listed.size_bytes))
+        }));
+    }
+}

@@ -1,0 +1,221 @@
+//! The table of a node's background work. Only the writer of the access log is elsewhere: a stop
+//! needs it too.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use vaultaire_cluster::gateway::roster;
+use vaultaire_cluster::peer::command_level::{self, CommandLevelCheck};
+use vaultaire_cluster::peer::wall_clocks;
+use vaultaire_proto::GroupId;
+
+use crate::accesses::notes::AccessLogBuffer;
+use crate::archives::restorer::{self, Restorer};
+use crate::backends::{missing, sync};
+use crate::backup::create::BackupSource;
+use crate::backup::keeper::{self, BackupKeeper};
+use crate::config::settings::{BackupSettings, Settings};
+use crate::garbage::collector::{self, Collector};
+use crate::garbage::epochs;
+use crate::garbage::sweep::{self, Sweeper};
+use crate::learning::planner::Planner;
+use crate::learning::schedule::{self, DailyPlanner};
+use crate::lifecycle::worker::{self, LifecycleWorker};
+use crate::members::leaders::{self, LeaderBalancer};
+use crate::members::{fences, membership};
+use crate::observe::metrics::Metrics;
+use crate::observe::readiness::{self, NodeReadiness};
+use crate::quotas::warnings::{self, QuotaWatch};
+use crate::recovery::generations;
+use crate::recovery::marks::{self, MarkFolder, Marker};
+use crate::repair::scrub::{self, Scrubber};
+use crate::repair::{self, Repairer};
+use crate::start::engine::Engine;
+use crate::start::live_settings::LiveSettings;
+use crate::tiers::mover::{self, Mover};
+use crate::verify::compare::{self, Comparer};
+use crate::webhooks::sender::{self, EventSender};
+use crate::workers::{Worker, WorkerContext, Workers};
+use crate::{encryption, settle, time};
+
+/// The parts of a node that its workers share.
+pub struct WorkerParts {
+    pub engine: Engine,
+    pub context: WorkerContext,
+    pub support: CommandLevelCheck,
+    pub ready: Arc<NodeReadiness>,
+    pub comparer: Arc<Comparer>,
+    pub data_dir: PathBuf,
+}
+
+/// Spawns a worker for each line: its name, its pause, what it keeps between steps, and its step.
+macro_rules! spawn {
+    ($workers:ident, $parts:ident: $($name:literal, $pause:expr, $state:expr => |$own:pat_param, $shared:pat_param| $step:expr;)*) => { $(
+        $workers.spawn(Worker {
+            name: $name,
+            pause: $pause,
+            state: ($state, Arc::clone(&$parts)),
+            step: |(own, parts)| {
+                let ($own, $shared) = (own, &**parts);
+                Box::pin($step)
+            },
+        });
+    )* };
+}
+
+pub fn spawn_all(
+    workers: &Workers,
+    parts: WorkerParts,
+    planner: Arc<Planner>,
+    settings: &Settings,
+    live: &LiveSettings,
+) {
+    let parts = Arc::new(parts);
+    let WorkerParts { engine, context, data_dir, .. } = &*parts;
+    engine
+        .backends
+        .registry
+        .all()
+        .iter()
+        .for_each(|one| context.metrics.backend_opened(one.name()));
+    engine.backends.absent.names().iter().for_each(|name| context.metrics.backend_absent(name));
+    let rate = settings.garbage.deletes_per_second;
+    let marks = MarkFolder::new(engine.proposer.catalog().cluster(), engine.node);
+    spawn! { workers, parts:
+        "contact", readiness::CONTACT_PAUSE, ()
+            => |(), node| node.ready.keep_contact(node.engine.proposer.catalog());
+        "clocks", readiness::CONTACT_PAUSE, () => |(), node| {
+            node.ready.check_clock(wall_clocks::offset(&node.engine.pool, &node.engine.about))
+        };
+        "time", time::PAUSE, ()
+            => |(), node| time::step(&node.engine.clock, &node.engine.proposer, &node.support);
+        "generations", generations::PAUSE, ()
+            => |(), node| generations::step(&node.context.registry, &node.engine.pool);
+        "command-level", command_level::PAUSE, () => |(), node| node.agree_on_level();
+        "membership", membership::PAUSE, () => |(), WorkerParts { engine, .. }| {
+            membership::step(&engine.groups, &engine.proposer, &engine.pool)
+        };
+        "leaders", leaders::PAUSE, LeaderBalancer::default()
+            => |balancer, node| balancer.step(&node.engine.groups, &node.engine.proposer);
+        "fences", fences::PAUSE, () => |(), node| fences::step(&node.context);
+        "compare", compare::PAUSE, () => |(), node| node.comparer.step();
+        "marks", marks::PAUSE, Marker::new(marks)
+            => |marker, node| marker.step(&node.engine.groups, &node.context);
+
+        "backends", sync::PAUSE, ()
+            => |(), node| node.engine.watch.step(node.engine.proposer.catalog());
+        "missing-backends", missing::PAUSE, () => |(), node| {
+            node.engine.backends.absent.step(&node.context.registry, &node.context.metrics)
+        };
+        "settle", settle::PAUSE, () => |(), node| settle::step(&node.engine.proposer);
+        "encryption", encryption::PAUSE, () => |(), node| node.make_first_key();
+        "quotas", warnings::PAUSE, QuotaWatch::default() => |watch, node| watch.step(&node.context);
+        "lifecycle", worker::PAUSE, LifecycleWorker::new(rate)
+            => |worker, node| worker.step(&node.context);
+
+        "epochs", epochs::PAUSE, () => |(), WorkerParts { engine, .. }| {
+            epochs::step(Arc::clone(&engine.epochs), engine.proposer.shared_clock())
+        };
+        "garbage", collector::PAUSE, Collector::new(rate)
+            => |collector, node| collector.step(&node.context);
+        "sweep", sweep::pause(&settings.garbage), Sweeper::new(rate)
+            => |sweeper, node| sweeper.step(&node.context);
+        "repair", repair::PAUSE, Repairer::new(Arc::clone(&live.repair))
+            => |repairer, node| repairer.step(&node.context);
+        "scrub", scrub::PAUSE, Scrubber::new(settings.repair.scrub_every, data_dir)
+            => |scrubber, node| scrubber.step(&node.context);
+
+        "planner", schedule::PAUSE, parts.daily_planner(planner) => |planner, _| planner.step();
+        "transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves))
+            => |mover, node| mover.step(&node.context);
+        "restores", restorer::PAUSE, Restorer::default()
+            => |restorer, node| restorer.step(&node.context);
+    }
+    if let Some(backup) = &settings.backup {
+        spawn! { workers, parts:
+            "backups", keeper::PAUSE, parts.backup_keeper(backup) => |keeper, _| keeper.step();
+        }
+    }
+    match EventSender::new(Arc::clone(&engine.sealer)) {
+        Ok(webhooks) => {
+            spawn! { workers, parts:
+                "webhooks", sender::PAUSE, webhooks => |sender, node| sender.step(&node.context);
+            }
+        }
+        Err(error) => tracing::error!(%error, "this node sends nothing to webhooks"),
+    }
+    if engine.gateway {
+        spawn! { workers, parts:
+            "roster", roster::PAUSE, () => |(), WorkerParts { engine, data_dir, .. }| {
+                roster::step(&engine.pool, engine.proposer.catalog(), data_dir)
+            };
+        }
+    }
+}
+
+pub fn worker_context(
+    engine: &Engine,
+    settings: &Settings,
+    metrics: Arc<Metrics>,
+    notes: Option<Arc<AccessLogBuffer>>,
+) -> WorkerContext {
+    let groups = Arc::clone(&engine.groups);
+    WorkerContext {
+        proposer: engine.proposer.clone(),
+        registry: Arc::clone(&engine.backends.registry),
+        leads: Arc::new(move |group| {
+            groups.replicas().iter().any(|replica| replica.id == group && replica.leads())
+        }),
+        garbage: settings.garbage.clone(),
+        brake: Arc::clone(&engine.brake),
+        targets: Arc::clone(&engine.watch.targets),
+        epochs: Arc::clone(&engine.epochs),
+        metrics,
+        notes,
+    }
+}
+
+impl WorkerParts {
+    /// The leader of the control group raises the level of commands. A gateway has to ask for it.
+    async fn agree_on_level(&self) {
+        if self.engine.gateway {
+            self.support.follow().await;
+        } else if (self.context.leads)(GroupId::CONTROL) {
+            self.support.step().await;
+        }
+    }
+
+    async fn make_first_key(&self) {
+        if (self.context.leads)(GroupId::CONTROL) {
+            encryption::step(&self.engine.proposer, &self.support, &self.engine.sealer).await;
+        }
+    }
+
+    fn daily_planner(&self, planner: Arc<Planner>) -> DailyPlanner {
+        DailyPlanner {
+            planner,
+            clock: self.engine.proposer.shared_clock(),
+            node: self.engine.node,
+            leads: Arc::clone(&self.context.leads),
+            rests_until_s: AtomicU64::new(0),
+            kept_until_s: AtomicU64::new(0),
+        }
+    }
+
+    fn backup_keeper(&self, settings: &BackupSettings) -> BackupKeeper {
+        let Engine { proposer, groups, sealer, authority, .. } = &self.engine;
+        BackupKeeper {
+            settings: settings.clone(),
+            source: BackupSource::new(proposer, groups, sealer, authority.as_ref()),
+            registry: Arc::clone(&self.context.registry),
+            proposer: proposer.clone(),
+            support: self.support.clone(),
+            metrics: Arc::clone(&self.context.metrics),
+            newest: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            logged: BTreeMap::new(),
+        }
+    }
+}

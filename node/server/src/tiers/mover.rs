@@ -1,0 +1,175 @@
+//! Moves objects between tiers. The command `SendToTier` only records where an object should go;
+//! the shard's leader then moves its bytes, oldest request first. The rows say what is left to do,
+//! so nothing is lost if the worker restarts or if two of them do the same.
+//!
+//! M1: copy each blob to as many backends of the tier as it needs there (`copying`). M2: one
+//! command gives the blobs their new copies and turns the former ones into garbage, for many parts
+//! at once. So a blob is never in two tiers, and never on fewer backends than it should be. Reads
+//! of the former copies can finish, since garbage stays readable for a while.
+
+pub mod version_move;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use tokio::time::Instant;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::row::BackendRow;
+use vaultaire_proto::{BackendId, Consistency, GroupId};
+
+use crate::config::settings::TieringSettings;
+use crate::tiers::mover::version_move::{MoveOutcome, ObjectMove};
+use crate::workers::WorkerContext;
+
+pub const PAUSE: Duration = Duration::from_secs(1);
+
+const PAGE: usize = 256;
+
+/// How long a step lasts at most. The next step notices a pause by an operator.
+const STEP_MAX: Duration = Duration::from_secs(5);
+
+const OBJECTS_IN_FLIGHT: usize = 8;
+
+/// Pause before objects that could not be moved are tried again, doubled each time.
+const REST_MIN: Duration = Duration::from_secs(5);
+const REST_MAX: Duration = Duration::from_secs(300);
+
+/// Moves objects in every shard that this node leads.
+#[derive(Debug)]
+pub struct Mover {
+    limits: Arc<MoveLimits>,
+    shards: BTreeMap<GroupId, ShardProgress>,
+}
+
+/// Rate limits for the node's disks and network, and for commands in the log.
+#[derive(Debug)]
+pub struct MoveLimits {
+    pub bytes: Throttle,
+    pub commands: Throttle,
+}
+
+impl MoveLimits {
+    pub fn new(tiering: &TieringSettings) -> Self {
+        Self {
+            bytes: Throttle::new(tiering.bytes_per_second),
+            commands: Throttle::new(tiering.commands_per_second),
+        }
+    }
+}
+
+/// The position in a shard's queue of transitions.
+#[derive(Debug)]
+struct ShardProgress {
+    after: u64,
+    /// Why an object before this position could not be moved.
+    blocked: Option<String>,
+    /// When the queue is started over to retry those objects.
+    retry_at: Option<Instant>,
+    retry_pause: Duration,
+}
+
+impl Default for ShardProgress {
+    fn default() -> Self {
+        Self { after: 0, blocked: None, retry_at: None, retry_pause: REST_MIN }
+    }
+}
+
+impl Mover {
+    pub fn new(limits: Arc<MoveLimits>) -> Self {
+        Self { limits, shards: BTreeMap::new() }
+    }
+
+    /// Moves objects of all shards for up to `STEP_MAX`.
+    pub async fn step(&mut self, context: &WorkerContext) {
+        self.shards.retain(|shard, _| (context.leads)(*shard));
+        for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
+            self.shards.entry(shard).or_default();
+        }
+        let until = Instant::now() + STEP_MAX;
+        let limits = &self.limits;
+        let steps = self.shards.iter_mut().map(|(shard, progress)| async move {
+            if let Err(error) = progress.advance(context, limits, *shard, until).await {
+                tracing::warn!(%shard, %error, "objects on their way to tiers are left for the next look");
+            }
+        });
+        join_all(steps).await;
+    }
+}
+
+impl ShardProgress {
+    async fn advance(
+        &mut self,
+        context: &WorkerContext,
+        limits: &MoveLimits,
+        shard: GroupId,
+        until: Instant,
+    ) -> Result<(), Error> {
+        let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+        while Instant::now() < until && (context.leads)(shard) {
+            let status = queries::cluster_status(catalog, stale).await?;
+            let page = queries::transitions(catalog, stale, shard, self.after, PAGE).await?;
+            context.metrics.transitions_left(shard, page.underway.objects);
+            if status.transitions_paused_at.is_some() {
+                return Ok(());
+            }
+            let Some(&(last, _)) = page.rows.last() else {
+                self.end(shard);
+                return Ok(());
+            };
+            let (_, tiers) = queries::tiers(catalog, stale).await?;
+            let archives = tiers.into_iter().filter_map(|tier| {
+                let class = tier.archive_class()?;
+                Some((tier.name, class))
+            });
+            let archives: BTreeMap<String, &str> = archives.collect();
+            let backends = queries::backends(catalog, stale).await?;
+            let ids = |has: &dyn Fn(&BackendRow) -> bool| -> BTreeSet<BackendId> {
+                backends.iter().filter(|row| has(row)).map(|row| row.id).collect()
+            };
+            let emptied = ids(&|row| row.keeps_garbage);
+            let archived = ids(&|row| archives.contains_key(&row.name));
+            let moves = page.rows.into_iter().map(|(transition, row)| {
+                let archive = archives.get(&row.tier).copied();
+                let (emptied, archives) = (&emptied, &archived);
+                ObjectMove { context, limits, shard, transition, row, archive, archives, emptied }
+                    .run()
+            });
+            let moves: Vec<_> = moves.collect();
+            let mut outcomes = stream::iter(moves).buffer_unordered(OBJECTS_IN_FLIGHT);
+            while let Some(outcome) = outcomes.next().await {
+                if let MoveOutcome::Retry(why) = outcome {
+                    self.blocked = Some(why);
+                }
+            }
+            self.after = last;
+        }
+        Ok(())
+    }
+
+    /// Called at the end of the queue. New transitions are appended there. Those that failed are
+    /// retried from the start of the queue after a pause.
+    fn end(&mut self, shard: GroupId) {
+        if let Some(retry_at) = self.retry_at {
+            if retry_at <= Instant::now() {
+                (self.after, self.blocked, self.retry_at) = (0, None, None);
+            }
+            return;
+        }
+        match self.blocked.take() {
+            None => self.retry_pause = REST_MIN,
+            Some(why) => {
+                tracing::warn!(%shard, why, "some objects cannot move to their tier yet and are tried again");
+                self.retry_at = Some(Instant::now() + self.retry_pause);
+                self.retry_pause = (self.retry_pause * 2).min(REST_MAX);
+            }
+        }
+    }
+}

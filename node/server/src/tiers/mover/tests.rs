@@ -1,0 +1,175 @@
+//! Objects that were sent to a tier, over the real state machine in memory.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use vaultaire_cluster::catalog::queries;
+use vaultaire_proto::command::SendToTier;
+use vaultaire_proto::object::{Location, Version, VersionEntry};
+use vaultaire_proto::{BackendId, Consistency, GroupId, NodeId, ObjectKey, Operation, Response};
+use vaultaire_router::place::{Accepts, Candidate, NodeLocation};
+use vaultaire_storage::backend::{Backend, collect};
+use vaultaire_storage::backends::memory::Memory;
+
+use super::{MoveLimits, Mover, REST_MIN};
+use crate::config::settings::{GcSettings, TieringSettings};
+use crate::garbage::tests::{add_memory, collect as collect_garbage};
+use crate::world::{SHARD, TestCluster};
+
+const BYTES: &[u8] = b"the bytes of an object";
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// One node with a backend for each of two tiers.
+struct Tiers {
+    world: TestCluster,
+    cold: Arc<Memory>,
+    mover: Mover,
+}
+
+impl Tiers {
+    async fn new() -> Self {
+        // The allowance is zero: the brake must not count moved blobs.
+        let garbage = GcSettings {
+            drain_ms: 0,
+            brake_percent: 0,
+            brake_floor_bytes: 0,
+            ..GcSettings::default()
+        };
+        let world = TestCluster::new(garbage).await;
+        let cold = add_memory(&world, "cold", None).await;
+        world.context.targets.name_pools(vec!["hot".to_owned(), "cold".to_owned()]);
+        let tiers = Self {
+            world,
+            cold,
+            mover: Mover::new(Arc::new(MoveLimits::new(&TieringSettings::default()))),
+        };
+        tiers.open_cold(true);
+        tiers
+    }
+
+    fn open_cold(&self, open: bool) {
+        let one = |backend: BackendId, pool, takes| Candidate {
+            backend,
+            pool,
+            home: Some(NodeLocation { node: NodeId(1), zone: 0, region: 0 }),
+            local: true,
+            takes,
+        };
+        let cold = if open { Accepts::Copies } else { Accepts::Nothing };
+        self.world.context.targets.replace(vec![
+            one(self.world.backend_id(), 0, Accepts::NewObjects),
+            one(self.cold.id(), 1, cold),
+        ]);
+    }
+
+    async fn version(&self, key: &str) -> Version {
+        let (catalog, key) =
+            (self.world.context.proposer.catalog(), ObjectKey::parse(key).unwrap());
+        match queries::version(catalog, FRESH, self.world.bucket.id, key, None).await.unwrap() {
+            Some(VersionEntry::Object(version)) => version,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    async fn send(&self, key: &str, tier: &str) {
+        let version = self.version(key).await;
+        let send = SendToTier {
+            target: self.world.target(key),
+            version: version.id,
+            tier: tier.to_owned(),
+            after: version.tiered.map(|tiered| tiered.transition),
+            risk_nano_usd: None,
+        };
+        let sent = self.world.context.proposer.commit(SHARD, Operation::SendToTier(send)).await;
+        assert!(matches!(sent, Ok(Response::SentToTier { .. })), "{sent:?}");
+    }
+
+    async fn step(&mut self) {
+        self.mover.step(&self.world.context).await;
+    }
+
+    async fn left(&self) -> u64 {
+        let catalog = self.world.context.proposer.catalog();
+        queries::transitions(catalog, FRESH, SHARD, 0, 0).await.unwrap().underway.objects
+    }
+
+    /// The backend of an object's only copy, after checking its bytes.
+    async fn place(&self, key: &str) -> BackendId {
+        let blob = super::version_move::blobs_of(self.version(key).await).remove(0);
+        let [Location { backend, key }] = blob.copies[..] else { panic!("{blob:?}") };
+        let cluster = self.world.context.proposer.catalog().cluster().cluster;
+        let found = self.world.context.registry.get(backend).unwrap();
+        let object = found.get(&key.backend_key(cluster), None).await.unwrap();
+        assert_eq!(collect(object.stream).await.unwrap(), BYTES);
+        backend
+    }
+}
+
+#[tokio::test]
+async fn an_object_moves_there_and_back_and_the_brake_lets_its_former_bytes_go() {
+    let mut tiers = Tiers::new().await;
+    let first = tiers.world.put("a", BYTES).await;
+    tiers.world.put("b", BYTES).await;
+    tiers.send("a", "cold").await;
+    assert_eq!((tiers.left().await, tiers.place("a").await), (1, tiers.world.backend_id()));
+    tiers.step().await;
+    assert_eq!((tiers.left().await, tiers.place("a").await), (0, tiers.cold.id()));
+    assert_eq!(tiers.place("b").await, tiers.world.backend_id());
+    assert!(tiers.world.holds(first).await, "readers have the drain");
+    tiers.world.clock.advance_ms(1);
+    collect_garbage(&tiers.world.context).await;
+    assert!(!tiers.world.holds(first).await);
+    tiers.send("a", "hot").await;
+    tiers.step().await;
+    assert_eq!((tiers.left().await, tiers.place("a").await), (0, tiers.world.backend_id()));
+}
+
+#[tokio::test]
+async fn a_pause_holds_what_is_on_its_way() {
+    let mut tiers = Tiers::new().await;
+    tiers.world.put("a", BYTES).await;
+    tiers.send("a", "cold").await;
+    let pause = |paused| Operation::PauseTransitions { paused };
+    let proposer = tiers.world.context.proposer.clone();
+    proposer.commit(GroupId::CONTROL, pause(true)).await.unwrap();
+    tiers.step().await;
+    assert_eq!((tiers.left().await, tiers.place("a").await), (1, tiers.world.backend_id()));
+    proposer.commit(GroupId::CONTROL, pause(false)).await.unwrap();
+    tiers.step().await;
+    assert_eq!((tiers.left().await, tiers.place("a").await), (0, tiers.cold.id()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_cannot_move_yet_stays_and_holds_up_nothing() {
+    let mut tiers = Tiers::new().await;
+    for key in ["a", "b"] {
+        tiers.world.put(key, BYTES).await;
+    }
+    tiers.send("a", "cold").await;
+    tiers.open_cold(false);
+    tiers.step().await;
+    assert_eq!((tiers.left().await, tiers.place("a").await), (1, tiers.world.backend_id()));
+    tiers.open_cold(true);
+    tiers.send("b", "cold").await;
+    tiers.step().await;
+    assert_eq!((tiers.left().await, tiers.place("b").await), (1, tiers.cold.id()));
+    tokio::time::advance(REST_MIN).await;
+    for _ in 0..2 {
+        tiers.step().await;
+    }
+    assert_eq!((tiers.left().await, tiers.place("a").await), (0, tiers.cold.id()));
+}
+
+#[tokio::test]
+async fn an_overwrite_wins() {
+    let mut tiers = Tiers::new().await;
+    tiers.world.put("a", BYTES).await;
+    tiers.send("a", "cold").await;
+    tiers.world.put("a", BYTES).await;
+    tiers.step().await;
+    assert_eq!((tiers.left().await, tiers.place("a").await), (0, tiers.world.backend_id()));
+    let catalog = tiers.world.context.proposer.catalog();
+    let rows = queries::blobs(catalog, FRESH, SHARD, None, 9).await.unwrap();
+    let backends: BTreeSet<_> = rows.iter().map(|(location, _)| location.backend).collect();
+    assert_eq!(backends, [tiers.world.backend_id()].into(), "nothing was copied");
+}

@@ -1,0 +1,364 @@
+//! Moves one object to another tier.
+
+use std::collections::BTreeSet;
+
+use futures::{StreamExt, stream};
+use vaultaire_cluster::catalog::commands::unexpected;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::command::archives::{ArchiveBlobs, RequestRestore};
+use vaultaire_proto::command::{MoveBlobs, MovedBlob, Target, VersionSelector};
+use vaultaire_proto::object::{Blob, Body, Location, PARTS_PER_ROW, Version, VersionEntry};
+use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::archive::ArchiveRules;
+use vaultaire_proto::row::{BlobOwner, Bucket, CopyPolicy, Transition};
+use vaultaire_proto::steps::{self, CrashPoint};
+use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Rejection, Response};
+use vaultaire_router::epochs::KeyLease;
+use vaultaire_storage::backend::BlobAttributes;
+
+use super::MoveLimits;
+use crate::backends::blob_copy::{self, CopySource};
+use crate::workers::WorkerContext;
+
+/// Blobs of one object that are copied concurrently.
+const BLOBS_IN_FLIGHT: usize = 4;
+
+/// Bytes that are copied before a commit. A crash loses at most this much work.
+const BATCH_BYTES_MAX: u64 = 4 << 30;
+
+/// The move that a transition row asks for.
+pub struct ObjectMove<'step> {
+    pub context: &'step WorkerContext,
+    pub limits: &'step MoveLimits,
+    pub shard: GroupId,
+    pub transition: u64,
+    pub row: Transition,
+    /// The class of the tier if that is an archive.
+    pub archive: Option<&'step str>,
+    /// Backends of tiers that are archives.
+    pub archives: &'step BTreeSet<BackendId>,
+    /// Backends that are being emptied. What was copied from there is read back before it counts.
+    pub emptied: &'step BTreeSet<BackendId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MoveOutcome {
+    /// The object has arrived, or was overwritten, deleted or sent elsewhere.
+    Finished,
+    /// The reason why the move has to be tried again.
+    Retry(String),
+}
+
+/// A blob that has to move, its position among the parts, and its target backends.
+struct BlobMove {
+    place: u32,
+    blob: Blob,
+    to: Vec<BackendId>,
+}
+
+/// A blob with new copies that no row names yet.
+struct CopiedBlob {
+    moved: MovedBlob,
+    /// The leases keep the epochs of the copies open until the outcome of the commit is known.
+    leases: Vec<KeyLease>,
+}
+
+impl ObjectMove<'_> {
+    pub async fn run(self) -> MoveOutcome {
+        self.attempt().await.unwrap_or_else(|error| MoveOutcome::Retry(error.to_string()))
+    }
+
+    async fn attempt(&self) -> Result<MoveOutcome, Error> {
+        let Some(version) = self.current_version().await? else { return Ok(MoveOutcome::Finished) };
+        let (catalog, stale) = (self.context.proposer.catalog(), Consistency::Stale);
+        let bucket = queries::bucket_by_id(catalog, stale, self.row.bucket).await?;
+        let rules = match self.archive.is_some() || version.archived.is_some() {
+            true => queries::bucket_extras(catalog, stale, self.row.bucket).await?.archive,
+            false => None,
+        };
+        if self.archive.is_some() && rules.is_none() {
+            return Ok(MoveOutcome::Retry(not_allowed(bucket.as_ref())));
+        }
+        let archived = version.archived.clone();
+        let copies = bucket.as_ref().and_then(|row| row.copies).unwrap_or_default();
+        let owner = BlobOwner::Version {
+            bucket: self.row.bucket,
+            key: self.row.key.clone(),
+            version: self.row.version,
+        };
+        let attributes = blob_copy::attributes(&owner, bucket.as_ref());
+        let mut moves = Vec::new();
+        for (place, blob) in (0..).zip(blobs_of(version)) {
+            match self.plan_blob(place, blob, copies) {
+                Ok(blob_move) => moves.extend(blob_move),
+                Err(why) => return Ok(MoveOutcome::Retry(why)),
+            }
+        }
+        // Parts that have arrived in an archive make the version an archived one. They need no restore:
+        // only what is still to leave one does.
+        let is_archived = |one: &BlobMove| {
+            one.blob.copies.iter().all(|copy| self.archives.contains(&copy.backend))
+        };
+        let leaves_archive = moves.iter().any(is_archived);
+        let mut batches = batches(moves).into_iter().peekable();
+        if batches.peek().is_none() {
+            return self.commit(Vec::new(), true).await;
+        }
+        let now = self.context.proposer.clock().now();
+        if leaves_archive && archived.is_some_and(|archived| !archived.is_readable(now)) {
+            return self.restore(bucket.as_ref(), rules.unwrap_or_default()).await;
+        }
+        while let Some(batch) = batches.next() {
+            // No batch may begin once an operator has paused moves.
+            let status = queries::cluster_status(catalog, stale).await?;
+            if status.transitions_paused_at.is_some() {
+                return Ok(MoveOutcome::Retry("moves are paused".to_owned()));
+            }
+            let finished = batches.peek().is_none();
+            let outcome = match planted::is(PlantedFault::MovedEarly) {
+                true => self.move_early(batch, &attributes).await?,
+                false => self.move_batch(batch, &attributes, finished).await?,
+            };
+            // The learner's ledger prices moves.
+            if finished
+                && outcome == MoveOutcome::Finished
+                && let Some(notes) = &self.context.notes
+            {
+                let now = self.context.proposer.clock().now();
+                notes.moved(now, &attributes.bucket, self.row.key.as_str(), &self.row.tier);
+            }
+            if finished || matches!(outcome, MoveOutcome::Retry(_)) {
+                return Ok(outcome);
+            }
+        }
+        Ok(MoveOutcome::Finished)
+    }
+
+    /// Has the version restored from the archive that it is to leave.
+    async fn restore(
+        &self,
+        bucket: Option<&Bucket>,
+        rules: ArchiveRules,
+    ) -> Result<MoveOutcome, Error> {
+        let bucket_generation = bucket.map_or(0, |row| row.generation);
+        let (bucket, key) = (self.row.bucket, self.row.key.clone());
+        let request = RequestRestore {
+            target: Target { bucket, bucket_generation, key },
+            version: self.row.version,
+            days: rules.days,
+            speed: rules.speed,
+            renews: false,
+            replaces: None,
+        };
+        let operation = Operation::RequestRestore(request);
+        match self.context.proposer.commit(self.shard, operation).await? {
+            Response::RestoreRequested { .. } => {
+                Ok(MoveOutcome::Retry("it is restored from its archive first".to_owned()))
+            }
+            Response::Rejected(rejection) => Ok(MoveOutcome::Retry(rejection.to_string())),
+            other => Err(unexpected(&format!("the move of {}", self.row.key), "restore", other)),
+        }
+    }
+
+    async fn move_batch(
+        &self,
+        batch: Vec<BlobMove>,
+        attributes: &BlobAttributes,
+        finished: bool,
+    ) -> Result<MoveOutcome, Error> {
+        let copies = batch.into_iter().map(|blob_move| self.copy_blob(blob_move, attributes));
+        let copies: Vec<_> = copies.collect();
+        let mut copies = stream::iter(copies).buffer_unordered(BLOBS_IN_FLIGHT);
+        let (mut copied, mut failed) = (Vec::new(), None);
+        while let Some(outcome) = copies.next().await {
+            match outcome {
+                Ok(blob) => copied.push(blob),
+                Err(error) => failed = failed.or(Some(error)),
+            }
+        }
+        steps::reach(CrashPoint::CopyMade);
+        let Some(error) = failed else { return self.commit(copied, finished).await };
+        // Commit the successful copies, so that they need not be made again.
+        if !copied.is_empty() {
+            self.commit(copied, false).await?;
+        }
+        Err(error)
+    }
+
+    /// Returns the version with all its parts, if this transition still applies to it.
+    async fn current_version(&self) -> Result<Option<Version>, Error> {
+        let selector = match self.row.null {
+            true => VersionSelector::Null,
+            false => VersionSelector::Id(self.row.version),
+        };
+        let (catalog, key) = (self.context.proposer.catalog(), self.row.key.clone());
+        let stale = Consistency::Stale;
+        let found = queries::version(catalog, stale, self.row.bucket, key, Some(selector)).await?;
+        let Some(VersionEntry::Object(version)) = found else { return Ok(None) };
+        let sent = version.tiered.as_ref().map(|tiered| tiered.transition);
+        Ok((version.id == self.row.version && sent == Some(self.transition)).then_some(version))
+    }
+
+    /// Chooses the target backends of a blob. Returns `None` if its copies are there already.
+    fn plan_blob(
+        &self,
+        place: u32,
+        blob: Blob,
+        copies: CopyPolicy,
+    ) -> Result<Option<BlobMove>, String> {
+        let held: Vec<BackendId> = blob.copies.iter().map(|copy| copy.backend).collect();
+        let WorkerContext { registry, targets, .. } = self.context;
+        let to = targets.choose_in_tier(registry, &self.row.tier, &held, copies);
+        let to = to.map_err(|unfit| unfit.to_string())?;
+        let set = |ids: &[BackendId]| ids.iter().copied().collect::<BTreeSet<_>>();
+        Ok((set(&held) != set(&to)).then_some(BlobMove { place, blob, to }))
+    }
+
+    fn copy_source<'blob>(
+        &'blob self,
+        blob: &'blob Blob,
+        attributes: &'blob BlobAttributes,
+    ) -> CopySource<'blob> {
+        let (context, throttle) = (self.context, &self.limits.bytes);
+        CopySource { context, throttle, shard: self.shard, blob, attributes }
+    }
+
+    /// M1: makes the copies that are missing on the target backends.
+    async fn copy_blob(
+        &self,
+        blob_move: BlobMove,
+        attributes: &BlobAttributes,
+    ) -> Result<CopiedBlob, Error> {
+        let BlobMove { place, blob, to } = blob_move;
+        let source = self.copy_source(&blob, attributes);
+        let (mut copies, mut leases) = (Vec::new(), Vec::new());
+        for backend in to {
+            if let Some(kept) = blob.copies.iter().find(|copy| copy.backend == backend) {
+                copies.push(*kept);
+                continue;
+            }
+            let lease = source.copy(backend).await?.ok_or_else(unreadable_error)?;
+            let copy = Location { backend, key: lease.key };
+            if blob.copies.iter().any(|from| self.emptied.contains(&from.backend)) {
+                source.verify(copy).await?;
+            }
+            copies.push(copy);
+            leases.push(lease);
+        }
+        // All target backends have copies already and the others will be deleted: make sure that at
+        // least one of the remaining copies is good.
+        if leases.is_empty() {
+            let mut checked = Err(unreadable_error());
+            for copy in &copies {
+                checked = source.verify(*copy).await.map_err(Error::from);
+                if checked.is_ok() {
+                    break;
+                }
+            }
+            checked?;
+        }
+        let from = blob.copies.clone();
+        Ok(CopiedBlob { moved: MovedBlob { blob: Blob { copies, ..blob }, from, place }, leases })
+    }
+
+    /// M2: gives the blobs their new copies.
+    async fn commit(&self, copied: Vec<CopiedBlob>, finished: bool) -> Result<MoveOutcome, Error> {
+        let context = self.context;
+        self.limits.commands.take(1).await;
+        let (mut blobs, mut leases, mut bytes) = (Vec::new(), Vec::new(), 0_u64);
+        for one in copied {
+            let new = u64::try_from(one.leases.len()).unwrap_or(u64::MAX);
+            bytes = bytes.saturating_add(one.moved.blob.size_bytes.saturating_mul(new));
+            blobs.push(one.moved);
+            leases.extend(one.leases);
+        }
+        let count = leases.len();
+        let moved = MoveBlobs { transition: self.transition, blobs, finished };
+        let operation = match self.archive.map(str::to_owned) {
+            None => Operation::MoveBlobs(moved),
+            Some(storage_class) => Operation::ArchiveBlobs(ArchiveBlobs { moved, storage_class }),
+        };
+        match context.proposer.commit(self.shard, operation).await? {
+            Response::Done => {
+                steps::reach(CrashPoint::CopyAdded);
+                context.metrics.copies_sent(count, bytes);
+                Ok(MoveOutcome::Finished)
+            }
+            // The row is gone, or tells the next step what to do.
+            Response::Rejected(Rejection::Superseded | Rejection::Unknown) => {
+                Ok(MoveOutcome::Retry("it was changed meanwhile".to_owned()))
+            }
+            Response::Rejected(Rejection::EpochClosed) => {
+                leases.iter().for_each(|lease| context.epochs.forget(&lease.key));
+                Ok(MoveOutcome::Retry("a write epoch was closed meanwhile".to_owned()))
+            }
+            other => Err(unexpected(&format!("the move of {}", self.row.key), "move blobs", other)),
+        }
+    }
+
+    /// A planted fault: commits the new copies before writing their bytes.
+    async fn move_early(
+        &self,
+        batch: Vec<BlobMove>,
+        attributes: &BlobAttributes,
+    ) -> Result<MoveOutcome, Error> {
+        for BlobMove { place, blob, to } in batch {
+            let (mut copies, mut leases) = (Vec::new(), Vec::new());
+            for backend in &to {
+                let lease = blob_copy::reserve_key(&self.context.epochs, self.shard).await?;
+                copies.push(Location { backend: *backend, key: lease.key });
+                leases.push(lease);
+            }
+            let from = blob.copies.clone();
+            let moved = MovedBlob { blob: Blob { copies, ..blob.clone() }, from, place };
+            let copied = vec![CopiedBlob { moved, leases: Vec::new() }];
+            self.commit(copied, false).await?;
+            let source = self.copy_source(&blob, attributes);
+            for (backend, lease) in to.into_iter().zip(leases) {
+                source.copy_to_key(backend, lease).await?;
+            }
+        }
+        Ok(MoveOutcome::Finished)
+    }
+}
+
+fn not_allowed(bucket: Option<&Bucket>) -> String {
+    let name = bucket.map_or_else(String::new, |row| row.name.to_string());
+    format!(
+        "objects of bucket {name} may not go to archives: allow it with `vaultaire bucket archive {name} --allow`"
+    )
+}
+
+fn unreadable_error() -> Error {
+    Error::Found("no copy of it can be read at the moment".to_owned())
+}
+
+pub fn blobs_of(version: Version) -> Vec<Blob> {
+    match version.body {
+        Body::Whole(blob) => vec![blob],
+        Body::Parts(parts) => parts.into_iter().map(|part| part.blob).collect(),
+        Body::Manifest { .. } => Vec::new(),
+    }
+}
+
+/// Groups blobs for one commit each: parts that share a row, and at most `BATCH_BYTES_MAX`.
+fn batches(moves: Vec<BlobMove>) -> Vec<Vec<BlobMove>> {
+    let row = |place: u32| usize::try_from(place).unwrap_or(usize::MAX) / PARTS_PER_ROW;
+    let mut batches: Vec<Vec<BlobMove>> = Vec::new();
+    let mut bytes = 0_u64;
+    for blob_move in moves {
+        bytes = bytes.saturating_add(blob_move.blob.size_bytes);
+        let shares_row = |batch: &&mut Vec<BlobMove>| {
+            batch.first().is_some_and(|first| row(first.place) == row(blob_move.place))
+        };
+        match batches.last_mut().filter(shares_row).filter(|_| bytes <= BATCH_BYTES_MAX) {
+            Some(batch) => batch.push(blob_move),
+            None => {
+                bytes = blob_move.blob.size_bytes;
+                batches.push(vec![blob_move]);
+            }
+        }
+    }
+    batches
+}

@@ -1,0 +1,80 @@
+//! Confirms the time after a start at which the clock was far ahead of the last change. A node does so
+//! by itself where NTP keeps the clock. Elsewhere an operator does, with `vaultaire cluster confirm-time`.
+
+use std::time::Duration;
+
+use chrono::{DateTime, NaiveDate};
+use tokio::time::{Instant, sleep};
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_cluster::runtime::clock::{HeldTime, NodeClock, kernel};
+use vaultaire_proto::{GroupId, Operation};
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::Effect;
+use crate::{admin, handlers};
+
+pub const PAUSE: Duration = Duration::from_secs(5);
+
+/// How long a start waits for NTP, so that few objects are dated by a time that is held.
+const START_WAIT_MAX: Duration = Duration::from_secs(30);
+
+const START_PAUSE: Duration = Duration::from_secs(1);
+
+handlers! {
+    ConfirmTimeRequest => confirm_date, |request| Effect::on(&request.date);
+}
+
+/// Lets the cluster go by this machine's clock, if it has the date that the operator knows.
+async fn confirm_date(
+    ctx: &AdminContext,
+    request: admin::ConfirmTimeRequest,
+) -> Result<admin::ConfirmTimeResponse, Error> {
+    ctx.ensure_groups()?;
+    let today: NaiveDate = request.date.parse().map_err(|_| {
+        Error::Usage(format!("{:?} is no date: write today's as 2027-01-31", request.date))
+    })?;
+    let Some(held) = ctx.clock.held() else {
+        return Err(Error::Unmet("the cluster goes by its clocks already".to_owned()));
+    };
+    let wall = i64::try_from(held.wall.0).ok().and_then(DateTime::from_timestamp_millis);
+    let wall = wall.unwrap_or(DateTime::<chrono::Utc>::MAX_UTC).date_naive();
+    // Somewhere on earth, it is the day before or after.
+    if wall.signed_duration_since(today).num_days().abs() > 1 {
+        return Err(Error::Unmet(format!(
+            "this machine's clock says {wall}: set it, and the cluster goes by it at once"
+        )));
+    }
+    confirm(held, &ctx.proposer, &ctx.support()).await?;
+    Ok(admin::ConfirmTimeResponse { now_ms: held.wall.0 })
+}
+
+/// Waits until the time is confirmed, if it is held, but not for ever: a machine may have no NTP.
+pub async fn wait(clock: &NodeClock, proposer: &Proposer, support: &CommandLevelCheck) {
+    let began = Instant::now();
+    while clock.held().is_some() && began.elapsed() < START_WAIT_MAX {
+        step(clock, proposer, support).await;
+        sleep(START_PAUSE).await;
+    }
+}
+
+pub async fn step(clock: &NodeClock, proposer: &Proposer, support: &CommandLevelCheck) {
+    let Some(held) = clock.held().filter(|held| kernel::confirms(held.wall)) else { return };
+    match confirm(held, proposer, support).await {
+        Ok(()) => tracing::info!("NTP has confirmed the time"),
+        Err(error) => tracing::warn!(%error, "the time could not be confirmed yet"),
+    }
+}
+
+/// Lets the whole cluster go by what this machine's clock says.
+pub async fn confirm(
+    held: HeldTime,
+    proposer: &Proposer,
+    support: &CommandLevelCheck,
+) -> Result<(), Error> {
+    let confirm = Operation::ConfirmTime { since: held.since, now: held.wall };
+    support.ensure(&confirm).await?;
+    proposer.commit_accepted("the time", GroupId::CONTROL, confirm).await?;
+    Ok(())
+}

@@ -1,0 +1,137 @@
+//! `vaultaire verify` and `cluster compare`, as calls of the admin API.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use vaultaire_cluster::blobs::client::name_with_node;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::Consistency;
+
+use crate::admin::verify_response::Event as ProtoEvent;
+use crate::backends::labels::short_backend;
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::reads;
+use crate::grpc::method::Answers;
+use crate::grpc::{names, streams};
+use crate::verify::compare::{GroupComparison, ReplicaDigest};
+use crate::verify::{Event, Finding, Options, Verifier};
+use crate::{admin, backends, handlers};
+
+/// How many events wait for a slow caller before the check waits too.
+const EVENTS_MAX: usize = 64;
+
+handlers! {
+    VerifyRequest => stream, reads;
+    CompareReplicasRequest => compare, reads;
+}
+
+/// Starts a check that ends when the caller goes away or the node stops.
+async fn stream(
+    ctx: &AdminContext,
+    request: admin::VerifyRequest,
+) -> Result<Answers<admin::VerifyResponse>, Error> {
+    let backend = match request.backend.as_str() {
+        "" => None,
+        name => Some(backends::named(ctx, name).await?.id()),
+    };
+    // A disk may have come back on another node a moment ago.
+    ctx.refresh_targets().await?;
+    let display_names = display_names(ctx).await?;
+    let options = Options {
+        checksums: request.checksums,
+        backend,
+        unswept: request.unswept,
+        adopts: false,
+        reunites: request.reunite,
+        reads_clouds: request.read_clouds,
+    };
+    let (keys, support) = (Arc::clone(&ctx.planner.objects.keys), ctx.support());
+    let (proposer, registry, targets) =
+        (ctx.proposer.clone(), ctx.registry.clone(), Arc::clone(&ctx.targets));
+    let events = streams::start(&ctx.stop, EVENTS_MAX, |events| {
+        Verifier::new(proposer, registry, targets, options, events).serving(keys, support).run()
+    });
+    let to_answer =
+        move |event| admin::VerifyResponse { event: Some(event_to_proto(event, &display_names)) };
+    Ok(events.map(to_answer))
+}
+
+/// Maps the names that this node uses for backends to those that the admin API shows.
+type DisplayNames = BTreeMap<String, String>;
+
+async fn display_names(ctx: &AdminContext) -> Result<DisplayNames, Error> {
+    let rows = queries::backends(ctx.proposer.catalog(), Consistency::Stale).await?;
+    let here = rows.iter().filter(|row| !row.state.is_gone()).map(|row| {
+        let of_other = row.node.filter(|node| *node != ctx.node);
+        let own = of_other.map_or_else(|| row.name.clone(), |node| name_with_node(&row.name, node));
+        (own, short_backend(row, &rows))
+    });
+    Ok(here.collect())
+}
+
+fn event_to_proto(event: Event, display_names: &DisplayNames) -> ProtoEvent {
+    match event {
+        Event::Progress(progress) => ProtoEvent::Progress(progress),
+        Event::Finding(finding) => ProtoEvent::Finding(finding_to_proto(finding, display_names)),
+        Event::Summary(summary) => ProtoEvent::Summary(summary),
+    }
+}
+
+fn finding_to_proto(finding: Finding, display_names: &DisplayNames) -> admin::VerifyFinding {
+    let backend = match finding.backend.as_str() {
+        "" => String::new(),
+        name => {
+            format!("{}{}", names::BACKENDS, display_names.get(name).map_or(name, String::as_str))
+        }
+    };
+    let bucket = match finding.bucket.as_str() {
+        "" => String::new(),
+        name => format!("{}{name}", names::BUCKETS),
+    };
+    admin::VerifyFinding {
+        kind: finding.kind.into(),
+        backend,
+        backend_key: finding.backend_key,
+        bucket,
+        object_key: finding.object_key,
+        version_id: finding.version_id,
+        detail: finding.detail,
+        unchecked_copies: finding.unchecked_copies,
+        written_ms: finding.written_ms,
+        size_bytes: finding.size_bytes,
+    }
+}
+
+async fn compare(
+    ctx: &AdminContext,
+    _: admin::CompareReplicasRequest,
+) -> Result<admin::CompareReplicasResponse, Error> {
+    ctx.ensure_groups()?;
+    let groups = ctx.comparer.compare().await?;
+    Ok(admin::CompareReplicasResponse {
+        groups: groups.into_iter().map(comparison_to_proto).collect(),
+    })
+}
+
+fn comparison_to_proto(comparison: GroupComparison) -> admin::GroupComparison {
+    admin::GroupComparison {
+        group: format!("{}{}", names::GROUPS, comparison.group),
+        replicas: comparison.replicas.into_iter().map(replica).collect(),
+    }
+}
+
+fn replica(replica: ReplicaDigest) -> admin::ReplicaRows {
+    let node = format!("{}{}", names::NODES, replica.node);
+    match replica.digest {
+        Ok(digest) => admin::ReplicaRows {
+            node,
+            index: digest.index,
+            hash: digest.hash,
+            rows: digest.rows,
+            differs: replica.differs,
+            error: String::new(),
+        },
+        Err(error) => admin::ReplicaRows { node, error, ..admin::ReplicaRows::default() },
+    }
+}

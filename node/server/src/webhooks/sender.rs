@@ -1,0 +1,280 @@
+//! Sends reports of changes to webhooks, from the shards that this node leads. The reports are rows
+//! that were written with the changes. They go in their order, and are removed once the webhook has
+//! taken them, so a crash repeats some and loses none.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use reqwest::StatusCode;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use vaultaire_cluster::catalog::commands::unexpected;
+use vaultaire_cluster::catalog::queries;
+use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::row::events::{PendingEvent, Webhook};
+use vaultaire_proto::{Consistency, GroupId, Operation, Response};
+
+use crate::webhooks::message;
+use crate::workers::WorkerContext;
+
+pub const PAUSE: Duration = Duration::from_millis(500);
+
+/// Reports in one message.
+const REPORTS_MAX: usize = 100;
+
+/// How long a webhook may take for one message.
+const ANSWER_MAX: Duration = Duration::from_secs(10);
+
+/// How long a webhook rests that has not taken a message, doubled each time.
+const REST_MIN: Duration = Duration::from_secs(1);
+const REST_MAX: Duration = Duration::from_secs(60);
+
+/// What one shard has to report to one webhook.
+type Queue = (GroupId, String);
+
+/// Sends from all queues at a time, so that a webhook that never answers delays no other.
+#[derive(Debug)]
+pub struct EventSender {
+    sealer: Arc<Sealer>,
+    client: reqwest::Client,
+    sending: JoinSet<(Queue, Result<(), String>)>,
+    rests: BTreeMap<Queue, Rest>,
+    /// How many reports wait for each webhook in the shards that this node leads.
+    waiting: BTreeMap<String, u64>,
+}
+
+/// The state of a queue that is being sent from, or rests.
+#[derive(Clone, Copy, Debug)]
+struct Rest {
+    /// None: messages are being sent.
+    until: Option<Instant>,
+    pause: Duration,
+}
+
+impl EventSender {
+    pub fn new(sealer: Arc<Sealer>) -> Result<Self, Error> {
+        let client = reqwest::Client::builder()
+            .user_agent(concat!("vaultaire/", env!("CARGO_PKG_VERSION")))
+            .timeout(ANSWER_MAX)
+            .redirect(reqwest::redirect::Policy::none())
+            .build()
+            .map_err(|error| Error::engine("the client for webhooks", error))?;
+        Ok(Self {
+            sealer,
+            client,
+            sending: JoinSet::new(),
+            rests: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+        })
+    }
+
+    /// Starts to send whatever waits and is not being sent.
+    pub async fn step(&mut self, context: &WorkerContext) {
+        while let Some(ended) = self.sending.try_join_next() {
+            let Ok((queue, outcome)) = ended else { continue };
+            match outcome {
+                Ok(()) => drop(self.rests.remove(&queue)),
+                Err(why) => {
+                    context.metrics.events_failed();
+                    let former = self.rests.get(&queue).map_or(REST_MIN, |rest| rest.pause);
+                    let (shard, webhook) = &queue;
+                    tracing::warn!(%shard, webhook, why, "a webhook did not take a message, which is sent again");
+                    let until = Some(Instant::now() + former);
+                    self.rests.insert(queue, Rest { until, pause: (former * 2).min(REST_MAX) });
+                }
+            }
+        }
+        self.waiting.values_mut().for_each(|count| *count = 0);
+        for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
+            if let Err(error) = self.start(context, shard).await {
+                tracing::warn!(%shard, %error, "reports to webhooks are left for the next look");
+            }
+        }
+        for (webhook, count) in &self.waiting {
+            context.metrics.events_waiting(webhook, *count);
+        }
+    }
+
+    async fn start(&mut self, context: &WorkerContext, shard: GroupId) -> Result<(), Error> {
+        let catalog = context.proposer.catalog();
+        let outboxes = queries::outboxes(catalog, Consistency::Stale, shard).await?;
+        if outboxes.is_empty() {
+            return Ok(());
+        }
+        let webhooks = queries::webhooks(catalog, Consistency::Stale).await?;
+        for (webhook, outbox) in outboxes {
+            *self.waiting.entry(webhook.clone()).or_default() += outbox.waiting;
+            let is_deleted = webhooks.iter().all(|row| row.name != webhook);
+            let queue = (shard, webhook);
+            let rest = self.rests.get(&queue).copied();
+            let is_due =
+                rest.is_none_or(|rest| rest.until.is_some_and(|until| until <= Instant::now()));
+            if !is_due || outbox.waiting == 0 && !is_deleted {
+                continue;
+            }
+            let pause = rest.map_or(REST_MIN, |rest| rest.pause);
+            self.rests.insert(queue.clone(), Rest { until: None, pause });
+            let (context, client) = (context.clone(), self.client.clone());
+            let sealer = Arc::clone(&self.sealer);
+            self.sending.spawn(async move {
+                let (shard, webhook) = &queue;
+                let sent = send_all(&context, &client, &sealer, *shard, webhook).await;
+                (queue, sent.map_err(|error| error.to_string()))
+            });
+        }
+        Ok(())
+    }
+}
+
+/// Sends what waits for a webhook, message by message.
+async fn send_all(
+    context: &WorkerContext,
+    client: &reqwest::Client,
+    sealer: &Sealer,
+    shard: GroupId,
+    name: &str,
+) -> Result<(), Error> {
+    let (catalog, fresh) = (context.proposer.catalog(), Consistency::Linearizable);
+    while (context.leads)(shard) {
+        let webhooks = queries::webhooks(catalog, fresh).await?;
+        let Some(webhook) = webhooks.into_iter().find(|row| row.name == name) else {
+            // Nobody can take these any more.
+            return remove(context, shard, name, u64::MAX).await;
+        };
+        let page =
+            queries::pending_events(catalog, fresh, shard, name.to_owned(), REPORTS_MAX).await?;
+        let Some((last, _)) = page.last() else { return Ok(()) };
+        let last = *last;
+        let region = &catalog.cluster().region;
+        let body = message::of(region, page.iter().map(|(_, event)| event));
+        match post(client, sealer, &webhook, body).await {
+            Ok(()) => {
+                context.metrics.events_sent(page.len());
+                remove(context, shard, name, last).await?;
+            }
+            Err(PostError::Refused(_)) if page.len() > 1 => {
+                send_singly(context, client, sealer, (shard, &webhook), &page).await?;
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
+/// Sends reports one by one, after a webhook has refused all of them together. One that it does not take
+/// is left out if it takes others: it would hold up all later ones for ever. If it takes none, all wait,
+/// since the webhook itself may be wrong.
+async fn send_singly(
+    context: &WorkerContext,
+    client: &reqwest::Client,
+    sealer: &Sealer,
+    (shard, webhook): (GroupId, &Webhook),
+    page: &[(u64, PendingEvent)],
+) -> Result<(), Error> {
+    let region = &context.proposer.catalog().cluster().region;
+    let (mut sent, mut refused, mut until) = (0, Vec::new(), None);
+    let mut failed = None;
+    for (number, event) in page {
+        match post(client, sealer, webhook, message::of(region, std::iter::once(event))).await {
+            Ok(()) => sent += 1,
+            Err(PostError::Refused(status)) => refused.push((event, status)),
+            Err(error) => {
+                failed = Some(error);
+                break;
+            }
+        }
+        until = Some(*number);
+    }
+    if sent == 0 {
+        let why = failed.or_else(|| refused.pop().map(|(_, status)| PostError::Refused(status)));
+        return Err(why.map_or(Error::UnexpectedAnswer { question: "webhook" }, Error::from));
+    }
+    context.metrics.events_sent(sent);
+    context.metrics.events_refused(refused.len());
+    for (event, status) in refused {
+        tracing::error!(webhook = webhook.name, %status, key = %event.key,
+            "a webhook takes other reports and not this one, which is left out");
+    }
+    if let Some(until) = until {
+        remove(context, shard, &webhook.name, until).await?;
+    }
+    failed.map_or(Ok(()), |error| Err(error.into()))
+}
+
+/// Why a webhook did not take a message.
+enum PostError {
+    /// It says that the message itself is wrong.
+    Refused(StatusCode),
+    Other(Error),
+}
+
+impl From<PostError> for Error {
+    fn from(error: PostError) -> Self {
+        match error {
+            PostError::Refused(status) => Self::Unmet(format!("it answered {status}")),
+            PostError::Other(error) => error,
+        }
+    }
+}
+
+/// Whether an answer is about the message, and not about the address, the token or the moment.
+fn is_about_message(status: StatusCode) -> bool {
+    matches!(
+        status,
+        StatusCode::BAD_REQUEST
+            | StatusCode::PAYLOAD_TOO_LARGE
+            | StatusCode::UNPROCESSABLE_ENTITY
+            | StatusCode::UNSUPPORTED_MEDIA_TYPE
+    )
+}
+
+async fn post(
+    client: &reqwest::Client,
+    sealer: &Sealer,
+    webhook: &Webhook,
+    body: Vec<u8>,
+) -> Result<(), PostError> {
+    let mut request = client.post(&webhook.url).header("content-type", "application/json");
+    if !webhook.sealed_token.is_empty() {
+        let token = sealer.unseal_webhook_token(&webhook.name, &webhook.sealed_token);
+        let token = token.ok_or_else(|| {
+            PostError::Other(Error::Sealed {
+                subject: format!("the token of webhook {}", webhook.name),
+                path: sealer.path().to_owned(),
+            })
+        })?;
+        request = request.bearer_auth(token.expose());
+    }
+    let answer = request.body(body).send().await;
+    let unsent = |error: reqwest::Error| PostError::Other(Error::Unmet(told(&error.without_url())));
+    match answer.map_err(unsent)?.status() {
+        status if status.is_success() => Ok(()),
+        status if is_about_message(status) => Err(PostError::Refused(status)),
+        status => Err(PostError::Other(Error::Unmet(format!("it answered {status}")))),
+    }
+}
+
+/// An error with its causes. Its address was left out, which may hold a secret.
+fn told(error: &reqwest::Error) -> String {
+    let causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
+    causes.fold(error.to_string(), |told, cause| format!("{told}: {cause}"))
+}
+
+/// Removes the reports up to a number.
+async fn remove(
+    context: &WorkerContext,
+    shard: GroupId,
+    webhook: &str,
+    until: u64,
+) -> Result<(), Error> {
+    loop {
+        let sent = Operation::EventsSent { webhook: webhook.to_owned(), until };
+        match context.proposer.commit(shard, sent).await? {
+            Response::Pruned { more: true } => {}
+            Response::Pruned { more: false } => return Ok(()),
+            other => return Err(unexpected(webhook, "sent events", other)),
+        }
+    }
+}
