@@ -17,9 +17,9 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::prices::{Book, books};
 
-use crate::bill::decisions::{Decision, RecordingOptions};
+use crate::bill::decisions::{Decision, DecisionKind, RecordingOptions};
 use crate::bill::ledger::Ledger;
-use crate::bill::pricing::{Prices, TierStep, charge};
+use crate::bill::pricing::{Itinerary, Mover, Prices, TierStep, charge, charge_moves};
 use crate::bill::report::{Bill, Report};
 use crate::bill::simulate::{self, Options, Outcome};
 use crate::error::Error;
@@ -253,7 +253,7 @@ fn what_was_learnt_knows_nothing_of_what_comes() {
             let rules = all
                 .iter()
                 .filter(|one| names[one.policy] != simulate::OPTIMUM && one.object < known);
-            rules.filter(|one| one.step.at_s < log.last_s).cloned().collect()
+            rules.filter(|one| one.at_s() < log.last_s).cloned().collect()
         };
         let part = before(&decisions(part));
         assert!(part.iter().any(|one| names[one.policy] == "adaptive-ttl"));
@@ -270,6 +270,60 @@ fn assert_sums(report: &Report) {
         assert_eq!(bill.total_nanousd, bill.by_day.values().sum::<i128>());
     }
     assert_eq!(Bill { owed_nanousd: 0, ..report.policies["stay"].clone() }, report.all_hot);
+}
+
+/// The moves and renewals of one policy, by object.
+pub fn itineraries(decisions: &[Decision], policy: usize) -> BTreeMap<u32, Itinerary> {
+    let mut all: BTreeMap<u32, Itinerary> = BTreeMap::new();
+    for decision in decisions.iter().filter(|decision| decision.policy == policy) {
+        let own = all.entry(decision.object).or_default();
+        match decision.kind {
+            DecisionKind::Move(moved) => own.steps.push(moved.step),
+            DecisionKind::Renewal(renewal) => own.renewals.push(renewal),
+        }
+    }
+    all
+}
+
+/// Takes what belongs to a version from the beginning of its object's itinerary.
+fn take_version(rest: &mut Itinerary, life: &Life) -> Itinerary {
+    // The steps of a version begin and end with it.
+    let steps = rest.steps.iter().enumerate().take_while(|(place, step)| {
+        step.at_s < life.until_s || (*place == 0 && life.from_s == step.at_s)
+    });
+    let steps = steps.count();
+    let renewals = rest.renewals.partition_point(|renewal| renewal.at_s < life.until_s);
+    Itinerary {
+        steps: rest.steps.drain(..steps).collect(),
+        renewals: rest.renewals.drain(..renewals).collect(),
+    }
+}
+
+/// Checks that a worker who carries out the recorded decisions gets the bill of each policy, and that
+/// of the optimum. All of the log must be charged.
+pub fn assert_priced_again(log: &Log, book: &Book, outcome: Outcome) {
+    let window = Window::of(log, None).unwrap();
+    let ticks = history::ticks(book, window);
+    let (report, names) = (outcome.report.clone(), outcome.names.clone());
+    let decisions = decisions(outcome);
+    for (policy, name) in names.iter().enumerate() {
+        let mut itineraries = itineraries(&decisions, policy);
+        let mut ledger = Ledger::new(book, &ticks, window);
+        for life in lives(log, None) {
+            let own = take_version(itineraries.entry(life.object).or_default(), &life);
+            let cards = book.cards(life.size_bytes);
+            let prices =
+                Prices { book, ticks: &ticks, cards: &cards, egress_byte: ExactAmount::ZERO };
+            let ledger = ledger.for_bucket(log.names.bucket_of(life.object));
+            charge_moves(Mover::Worker, prices, &life, &own, ledger);
+        }
+        let bill = Bill::of(&ledger, &log.names).unwrap();
+        let expected = report.policies.get(*name).unwrap_or(&report.optimum);
+        // The guard's own figures and what is owed are in no line of the ledger.
+        let bill =
+            Bill { guard: expected.guard.clone(), owed_nanousd: expected.owed_nanousd, ..bill };
+        assert_eq!(&bill, expected, "{name}");
+    }
 }
 
 /// Prices objects that grow cold, and others that do not, with every built-in price book.
@@ -335,45 +389,14 @@ proptest! {
     }
 
     /// The recorded decisions must determine the whole bill. What the provider moves by itself has
-    /// other prices, and renewals of restored copies are not recorded.
+    /// other prices.
     #[test]
     fn decisions_priced_again_cost_the_same(lines in lines(), allow_archive: bool) {
         let (book, log) = (books::builtin(), read(&text(&lines)));
         let moved_by_workers = policies::NAMES.iter().filter(|name| **name != lifecycle::NAME);
         let policies = moved_by_workers.map(|name| (*name).to_owned()).collect();
         let outcome = run(&log, &Options { policies, allow_archive, ..options() });
-        let window = Window::of(&log, None).unwrap();
-        let ticks = history::ticks(&book, window);
-        let (report, names) = (outcome.report.clone(), outcome.names.clone());
-        let decisions = decisions(outcome);
-        let renews = |name: &str| allow_archive && (policies::needs_forecasts(name) || name == simulate::OPTIMUM);
-        for (policy, name) in names.iter().enumerate().filter(|(_, name)| !renews(name)) {
-            let mut steps: BTreeMap<u32, Vec<TierStep>> = BTreeMap::new();
-            for decision in decisions.iter().filter(|decision| decision.policy == policy) {
-                steps.entry(decision.object).or_default().push(decision.step);
-            }
-            let mut ledger = Ledger::new(&book, &ticks, window);
-            for accesses in log.accesses.to_vec().chunk_by(|one, next| one.object == next.object) {
-                let mut rest = steps.remove(&accesses[0].object).unwrap_or_default();
-                let lives = history::lives(&log, window.until_s, accesses).unwrap();
-                for life in lives.iter().filter_map(|life| life.within(window)) {
-                    let own = rest.iter().enumerate();
-                    // The steps of a version begin and end with it.
-                    let ends = own.take_while(|(place, step)| {
-                        step.at_s < life.until_s || (*place == 0 && life.from_s == step.at_s)
-                    });
-                    let own: Vec<TierStep> = rest.drain(..ends.count()).collect();
-                    let cards = book.cards(life.size_bytes);
-                    let prices = Prices { book: &book, ticks: &ticks, cards: &cards, egress_byte: ExactAmount::ZERO };
-                    charge(prices, &life, &own, ledger.for_bucket(log.names.bucket_of(life.object)));
-                }
-            }
-            let bill = Bill::of(&ledger, &log.names).unwrap();
-            let expected = report.policies.get(*name).unwrap_or(&report.optimum);
-            // The guard's own figures and what is owed are in no line of the ledger.
-            let bill = Bill { guard: expected.guard.clone(), owed_nanousd: expected.owed_nanousd, ..bill };
-            prop_assert_eq!(&bill, expected, "{}", name);
-        }
+        assert_priced_again(&log, &book, outcome);
     }
 
     /// Decisions must not depend on later log entries.
@@ -388,7 +411,7 @@ proptest! {
             // Objects are numbered in the order of the log, so their numbers agree. Those missing
             // from the shorter log have no decisions there.
             let known = u32::try_from(part.names.objects.len()).unwrap();
-            of_rules.filter(|one| one.step.at_s < part.last_s && one.object < known).collect()
+            of_rules.filter(|one| one.at_s() < part.last_s && one.object < known).collect()
         };
         prop_assert_eq!(before(&whole), before(&part));
     }

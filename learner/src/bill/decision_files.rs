@@ -1,4 +1,4 @@
-//! Files of decisions: a CSV table of all of them, and JSON lines of the planned ones.
+//! Files of decisions: a CSV table of all moves, and JSON lines of the planned ones.
 
 use std::fs::File;
 use std::io::{BufReader, Write};
@@ -6,7 +6,7 @@ use std::path::Path;
 
 use vaultaire_proto::prices::Book;
 
-use crate::bill::decisions::Decision;
+use crate::bill::decisions::TierMove;
 use crate::bill::simulate::Outcome;
 use crate::error::Error;
 use crate::logs::Log;
@@ -36,7 +36,8 @@ pub fn check_records(path: &Path, book: &Book, mut same: impl FnMut(Record)) -> 
     Ok(())
 }
 
-/// Writes decisions as a CSV table: `timestamp,bucket,key,policy,from,to`.
+/// Writes the moves as a CSV table: `timestamp,bucket,key,policy,from,to`. Renewals are left out, as
+/// programs that read the table take every row for a move.
 pub fn write_decisions(
     out: impl Write,
     log: &Log,
@@ -48,11 +49,12 @@ pub fn write_decisions(
     let header = ["timestamp", "bucket", "key", "policy", "from", "to"];
     writer.write_record(header).map_err(unwritten)?;
     for decision in &mut outcome.decisions {
-        let Decision { object, policy, from, step } = decision?;
+        let decision = decision?;
+        let Some(TierMove { from, step }) = decision.as_move() else { continue };
         let name = |tier: usize| book.tiers[tier].name.as_str();
-        let (bucket, key) = (log.names.bucket(object), log.names.key(object));
+        let (bucket, key) = (log.names.bucket(decision.object), log.names.key(decision.object));
         let (from, to) = (from.map(name), name(step.tier));
-        let columns = (step.at_s, bucket, key, outcome.names[policy], from, to);
+        let columns = (step.at_s, bucket, key, outcome.names[decision.policy], from, to);
         writer.serialize(columns).map_err(unwritten)?;
     }
     writer.flush().map_err(|source| Error::Unwritten { source })

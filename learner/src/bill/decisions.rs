@@ -5,18 +5,49 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::bill::pricing::TierStep;
 use crate::error::Error;
+use crate::logs::Renewal;
 use crate::planner::record::Record as PlanRecord;
 use crate::spill::sorter::{Sorted, Sorter};
 use crate::spill::{Record, read_array};
 
-/// A move of an object to a tier by a policy.
+/// Marks a renewal in a temporary file, where a move has the tier that it leaves.
+const RENEWAL: u64 = u64::MAX;
+
+/// What a policy does with an object. The decisions of a policy determine its whole bill.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
     pub object: u32,
     pub policy: usize,
+    pub kind: DecisionKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DecisionKind {
+    Move(TierMove),
+    Renewal(Renewal),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TierMove {
     /// The tier that the object leaves. None: it was created.
     pub from: Option<usize>,
     pub step: TierStep,
+}
+
+impl Decision {
+    pub fn at_s(&self) -> u64 {
+        match self.kind {
+            DecisionKind::Move(moved) => moved.step.at_s,
+            DecisionKind::Renewal(renewal) => renewal.at_s,
+        }
+    }
+
+    pub fn as_move(&self) -> Option<TierMove> {
+        match self.kind {
+            DecisionKind::Move(moved) => Some(moved),
+            DecisionKind::Renewal(_) => None,
+        }
+    }
 }
 
 /// Which decisions to keep besides the bills.
@@ -46,7 +77,7 @@ impl<'a> DecisionLog<'a> {
         Self { keep, decisions: Mutex::new(Sorter::new(in_memory_max)) }
     }
 
-    /// The decisions about one object must arrive in time order.
+    /// The decisions about one object in one second must arrive in the order in which they are made.
     pub fn add(&self, batch: DecisionBatch) -> Result<(), Error> {
         let mut sorter = self.decisions.lock().unwrap_or_else(PoisonError::into_inner);
         batch.decisions.into_iter().try_for_each(|decision| sorter.push(decision))?;
@@ -74,25 +105,37 @@ impl Record for Decision {
     type Key = (u64, u32, usize);
 
     fn key(&self) -> Self::Key {
-        (self.step.at_s, self.object, self.policy)
+        (self.at_s(), self.object, self.policy)
     }
 
     fn write(&self, out: &mut Vec<u8>) {
-        out.extend(self.step.at_s.to_le_bytes());
+        out.extend(self.at_s().to_le_bytes());
         out.extend(self.object.to_le_bytes());
-        // Zero means that there was no tier.
-        let from = self.from.map_or(0, |tier| tier + 1);
-        [self.policy, from, self.step.tier]
+        let (from, to) = match self.kind {
+            // Zero means that there was no tier.
+            DecisionKind::Move(TierMove { from, step }) => {
+                (from.map_or(0, |tier| tier as u64 + 1), step.tier as u64)
+            }
+            DecisionKind::Renewal(renewal) => (RENEWAL, renewal.until_s),
+        };
+        [self.policy as u64, from, to]
             .into_iter()
-            .for_each(|index| out.extend((index as u64).to_le_bytes()));
+            .for_each(|number| out.extend(number.to_le_bytes()));
     }
 
     fn read(from: &mut impl Read) -> io::Result<Self> {
         let at_s = u64::from_le_bytes(read_array(from)?);
         let object = u32::from_le_bytes(read_array(from)?);
-        let mut index =
-            || usize::try_from(u64::from_le_bytes(read_array(from)?)).map_err(io::Error::other);
-        let (policy, from, tier) = (index()?, index()?, index()?);
-        Ok(Self { object, policy, from: from.checked_sub(1), step: TierStep { at_s, tier } })
+        let mut number = || read_array(from).map(u64::from_le_bytes);
+        let index = |number: u64| usize::try_from(number).map_err(io::Error::other);
+        let policy = index(number()?)?;
+        let kind = match (number()?, number()?) {
+            (RENEWAL, until_s) => DecisionKind::Renewal(Renewal { at_s, until_s }),
+            (from, to) => DecisionKind::Move(TierMove {
+                from: index(from)?.checked_sub(1),
+                step: TierStep { at_s, tier: index(to)? },
+            }),
+        };
+        Ok(Self { object, policy, kind })
     }
 }

@@ -8,7 +8,7 @@ use vaultaire_proto::prices::calendar::Ticks;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::bill::calibration::Calibration;
-use crate::bill::decisions::{Decision, DecisionBatch, DecisionLog};
+use crate::bill::decisions::{Decision, DecisionBatch, DecisionKind, DecisionLog, TierMove};
 use crate::bill::ledger::Ledger;
 use crate::bill::present::{Course, Present};
 use crate::bill::pricing::{Itinerary, Mover, Prices, TierStep, Total, charge_from, charge_moves};
@@ -267,10 +267,12 @@ impl<'a> Simulation<'a> {
         if !self.decision_log.keep.decisions {
             return;
         }
+        let mut add = |kind| batch.decisions.push(Decision { object: life.object, policy, kind });
         let mut from = (!life.is_new).then(|| life.present.unwrap_or(self.book.hot));
         for step in itinerary.steps.iter().filter(|step| step.at_s >= life.from_s) {
-            batch.decisions.push(Decision { object: life.object, policy, from, step: *step });
+            add(DecisionKind::Move(TierMove { from, step: *step }));
             from = Some(step.tier);
         }
+        itinerary.renewals.iter().copied().map(DecisionKind::Renewal).for_each(add);
     }
 }

@@ -9,7 +9,7 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date, Ticks};
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::decisions::Decision;
+use crate::bill::decisions::{Decision, DecisionKind, TierMove};
 use crate::bill::ledger::Ledger;
 use crate::bill::pricing::{Prices, TierStep};
 use crate::error::Error;
@@ -124,7 +124,7 @@ impl<'a> BucketReplay<'a> {
         let tracked = TrackedObject::new(prices, (object, start), &mut self.ledger);
         self.saving_rent += tracked.saving_rent(prices);
         if start.is_new {
-            self.record(object, None, tracked.state.tier);
+            self.record_move(object, None, tracked.state.tier);
         }
         self.objects.insert(object, tracked);
     }
@@ -185,6 +185,7 @@ impl<'a> BucketReplay<'a> {
             self.planned.insert(object, stake);
         } else if let Some(renewal) = Learned.renewal(view) {
             self.charge(object, Happening::Renew(renewal));
+            self.record(object, DecisionKind::Renewal(renewal));
         }
         Ok(())
     }
@@ -206,14 +207,17 @@ impl<'a> BucketReplay<'a> {
             tracked.risked += risk;
             let from = tracked.state.tier;
             self.charge(object, Happening::Move(TierStep { at_s: self.now_s, tier: stake.to }));
-            self.record(object, Some(from), stake.to);
+            self.record_move(object, Some(from), stake.to);
         }
     }
 
-    fn record(&mut self, object: u32, from: Option<usize>, tier: usize) {
+    fn record_move(&mut self, object: u32, from: Option<usize>, tier: usize) {
         let step = TierStep { at_s: self.now_s, tier };
-        let decision =
-            self.config.recorded_as.map(|policy| Decision { object, policy, from, step });
+        self.record(object, DecisionKind::Move(TierMove { from, step }));
+    }
+
+    fn record(&mut self, object: u32, kind: DecisionKind) {
+        let decision = self.config.recorded_as.map(|policy| Decision { object, policy, kind });
         self.decisions.extend(decision);
     }
 }

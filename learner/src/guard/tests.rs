@@ -1,7 +1,7 @@
 //! The bound of `guarded` must hold for any policy and any access pattern.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 
 use proptest::prelude::*;
@@ -10,6 +10,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::{Book, books};
 
 use crate::advice::Advice;
+use crate::bill::decision_files::write_decisions;
 use crate::bill::report::Report;
 use crate::bill::simulate::{Options, Outcome};
 use crate::error::Error;
@@ -18,7 +19,7 @@ use crate::logs::Log;
 use crate::objects::forecasts::{Forecaster, Object, Subject};
 use crate::objects::hazards::{CERTAIN, Forecast, Hazards, SPANS};
 use crate::objects::history::{Life, Read, Window};
-use crate::tests::{forecast, read, read_text};
+use crate::tests::{assert_priced_again, decisions, forecast, read, read_text};
 use crate::traces;
 use crate::traces::options::{START_S, Scenario};
 
@@ -217,15 +218,37 @@ impl Forecaster for Foresight {
     }
 }
 
-/// Four reads within two weeks, of an object that rests for a year before and after.
-#[test]
-fn a_burst_of_reads_in_an_archive_costs_one_restore() {
+/// Four reads within two weeks, of an object that rests for a year before and after. The book has no
+/// other tiers than the hot one and an archive.
+fn burst() -> (Log, Book, Options) {
     let line = |day: u64| format!("{},b,old,GET,900000000,\n", START_S + day * DAY_S + 60);
     let end = format!("{},b,last,PUT,1,\n", START_S + 800 * DAY_S);
     let log = read(&([0, 400, 404, 408, 412].map(line).concat() + &end));
-    let options = Options { budget: Some(NanoUsd(1 << 50)), ..Options::default() };
     let mut book = books::builtin();
     book.tiers.retain(|tier| ["STANDARD", "DEEP_ARCHIVE"].contains(&tier.name.as_str()));
+    (log, book, Options { budget: Some(NanoUsd(1 << 50)), ..Options::default() })
+}
+
+#[test]
+fn renewals_are_decisions_but_no_rows_of_their_table() {
+    let (log, book, options) = burst();
+    let policies = ["learned", "guarded"].map(str::to_owned).to_vec();
+    // With one decision in memory, the others pass through a file.
+    let options = Options { policies, events_max: 1, ..options };
+    let outcome = || forecast(&log, &book, &options, &Foresight);
+    assert_priced_again(&log, &book, outcome());
+    let (moves, renewals): (Vec<_>, Vec<_>) =
+        decisions(outcome()).into_iter().partition(|one| one.as_move().is_some());
+    let renewing: BTreeSet<usize> = renewals.iter().map(|one| one.policy).collect();
+    assert_eq!(renewing.len(), 3, "both policies and the optimum renew");
+    let mut table = Vec::new();
+    write_decisions(&mut table, &log, &book, &mut outcome()).unwrap();
+    assert_eq!(String::from_utf8(table).unwrap().lines().skip(1).count(), moves.len());
+}
+
+#[test]
+fn a_burst_of_reads_in_an_archive_costs_one_restore() {
+    let (log, book, options) = burst();
     let report = forecast(&log, &book, &options, &Foresight).report;
     let (guarded, learned) = (&report.policies["guarded"], &report.policies["learned"]);
     assert_eq!((guarded.restores, guarded.transitions), (1, 1), "{guarded:?}");
@@ -262,7 +285,7 @@ fn what_nobody_reads_is_in_an_archive_in_the_end() {
     let mut tiers = BTreeMap::new();
     for one in outcome.decisions.map(Result::unwrap) {
         if outcome.names[one.policy] == crate::guard::NAME {
-            tiers.insert(one.object, one.step.tier);
+            tiers.extend(one.as_move().map(|moved| (one.object, moved.step.tier)));
         }
     }
     let archived = tiers.values().filter(|tier| book.tiers[**tier].restore.is_some()).count();

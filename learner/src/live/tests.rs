@@ -14,7 +14,7 @@ use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use super::{Planned, compared, plan};
-use crate::bill::decisions::{Decision, RecordingOptions};
+use crate::bill::decisions::{Decision, DecisionKind, RecordingOptions, TierMove};
 use crate::bill::pricing::TierStep;
 use crate::bill::simulate::{self, Options};
 use crate::error::Error;
@@ -23,15 +23,15 @@ use crate::live::proposals::{Proposal, affordable};
 use crate::live::quote::quotes;
 use crate::live::savings::Savings;
 use crate::live::terms::Terms;
-use crate::logs::access::{Access, Operation};
-use crate::logs::{Log, csv};
+use crate::logs::access::Operation;
+use crate::logs::{Log, Renewal, csv};
 use crate::model::features::COUNT;
 use crate::model::grid::STEP_S;
 use crate::model::network::{Ensemble, Network};
 use crate::planner::record::Record;
 use crate::policies::learned;
 use crate::progress::Progress;
-use crate::tests::read_text;
+use crate::tests::{itineraries, read_text};
 use crate::traces;
 use crate::traces::classes::Class;
 use crate::traces::options::START_S;
@@ -139,11 +139,23 @@ fn simulated(
     (outcome, decisions)
 }
 
+/// The moves of one policy with their objects, the placing of new ones included.
+fn moves(decisions: &[Decision], policy: usize) -> impl Iterator<Item = (u32, TierMove)> {
+    let own = decisions.iter().filter(move |made| made.policy == policy);
+    own.filter_map(|made| Some((made.object, made.as_move()?)))
+}
+
+/// The renewals of one policy before some time, as a cluster records them.
+fn renewed(decisions: &[Decision], policy: usize, until_s: u64) -> BTreeMap<u32, Vec<Renewal>> {
+    let before = &decisions[..decisions.partition_point(|made| made.at_s() < until_s)];
+    itineraries(before, policy).into_iter().map(|(object, own)| (object, own.renewals)).collect()
+}
+
 /// The moves of one policy, as a cluster records them.
 fn recorded(decisions: &[Decision], policy: usize) -> BTreeMap<u32, Vec<TierStep>> {
     let mut placed: BTreeMap<u32, Vec<TierStep>> = BTreeMap::new();
-    for made in decisions.iter().filter(|made| made.policy == policy && made.from.is_some()) {
-        placed.entry(made.object).or_default().push(made.step);
+    for (object, moved) in moves(decisions, policy).filter(|(_, moved)| moved.from.is_some()) {
+        placed.entry(object).or_default().push(moved.step);
     }
     placed
 }
@@ -151,9 +163,8 @@ fn recorded(decisions: &[Decision], policy: usize) -> BTreeMap<u32, Vec<TierStep
 /// `learned` also chooses a tier for new objects, while a cluster puts them all into the hot one.
 /// So objects with a version that was put elsewhere are left out here, and so are those whose PUT
 /// is not in the log: `simulate` moves them before their first access, while a cluster always knows
-/// its objects. So are those that are read in an archive, as `simulate` does not tell its renewals.
-/// All others must make the same moves from the same forecasts, at the midnights at
-/// which `simulate` knows as much as a cluster: it updates its statistics every ten days.
+/// its objects. All others must make the same moves and renewals from the same forecasts, at the
+/// midnights at which `simulate` knows as much as a cluster: it updates its statistics every ten days.
 #[test]
 fn a_log_that_goes_on_moves_what_simulate_moves() {
     let text = made_up();
@@ -161,51 +172,44 @@ fn a_log_that_goes_on_moves_what_simulate_moves() {
     let all: Vec<usize> = (0..book.tiers.len()).collect();
     for allowed in [allowed(&book), all] {
         let compare = |days| compare(&text, (&book, &allowed), START_S + days * DAY_S);
-        let moves: usize = (17..21).map(compare).sum();
-        assert!(moves > 30, "{moves}");
+        let (moves, renewals): (Vec<_>, Vec<_>) =
+            (17..21).flat_map(compare).partition(|made| made.as_move().is_some());
+        assert!(moves.len() > 30, "{}", moves.len());
+        assert_eq!(renewals.is_empty(), allowed.len() < book.tiers.len(), "archives need renewals");
     }
 }
 
-/// Compares all moves if charging begins at `from_s`, and returns their number.
-fn compare(text: &str, (book, allowed): (&Book, &[usize]), from_s: u64) -> usize {
+/// Compares all decisions if charging begins at `from_s`, and returns them.
+fn compare(text: &str, (book, allowed): (&Book, &[usize]), from_s: u64) -> Vec<Decision> {
     let (whole, records) = (read_text(text), Mutex::new(Vec::new()));
     let (outcome, decisions) =
         simulated(&whole, (book, allowed), &[learned::NAME], Some(from_s), &records);
     let policy = outcome.names.iter().position(|name| *name == learned::NAME).unwrap();
     let recorded = recorded(&decisions, policy);
-    let decisions = decisions.iter().filter(|made| made.policy == policy);
-    let decisions: Vec<&Decision> = decisions.collect();
-    let put_elsewhere =
-        decisions.iter().filter(|made| made.from.is_none() && made.step.tier != book.hot);
+    let put_elsewhere = moves(&decisions, policy)
+        .filter(|(_, moved)| moved.from.is_none() && moved.step.tier != book.hot);
     let accesses = whole.accesses.to_vec();
     let firsts = accesses.chunk_by(|one, next| one.object == next.object).map(|of_one| of_one[0]);
     let unwritten = firsts.filter(|first| first.operation != Operation::Put);
-    let is_restored = |read: &&Access| {
-        let moves = recorded.get(&read.object).into_iter().flatten();
-        let last = moves.take_while(|step| step.at_s <= read.at_s()).last();
-        last.is_some_and(|step| book.tiers[step.tier].restore.is_some())
-    };
-    let restored =
-        accesses.iter().filter(|access| access.operation == Operation::Get).filter(is_restored);
-    let left_out = put_elsewhere
-        .map(|made| made.object)
-        .chain(restored.map(|read| read.object))
-        .chain(unwritten.map(|first| first.object));
+    let left_out =
+        put_elsewhere.map(|(object, _)| object).chain(unwritten.map(|first| first.object));
     let left_out: BTreeSet<u32> = left_out.collect();
     let is_looked_at = |at_s: u64| at_s > from_s && (at_s - from_s).is_multiple_of(STEP_S);
-    let moves = decisions.iter().filter(|made| is_looked_at(made.step.at_s)).filter_map(|made| {
-        let from = made.from.filter(|_| !left_out.contains(&made.object))?;
-        Some((made.step.at_s, made.object, from, made.step.tier))
+    let expected = decisions.iter().filter(|made| {
+        let is_put = made.as_move().is_some_and(|moved| moved.from.is_none());
+        made.policy == policy
+            && is_looked_at(made.at_s())
+            && !is_put
+            && !left_out.contains(&made.object)
     });
-    let mut moves: Vec<_> = moves.collect();
-    moves.sort_unstable();
+    let expected: Vec<Decision> = expected.cloned().collect();
     let records = String::from_utf8(records.into_inner().unwrap()).unwrap();
     let records = records.lines().map(|line| serde_json::from_str::<Record>(line).unwrap());
     let mut records: BTreeMap<(u64, String), Record> =
         records.map(|record| ((record.timestamp, record.key.clone()), record)).collect();
     let mut found = Vec::new();
     for now_s in (from_s + STEP_S..END_S).step_by(STEP_S as usize) {
-        let log = until(text, now_s);
+        let log = Log { renewals: renewed(&decisions, policy, now_s), ..until(text, now_s) };
         let mut placed = recorded.clone();
         placed.values_mut().for_each(|steps| steps.retain(|step| step.at_s < now_s));
         // In a bucket that is only watched, all objects would be decided about every day.
@@ -214,12 +218,19 @@ fn compare(text: &str, (book, allowed): (&Book, &[usize]), from_s: u64) -> usize
         let buckets = rules(&log, &live);
         let day = day((&log, book), &buckets, &placed, now_s);
         let planned = planned(&Day { from_s, planned_s: now_s - DAY_S, ..day });
+        for (object, renewal) in planned.renewals {
+            if !left_out.contains(&object) {
+                found.push(Decision { object, policy, kind: DecisionKind::Renewal(renewal) });
+            }
+        }
         for proposal in planned.proposals {
             let (object, to) = (proposal.object, proposal.to);
             if left_out.contains(&object) {
                 continue;
             }
-            found.push((now_s, object, proposal.from, to));
+            let moved =
+                TierMove { from: Some(proposal.from), step: TierStep { at_s: now_s, tier: to } };
+            found.push(Decision { object, policy, kind: DecisionKind::Move(moved) });
             let record = proposal.record(book);
             assert!(record.made_again(book).unwrap().is_some());
             let mut known = records.remove(&(now_s, record.key.clone())).unwrap();
@@ -233,9 +244,9 @@ fn compare(text: &str, (book, allowed): (&Book, &[usize]), from_s: u64) -> usize
             assert_eq!(record, known);
         }
     }
-    found.sort_unstable();
-    assert_eq!(found, moves);
-    moves.len()
+    found.sort_by_key(|made| (made.at_s(), made.object));
+    assert_eq!(found, expected);
+    expected
 }
 
 #[test]

@@ -339,7 +339,8 @@ mod tests {
     #[test]
     fn nothing_moves_before_the_log_is_long_enough() {
         let outcome = run(&log(""), &Options { charge_from_s: None, ..options() });
-        let moves = learned(outcome).into_iter().filter(|one| one.from.is_some());
+        let moves = learned(outcome).into_iter().filter_map(|one| one.as_move());
+        let moves = moves.filter(|one| one.from.is_some());
         assert_eq!(moves.map(|one| one.step.at_s).min(), Some(START_S + 15 * DAY_S));
     }
 
@@ -351,7 +352,7 @@ mod tests {
             (0..8).map(|bucket| format!("{ends_s},late-{bucket},key,PUT,1,\n")).collect();
         let decisions = |log: &Log| -> Vec<Decision> {
             let all = learned(run(log, &options())).into_iter();
-            all.filter(|one| one.step.at_s < ends_s).collect()
+            all.filter(|one| one.at_s() < ends_s).collect()
         };
         let without = decisions(&log(""));
         assert!(without.len() > 100, "{}", without.len());
