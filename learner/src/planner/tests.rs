@@ -13,6 +13,7 @@ use crate::objects::forecasts::{Forecaster, Object};
 use crate::objects::hazards::{Forecast, Hazards};
 use crate::objects::history::Life;
 use crate::objects::points::end_of_day;
+use crate::planner::record::Record;
 use crate::planner::{Plan, Seat, Situation, copy_days, plan};
 use crate::tests::{forecast, read_text};
 use crate::traces::{self, classes::Class};
@@ -149,4 +150,20 @@ fn an_archive_has_to_save_more_than_its_price() {
     let ends = |days| Forecast { end: Hazards::certain(Some(days)), ..Forecast::default() };
     assert_eq!(hot_or_archived("STANDARD", false, ends(10.0)).1, "STANDARD");
     assert_eq!(hot_or_archived("STANDARD", false, ends(20.0)).1, "DEEP_ARCHIVE");
+}
+
+/// Version 0.1.0 wrote these lines with `simulate --allow-archive --records`: a move into an archive,
+/// and one out of it. It renewed no copies, so its records have no field `renews`.
+#[test]
+fn records_from_before_renewals_are_made_again_bit_for_bit() {
+    let book = books::builtin();
+    let lines: Vec<&str> = include_str!("samples/released.jsonl").lines().collect();
+    assert_eq!(lines.len(), 2);
+    for line in lines {
+        let record: Record = serde_json::from_str(line).unwrap();
+        assert!(record.made_again(&book).unwrap().is_some(), "{line}");
+        assert_eq!(serde_json::to_string(&record).unwrap(), line);
+        let renewing = Record { renews: true, ..record };
+        assert!(renewing.made_again(&book).unwrap().is_none(), "renewals change nothing in {line}");
+    }
 }
