@@ -278,4 +278,25 @@ mod tests {
         assert_eq!(sums.open_uploads, [((0, DAY_S), 1)].into());
         assert_eq!((sums.counts[&(0, Part)], sums.counts[&(9, List)]), (4, 1), "copies count once");
     }
+
+    /// Every request searches the open uploads of its key, so their number needs a bound.
+    #[test]
+    fn an_upload_is_unfinished_once_too_many_later_ones_are_open() {
+        let loose_after = |uploads: usize| {
+            let mut sorter = RequestSorter::new(IN_MEMORY_MAX);
+            for (begins_s, kind) in [(60, RequestKind::Part), (DAY_S, RequestKind::Complete)] {
+                for number in 0..uploads as u64 {
+                    let (id, part_bytes) = (&number.to_le_bytes(), 7 + number);
+                    let upload = Some(ParsedUpload { bucket: "b", key: "k", id, part_bytes });
+                    let (at_s, id) = (begins_s + number, RequestId::default());
+                    sorter.push(ParsedRequest { at_s, kind, id, upload }, 0).unwrap();
+                }
+            }
+            let mut sums = OtherRequests::default();
+            sorter.sum_up(&mut sums).unwrap();
+            (sums.open_uploads.values().sum::<u64>(), sums.loose_bytes.values().sum::<u64>())
+        };
+        assert_eq!(loose_after(OPEN_MAX), (0, 0));
+        assert_eq!(loose_after(OPEN_MAX + 1), (1, 7), "only the oldest is given up");
+    }
 }
