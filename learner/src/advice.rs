@@ -159,7 +159,11 @@ impl Advice {
         Ok(advice)
     }
 
-    pub fn of_inventory(census: Census<'_>, book: &Book, options: &Options) -> Result<Self, Error> {
+    pub fn of_inventory(
+        mut census: Census<'_>,
+        book: &Book,
+        options: &Options,
+    ) -> Result<Self, Error> {
         let (stats, classes) = (census.checked_stats()?, census.classes.clone());
         let classes: Vec<(&str, u64)> =
             classes.iter().map(|(name, count)| (name.as_str(), *count)).collect();

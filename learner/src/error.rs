@@ -173,7 +173,7 @@ pub enum Error {
     )]
     ListedTwice { objects: u64 },
     #[error(
-        "the inventory names more than {max} buckets; check that its first column is the bucket, or give fewer at a time"
+        "the input names more than {max} buckets; check that no other column is taken for the bucket, or give fewer at a time"
     )]
     TooManyBuckets { max: usize },
     #[error("what was found cannot be written: {source}; is there room for it?")]

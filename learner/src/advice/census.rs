@@ -16,14 +16,12 @@ use crate::error::Error;
 use crate::lifecycle::Lifecycle;
 use crate::lifecycle::file::LifecycleFile;
 use crate::logs::inventory_stats::InventoryStats;
-use crate::logs::listings::{Listing, Listings, SeenVersions};
+use crate::logs::listings::{BUCKETS_MAX, Listing, Listings};
 use crate::logs::read_stats::ReadStats;
+use crate::logs::versions::VersionSorter;
 
 /// How many names are remembered to find objects that are listed twice.
 const NAMES_MAX: usize = 1 << 20;
-
-/// Ten times what an account of Amazon may have unless it asks for more.
-const BUCKETS_MAX: usize = 100_000;
 
 /// A column with more names is not one of storage classes.
 const CLASSES_MAX: usize = 255;
@@ -46,8 +44,9 @@ pub struct Census<'a> {
     tiers: Vec<usize>,
     names: HashSet<u64>,
     repeated: u64,
-    former: SeenVersions,
-    has_too_many_buckets: bool,
+    former: VersionSorter,
+    /// Why a row could not be counted. No later one is.
+    unkept: Option<Error>,
     stats: InventoryStats,
 }
 
@@ -67,16 +66,17 @@ impl<'a> Census<'a> {
             tiers: Vec::new(),
             names: HashSet::new(),
             repeated: 0,
-            former: SeenVersions::default(),
-            has_too_many_buckets: false,
+            former: VersionSorter::default(),
+            unkept: None,
             stats: InventoryStats::default(),
         }
     }
 
     /// Fails if the sums cannot be trusted.
-    pub(super) fn checked_stats(&self) -> Result<ReadStats, Error> {
+    pub(super) fn checked_stats(&mut self) -> Result<ReadStats, Error> {
+        self.check_room()?;
+        std::mem::take(&mut self.former).sum_up(&mut self.stats)?;
         match (self.buckets.len(), self.repeated) {
-            _ if self.has_too_many_buckets => Err(Error::TooManyBuckets { max: BUCKETS_MAX }),
             (0, _) => Err(Error::NothingListed),
             (_, objects @ 1..) if self.names.len() >= NAMES_MAX => {
                 Err(Error::ListedTwice { objects })
@@ -103,11 +103,13 @@ impl<'a> Census<'a> {
         (buckets.collect(), costs)
     }
 
-    /// The numbers of an object's bucket and folder. None: there is no room for its bucket.
+    /// The numbers of an object's bucket and folder. None: there is no room for it.
     fn place(&mut self, bucket: &str, key: &str) -> Option<(u32, usize)> {
         let known = self.bucket_numbers.get(bucket).copied();
-        self.has_too_many_buckets |= known.is_none() && self.buckets.len() >= BUCKETS_MAX;
-        if self.has_too_many_buckets {
+        if known.is_none() && self.buckets.len() >= BUCKETS_MAX {
+            self.unkept.get_or_insert(Error::TooManyBuckets { max: BUCKETS_MAX });
+        }
+        if self.unkept.is_some() {
             return None;
         }
         let number = known.unwrap_or_else(|| {
@@ -170,16 +172,12 @@ impl Listings for Census<'_> {
     }
 
     fn add_former(&mut self, listing: Listing<'_>) {
-        if self.place(listing.bucket, "").is_none()
-            || !self.former.is_new(listing, self.stats.tables)
-        {
-            return;
+        if self.place(listing.bucket, "").is_some() {
+            self.unkept = self.former.push(listing, self.stats.tables).err();
         }
-        let is_known = |class: &&str| {
-            self.stats.former_classes.len() < CLASSES_MAX
-                || self.stats.former_classes.contains_key(*class)
-        };
-        let class = listing.class.filter(is_known).unwrap_or_default();
-        self.stats.count_former(listing.size_bytes, class);
+    }
+
+    fn check_room(&mut self) -> Result<(), Error> {
+        self.unkept.take().map_or(Ok(()), Err)
     }
 }

@@ -12,7 +12,8 @@ use crate::advice::actions::ActionKind;
 use crate::lifecycle::file::LifecycleFile;
 use crate::logs::csv;
 use crate::logs::files::{self, Sources};
-use crate::logs::listings::{Listing, Listings};
+use crate::logs::inventory;
+use crate::logs::listings::{BUCKETS_MAX, Listing, Listings};
 use crate::logs::read_options::ReadLimits;
 use crate::tests::{read, read_text};
 use crate::traces;
@@ -270,4 +271,42 @@ fn an_inventory_alone_tells_what_nobody_reading_would_save() {
     assert_eq!(kinds, [ActionKind::FormerVersions, ActionKind::Rules]);
     assert!(advice.actions[0].commands[1].contains("--keep-versions 30"));
     assert!(!advice.rules_json().unwrap().contains("Noncurrent"), "nothing is deleted unasked");
+}
+
+#[test]
+fn an_inventory_alone_is_refused_at_the_first_bucket_too_many() {
+    let (book, options) = (books::builtin(), instant());
+    let rows: String = (0..BUCKETS_MAX + 9).map(|bucket| format!("b{bucket},k,1\n")).collect();
+    let list = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&list, rows).unwrap();
+    let mut census = Census::new(&book, &options.present_rules, BEGAN_S);
+    let read = inventory::read(list.path(), None, &mut census);
+    assert!(matches!(read, Err(Error::TooManyBuckets { max: BUCKETS_MAX })), "{read:?}");
+    assert_eq!(census.stats().rows, BUCKETS_MAX as u64 + 1);
+}
+
+#[test]
+fn former_versions_that_two_tables_list_count_once() {
+    let (book, options, folder) = (books::builtin(), instant(), tempfile::tempdir().unwrap());
+    let file = |name: &str, text: String| {
+        let path = folder.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path
+    };
+    let table = |rows: &str| format!("Bucket,Key,IsLatest,Size\nb,k,true,1\n{rows}");
+    let inventories = [
+        file("first", table("b,k,false,5\nb,k,false,5\n")),
+        file("second", table("b,k,false,5\nb,k,false,70\n")),
+    ];
+    let log = file("log", format!("{}\n{BEGAN_S},b,k,GET,1,\n", csv::HEADER));
+    let sources = Sources { log: &log, inventories: &inventories, may_have_copies: false };
+    let log = files::read_all(ReadLimits::default(), sources, [], |_| {}).unwrap();
+    let mut census = Census::new(&book, &options.present_rules, BEGAN_S);
+    inventories.iter().for_each(|path| inventory::read(path, None, &mut census).unwrap());
+    for advice in
+        [Advice::of_log(&log, &book, &options), Advice::of_inventory(census, &book, &options)]
+    {
+        let stats = advice.unwrap().log.inventory;
+        assert_eq!((stats.former_versions, stats.former_bytes), (3, 80));
+    }
 }

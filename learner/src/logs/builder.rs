@@ -11,12 +11,13 @@ use crate::logs::accesses::AccessesBuilder;
 use crate::logs::classes::StorageClasses;
 use crate::logs::duplicates::{CopyFinder, IdentifiedAccess, RequestId};
 use crate::logs::inventory_stats::InventoryStats;
-use crate::logs::listings::{Listing, Listings, SeenVersions};
+use crate::logs::listings::{Listing, Listings};
 use crate::logs::names::{NameIndex, next_number};
 use crate::logs::read_options::{LogDialect, ReadLimits};
 use crate::logs::read_stats::ReadStats;
 use crate::logs::requests::{OtherRequests, ParsedRequest, RequestSorter};
 use crate::logs::unlogged::{self, Unlogged, UnloggedObject};
+use crate::logs::versions::VersionSorter;
 use crate::logs::{Log, SIZE_MAX, Source, TIME_MAX_S};
 use crate::logs::{ranges, sizes, stored};
 use crate::spill::sorter::Sorter;
@@ -47,7 +48,7 @@ pub struct LogBuilder {
     accesses: Sorter<IdentifiedAccess>,
     requests: RequestSorter,
     request_sums: OtherRequests,
-    /// The first error while storing accesses. `check_storage` reports it.
+    /// The first reason why something could not be kept. `check_room` reports it.
     unkept: Option<Error>,
     /// The earliest and the latest time of an access so far, and of another request that is paid for.
     times_s: Option<(u64, u64)>,
@@ -55,7 +56,7 @@ pub struct LogBuilder {
     listed: Vec<stored::ListedObject>,
     unlogged: Sorter<UnloggedObject>,
     listed_buckets: BTreeSet<u32>,
-    former: SeenVersions,
+    former: VersionSorter,
     /// How many buckets the log itself has. None: no inventory was begun.
     logged_buckets: Option<usize>,
     classes: StorageClasses,
@@ -81,7 +82,7 @@ impl LogBuilder {
             listed: Vec::new(),
             unlogged: unlogged::sorter(bounds.in_memory_max),
             listed_buckets: BTreeSet::new(),
-            former: SeenVersions::default(),
+            former: VersionSorter::new(bounds.in_memory_max),
             logged_buckets: None,
             classes: StorageClasses::default(),
             sources: Vec::new(),
@@ -113,11 +114,12 @@ impl LogBuilder {
         }
         let before = self.sources.last().map_or(0, |source| source.lines_before);
         let line = u32::try_from(found.line).unwrap_or(u32::MAX).saturating_add(before);
-        let object = self.index.object_number(found.bucket, found.key);
+        let Some(bucket) = self.bucket_number(found.bucket) else { return Ok(()) };
+        let object = self.index.object_number(bucket, found.key);
         let access = Access::new(found.at_s, object, found.operation, line);
         let access = access.with_bytes(found.size_bytes, found.sent_bytes);
         let access = Access { is_part: found.is_part, ..access };
-        self.keep(IdentifiedAccess { access, request: found.request });
+        self.unkept = self.accesses.push(IdentifiedAccess { access, request: found.request }).err();
         self.times_s = Some(spanning(self.times_s, (found.at_s, found.at_s)));
         self.last_line = self.last_line.max(line);
         self.stats.lines += 1;
@@ -128,15 +130,22 @@ impl LogBuilder {
         Ok(())
     }
 
-    /// `check_storage` reports errors later, as a parser may be in the middle of a document.
-    fn keep(&mut self, access: IdentifiedAccess) {
-        if self.unkept.is_none() {
-            self.unkept = self.accesses.push(access).err();
+    /// None: nothing more is kept, as there is no room for this bucket or was none for something before.
+    /// `check_room` reports that later, as a parser may be in the middle of a document.
+    fn bucket_number(&mut self, bucket: &str) -> Option<u32> {
+        if self.unkept.is_some() {
+            return None;
         }
+        let (number, max) = (self.index.bucket_number(bucket), self.bounds.buckets_max);
+        if number as usize >= max {
+            self.unkept = Some(Error::TooManyBuckets { max });
+            return None;
+        }
+        Some(number)
     }
 
-    /// Fails if some accesses could not be stored. Readers call this now and then.
-    pub fn check_storage(&mut self) -> Result<(), Error> {
+    /// Fails if something could not be kept. Readers ask after each line or document.
+    pub fn check_room(&mut self) -> Result<(), Error> {
         self.unkept.take().map_or(Ok(()), Err)
     }
 
@@ -164,7 +173,8 @@ impl LogBuilder {
         {
             return;
         }
-        let bucket = request.upload.map_or(0, |upload| self.index.bucket_number(upload.bucket));
+        let bucket = request.upload.map_or(Some(0), |upload| self.bucket_number(upload.bucket));
+        let Some(bucket) = bucket else { return };
         self.unkept = self.requests.push(request, bucket).err();
         self.request_times_s = Some(spanning(self.request_times_s, (request.at_s, request.at_s)));
     }
@@ -214,7 +224,7 @@ impl LogBuilder {
     /// Adds to the accesses of every object, in the log or in the inventory, what their lines do not
     /// contain. `path` is what the log was read from, for errors.
     pub fn finish(mut self, path: String) -> Result<Log, Error> {
-        self.check_storage()?;
+        self.check_room()?;
         let Self { dialect, accesses, bounds, listed, sources, logged_buckets, .. } = self;
         let (names, mut classes, mut stats) = (self.index.names, self.classes, self.stats);
         let Some(times_s) = self.times_s else {
@@ -226,6 +236,7 @@ impl LogBuilder {
         if is_most(stats.garbage, stats.lines) {
             return Err(garbage_error(path, stats, self.first_garbage_reason));
         }
+        self.former.sum_up(&mut stats.inventory)?;
         stats.is_of_1970 = last_s < DAY_S;
         if let Some(logged) = logged_buckets {
             stats.inventory.count_buckets(&names, &self.listed_buckets, logged);
@@ -304,7 +315,7 @@ impl Listings for LogBuilder {
         }
         self.classes.written_last_s = self.classes.written_last_s.max(written_s.unwrap_or(0));
         let moved_s = moved_s.filter(|at_s| Some(*at_s) > written_s);
-        let bucket_number = self.index.bucket_number(bucket);
+        let Some(bucket_number) = self.bucket_number(bucket) else { return };
         self.listed_buckets.insert(bucket_number);
         if self.bounds.spills_unlogged && !self.index.knows(bucket_number, key) {
             let object = UnloggedObject {
@@ -315,25 +326,26 @@ impl Listings for LogBuilder {
                 class: number,
                 moved_s,
             };
-            if self.unkept.is_none() {
-                self.unkept = self.unlogged.push(object).err();
-            }
+            self.unkept = self.unlogged.push(object).err();
             return;
         }
         if let Some((at_s, name)) = moved_s.zip(class) {
             self.classes.add_step(at_s, (bucket, key), name);
         }
-        let object = self.index.object_number(bucket, key);
+        let object = self.index.object_number(bucket_number, key);
         self.listed.push(stored::ListedObject { object, size_bytes, written_s, class: number });
     }
 
     fn add_former(&mut self, listing: Listing<'_>) {
-        if !self.former.is_new(listing, self.stats.inventory.tables) {
-            return;
+        if self.unkept.is_none() {
+            let number = listing.class.and_then(|name| self.classes.number(name));
+            let listing = Listing { class: self.classes.name(number), ..listing };
+            self.unkept = self.former.push(listing, self.stats.inventory.tables).err();
         }
-        let number = listing.class.and_then(|name| self.classes.number(name));
-        let name = self.classes.name(number).unwrap_or_default();
-        self.stats.inventory.count_former(listing.size_bytes, name);
+    }
+
+    fn check_room(&mut self) -> Result<(), Error> {
+        LogBuilder::check_room(self)
     }
 }
 

@@ -79,7 +79,7 @@ pub fn read_all<'a>(
             continue;
         }
         format.read_into(input, builder, &mut || opener.report_progress())?;
-        builder.check_storage()?;
+        builder.check_room()?;
         opener.report_progress();
     }
     let mut builder = match (known, first_foreign) {

@@ -94,9 +94,7 @@ impl<R: LogRecord> Records<'_, R> {
                     }
                 },
             }
-            if self.log.stats.lines.is_multiple_of(PROGRESS_LINES) {
-                self.log.check_storage()?;
-            }
+            self.log.check_room()?;
         }
     }
 
@@ -108,6 +106,7 @@ impl<R: LogRecord> Records<'_, R> {
         loop {
             let document = Document { records: &mut self, allowance: &allowance };
             let read = json.deserialize_any(document);
+            self.log.check_room()?;
             // Several documents may follow each other, as when files were joined.
             let end = read.and_then(|()| match json.end() {
                 Err(error) if error.is_syntax() => Ok(false),

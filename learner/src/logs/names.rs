@@ -31,8 +31,7 @@ impl NameIndex {
         }
     }
 
-    pub fn object_number(&mut self, bucket: &str, key: &str) -> u32 {
-        let bucket = self.bucket_number(bucket);
+    pub fn object_number(&mut self, bucket: u32, key: &str) -> u32 {
         let hash = self.hashes.hash_one((bucket, key));
         let newest = self.newest.get(&hash).copied();
         if let Some(known) = newest.and_then(|newest| self.find_by_name(newest, (bucket, key))) {
@@ -80,20 +79,20 @@ mod tests {
     #[test]
     fn names_of_one_hash_are_still_two() {
         let mut index = NameIndex::default();
-        assert_eq!(index.object_number("b", "one"), 0);
+        assert_eq!(index.object_number(0, "one"), 0);
         // Collisions of 64-bit hashes are too rare to wait for, so the test makes some.
         for key in ["two", "three"] {
             let hash = index.hashes.hash_one((0_u32, key));
             index.newest.insert(hash, index.names.objects.len() as u32 - 1);
         }
-        assert_eq!(index.object_number("b", "two"), 1);
+        assert_eq!(index.object_number(0, "two"), 1);
         let hash = index.hashes.hash_one((0_u32, "three"));
         index.newest.insert(hash, 1);
-        assert_eq!(index.object_number("b", "three"), 2);
+        assert_eq!(index.object_number(0, "three"), 2);
         for (key, object) in [("one", 0), ("two", 1), ("three", 2)] {
             index.newest.insert(index.hashes.hash_one((0_u32, key)), 2);
-            assert_eq!(index.object_number("b", key), object);
+            assert_eq!(index.object_number(0, key), object);
         }
-        assert_eq!(index.object_number("other", "one"), 3);
+        assert_eq!(index.object_number(1, "one"), 3);
     }
 }

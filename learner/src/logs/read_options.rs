@@ -1,6 +1,7 @@
 //! How a log is read: by which rules, and how much of it.
 
 use crate::logs::accesses::IN_MEMORY_MAX;
+use crate::logs::listings::BUCKETS_MAX;
 
 /// How the lines of a log are to be understood.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +17,8 @@ pub enum LogDialect {
 pub struct ReadLimits {
     /// The most accesses to hold in memory.
     pub in_memory_max: usize,
+    /// A log that names more buckets, with its inventories, is refused.
+    pub buckets_max: usize,
     /// Accesses from this time on are left out.
     pub until_s: u64,
     /// Objects that only an inventory names go to `Log::unlogged`, which nothing but the advice reads.
@@ -24,6 +27,11 @@ pub struct ReadLimits {
 
 impl Default for ReadLimits {
     fn default() -> Self {
-        Self { in_memory_max: IN_MEMORY_MAX, until_s: u64::MAX, spills_unlogged: false }
+        Self {
+            in_memory_max: IN_MEMORY_MAX,
+            buckets_max: BUCKETS_MAX,
+            until_s: u64::MAX,
+            spills_unlogged: false,
+        }
     }
 }

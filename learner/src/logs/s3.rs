@@ -66,8 +66,8 @@ pub fn read_into(file: Input, log: &mut LogBuilder, report: &mut dyn FnMut()) ->
                 }
             }
         }
+        log.check_room()?;
         if log.stats.lines.is_multiple_of(PROGRESS_LINES) {
-            log.check_storage()?;
             report();
         }
     }

@@ -206,8 +206,8 @@ pub fn read_rows(
                 }
             }
         }
+        log.check_room()?;
         if log.stats.lines.is_multiple_of(PROGRESS_LINES) {
-            log.check_storage()?;
             report();
         }
     }

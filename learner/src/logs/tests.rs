@@ -6,6 +6,7 @@ mod folders;
 mod formats;
 mod inventories;
 mod reads;
+mod room;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};

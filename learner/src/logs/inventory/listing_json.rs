@@ -7,7 +7,7 @@ use std::fmt;
 use std::io::BufReader;
 use std::rc::Rc;
 
-use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::error::Error;
@@ -80,6 +80,8 @@ struct Reader<'a> {
     has_folders: bool,
     /// Whether the last page says that more follow.
     is_cut: bool,
+    /// Why a row could not be kept. The parser passes on errors of its own type only.
+    unkept: Option<Error>,
 }
 
 pub fn is_one(beginning: &str) -> bool {
@@ -96,15 +98,17 @@ pub fn read(input: Input, bucket: &str, log: &mut dyn Listings) -> Result<(), Er
     let allowance = Rc::new(Cell::new(RECORD_BYTES_MAX));
     let bounded = BoundedReader { reader, allowance: Rc::clone(&allowance) };
     let mut json = serde_json::Deserializer::from_reader(BufReader::new(bounded));
-    let (entry, tally, has_folders, is_cut) = Default::default();
+    let (entry, tally, has_folders, is_cut, unkept) = Default::default();
     let part = Part::Contents;
-    let mut reader = Reader { bucket, log, allowance, entry, tally, part, has_folders, is_cut };
+    let mut reader =
+        Reader { bucket, log, allowance, entry, tally, part, has_folders, is_cut, unkept };
     loop {
         reader.part = Part::Contents;
         let is_last = json.deserialize_any(&mut reader).and_then(|()| match json.end() {
             Err(error) if error.is_syntax() => Ok(false),
             end => end.map(|()| true),
         });
+        reader.unkept.take().map_or(Ok(()), Err)?;
         if is_last.map_err(|source| origin.json_failed(KIND, source))? {
             break;
         }
@@ -201,6 +205,9 @@ impl<'de> Visitor<'de> for &mut Reader<'_> {
                 Part::CommonPrefixes => self.has_folders = true,
                 Part::DeleteMarkers => self.tally.count_row(self.log),
                 Part::NextToken | Part::IsTruncated | Part::Other => {}
+            }
+            if let Err(error) = self.log.check_room() {
+                return Err(de::Error::custom(self.unkept.insert(error)));
             }
         }
         Ok(())

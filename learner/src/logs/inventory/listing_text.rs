@@ -65,6 +65,7 @@ pub fn read(input: Input, bucket: &str, log: &mut dyn Listings) -> Result<(), Er
             }
             Err(why) => tally.count_garbage(&String::from_utf8_lossy(&buffer), why, log),
         }
+        log.check_room()?;
     }
     if is_any_rounded {
         log.stats().note(

@@ -84,5 +84,6 @@ fn read_rows(
                 }
             },
         }
+        log.check_room()?;
     }
 }

@@ -39,6 +39,10 @@ impl Listings for Taken {
     fn add_former(&mut self, listing: Listing<'_>) {
         self.rows.push(format!("former {}", shown(listing)));
     }
+
+    fn check_room(&mut self) -> Result<(), Error> {
+        Ok(())
+    }
 }
 
 fn shown(listing: Listing<'_>) -> String {
