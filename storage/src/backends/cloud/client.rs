@@ -29,7 +29,8 @@ const RETRIES_FOR_MAX: Duration = Duration::from_secs(30);
 const UPLOAD_RETRIES_FOR_MAX: Duration = Duration::from_secs(900);
 
 /// What is escaped in a signed query, and in a signed path.
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+pub const ENCODED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const ENCODED_PATH: &AsciiSet = &ENCODED.remove(b'/');
 
 /// What the library's clients of all providers can do.

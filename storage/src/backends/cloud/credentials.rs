@@ -1,18 +1,24 @@
 //! Credentials of an endpoint: the configured ones, or those that AWS's own tools would use. The
 //! latter may expire or be replaced, so they are looked up again in time.
 
+mod places;
+mod environment;
+mod profile_files;
+mod profiles;
+mod process;
+mod sts;
+mod container;
+mod machine;
+mod document;
+mod fetch;
+
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
-use aws_config::default_provider::credentials::DefaultCredentialsChain;
-use aws_config::provider_config::ProviderConfig;
-use aws_config::{BehaviorVersion, Region};
 use aws_credential_types::Credentials;
-use aws_credential_types::provider::ProvideCredentials;
 use aws_credential_types::provider::error::CredentialsError;
-use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
-use aws_smithy_runtime_api::client::http::SharedHttpClient;
+use http::HeaderValue;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
 use object_store::{CredentialProvider, StaticCredentialProvider};
 use parking_lot::RwLock;
@@ -20,6 +26,8 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
+use self::environment::Environment;
+use self::places::Places;
 use super::client::generic;
 use super::observe::{NoCredentials, note_no_credentials};
 use crate::config::s3::S3Config;
@@ -41,50 +49,26 @@ const LOOKUP_MAX: Duration = Duration::from_secs(30);
 /// The credentials that a configuration has, or says where to find.
 pub fn of(name: &str, config: &S3Config) -> Result<AwsCredentialProvider, Error> {
     let (Some(key_id), Some(secret_key)) = (&config.access_key, &config.secret_key) else {
-        return Ok(Arc::new(FoundCredentials::new(AwsPlaces::new(config))));
+        let http = fetch::client()
+            .build()
+            .map_err(|error| Error::Config { name: name.to_owned(), reason: error.to_string() })?;
+        let (profile, region) = (config.profile.clone(), config.region.clone());
+        let places = Places { environment: Environment::of_process(), profile, region, http };
+        return Ok(Arc::new(FoundCredentials::new(places)));
     };
     let secret_key = secret_key.read(name)?.reveal().to_owned();
     let credential = AwsCredential { key_id: key_id.clone(), secret_key, token: None };
     Ok(Arc::new(StaticCredentialProvider::new(credential)))
 }
 
+/// What a place gives. After `not_loaded` the next place is searched. A `provider_error` may pass by
+/// itself, and an `invalid_configuration` does not.
+type Found<T = Credentials> = Result<T, CredentialsError>;
+
 /// Where credentials are looked up.
 #[async_trait]
 trait Source: std::fmt::Debug + Send + Sync + 'static {
-    async fn look_up(&self) -> Result<Credentials, CredentialsError>;
-}
-
-/// The places where AWS's own tools look: the environment, a profile, and the role of a container, a
-/// pod or a machine.
-#[derive(Debug)]
-struct AwsPlaces {
-    profile: Option<String>,
-    region: String,
-    http: SharedHttpClient,
-}
-
-impl AwsPlaces {
-    fn new(config: &S3Config) -> Self {
-        let tls = Provider::Rustls(CryptoMode::Ring);
-        let http = aws_smithy_http_client::Builder::new().tls_provider(tls).build_https();
-        Self { profile: config.profile.clone(), region: config.region.clone(), http }
-    }
-}
-
-#[async_trait]
-impl Source for AwsPlaces {
-    async fn look_up(&self) -> Result<Credentials, CredentialsError> {
-        let region = Region::new(self.region.clone());
-        let config = ProviderConfig::without_region()
-            .with_behavior_version(Some(BehaviorVersion::latest()))
-            .with_http_client(self.http.clone());
-        // A chain remembers the profile that it has read, so each lookup has its own.
-        let mut chain = DefaultCredentialsChain::builder().configure(config).region(region);
-        if let Some(profile) = &self.profile {
-            chain = chain.profile_name(profile);
-        }
-        chain.build().await.provide_credentials().await
-    }
+    async fn look_up(&self) -> Found;
 }
 
 /// Credentials that are looked up, and kept for a while.
@@ -182,9 +166,20 @@ impl<S: Source> CredentialProvider for FoundCredentials<S> {
     }
 }
 
+/// Credentials that can sign. The library panics at a key or a token that no header can hold.
+fn usable(key_id: &str, secret: &str, token: Option<&str>, expires: Option<SystemTime>) -> Found {
+    let token = token.filter(|token| !token.is_empty());
+    if token.into_iter().chain([key_id]).any(|text| HeaderValue::from_str(text).is_err()) {
+        return Err(CredentialsError::invalid_configuration(
+            "the access key or the session token has a line break or another control character",
+        ));
+    }
+    Ok(Credentials::new(key_id, secret, token.map(str::to_owned), expires, "found"))
+}
+
 /// An error with its causes, which alone say what was wrong.
-fn told(error: &CredentialsError) -> String {
-    let causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
+fn told(error: &dyn std::error::Error) -> String {
+    let causes = std::iter::successors(error.source(), |cause| cause.source());
     causes.fold(error.to_string(), |told, cause| format!("{told}: {cause}"))
 }
 
