@@ -1,5 +1,6 @@
 //! The interface to the replicated state: ask it, or commit a command. It does not mention Raft.
 
+pub mod queries;
 pub mod local;
 
 use std::time::Duration;
@@ -79,6 +80,8 @@ pub enum CatalogError {
         "not every node of the cluster is known to run a release that can apply this; look at `vaultaire info`, and start the newest release on all of them"
     )]
     Unsupported,
+    #[error("the catalog answered {query} with something else; this is a bug, please report it")]
+    WrongAnswer { query: &'static str },
 }
 
 /// A question to one group, or to all shards at once for lists.

@@ -6,7 +6,7 @@ pub mod level;
 pub mod members;
 pub mod profile;
 
-use crate::command::archives::{ArchiveBlobs, FinishRestore, RequestRestore};
+use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::changes::{BucketChange, SetGuard, UserRulesChange};
 use crate::command::members::MemberChange;
 use crate::etag::ETag;
@@ -47,30 +47,19 @@ pub struct Command {
     pub operation: Operation,
 }
 
-/// Every kind of command, grouped by which Raft groups take it.
+/// Every kind of command, grouped by which Raft groups take it. The log has more kinds, since releases
+/// once added a twin for each new field: `convert/twins.rs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "most commands are puts; boxing would cost each an allocation"
+)]
 pub enum Operation {
     // Control group.
     /// The first command of every group.
     InitCluster(InitCluster),
     /// Reserves the name. Objects can be put once the shards know the bucket.
-    CreateBucket { name: BucketName, owner: UserId, region: String },
-    /// Like `CreateBucket`, with tags.
-    CreateTaggedBucket {
-        name: BucketName,
-        owner: UserId,
-        region: String,
-        tags: Vec<(String, String)>,
-    },
-    /// Like `CreateTaggedBucket`, with rules.
-    CreateRuledBucket {
-        name: BucketName,
-        owner: UserId,
-        region: String,
-        tags: Vec<(String, String)>,
-        rules: BucketRules,
-        acl: Option<Acl>,
-    },
+    CreateBucket(NewBucket),
     /// Changes a rule of a bucket. Access in progress is checked again.
     ChangeBucket { bucket: BucketId, change: BucketChange },
     /// Begins a new round in which the quotas of a bucket and its owner are shared out.
@@ -202,14 +191,8 @@ pub enum Operation {
     Reported(Reported),
     /// Makes new bytes the current version.
     PutVersion(PutVersion),
-    /// The same for a version with guards or encrypted bytes, which older releases do not know.
-    PutGuardedVersion(PutVersion),
     /// Removes a version, or hides the current one.
-    DeleteVersion(DeleteVersion),
-    /// The same, but `If-Match` is rejected if there is nothing to remove.
-    DeleteExisting(DeleteVersion),
-    /// The same by somebody who may end a retention of the governance mode.
-    DeleteGoverned(DeleteVersion),
+    DeleteVersion { delete: DeleteVersion, mode: DeleteMode },
     /// Changes one guard of a version, and nothing else.
     SetGuard(SetGuard),
     /// Lets go what a lifecycle rule says.
@@ -220,15 +203,11 @@ pub enum Operation {
     PutCopy(PutCopy),
     /// Drops one of several copies, never the last that can be read.
     DropCopy { copy: Location },
-    /// Starts the move of a version to a tier.
-    SendToTier(SendToTier),
-    /// The same for a lifecycle rule: not before this time, and only if the object still has the tags
-    /// that the rule asks for.
-    SendWhenDue { send: SendToTier, due: TimeMs, tags: Vec<(String, String)> },
-    /// Continues or ends such a move.
-    MoveBlobs(MoveBlobs),
-    /// The same if the tier is an archive.
-    ArchiveBlobs(ArchiveBlobs),
+    /// Starts the move of a version to a tier, for an operator, a plan or a lifecycle `rule`.
+    SendToTier { send: SendToTier, rule: Option<RuleCondition> },
+    /// Continues or ends such a move. `archive` is the class of the tier, as S3 clients know it, if
+    /// that is an archive.
+    MoveBlobs { moved: MoveBlobs, archive: Option<String> },
     /// Asks for a copy of an archived version that can be read.
     RequestRestore(RequestRestore),
     /// The copy is there.
@@ -243,12 +222,8 @@ pub enum Operation {
     // Index shards: multipart.
     /// Begins an upload.
     CreateUpload(CreateUpload),
-    /// The same for an object with guards.
-    CreateGuardedUpload(CreateUpload),
     /// Records a part, in place of an earlier one with the same number.
     PutPart(PutPart),
-    /// The same for encrypted bytes.
-    PutSealedPart(PutPart),
     /// Makes the listed parts the current version.
     CompleteUpload(CompleteUpload),
     /// Turns all parts of an upload into garbage.
@@ -269,6 +244,24 @@ pub struct InitCluster {
     pub region: String,
     /// Authenticates list tokens, the same on every node.
     pub token_key: Vec<u8>,
+}
+
+/// A bucket that is created.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewBucket {
+    pub name: BucketName,
+    pub owner: UserId,
+    pub region: String,
+    pub tags: Vec<(String, String)>,
+    /// Its rules and its access control list. None: the defaults, which every release knows.
+    pub rules: Option<(BucketRules, Option<Acl>)>,
+}
+
+impl NewBucket {
+    /// A bucket without tags or rules.
+    pub fn plain(name: BucketName, owner: UserId, region: String) -> Self {
+        Self { name, owner, region, tags: Vec::new(), rules: None }
+    }
 }
 
 /// A bucket's configuration, as it is pushed to a shard.
@@ -356,6 +349,13 @@ pub struct PutVersion {
     pub digest: [u8; 16],
 }
 
+impl PutVersion {
+    /// Whether it has guards or encrypted bytes, which older releases do not know.
+    pub fn is_guarded(&self) -> bool {
+        self.attributes.guards != Guards::default() || self.blob.sealing.is_some()
+    }
+}
+
 /// Removes an object or one of its versions, or adds a delete marker, depending on the bucket's
 /// versioning.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -366,14 +366,15 @@ pub struct DeleteVersion {
     pub condition: Preconditions,
 }
 
-impl PutVersion {
-    /// The command, of the kind that this version needs.
-    pub fn into_operation(self) -> Operation {
-        match self.attributes.guards == Guards::default() && self.blob.sealing.is_none() {
-            true => Operation::PutVersion(self),
-            false => Operation::PutGuardedVersion(self),
-        }
-    }
+/// What a delete does where there is no object, or a locked one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeleteMode {
+    /// Conditions hold if there is no object: nothing is left to do.
+    Plain,
+    /// Conditions are decided as for a write, so `If-Match` needs an object.
+    Existing,
+    /// Like `Existing`, by somebody who may end a retention of the governance mode.
+    Governed,
 }
 
 /// Lets go what a lifecycle rule says. It is a compare-and-set: what was replaced or became current
@@ -412,12 +413,9 @@ pub struct CreateUpload {
 }
 
 impl CreateUpload {
-    /// The command, of the kind that this upload needs.
-    pub fn into_operation(self) -> Operation {
-        match self.attributes.guards == Guards::default() {
-            true => Operation::CreateUpload(self),
-            false => Operation::CreateGuardedUpload(self),
-        }
+    /// Whether it has guards, which older releases do not know.
+    pub fn is_guarded(&self) -> bool {
+        self.attributes.guards != Guards::default()
     }
 }
 
@@ -431,16 +429,6 @@ pub struct PutPart {
     pub checksum: Option<Vec<u8>>,
     pub blob: Blob,
     pub digest: [u8; 16],
-}
-
-impl PutPart {
-    /// The command, of the kind that this part needs.
-    pub fn into_operation(self) -> Operation {
-        match self.blob.sealing.is_none() {
-            true => Operation::PutPart(self),
-            false => Operation::PutSealedPart(self),
-        }
-    }
 }
 
 /// Adds a copy of a blob that is on its backend already: repair moves bytes this way. It is a
@@ -468,6 +456,15 @@ pub struct SendToTier {
     pub after: Option<u64>,
     /// How much more the move may cost than staying. None: an operator asked for it, at any cost.
     pub risk_nano_usd: Option<u64>,
+}
+
+/// What must hold for the move that a lifecycle rule asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RuleCondition {
+    /// Nothing happens before this time.
+    pub due: TimeMs,
+    /// The tags that the rule asks for. Nothing happens if the object has lost one since.
+    pub tags: Vec<(String, String)>,
 }
 
 /// Configures how a bucket uses tiers.

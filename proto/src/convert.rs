@@ -4,6 +4,7 @@
 #[macro_use]
 mod shape;
 mod command;
+mod twins;
 pub mod details;
 mod events;
 mod field;

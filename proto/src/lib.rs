@@ -1,6 +1,9 @@
 //! The core of Vaultaire: the types that nodes store and exchange, and the state machine that
 //! applies commands. Nothing here does IO, reads a clock or starts a task.
 
+#[macro_use]
+pub mod rejection;
+
 pub mod catalog;
 pub mod command;
 pub mod convert;
@@ -46,5 +49,6 @@ pub use id::{
     UploadId, UserId, VersionId,
 };
 pub use name::{BucketName, ObjectKey};
-pub use response::{Rejection, Response};
+pub use rejection::Rejection;
+pub use response::Response;
 pub use time::{Clock, TimeMs};

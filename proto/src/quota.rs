@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::catalog::{Catalog, CatalogError};
 use crate::command::{BucketShare, Operation, ShareQuota};
 use crate::id::{BucketId, GroupId};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::quota::HeldShare;
 use crate::settle::{commit_to_shards, repeatable, shards, unexpected};
 

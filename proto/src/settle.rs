@@ -3,12 +3,13 @@
 
 use futures::future::try_join_all;
 
-use crate::catalog::{Answer, Catalog, CatalogError, Consistency, Query};
+use crate::catalog::{Catalog, CatalogError, Consistency, queries};
 use crate::command::{Command, ConfigureBucket, Operation};
 use crate::id::{GroupId, RequestId};
 use crate::planted::{self, PlantedFault};
 use crate::quota;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::events::ShardEvents;
 use crate::row::{BackendRow, Bucket, BucketPhase, Versioning};
 use crate::time::TimeMs;
@@ -68,11 +69,7 @@ async fn push_bucket(catalog: &dyn Catalog, bucket: &Bucket) -> Result<bool, Cat
 
 /// Tells every shard to whom it reports changes of the bucket's objects.
 async fn push_events(catalog: &dyn Catalog, bucket: &Bucket) -> Result<(), CatalogError> {
-    let query = Query::BucketExtras(bucket.id);
-    let Answer::BucketExtras(extras) = catalog.query(query, Consistency::Linearizable).await?
-    else {
-        return Err(CatalogError::OutcomeUnknown { group: GroupId::CONTROL });
-    };
+    let extras = queries::bucket_extras(catalog, Consistency::Linearizable, bucket.id).await?;
     let events = ShardEvents {
         generation: bucket.generation,
         bucket: bucket.name.clone(),

@@ -47,15 +47,13 @@ pub mod version;
 #[cfg(test)]
 mod tests;
 
-use crate::command::archives::ArchiveBlobs;
 use crate::command::{Command, Entry, Operation};
 use crate::id::GroupId;
-use crate::response::{Rejection, Response};
-use crate::row::rules::BucketRules;
-use crate::row::{BucketExtras, ClusterRow};
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::ClusterRow;
 use crate::state::context::{Context, LogPosition, Outcome};
 use crate::state::events::Cause;
-use crate::state::object::DeleteMode;
 use crate::tables::{Reader, Tables};
 
 /// Applies the commands of one log entry in order, then deletes answers that have expired.
@@ -131,18 +129,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::PutSettings(settings) => Ok(guard::put_settings(context, settings)),
         Operation::CompareRows => Ok(Response::Done),
 
-        Operation::CreateBucket { name, owner, region } => {
-            bucket::create(context, name, *owner, region)
-        }
-        Operation::CreateTaggedBucket { name, owner, region, tags } => {
-            let extras = BucketExtras { tags: tags.clone(), ..BucketExtras::default() };
-            bucket::create_ruled(context, name, *owner, region, BucketRules::default(), &extras)
-        }
-        Operation::CreateRuledBucket { name, owner, region, tags, rules, acl } => {
-            let (tags, acl) = (tags.clone(), acl.clone());
-            let extras = BucketExtras { tags, acl, ..BucketExtras::default() };
-            bucket::create_ruled(context, name, *owner, region, *rules, &extras)
-        }
+        Operation::CreateBucket(new) => bucket::create(context, new),
         Operation::ChangeBucket { bucket, change } => bucket::change(context, *bucket, change),
         Operation::BeginSharing { bucket } => quota::begin_sharing(context, *bucket),
         Operation::SetBucketTags { bucket, tags } => {
@@ -246,10 +233,8 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             epoch::prune(context, &key::epoch(*generation, *node, *epoch), *limit)
         }
         Operation::Collected { blobs } => Ok(blob::collected(context, blobs)),
-        Operation::PutVersion(put) | Operation::PutGuardedVersion(put) => object::put(context, put),
-        Operation::DeleteVersion(delete) => object::delete(context, delete, DeleteMode::PLAIN),
-        Operation::DeleteExisting(delete) => object::delete(context, delete, DeleteMode::EXISTING),
-        Operation::DeleteGoverned(delete) => object::delete(context, delete, DeleteMode::GOVERNED),
+        Operation::PutVersion(put) => object::put(context, put),
+        Operation::DeleteVersion { delete, mode } => object::delete(context, delete, *mode),
         Operation::SetGuard(set) => lock::set_guard(context, set),
         Operation::Expire(expire) => expiry::expire(context, expire),
         Operation::SetTags { target, version, tags } => {
@@ -257,24 +242,18 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         }
         Operation::PutCopy(copy) => copy::put(context, copy),
         Operation::DropCopy { copy } => copy::drop_copy(context, *copy),
-        Operation::SendToTier(send) => transition::send(context, send),
-        Operation::SendWhenDue { due, .. } if context.now < *due => Err(Rejection::NotDue),
-        Operation::SendWhenDue { send, tags, .. } => expiry::send(context, send, tags),
-        Operation::MoveBlobs(moved) => transition::move_blobs(context, moved, None),
-        Operation::ArchiveBlobs(ArchiveBlobs { moved, storage_class }) => {
-            transition::move_blobs(context, moved, Some(storage_class))
+        Operation::SendToTier { send, rule: None } => transition::send(context, send),
+        Operation::SendToTier { send, rule: Some(rule) } => expiry::send(context, send, rule),
+        Operation::MoveBlobs { moved, archive } => {
+            transition::move_blobs(context, moved, archive.as_deref())
         }
         Operation::RequestRestore(request) => restore::request(context, request),
         Operation::FinishRestore(finish) => restore::finish(context, finish),
         Operation::EndRestore(expired) => restore::end(context, expired),
         Operation::AdoptCopy(found) => copy::adopt(context, found),
         Operation::ConfigureTiering(configure) => Ok(tiering::configure(context, configure)),
-        Operation::CreateUpload(create) | Operation::CreateGuardedUpload(create) => {
-            upload::create(context, create)
-        }
-        Operation::PutPart(part) | Operation::PutSealedPart(part) => {
-            upload::put_part(context, part)
-        }
+        Operation::CreateUpload(create) => upload::create(context, create),
+        Operation::PutPart(part) => upload::put_part(context, part),
         Operation::CompleteUpload(complete) => upload::complete(context, complete),
         Operation::AbortUpload { target, upload } => upload::abort(context, target, *upload),
     }

@@ -10,21 +10,21 @@ pub mod rules;
 use std::sync::Arc;
 
 use tokio::time::Instant;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Permission;
 use vaultaire_proto::policy::condition::EXISTING_TAG;
 use vaultaire_proto::policy::{Decision, Policy, Principal, Request};
 use vaultaire_proto::row::{Bucket, BucketPhase};
-use vaultaire_proto::{Answer, BucketName, Consistency, ObjectKey, Query};
+use vaultaire_proto::{BucketName, Consistency, ObjectKey};
 
 use crate::access_cache::Rules;
-use crate::acl::Needed;
-use crate::auth::Identity;
+use crate::acl::{self, Needed};
+use crate::auth::{self, Identity};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::error::map::unexpected;
-use crate::{acl, auth, limits, query};
+use crate::{limits, query};
 
 /// What a request needs permission for: actions on its bucket, or on one of the bucket's objects.
 #[derive(Clone, Copy, Debug)]
@@ -83,13 +83,9 @@ pub async fn reload(ctx: &Context, name: &BucketName, wanted: Wanted<'_>) -> Res
 
 /// The bucket's row, whoever owns it.
 pub async fn read(ctx: &Context, name: &BucketName) -> Result<Option<Bucket>, Error> {
-    match ctx.catalog.query(Query::Bucket(name.clone()), Consistency::Linearizable).await? {
-        Answer::Bucket(row) => {
-            auth::remember_region(row.as_ref());
-            Ok(row)
-        }
-        _ => Err(unexpected("bucket")),
-    }
+    let row = queries::bucket(&*ctx.catalog, Consistency::Linearizable, name.clone()).await?;
+    auth::remember_region(row.as_ref());
+    Ok(row)
 }
 
 async fn allow(
@@ -188,10 +184,8 @@ pub async fn confirm(
     if call.identity.user.is_none() || began.elapsed() < limits::ACCESS_GOOD_FOR {
         return Ok(());
     }
-    let asked = Query::AccessKey(call.identity.access_key.clone());
-    let Answer::AccessKey(row) = ctx.catalog.query(asked, Consistency::Linearizable).await? else {
-        return Err(unexpected("access key"));
-    };
+    let access_key = call.identity.access_key.clone();
+    let row = queries::access_key(&*ctx.catalog, Consistency::Linearizable, access_key).await?;
     let row = row.ok_or_else(|| Error::new(Code::InvalidAccessKeyId))?;
     if row.policies_changed == call.identity.policies_changed {
         return Ok(());

@@ -4,16 +4,16 @@
 use http::HeaderMap;
 use http::header::HeaderValue;
 use s3s::dto;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::guards::{Acl, Grant, Grantee, Permission};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::rules::ObjectOwnership;
-use vaultaire_proto::{Answer, Consistency, Query, UserId};
+use vaultaire_proto::{Consistency, UserId};
 
 use crate::access::rules;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::error::map::unexpected;
 use crate::listing;
 
 const CANNED: &str = "x-amz-acl";
@@ -170,11 +170,8 @@ async fn written(ctx: &Context, name: &'static str, text: &str) -> Result<Grante
 async fn user(ctx: &Context, id: &str) -> Result<Grantee, Error> {
     let invalid = || Error::with(Code::InvalidArgument, "Invalid id: no user has it.");
     let id = UserId(id.parse().map_err(|_| invalid())?);
-    match ctx.catalog.query(Query::User(id), Consistency::Linearizable).await? {
-        Answer::User(Some(_)) => Ok(Grantee::User(id)),
-        Answer::User(None) => Err(invalid()),
-        _ => Err(unexpected("user")),
-    }
+    let user = queries::user(&*ctx.catalog, Consistency::Linearizable, id).await?;
+    user.map(|_| Grantee::User(id)).ok_or_else(invalid)
 }
 
 fn group(uri: &str) -> Result<Grantee, Error> {

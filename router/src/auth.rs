@@ -10,12 +10,12 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Error, S3ErrorCode, S3Result};
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{AccessKey, Bucket, RingKey};
-use vaultaire_proto::{Answer, BucketName, Catalog, Consistency, Query, UserId};
+use vaultaire_proto::{BucketName, Catalog, Consistency, UserId};
 
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::error::map::unexpected;
 use crate::limits;
 
 /// The secret half of an access key. `Debug` does not show it.
@@ -126,19 +126,16 @@ impl Auth {
     async fn look_up(&self, access_key: &str) -> Result<(AccessKey, Option<Bucket>), Error> {
         let name = AUTH_LOOKUP.try_with(|lookup| lookup.bucket_name.clone()).unwrap_or_default();
         let key =
-            self.catalog.query(Query::AccessKey(access_key.to_owned()), Consistency::Linearizable);
+            queries::access_key(&*self.catalog, Consistency::Linearizable, access_key.to_owned());
         let bucket = async {
             match name {
                 Some(name) => {
-                    self.catalog.query(Query::Bucket(name), Consistency::Linearizable).await
+                    queries::bucket(&*self.catalog, Consistency::Linearizable, name).await
                 }
-                None => Ok(Answer::Bucket(None)),
+                None => Ok(None),
             }
         };
         let (key, bucket) = futures::try_join!(key, bucket)?;
-        let (Answer::AccessKey(key), Answer::Bucket(bucket)) = (key, bucket) else {
-            return Err(unexpected("access key and bucket"));
-        };
         remember_region(bucket.as_ref());
         let key = key.ok_or_else(|| {
             Error::new(Code::InvalidAccessKeyId).detail("AWSAccessKeyId", access_key)

@@ -3,21 +3,19 @@
 //! known outcome.
 
 use tokio::time::{Instant, timeout_at};
-use vaultaire_proto::catalog::WAIT_MAX;
+use vaultaire_proto::catalog::{WAIT_MAX, queries};
 use vaultaire_proto::command::Target;
 use vaultaire_proto::command::level::BUCKET_RULES_LEVEL;
 use vaultaire_proto::response::DeleteOutcome;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{
-    Answer, Command, Consistency, GroupId, ObjectKey, Operation, Query, Rejection, RequestId,
-    Response,
+    Command, Consistency, GroupId, ObjectKey, Operation, Rejection, RequestId, Response,
 };
 
 use crate::access::{self, Wanted};
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::error::map::unexpected;
 use crate::{limits, quota, reports};
 
 /// How long a request may wait for the cluster from now on. Called after the body was received, so
@@ -176,10 +174,8 @@ pub async fn control(
 /// Whether every node knows the rules of buckets. Until then, a request for what is so anyway
 /// succeeds without being stored, as before the upgrade.
 pub async fn can_store_rules(ctx: &Context) -> Result<bool, Error> {
-    match ctx.catalog.query(Query::ClusterStatus, Consistency::Linearizable).await? {
-        Answer::ClusterStatus(status) => Ok(status.kinds >= BUCKET_RULES_LEVEL),
-        _ => Err(unexpected("cluster status")),
-    }
+    let status = queries::cluster_status(&*ctx.catalog, Consistency::Linearizable).await?;
+    Ok(status.kinds >= BUCKET_RULES_LEVEL)
 }
 
 #[cfg(test)]

@@ -1,16 +1,14 @@
 //! What all listings share: owners, encoded names and pages. `proto` decides what is on a page.
 
 use s3s::dto;
-use vaultaire_proto::catalog::{ListItem, ListPage};
+use vaultaire_proto::catalog::{ListItem, ListPage, queries};
 use vaultaire_proto::object::Version;
-use vaultaire_proto::{Answer, Consistency, ObjectKey, Query, TimeMs, UserId};
+use vaultaire_proto::{Consistency, ObjectKey, TimeMs, UserId};
 
 use crate::attributes::url_encode;
 use crate::call::{Call, Context};
-use crate::checksum;
 use crate::error::Error;
-use crate::error::map::unexpected;
-use crate::{archive, headers, http_date};
+use crate::{archive, checksum, headers, http_date};
 
 /// How names are written in the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,10 +89,7 @@ pub fn entries<T>(page: &ListPage<T>) -> impl Iterator<Item = &T> {
 /// A user as S3 shows owners: the id in decimal, and the name.
 pub async fn owner(ctx: &Context, user: UserId) -> Result<dto::Owner, Error> {
     // Only a name is shown and no access right depends on it, so a stale row will do.
-    let name = match ctx.catalog.query(Query::User(user), Consistency::Stale).await? {
-        Answer::User(user) => user.map(|user| user.name),
-        _ => return Err(unexpected("user")),
-    };
+    let name = queries::user(&*ctx.catalog, Consistency::Stale, user).await?.map(|user| user.name);
     Ok(dto::Owner {
         display_name: Some(name.unwrap_or_else(|| user.to_string())),
         id: Some(user.to_string()),

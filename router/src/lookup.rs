@@ -1,14 +1,14 @@
 //! Finds versions and uploads in the catalog, or returns S3's error for what is missing.
 
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::{Bucket, Upload, UploadPart};
-use vaultaire_proto::{Answer, BucketId, Consistency, ObjectKey, Query, UploadId, VersionId};
+use vaultaire_proto::{BucketId, Consistency, ObjectKey, UploadId, VersionId};
 
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::error::map::unexpected;
 use crate::{access, headers, http_date, query};
 
 /// Whether the parts of a large multipart object are needed.
@@ -26,14 +26,12 @@ pub async fn version(
     selector: Option<VersionSelector>,
     manifest: Manifest,
 ) -> Result<Version, Error> {
-    let query = Query::Version {
-        bucket: bucket.id,
-        key: key.clone(),
-        version: selector,
-        manifest: manifest == Manifest::Include,
-    };
-    let Answer::Version(entry) = ctx.catalog.query(query, Consistency::Linearizable).await? else {
-        return Err(unexpected("version"));
+    let (catalog, fresh) = (&*ctx.catalog, Consistency::Linearizable);
+    let entry = match manifest == Manifest::Include {
+        true => queries::version(catalog, fresh, bucket.id, key.clone(), selector).await?,
+        false => {
+            queries::version_without_parts(catalog, fresh, bucket.id, key.clone(), selector).await?
+        }
     };
     match (entry, selector) {
         (Some(VersionEntry::Object(version)), _) => Ok(version),
@@ -88,19 +86,14 @@ impl PinnedVersion {
 
     /// Reads the version again, with its parts. Returns `None` if it was overwritten or deleted.
     pub async fn find(&self, ctx: &Context) -> Result<Option<Version>, Error> {
-        let query = Query::Version {
-            bucket: self.bucket,
-            key: self.key.clone(),
-            version: Some(self.selector),
-            manifest: true,
-        };
-        match ctx.catalog.query(query, Consistency::Linearizable).await? {
-            Answer::Version(Some(VersionEntry::Object(version))) if version.id == self.id => {
-                Ok(Some(version))
-            }
-            Answer::Version(_) => Ok(None),
-            _ => Err(unexpected("version")),
-        }
+        let found = queries::version(
+            &*ctx.catalog,
+            Consistency::Linearizable,
+            self.bucket,
+            self.key.clone(),
+            Some(self.selector),
+        );
+        Ok(found.await?.and_then(VersionEntry::object).filter(|version| version.id == self.id))
     }
 }
 
@@ -117,12 +110,10 @@ pub async fn upload(
     key: &ObjectKey,
     id: UploadId,
 ) -> Result<Upload, Error> {
-    let query = Query::Upload { bucket: bucket.id, key: key.clone(), upload: id };
-    match ctx.catalog.query(query, Consistency::Linearizable).await? {
-        Answer::Upload(Some(upload)) => Ok(upload),
-        Answer::Upload(None) => Err(no_such_upload(id)),
-        _ => Err(unexpected("upload")),
-    }
+    let found =
+        queries::upload(&*ctx.catalog, Consistency::Linearizable, bucket.id, key.clone(), id)
+            .await?;
+    found.ok_or_else(|| no_such_upload(id))
 }
 
 /// A page of an upload's parts. Returns `None` if there is no such upload.
@@ -134,11 +125,8 @@ pub async fn parts(
     page: (u16, usize),
 ) -> Result<Option<(Upload, Vec<UploadPart>)>, Error> {
     let (after, limit) = page;
-    let query = Query::Parts { bucket: bucket.id, key: key.clone(), upload: id, after, limit };
-    match ctx.catalog.query(query, Consistency::Linearizable).await? {
-        Answer::Parts(parts) => Ok(parts),
-        _ => Err(unexpected("parts")),
-    }
+    let (catalog, fresh) = (&*ctx.catalog, Consistency::Linearizable);
+    Ok(queries::parts(catalog, fresh, bucket.id, key.clone(), id, after, limit).await?)
 }
 
 /// The error for an upload that does not exist, or no longer does.

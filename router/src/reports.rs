@@ -19,10 +19,7 @@ pub fn with_origin(
     let changes_object = matches!(
         command,
         Command::PutVersion(_)
-            | Command::PutGuardedVersion(_)
-            | Command::DeleteVersion(_)
-            | Command::DeleteExisting(_)
-            | Command::DeleteGoverned(_)
+            | Command::DeleteVersion { .. }
             | Command::SetGuard(_)
             | Command::SetTags { .. }
             | Command::CompleteUpload(_)

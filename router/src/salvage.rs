@@ -10,7 +10,7 @@ use vaultaire_proto::etag::ETag;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Attributes, ChecksumAlgorithm, Location};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{BackendKey, ObjectKey, Response};
+use vaultaire_proto::{BackendKey, ObjectKey, Operation, Response};
 use vaultaire_storage::backend::{Backend, ByteStream, collect};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::seal::{self, Header, Opener};
@@ -69,7 +69,7 @@ impl Salvager {
             digest: written.md5,
         };
         let (shard, request) = (ctx.shard(bucket, key), request_id::fresh());
-        match commit::commit(ctx, shard, request, put.into_operation()).await? {
+        match commit::commit(ctx, shard, request, Operation::PutVersion(put)).await? {
             Response::Put(_) => Ok(()),
             Response::Rejected(rejection) => {
                 let error = Error::from(rejection);

@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -50,25 +51,32 @@ impl Server {
     }
 
     /// Serves until cancelled, then finishes the requests in progress.
-    pub async fn run(self, shutdown: CancellationToken) {
-        let connections = OpenConnections::new(self.connections_max);
-        // Further connections wait in the kernel's queue while one waits for room.
-        let accept = async {
-            loop {
-                match self.listener.accept().await {
-                    Ok((stream, peer)) => self.serve(stream, peer.ip(), connections.admit().await),
-                    Err(error) => handle_accept_error(&error).await,
+    ///
+    /// Boxed, so that the server is compiled here and not in the crate that awaits it.
+    #[inline(never)]
+    pub fn run(self, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let connections = OpenConnections::new(self.connections_max);
+            // Further connections wait in the kernel's queue while one waits for room.
+            let accept = async {
+                loop {
+                    match self.listener.accept().await {
+                        Ok((stream, peer)) => {
+                            self.serve(stream, peer.ip(), connections.admit().await)
+                        }
+                        Err(error) => handle_accept_error(&error).await,
+                    }
                 }
+            };
+            shutdown.run_until_cancelled(accept).await;
+            drop(self.listener);
+            if tokio::time::timeout(limits::DRAIN_MAX, connections.close_all()).await.is_err() {
+                tracing::warn!(
+                    seconds = limits::DRAIN_MAX.as_secs(),
+                    "requests in flight were cut: they took too long"
+                );
             }
-        };
-        shutdown.run_until_cancelled(accept).await;
-        drop(self.listener);
-        if tokio::time::timeout(limits::DRAIN_MAX, connections.close_all()).await.is_err() {
-            tracing::warn!(
-                seconds = limits::DRAIN_MAX.as_secs(),
-                "requests in flight were cut: they took too long"
-            );
-        }
+        })
     }
 
     fn serve(&self, stream: TcpStream, ip: IpAddr, admission: Admission) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use vaultaire_proto::BackendId;
 
@@ -66,7 +67,19 @@ pub async fn open(
     config: &BackendConfig,
     claim: impl Into<Claim>,
 ) -> Result<Arc<dyn Backend>, Error> {
-    let claim = claim.into();
+    open_boxed(config, claim.into()).await
+}
+
+/// Boxed, so that every backend is compiled here and not in the crate that awaits it.
+#[inline(never)]
+fn open_boxed(
+    config: &BackendConfig,
+    claim: Claim,
+) -> BoxFuture<'_, Result<Arc<dyn Backend>, Error>> {
+    Box::pin(open_kind(config, claim))
+}
+
+async fn open_kind(config: &BackendConfig, claim: Claim) -> Result<Arc<dyn Backend>, Error> {
     match config {
         BackendConfig::Disk(config) => {
             let path = config.path.clone();

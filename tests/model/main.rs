@@ -6,7 +6,7 @@
 //! read earlier, and any of them may crash in between. Ordinary tests cover some of these orders.
 //! This model checker (stateright) starts with a new shard and takes every possible step, from each
 //! resulting world again, until no new world appears. In each world it checks the invariants of
-//! `proto/README.md`. Within the bounds of a size (`bounds.rs`) the result is complete. Bugs in
+//! `.github/ARCHITECTURE.md`. Within the bounds of a size (`bounds.rs`) the result is complete. Bugs in
 //! such protocols need few objects and many orders, so small bounds find them.
 //!
 //! **What is real.** The shard is `vaultaire_proto::state::apply_entry` over tables in memory, and

@@ -1,4 +1,4 @@
-//! The invariants, named as in `proto/README.md`, and the situations that a search must reach.
+//! The invariants, named as in `.github/ARCHITECTURE.md`, and the situations that a search must reach.
 //! Without those, a search that finds no violation would mean little.
 
 use std::collections::BTreeSet;

@@ -10,7 +10,8 @@ use std::hash::{Hash, Hasher};
 
 use vaultaire_proto::catalog::Answer;
 use vaultaire_proto::command::{
-    ConfigureBucket, DeleteVersion, ETagCondition, InitCluster, PutCopy, PutVersion, Target,
+    ConfigureBucket, DeleteMode, DeleteVersion, ETagCondition, InitCluster, PutCopy, PutVersion,
+    Target,
 };
 use vaultaire_proto::object::{Attributes, Blob, Location};
 use vaultaire_proto::response::RememberedAnswer;
@@ -198,7 +199,11 @@ fn command_of(proposal: &Proposal, not_after: u8) -> Command {
         Proposal::Delete { request } => {
             let condition = Preconditions::default();
             let delete = DeleteVersion { target: target(), owner: OWNER, version: None, condition };
-            command(Operation::DeleteVersion(delete), request_id(*request), not_after)
+            command(
+                Operation::DeleteVersion { delete, mode: DeleteMode::Plain },
+                request_id(*request),
+                not_after,
+            )
         }
         Proposal::Copy { bytes, new, beside, replaces } => internal(Operation::PutCopy(PutCopy {
             blob: blob_at(*bytes, *new),

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::raft::members::TargetMembership;
 use vaultaire_cluster::raft::replica::GroupMetrics;
-use vaultaire_proto::catalog::ListedUpload;
+use vaultaire_proto::catalog::{ListedUpload, queries};
 use vaultaire_proto::object::{Blob, Body, Location, TierAssignment, Version, VersionEntry};
 use vaultaire_proto::row::BackendState;
 use vaultaire_proto::state::upload::PART_NUMBER_MAX;

@@ -7,7 +7,9 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use vaultaire_proto::command::{DeleteVersion, ETagCondition, PutVersion, Target, shard_of};
+use vaultaire_proto::command::{
+    DeleteMode, DeleteVersion, ETagCondition, PutVersion, Target, shard_of,
+};
 use vaultaire_proto::object::{Attributes, Blob};
 use vaultaire_proto::{
     Catalog, CatalogError, Command, NodeId, ObjectKey, Operation, Preconditions, Rejection,
@@ -299,7 +301,8 @@ impl Clients {
             Err(
                 CatalogError::NoLeader { .. }
                 | CatalogError::Busy { .. }
-                | CatalogError::Unsupported,
+                | CatalogError::Unsupported
+                | CatalogError::WrongAnswer { .. },
             ) => return AttemptResult::Nothing,
             Err(CatalogError::OutcomeUnknown { .. } | CatalogError::Stopped) => Outcome::Unknown,
         })
@@ -319,7 +322,7 @@ impl Clients {
             ClientTask::Object(Action::Delete) => {
                 let (target, condition) = (target(key), Preconditions::default());
                 let delete = DeleteVersion { target, owner: UserId(1), version: None, condition };
-                (Operation::DeleteVersion(delete), None)
+                (Operation::DeleteVersion { delete, mode: DeleteMode::Plain }, None)
             }
             ClientTask::Object(action) => {
                 let value = action.value()?;

@@ -293,7 +293,7 @@ impl Node {
             snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
             succession: *self.succession.lock(),
         };
-        Box::pin(Groups::start(config))
+        Groups::start(config)
     }
 
     /// Accepts clients and starts the workers, once all groups run.

@@ -78,13 +78,10 @@ async fn send(world: &World, nodes: &Nodes, dice: &Dice, request: u128) {
     let after = version.tiered.map(|tiered| tiered.transition);
     let target = Target { bucket: BUCKET, bucket_generation: 1, key };
     let group = shard_of(target.bucket, &target.key, SHARDS);
-    let operation = Operation::SendToTier(SendToTier {
-        target,
-        version: version.id,
-        tier,
-        after,
-        risk_nano_usd: None,
-    });
+    let operation = Operation::SendToTier {
+        send: SendToTier { target, version: version.id, tier, after, risk_nano_usd: None },
+        rule: None,
+    };
     let mut id = request.to_be_bytes();
     id[0] = 0x0b;
     let told = ready.catalog.commit(command(group, id, operation)).await;

@@ -1,9 +1,8 @@
-//! Code shared by the Rust tests: `vaultaire` processes and clusters, S3 clients, a comparison of
-//! everything that S3 shows, and the output of benchmarks.
+//! Code shared by the Rust tests: `vaultaire` processes and clusters, S3 clients, and a comparison
+//! of everything that S3 shows.
 //!
 //! `simulation` runs whole clusters in one thread instead, from a seed.
 
-pub mod bench;
 pub mod client;
 pub mod cluster;
 pub mod process;

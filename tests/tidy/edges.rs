@@ -1,7 +1,7 @@
 //! The dependencies that crates may have: on each other, and on libraries that only one crate may
 //! use.
 //!
-//! The map is in `proto/README.md`. Change it there before adding a dependency here.
+//! The map is in `.github/ARCHITECTURE.md`. Change it there before adding a dependency here.
 
 use crate::files::Finding;
 
@@ -13,10 +13,11 @@ const CLUSTER: &str = "vaultaire-cluster";
 const SERVER: &str = "vaultaire-server";
 const CLI: &str = "vaultaire";
 const TESTS: &str = "vaultaire-tests";
+const BENCHES: &str = "vaultaire-benches";
 const JEPSEN: &str = "vaultaire-jepsen";
 
 /// For each crate of the workspace, those that it may depend on.
-pub const EDGES: [(&str, &[&str]); 9] = [
+pub const EDGES: [(&str, &[&str]); 10] = [
     (PROTO, &[]),
     (STORAGE, &[PROTO]),
     (LEARNER, &[PROTO]),
@@ -24,7 +25,8 @@ pub const EDGES: [(&str, &[&str]); 9] = [
     (CLUSTER, &[PROTO, STORAGE]),
     (SERVER, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER]),
     (CLI, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER]),
-    (TESTS, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER]),
+    (TESTS, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER, BENCHES]),
+    (BENCHES, &[]),
     (JEPSEN, &[PROTO]),
 ];
 
@@ -34,7 +36,6 @@ pub const OWNERS: [(&str, &[&str]); 13] = [
     ("fjall", &[CLUSTER]),
     ("object_store", &[STORAGE]),
     ("aws-sigv4", &[STORAGE]),
-    ("aws-config", &[STORAGE]),
     ("candle-*", &[LEARNER]),
     ("sled", &[LEARNER]),
     ("maud", &[LEARNER]),
@@ -42,7 +43,8 @@ pub const OWNERS: [(&str, &[&str]); 13] = [
     ("prost", &[PROTO, SERVER, CLI]),
     ("prost-*", &[PROTO, SERVER]),
     ("tonic*", &[PROTO, CLUSTER, SERVER, CLI, JEPSEN]),
-    ("aws-sdk-s3", &[TESTS, JEPSEN]),
+    ("aws-sdk-*", &[TESTS, JEPSEN]),
+    ("aws-smithy-http-client", &[TESTS, JEPSEN]),
 ];
 
 #[derive(Debug, Clone)]
@@ -126,6 +128,10 @@ fn matches(pattern: &str, name: &str) -> bool {
 
 fn manifest(name: &str) -> String {
     let folder = name.strip_prefix("vaultaire-").unwrap_or("cli");
-    let parent = if [CLUSTER, SERVER, CLI].contains(&name) { "node/" } else { "" };
+    let parent = match name {
+        CLUSTER | SERVER | CLI => "node/",
+        BENCHES => "tests/",
+        _ => "",
+    };
     format!("{parent}{folder}/Cargo.toml")
 }

@@ -1,8 +1,7 @@
 //! The replicated metadata of the cluster, as the rest of the node uses it: the trait `Catalog`
-//! over Raft, and typed queries and commands on top of any catalog. What rows mean is decided in
+//! over Raft, and commands on top of any catalog. What rows mean is decided in
 //! proto's `state`. A gateway has `gateway::catalog` instead of `raft`.
 
 pub mod raft;
 pub mod attempts;
-pub mod queries;
 pub mod commands;

@@ -2,6 +2,7 @@
 
 use tonic::{Code, Response, Status};
 use vaultaire_proto::convert::details::encode_fault;
+use vaultaire_proto::rejection::RejectionKind;
 use vaultaire_proto::{CatalogError, Rejection};
 use vaultaire_storage::error::Class;
 
@@ -94,54 +95,15 @@ pub fn of(error: &Error) -> Status {
 }
 
 fn of_rejection(rejection: Rejection) -> Code {
-    match rejection {
-        Rejection::NoSuchBucket
-        | Rejection::NoSuchKey
-        | Rejection::NoSuchVersion
-        | Rejection::NoSuchUpload
-        | Rejection::NoSuchUser
-        | Rejection::NoSuchAccessKey
-        | Rejection::NoSuchBackend
-        | Rejection::NoSuchEpoch
-        | Rejection::NoSuchNode
-        | Rejection::NoSuchGroup
-        | Rejection::NoSuchWebhook => Code::NotFound,
-        Rejection::AlreadyInitialised
-        | Rejection::BucketAlreadyExists
-        | Rejection::BucketAlreadyOwnedByYou
-        | Rejection::AlreadyExists => Code::AlreadyExists,
-        Rejection::NotInitialised
-        | Rejection::BucketNotEmpty
-        | Rejection::MethodNotAllowed
-        | Rejection::NodeRemoved
-        | Rejection::LastVoter
-        | Rejection::WrongBackendState
-        | Rejection::NotTiered
-        | Rejection::OverBudget
-        | Rejection::ObjectLocked
-        | Rejection::GroupNotEmpty
-        | Rejection::WebhookInUse
-        | Rejection::QuotaExceeded
-        | Rejection::NotDue
-        | Rejection::NotArchived
-        | Rejection::RestoreUnderway
-        | Rejection::UnknownBytes
-        | Rejection::PreconditionFailed => Code::FailedPrecondition,
-        Rejection::InvalidToken | Rejection::TokenUsed => Code::PermissionDenied,
-        Rejection::OperationAborted
-        | Rejection::StaleConfig
-        | Rejection::ConfigAhead
-        | Rejection::MembershipChanging
-        | Rejection::Superseded
-        | Rejection::EpochClosed => Code::Aborted,
-        Rejection::Expired => Code::DeadlineExceeded,
-        Rejection::Unknown => Code::Unknown,
-        Rejection::InvalidPart
-        | Rejection::InvalidPartOrder
-        | Rejection::EntityTooSmall
-        | Rejection::EntityTooLarge
-        | Rejection::BadDigest
-        | Rejection::Malformed => Code::InvalidArgument,
+    match rejection.kind() {
+        RejectionKind::Missing => Code::NotFound,
+        RejectionKind::Taken => Code::AlreadyExists,
+        RejectionKind::Unmet => Code::FailedPrecondition,
+        RejectionKind::Denied => Code::PermissionDenied,
+        RejectionKind::Overtaken => Code::Aborted,
+        RejectionKind::Late => Code::DeadlineExceeded,
+        RejectionKind::Forgotten => Code::Unknown,
+        RejectionKind::Invalid => Code::InvalidArgument,
     }
 }
 
@@ -150,6 +112,7 @@ fn of_catalog(error: &CatalogError) -> Code {
         CatalogError::NoLeader { .. } | CatalogError::Stopped => Code::Unavailable,
         CatalogError::Busy { .. } => Code::ResourceExhausted,
         CatalogError::OutcomeUnknown { .. } => Code::Unknown,
+        CatalogError::WrongAnswer { .. } => Code::Internal,
         CatalogError::Unsupported => Code::FailedPrecondition,
     }
 }

@@ -6,8 +6,8 @@ pub mod restorer;
 
 use std::sync::Arc;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::row::archive::ArchiveRules;

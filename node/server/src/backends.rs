@@ -20,9 +20,9 @@ use std::time::Duration;
 
 use ulid::Ulid;
 use vaultaire_cluster::catalog::commands::request_id;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::replica::Role;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, BackendState};
 use vaultaire_proto::{Consistency, GroupId, TimeMs};
 use vaultaire_router::targets::Condition;

@@ -12,10 +12,10 @@ pub mod keys;
 pub mod stored;
 pub mod keeper;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
 
 use crate::admin::{CreateBackupRequest, CreateBackupResponse};
 use crate::grpc::context::AdminContext;

@@ -4,8 +4,9 @@ pub mod export;
 pub mod object_pages;
 
 use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, Spread, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{
@@ -82,7 +83,7 @@ async fn create(
     };
     let subject = format!("bucket {name}");
     let id = request_id("CreateBucket", &request.name, &request.request_id);
-    let operation = Operation::CreateBucket { name, owner: owner.id, region };
+    let operation = Operation::CreateBucket(NewBucket::plain(name, owner.id, region));
     let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
     let row = expect_bucket(accepted(&subject, response)?)?;
     // Only a settled bucket can be changed again.

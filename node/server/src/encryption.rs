@@ -9,8 +9,9 @@ use vaultaire_cluster::catalog::commands::{Proposer, accepted};
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::RingKey;
-use vaultaire_proto::{Answer, Consistency, GroupId, Operation, Query, Rejection, Response};
+use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response};
 use vaultaire_storage::pipeline::seal;
 
 use crate::grpc::context::AdminContext;
@@ -93,10 +94,8 @@ async fn note_export(
 }
 
 pub async fn read(proposer: &Proposer, consistency: Consistency) -> Result<KeyRing, Error> {
-    match proposer.catalog().query(Query::KeyRing, consistency).await? {
-        Answer::KeyRing { keys, exported } => Ok(KeyRing { keys, exported }),
-        _ => Err(Error::UnexpectedAnswer { question: "key ring" }),
-    }
+    let (keys, exported) = queries::key_ring(proposer.catalog(), consistency).await?;
+    Ok(KeyRing { keys, exported })
 }
 
 /// Makes the first key, unless there is one or some node could not read what it encrypts.

@@ -16,8 +16,8 @@ mod hanging_backend;
 pub(crate) mod tests;
 
 use vaultaire_cluster::catalog::commands::request_id;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{Consistency, Operation, TimeMs};
 
 use crate::garbage::brake::RELEASE;

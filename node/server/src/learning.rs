@@ -24,10 +24,10 @@ pub mod log_files;
 use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::rejected;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::live::quote::{Quote, quotes};
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::SetTiering;
 use vaultaire_proto::object::{TierAssignment, VersionEntry};
 use vaultaire_proto::prices::{Book, Tier as Priced};

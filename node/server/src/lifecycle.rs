@@ -4,9 +4,9 @@
 pub mod worker;
 pub mod scan;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::lifecycle::LifecycleState;
 

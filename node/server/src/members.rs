@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::token::{self, Token};
 use vaultaire_cluster::raft::members::FollowerProgress;
 use vaultaire_cluster::raft::purge;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::members::MemberChange;
 use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::state::member;

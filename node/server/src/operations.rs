@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use vaultaire_cluster::catalog::commands::rejected;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, BackendState, NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::{BackendId, Consistency, NodeId, Rejection};
 

@@ -3,14 +3,14 @@
 
 pub mod warnings;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::{BucketChange, UserRulesChange};
 use vaultaire_proto::quota::share_out;
 use vaultaire_proto::row::quota::Quota;
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Answer, BucketName, Catalog, Consistency, Operation, Query, UserId};
+use vaultaire_proto::{BucketName, Catalog, Consistency, Operation, UserId};
 
 use crate::admin::{self, GetQuotaRequest, GetQuotaResponse, SetQuotaRequest, SetQuotaResponse};
 use crate::grpc::context::AdminContext;
@@ -108,15 +108,8 @@ pub async fn usage(catalog: &dyn Catalog, bucket: &Bucket) -> Result<Usage, Erro
 pub async fn buckets_of(catalog: &dyn Catalog, owner: UserId) -> Result<Vec<Bucket>, Error> {
     let (mut found, mut after) = (Vec::new(), None::<BucketName>);
     loop {
-        let query = Query::Buckets {
-            owner: Some(owner),
-            after,
-            prefix: String::new(),
-            limit: queries::PAGE,
-        };
-        let Answer::Buckets(page) = catalog.query(query, FRESH).await? else {
-            return Err(Error::UnexpectedAnswer { question: "buckets of a user" });
-        };
+        let (owner, prefix) = (Some(owner), String::new());
+        let page = queries::buckets_of(catalog, FRESH, owner, after, prefix, queries::PAGE).await?;
         let Some(last) = page.last() else { return Ok(found) };
         after = Some(last.name.clone());
         found.extend(page.into_iter().filter(|row| row.phase != BucketPhase::Deleted));
@@ -124,10 +117,8 @@ pub async fn buckets_of(catalog: &dyn Catalog, owner: UserId) -> Result<Vec<Buck
 }
 
 pub async fn quota_of_user(catalog: &dyn Catalog, user: UserId) -> Result<Quota, Error> {
-    match catalog.query(Query::UserRules(user), FRESH).await? {
-        Answer::UserRules { row, .. } => Ok(row.quota),
-        _ => Err(Error::UnexpectedAnswer { question: "rules of a user" }),
-    }
+    let (rules, _) = queries::user_rules(catalog, FRESH, user).await?;
+    Ok(rules.quota)
 }
 
 /// The quota of a bucket or a user, and what is stored under it.

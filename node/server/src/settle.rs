@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::settle::{settle_backend, settle_bucket};
 
 pub const PAUSE: Duration = Duration::from_secs(5);

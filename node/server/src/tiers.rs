@@ -4,8 +4,8 @@
 pub mod transfer;
 pub mod mover;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::{Book, books};
 use vaultaire_proto::row::{BackendRow, Tier};
 use vaultaire_proto::{Consistency, Operation};

@@ -4,9 +4,9 @@ pub mod rules;
 
 use ring::digest;
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{AccessKey, User};
 use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response, UserId};
 

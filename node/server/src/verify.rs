@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendRow, BlobOwner};
 use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId};

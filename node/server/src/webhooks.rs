@@ -3,9 +3,9 @@
 pub mod sender;
 pub mod message;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::Webhook;
 use vaultaire_proto::{Consistency, Operation, TimeMs};
 

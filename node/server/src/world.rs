@@ -7,7 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_proto::catalog::local::LocalCatalog;
-use vaultaire_proto::command::{DeleteVersion, Preconditions, PutVersion, Target, shard_of};
+use vaultaire_proto::command::{
+    DeleteMode, DeleteVersion, NewBucket, Preconditions, PutVersion, Target, shard_of,
+};
 use vaultaire_proto::object::{Attributes, Blob, Location};
 use vaultaire_proto::row::{BackendState, Bucket, Settings as Shared};
 use vaultaire_proto::settle::{settle_backend, settle_bucket};
@@ -62,7 +64,7 @@ impl TestCluster {
         }
         let user = ensure_user(&proposer, "alice").await.unwrap().id;
         let name = BucketName::parse("photos").unwrap();
-        let create = Operation::CreateBucket { name, owner: user, region: "us-east-1".to_owned() };
+        let create = Operation::CreateBucket(NewBucket::plain(name, user, "us-east-1".to_owned()));
         let bucket = match proposer.commit(GroupId::CONTROL, create).await.unwrap() {
             Response::Bucket(row) => settle_bucket(proposer.catalog(), row).await.unwrap(),
             other => panic!("{other:?}"),
@@ -159,7 +161,11 @@ impl TestCluster {
             version: None,
             condition: Preconditions::default(),
         };
-        let response = self.context.proposer.commit(SHARD, Operation::DeleteVersion(delete)).await;
+        let response = self
+            .context
+            .proposer
+            .commit(SHARD, Operation::DeleteVersion { delete, mode: DeleteMode::Plain })
+            .await;
         assert!(matches!(response, Ok(Response::Deleted(_))), "{response:?}");
     }
 

@@ -1,17 +1,9 @@
 //! Commands about archives, whose blobs must be restored before they can be read.
 
-use crate::command::{MoveBlobs, Target};
+use crate::command::Target;
 use crate::id::VersionId;
 use crate::object::archived::RestoreSpeed;
 use crate::time::TimeMs;
-
-/// Like [`MoveBlobs`], to an archive.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ArchiveBlobs {
-    pub moved: MoveBlobs,
-    /// The archive's class, as S3 clients know it.
-    pub storage_class: String,
-}
 
 /// Asks for a copy of an archived version that can be read for some days. All who ask share one
 /// restore.

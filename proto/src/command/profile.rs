@@ -3,12 +3,12 @@
 
 use self::CommandScope::{Control, Everywhere, ShardOf, Shards};
 use self::RepeatRule::{ByDigest, Harmless, Remembered};
-use super::archives::{ArchiveBlobs, RequestRestore};
+use super::archives::RequestRestore;
 use super::changes::{BucketChange, SetGuard, UserRulesChange};
 use super::members::MemberChange;
 use super::{
-    CompleteUpload, CreateUpload, DeleteVersion, Expire, Operation, PutPart, PutVersion, Reported,
-    SendToTier, Target, shard_of,
+    CompleteUpload, CreateUpload, DeleteMode, DeleteVersion, Expire, NewBucket, Operation, PutPart,
+    PutVersion, Reported, SendToTier, Target, shard_of,
 };
 use crate::id::GroupId;
 use crate::object::{Attributes, Blob};
@@ -74,11 +74,8 @@ impl Operation {
         match self {
             //                                 level  scope  repeat
             Self::InitCluster(_)           => row(1, Everywhere, Harmless),
-            Self::CreateBucket { .. }      => row(1, Control, Remembered),
-            Self::CreateTaggedBucket { tags, .. } => row(6, Control, Remembered)
-                .with_bytes(pairs_bytes(tags)),
-            Self::CreateRuledBucket { tags, .. } => row(7, Control, Remembered)
-                .with_bytes(pairs_bytes(tags)),
+            Self::CreateBucket(new)        => row(level_of_new(new), Control, Remembered)
+                .with_bytes(pairs_bytes(&new.tags)),
             Self::ChangeBucket { change, .. } => row(level_of_bucket(change), Control, Remembered)
                 .with_bytes(change_bytes(change)),
             Self::BeginSharing { .. }      => row(8, Control, Harmless),
@@ -148,17 +145,13 @@ impl Operation {
                 let inner = reported.operation.profile();
                 CommandProfile { level: inner.level.max(8), ..inner }
             }
-            Self::PutVersion(put)          => row(1, ShardOf(&put.target), ByDigest(&put.digest))
+            Self::PutVersion(put)          => row(guarded(put.is_guarded()), ShardOf(&put.target), ByDigest(&put.digest))
                 .with_blob(&put.blob).with_bytes(object_bytes(&put.target, &put.attributes)),
-            Self::PutGuardedVersion(put)   => row(7, ShardOf(&put.target), ByDigest(&put.digest))
-                .with_blob(&put.blob).with_bytes(object_bytes(&put.target, &put.attributes)),
-            Self::DeleteVersion(delete)    => row(1, ShardOf(&delete.target), Remembered),
-            Self::DeleteGoverned(delete)   => row(7, ShardOf(&delete.target), Remembered),
+            Self::DeleteVersion { delete, mode } => row(level_of_delete(*mode), ShardOf(&delete.target), Remembered),
             Self::SetGuard(set)            => row(7, ShardOf(&set.target), Remembered),
             // A repeat finds nothing, and is rejected.
             Self::Expire(expire)           => row(level_with(&expire.tags, 7), ShardOf(&expire.target), Harmless)
                 .with_bytes(pairs_bytes(&expire.tags)),
-            Self::DeleteExisting(delete)   => row(6, ShardOf(&delete.target), Remembered),
             Self::SetTags { target, tags, .. } => row(1, ShardOf(target), Remembered)
                 .with_bytes(pairs_bytes(tags)),
             // A repeat is recognised by its bytes (step 5a).
@@ -166,14 +159,12 @@ impl Operation {
             // A repeat finds no such copy, and is rejected.
             Self::DropCopy { .. }          => row(1, Shards, Harmless),
             // A repeat is answered with the transition that the first command began.
-            Self::SendToTier(send)         => row(5, ShardOf(&send.target), Harmless)
+            Self::SendToTier { send, rule: None } => row(5, ShardOf(&send.target), Harmless)
                 .with_bytes(send.target.key.as_str().len()),
-            Self::SendWhenDue { send, tags, .. } => row(level_with(tags, 8), ShardOf(&send.target), Harmless)
-                .with_bytes(send.target.key.as_str().len() + pairs_bytes(tags)),
+            Self::SendToTier { send, rule: Some(rule) } => row(level_with(&rule.tags, 8), ShardOf(&send.target), Harmless)
+                .with_bytes(send.target.key.as_str().len() + pairs_bytes(&rule.tags)),
             // `transition::move_blobs` checks its many blobs itself, and so recognises a repeat.
-            Self::MoveBlobs(moved)         => row(5, Shards, Harmless)
-                .with_bytes(moved.blobs.len() * MOVED_BLOB_BYTES),
-            Self::ArchiveBlobs(ArchiveBlobs { moved, .. }) => row(9, Shards, Harmless)
+            Self::MoveBlobs { moved, archive } => row(if archive.is_some() { 9 } else { 5 }, Shards, Harmless)
                 .with_bytes(moved.blobs.len() * MOVED_BLOB_BYTES),
             Self::RequestRestore(request)  => row(if request.replaces.is_some() { 12 } else { 9 }, ShardOf(&request.target), Remembered)
                 .with_bytes(request.target.key.as_str().len()),
@@ -182,13 +173,9 @@ impl Operation {
             Self::EndRestore(_)            => row(9, Shards, Harmless),
             Self::AdoptCopy(copy)          => row(11, Shards, Harmless).with_blob(&copy.blob),
 
-            Self::CreateUpload(create)     => row(1, ShardOf(&create.target), Remembered)
+            Self::CreateUpload(create)     => row(guarded(create.is_guarded()), ShardOf(&create.target), Remembered)
                 .with_bytes(object_bytes(&create.target, &create.attributes)),
-            Self::CreateGuardedUpload(create) => row(7, ShardOf(&create.target), Remembered)
-                .with_bytes(object_bytes(&create.target, &create.attributes)),
-            Self::PutPart(part)            => row(1, ShardOf(&part.target), ByDigest(&part.digest))
-                .with_blob(&part.blob),
-            Self::PutSealedPart(part)      => row(7, ShardOf(&part.target), ByDigest(&part.digest))
+            Self::PutPart(part)            => row(guarded(part.blob.sealing.is_some()), ShardOf(&part.target), ByDigest(&part.digest))
                 .with_blob(&part.blob),
             Self::CompleteUpload(complete) => row(1, ShardOf(&complete.target), Remembered)
                 .with_bytes(complete.parts.len() * LISTED_PART_BYTES),
@@ -203,20 +190,14 @@ impl Operation {
             return Self::Reported(Reported { origin, operation });
         }
         if let Self::PutVersion(PutVersion { target, .. })
-        | Self::PutGuardedVersion(PutVersion { target, .. })
-        | Self::DeleteVersion(DeleteVersion { target, .. })
-        | Self::DeleteExisting(DeleteVersion { target, .. })
-        | Self::DeleteGoverned(DeleteVersion { target, .. })
+        | Self::DeleteVersion { delete: DeleteVersion { target, .. }, .. }
         | Self::SetGuard(SetGuard { target, .. })
         | Self::Expire(Expire { target, .. })
         | Self::SetTags { target, .. }
-        | Self::SendToTier(SendToTier { target, .. })
-        | Self::SendWhenDue { send: SendToTier { target, .. }, .. }
+        | Self::SendToTier { send: SendToTier { target, .. }, .. }
         | Self::RequestRestore(RequestRestore { target, .. })
         | Self::CreateUpload(CreateUpload { target, .. })
-        | Self::CreateGuardedUpload(CreateUpload { target, .. })
         | Self::PutPart(PutPart { target, .. })
-        | Self::PutSealedPart(PutPart { target, .. })
         | Self::CompleteUpload(CompleteUpload { target, .. })
         | Self::AbortUpload { target, .. } = &mut self
         {
@@ -237,6 +218,27 @@ impl<'a> CommandProfile<'a> {
 
     fn with_bytes(self, variable_bytes: usize) -> Self {
         Self { variable_bytes, ..self }
+    }
+}
+
+/// Guards and encryption came with the rules of buckets.
+fn guarded(is_guarded: bool) -> u32 {
+    if is_guarded { 7 } else { 1 }
+}
+
+fn level_of_new(bucket: &NewBucket) -> u32 {
+    match (&bucket.rules, bucket.tags.is_empty()) {
+        (Some(_), _) => 7,
+        (None, false) => 6,
+        (None, true) => 1,
+    }
+}
+
+fn level_of_delete(mode: DeleteMode) -> u32 {
+    match mode {
+        DeleteMode::Plain => 1,
+        DeleteMode::Existing => 6,
+        DeleteMode::Governed => 7,
     }
 }
 

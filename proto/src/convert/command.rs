@@ -5,41 +5,35 @@ use proptest::prelude::{BoxedStrategy, Just, Strategy, prop_oneof};
 use prost::Message;
 
 use super::shape::{Choice, ConversionError, Field, Wire};
-use crate::command::archives::{ArchiveBlobs, FinishRestore, RequestRestore};
+use super::twins;
+use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::level::{COMMAND_LEVEL, NAMED_LEVEL};
 use crate::command::members::MemberChange;
 use crate::command::{
     BucketShare, Command, CompleteUpload, ConfigureBucket, ConfigureTiering, CreateUpload,
-    DeleteVersion, ETagCondition, Entry, Expire, Expiring, InitCluster, ListedPart, MoveBlobs,
-    MovedBlob, Operation, Preconditions, PutCopy, PutPart, PutVersion, SendToTier, SetTiering,
-    ShareQuota, Target, VersionSelector,
+    DeleteMode, DeleteVersion, ETagCondition, Entry, Expire, Expiring, InitCluster, ListedPart,
+    MoveBlobs, MovedBlob, Operation, Preconditions, PutCopy, PutPart, PutVersion, SendToTier,
+    SetTiering, ShareQuota, Target, VersionSelector,
 };
 use crate::wire::v1 as wire;
-use crate::wire::v1::change_members;
-use crate::wire::v1::change_members::Change as ChangeOneof;
-use crate::wire::v1::command::Operation as OperationOneof;
+use crate::wire::v1::change_members::{self, Change as ChangeOneof};
+use crate::wire::v1::command::Operation as Kind;
 use crate::wire::v1::etag_match::{Any, Kind as MatchOneof, Never};
 use crate::wire::v1::expire::What as ExpiringOneof;
-use crate::wire::v1::version_selector;
-use crate::wire::v1::version_selector::Selector as SelectorOneof;
+use crate::wire::v1::version_selector::{self, Selector as SelectorOneof};
 
 record!(Entry, "log entry", { commands }, renamed { stamped_at: stamped_at_ms });
 record!(Command, "command", { group, request, operation }, renamed { not_after: not_after_ms });
 
 choice!(
-    Operation => OperationOneof in wire, "operation",
+    Operation => Kind in wire, "operation",
     units [CompareRows, CreateLogBucket, LetUnknownGo, KeepUnknown],
     messages [
-        InitCluster, PutSettings, ConfigureBucket, PutVersion, DeleteVersion, CreateUpload, PutPart,
-        CompleteUpload, ChangeMembers, PutCopy, PutTier, PutWebhook, SendToTier, MoveBlobs, SetTiering,
-        ConfigureTiering, DeleteExisting, PutGuardedVersion, CreateGuardedUpload, PutSealedPart,
-        DeleteGoverned, SetGuard, ChangeUserRules, Expire, ShareQuota, Reported, ArchiveBlobs,
-        RequestRestore, FinishRestore, EndRestore, AdoptCopy,
+        InitCluster, PutSettings, ConfigureBucket, CompleteUpload, ChangeMembers, PutCopy, PutTier,
+        PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
+        Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy,
     ],
     records {
-        CreateBucket { name, owner, region },
-        CreateTaggedBucket { name, owner, region, tags },
-        CreateRuledBucket { name, owner, region, tags, rules, acl },
         ChangeBucket { bucket, change },
         BeginSharing { bucket },
         ConfigureEvents { bucket, events },
@@ -81,17 +75,45 @@ choice!(
         PauseTransitions { paused },
         PutPriceBook { text },
     },
-    renamed {
-        SendWhenDue in SendWhenDue { send: send, due: due_ms, tags: tags },
-        ConfirmTime in ConfirmTime { since: since_ms, now: now_ms },
-    },
+    renamed { ConfirmTime in ConfirmTime { since: since_ms, now: now_ms } },
     envelopes [Leveled],
+    twins {
+        write {
+            Self::CreateBucket(new) => twins::of_new_bucket(new),
+            Self::PutVersion(put) => twins::of_put(put),
+            Self::DeleteVersion { delete, mode } => twins::of_delete(delete, *mode),
+            Self::CreateUpload(create) => twins::of_upload(create),
+            Self::PutPart(part) => twins::of_part(part),
+            Self::SendToTier { send, rule } => twins::of_send(send, rule.as_ref()),
+            Self::MoveBlobs { moved, archive } => twins::of_move(moved, archive.as_deref()),
+        },
+        read {
+            Kind::CreateBucket(new) => twins::plain_bucket(new)?,
+            Kind::CreateTaggedBucket(new) => twins::tagged_bucket(new)?,
+            Kind::CreateRuledBucket(new) => twins::ruled_bucket(new)?,
+            Kind::PutVersion(put) | Kind::PutGuardedVersion(put)
+                => Self::PutVersion(Wire::from_wire(put)?),
+            Kind::DeleteVersion(delete) => twins::delete(delete, DeleteMode::Plain)?,
+            Kind::DeleteExisting(delete) => twins::delete(delete, DeleteMode::Existing)?,
+            Kind::DeleteGoverned(delete) => twins::delete(delete, DeleteMode::Governed)?,
+            Kind::CreateUpload(create) | Kind::CreateGuardedUpload(create)
+                => Self::CreateUpload(Wire::from_wire(create)?),
+            Kind::PutPart(part) | Kind::PutSealedPart(part)
+                => Self::PutPart(Wire::from_wire(part)?),
+            Kind::SendToTier(send) => Self::SendToTier { send: Wire::from_wire(send)?, rule: None },
+            Kind::SendWhenDue(send) => twins::send_when_due(send)?,
+            Kind::MoveBlobs(moved)
+                => Self::MoveBlobs { moved: Wire::from_wire(moved)?, archive: None },
+            Kind::ArchiveBlobs(moved) => twins::archive_blobs(moved)?,
+        },
+        values twins::values(),
+    },
 );
 
 /// From `NAMED_LEVEL` on, a command is written together with the level that it needs. A release that
 /// can apply less refuses it whole, where it would otherwise skip the fields that it does not know.
 impl Field for Operation {
-    type Wire = Option<OperationOneof>;
+    type Wire = Option<Kind>;
 
     fn to_field(&self) -> Self::Wire {
         let (level, operation) = (self.profile().level, Some(self.to_oneof()));
@@ -99,11 +121,11 @@ impl Field for Operation {
             return operation;
         }
         let operation = wire::Command { operation, ..wire::Command::default() }.encode_to_vec();
-        Some(OperationOneof::Leveled(wire::Leveled { level, operation }))
+        Some(Kind::Leveled(wire::Leveled { level, operation }))
     }
 
     fn from_field(field: Self::Wire, _name: &'static str) -> Result<Self, ConversionError> {
-        let Some(OperationOneof::Leveled(wire::Leveled { level, operation })) = field else {
+        let Some(Kind::Leveled(wire::Leveled { level, operation })) = field else {
             return Self::from_present(field);
         };
         if level > COMMAND_LEVEL {
@@ -168,7 +190,6 @@ record!(
 );
 record!(MovedBlob, "moved blob", { blob, from, place });
 record!(MoveBlobs, "move of blobs", { transition, blobs, finished });
-record!(ArchiveBlobs, "move of blobs to an archive", { moved, storage_class });
 record!(
     RequestRestore, "request for a restore", { target, version, days, speed, renews, replaces }
 );

@@ -41,7 +41,8 @@ impl Field for Box<Operation> {
 
     #[cfg(test)]
     fn values() -> BoxedStrategy<Self> {
-        let deletes = <DeleteVersion as Wire>::values();
-        deletes.prop_map(|delete| Self::new(Operation::DeleteVersion(delete))).boxed()
+        let (deletes, mode) =
+            (<DeleteVersion as Wire>::values(), crate::command::DeleteMode::Plain);
+        deletes.prop_map(move |delete| Self::new(Operation::DeleteVersion { delete, mode })).boxed()
     }
 }

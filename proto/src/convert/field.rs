@@ -18,7 +18,7 @@ use crate::name::{BucketName, ObjectKey};
 use crate::object::archived::RestoreSpeed;
 use crate::object::guards::{Permission, RetentionMode};
 use crate::object::{ChecksumAlgorithm, ChecksumScope};
-use crate::response::Rejection;
+use crate::rejection::Rejection;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::rules::ObjectOwnership;
 use crate::row::{BackendState, BucketPhase, NodePhase, NodeRole, Settings, Spread, Versioning};
@@ -252,18 +252,15 @@ plain_enum! {
     RestoreSpeed { Bulk, Standard, Expedited } or Unspecified;
     NodeRole { Voter, Learner, Gateway };
     NodePhase { Member, Joining, Changing, Leaving, Removed };
-    Rejection {
-        AlreadyInitialised, NotInitialised, BucketAlreadyExists, BucketAlreadyOwnedByYou,
-        NoSuchBucket, BucketNotEmpty, OperationAborted, NoSuchKey, NoSuchVersion, MethodNotAllowed,
-        NoSuchUpload, PreconditionFailed, InvalidPart, InvalidPartOrder, EntityTooSmall,
-        EntityTooLarge, BadDigest, NoSuchUser, NoSuchAccessKey, AlreadyExists, NoSuchBackend,
-        NoSuchEpoch, StaleConfig, ConfigAhead, EpochClosed, Expired, Unknown, Malformed, NoSuchNode,
-        NodeRemoved, InvalidToken, TokenUsed, MembershipChanging, LastVoter, Superseded,
-        WrongBackendState, NotTiered, OverBudget, ObjectLocked, NoSuchGroup, GroupNotEmpty,
-        NotDue, QuotaExceeded, NoSuchWebhook, WebhookInUse, NotArchived,
-        RestoreUnderway, UnknownBytes,
-    } or Unspecified;
 }
+
+macro_rules! rejections {
+    ($($(#[$doc:meta])* $name:ident: $kind:ident, $retry:ident, $text:literal;)*) => {
+        plain_enum! { Rejection { $($name),* } or Unspecified; }
+    };
+}
+
+with_rejections!(rejections);
 
 record!(VersionId, "version id", { generation, index, sub });
 record!(BlobKey, "blob key", { generation, shard, node, epoch, seq });

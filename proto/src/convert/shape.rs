@@ -236,7 +236,7 @@ macro_rules! tuple {
 /// hold a type with a message of its own. Those in `values` hold anything else, as the named field
 /// of the named message. Those in `records` are struct variants, with a message of the same name in
 /// `$module`. Those in `renamed` are too, but their message or its fields have other names. Variants of
-/// the `oneof` in `envelopes` hold another one, and are opened before.
+/// the `oneof` in `envelopes` hold another one, and are opened before. `twins` are converted by hand.
 macro_rules! choice {
     (
         $domain:ident => $oneof:ident in $module:ident, $what:literal,
@@ -248,6 +248,11 @@ macro_rules! choice {
             $($other:ident in $called:ident { $($inner:ident: $outer:ident),* }),* $(,)?
         },)?
         $(envelopes [$($envelope:ident),*],)?
+        $(twins {
+            write { $($whole:pat => $written:expr,)* },
+            read { $($twin:pat => $read:expr,)* },
+            values $twins:expr,
+        },)?
     ) => {
         impl Choice for $domain {
             type Oneof = $oneof;
@@ -266,6 +271,7 @@ macro_rules! choice {
                     $($(Self::$other { $($inner),* } => $oneof::$other($module::$called {
                         $($outer: Field::to_field($inner),)*
                     }),)*)?
+                    $($($whole => $written,)*)?
                 }
             }
 
@@ -282,6 +288,7 @@ macro_rules! choice {
                     $($($oneof::$other(inner) => Self::$other {
                         $($inner: Field::from_field(inner.$outer, stringify!($outer))?,)*
                     },)*)?
+                    $($($twin => $read,)*)?
                     $($($oneof::$envelope(_) => {
                         return Err(ConversionError::new("an envelope is in another one"));
                     })*)?
@@ -298,7 +305,7 @@ macro_rules! choice {
                     $($(Field::values().prop_map(Self::$value).boxed(),)*)?
                     $($(composed!(Self::$record { $($field: $field),* }),)*)?
                     $($(composed!(Self::$other { $($inner: $inner),* }),)*)?
-                ]);
+                ].into_iter()$(.chain($twins))?);
                 variants.boxed()
             }
         }

@@ -10,6 +10,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::catalog::local::LocalCatalog;
+use crate::command::NewBucket;
 use crate::command::changes::{BucketChange, UserRulesChange};
 use crate::name::BucketName;
 use crate::row::quota::Quota;
@@ -78,7 +79,7 @@ async fn buckets(catalog: &LocalCatalog) -> [BucketId; 2] {
         else {
             panic!("users were asked for")
         };
-        let create = Operation::CreateBucket { name, owner: users[0].id, region: String::new() };
+        let create = Operation::CreateBucket(NewBucket::plain(name, users[0].id, String::new()));
         let mut command = repeatable(GroupId::CONTROL, create);
         command.request.0[0] = 1;
         let Response::Bucket(row) = catalog.commit(command).await.unwrap() else {

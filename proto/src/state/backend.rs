@@ -5,11 +5,12 @@
 mod tests;
 
 use crate::id::{BackendId, NodeId};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{BackendRow, BackendState, NodePhase, NodeRow};
 use crate::state::context::{Context, Outcome};
-use crate::state::key::Prefix;
-use crate::state::{generation, key, member, rows};
+use crate::state::key::{self, Prefix};
+use crate::state::{generation, member, rows};
 use crate::tables::Reader;
 
 /// More backends than are added while one node is cut off from the others.

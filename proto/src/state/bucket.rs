@@ -1,18 +1,20 @@
 //! Buckets in the control group. A change counts only when every shard has applied it. Until then
 //! the row is unsettled, and a worker pushes it again if the node that did so crashed.
 
+use crate::command::NewBucket;
 use crate::command::changes::BucketChange;
 use crate::id::{BucketId, UserId};
 use crate::name::BucketName;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::events::EventRule;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::quota::Quota;
 use crate::row::rules::BucketRules;
 use crate::row::{Bucket, BucketExtras, BucketPhase, CopyPolicy, User, Versioning};
 use crate::state::context::{Context, Outcome};
-use crate::state::key::Prefix;
-use crate::state::{cluster_status, generation, key, rows, user_rules};
+use crate::state::key::{self, Prefix};
+use crate::state::{cluster_status, generation, rows, user_rules};
 use crate::tables::{Reader, scan};
 
 /// The bucket that has this name now.
@@ -37,13 +39,10 @@ pub fn of_owner(reader: &dyn Reader, owner: UserId) -> Vec<Bucket> {
         .collect()
 }
 
-/// Reserves the name and writes the row, unsettled.
-pub(crate) fn create(
-    context: &mut Context<'_>,
-    name: &BucketName,
-    owner: UserId,
-    region: &str,
-) -> Outcome {
+/// Reserves the name and writes the row, unsettled. Only versions can be locked, so a bucket with locks
+/// is versioned from the start.
+pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> Outcome {
+    let (name, owner) = (&new.name, new.owner);
     rows::get::<User>(context.tables, &key::user(owner)).ok_or(Rejection::NoSuchUser)?;
     if let Some(former) = by_name(context.tables, name) {
         return Err(match (former.owner == owner, former.phase) {
@@ -52,34 +51,19 @@ pub(crate) fn create(
             (false, _) => Rejection::BucketAlreadyExists,
         });
     }
-    let row = new_row(context, name.clone(), owner, region);
+    let row = new_row(context, name.clone(), owner, &new.region);
+    let (rules, acl) = new.rules.clone().unwrap_or_default();
+    let versioning = if rules.lock.is_some() { Versioning::Enabled } else { row.versioning };
+    let rules = BucketRules { has_quota: row.rules.has_quota, ..rules };
+    let row = Bucket { rules, versioning, ..row };
+    let extras = BucketExtras { tags: new.tags.clone(), acl, ..BucketExtras::default() };
+    if extras != BucketExtras::default() {
+        rows::put(context.tables, key::bucket_extras(row.id), &extras);
+    }
     context.tables.put(key::bucket_by_name(name.as_str()), row.id.0.to_be_bytes().to_vec());
     let by_owner = key::bucket_by_owner(owner, name.as_str());
     context.tables.put(by_owner, row.id.0.to_be_bytes().to_vec());
     Ok(put_unsettled(context, row))
-}
-
-/// Like `create`, with rules and extras. Only versions can be locked, so a bucket with locks is
-/// versioned from the start.
-pub(crate) fn create_ruled(
-    context: &mut Context<'_>,
-    name: &BucketName,
-    owner: UserId,
-    region: &str,
-    rules: BucketRules,
-    extras: &BucketExtras,
-) -> Outcome {
-    let Response::Bucket(row) = create(context, name, owner, region)? else {
-        return Err(Rejection::Malformed);
-    };
-    let versioning = if rules.lock.is_some() { Versioning::Enabled } else { row.versioning };
-    let rules = BucketRules { has_quota: row.rules.has_quota, ..rules };
-    let row = Bucket { rules, versioning, ..row };
-    rows::put(context.tables, key::bucket(row.id), &row);
-    if *extras != BucketExtras::default() {
-        rows::put(context.tables, key::bucket_extras(row.id), extras);
-    }
-    Ok(Response::Bucket(row))
 }
 
 /// Changes what a bucket prescribes. As in [`set_access`], requests that saw the former rules are

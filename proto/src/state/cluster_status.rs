@@ -1,7 +1,8 @@
 //! Facts and switches of the whole cluster, in the control group.
 
 use crate::id::BucketId;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::ClusterStatus;
 use crate::row::time_gap::TimeGap;
 use crate::state::context::{Context, Outcome};

@@ -1,7 +1,8 @@
 //! What the code of every command works with.
 
 use crate::id::{GroupId, VersionId};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::Settings;
 use crate::state::events::Cause;
 use crate::state::generation;

@@ -4,7 +4,8 @@
 
 use crate::command::PutCopy;
 use crate::object::{Blob, Body, Location, Part, Version};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{BlobOwner, BlobRow, BlobState, UploadPart};
 use crate::state::context::{Context, Outcome};
 use crate::state::{blob, guard, key, manifest, rows, version};

@@ -8,7 +8,8 @@ use crate::command::profile::RepeatRule;
 use crate::command::{Command, Operation};
 use crate::convert::Stored;
 use crate::planted::{self, PlantedFault};
-use crate::response::{Rejection, RememberedAnswer, Response};
+use crate::rejection::{Rejection, Retry};
+use crate::response::{RememberedAnswer, Response};
 use crate::state::context::{Context, Outcome};
 use crate::state::{blob, key, rows};
 use crate::tables::{Reader, Tables};
@@ -131,59 +132,7 @@ pub fn delete_expired(tables: &mut dyn Tables, commands: usize) {
 /// Whether an answer is remembered. Rejections after which the same request may be tried again are
 /// not.
 fn is_final(response: &Response) -> bool {
-    let Response::Rejected(rejection) = response else {
-        return true;
-    };
-    match rejection {
-        Rejection::StaleConfig
-        | Rejection::ConfigAhead
-        | Rejection::EpochClosed
-        | Rejection::Expired
-        | Rejection::Unknown
-        | Rejection::OperationAborted
-        | Rejection::NotInitialised
-        | Rejection::MembershipChanging
-        | Rejection::WrongBackendState
-        | Rejection::Superseded
-        | Rejection::NotTiered
-        | Rejection::OverBudget
-        | Rejection::NotDue
-        | Rejection::GroupNotEmpty
-        | Rejection::QuotaExceeded
-        | Rejection::WebhookInUse
-        | Rejection::RestoreUnderway
-        | Rejection::UnknownBytes
-        | Rejection::Malformed => false,
-        Rejection::AlreadyInitialised
-        | Rejection::BucketAlreadyExists
-        | Rejection::BucketAlreadyOwnedByYou
-        | Rejection::NoSuchBucket
-        | Rejection::BucketNotEmpty
-        | Rejection::NoSuchKey
-        | Rejection::NoSuchVersion
-        | Rejection::MethodNotAllowed
-        | Rejection::NoSuchUpload
-        | Rejection::PreconditionFailed
-        | Rejection::InvalidPart
-        | Rejection::InvalidPartOrder
-        | Rejection::EntityTooSmall
-        | Rejection::EntityTooLarge
-        | Rejection::BadDigest
-        | Rejection::NoSuchUser
-        | Rejection::NoSuchAccessKey
-        | Rejection::AlreadyExists
-        | Rejection::NoSuchBackend
-        | Rejection::NoSuchEpoch
-        | Rejection::NoSuchNode
-        | Rejection::NoSuchGroup
-        | Rejection::NoSuchWebhook
-        | Rejection::ObjectLocked
-        | Rejection::NotArchived
-        | Rejection::NodeRemoved
-        | Rejection::InvalidToken
-        | Rejection::TokenUsed
-        | Rejection::LastVoter => true,
-    }
+    !matches!(response, Response::Rejected(rejection) if rejection.retry() == Retry::Again)
 }
 
 /// Identifies what the client asked for, without the fields that a retry may change. None: the

@@ -6,11 +6,12 @@
 use crate::id::{BackendId, BlobKey, EpochId, NodeId};
 use crate::object::Location;
 use crate::planted::{self, PlantedFault};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{BlobRow, BlobState, Epoch, EpochState, Sweep};
 use crate::state::context::{Context, Outcome};
-use crate::state::key::Prefix;
-use crate::state::{key, rows};
+use crate::state::key::{self, Prefix};
+use crate::state::rows;
 use crate::tables::Reader;
 
 /// Whether blobs of this epoch may be referenced for the first time. An epoch without a row counts

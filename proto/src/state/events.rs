@@ -7,12 +7,13 @@ use std::collections::BTreeSet;
 use crate::id::BucketId;
 use crate::name::ObjectKey;
 use crate::object::VersionEntry;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::events::{Origin, Outbox, PendingEvent, ShardEvents, Webhook};
 use crate::row::{BucketExtras, BucketPhase, ShardBucket};
 use crate::state::context::{Context, Outcome};
-use crate::state::key::Prefix;
-use crate::state::{key, rows};
+use crate::state::key::{self, Prefix};
+use crate::state::rows;
 use crate::tables::{Reader, scan};
 
 /// How many reports wait for a webhook in one shard at most. Later ones are lost, and counted.

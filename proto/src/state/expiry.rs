@@ -2,16 +2,16 @@
 //! group's time decides whether anything is due, and what has changed since stays.
 
 use crate::command::{
-    DeleteVersion, Expire, Expiring, Preconditions, SendToTier, Target, VersionSelector,
+    DeleteMode, DeleteVersion, Expire, Expiring, Preconditions, RuleCondition, SendToTier, Target,
+    VersionSelector,
 };
 use crate::id::VersionId;
 use crate::object::{Version, VersionEntry};
-use crate::response::Rejection;
+use crate::rejection::Rejection;
 use crate::state::context::{Context, Outcome};
 use crate::state::events::Cause;
-use crate::state::key::Prefix;
-use crate::state::object::{self, DeleteMode};
-use crate::state::{key, transition, upload, version};
+use crate::state::key::{self, Prefix};
+use crate::state::{object, transition, upload, version};
 use crate::tables::scan;
 
 pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> Outcome {
@@ -36,7 +36,7 @@ pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> Outcome {
         version: selector,
         condition: Preconditions::default(),
     };
-    object::delete(context, &delete, DeleteMode::PLAIN)
+    object::delete(context, &delete, DeleteMode::Plain)
 }
 
 fn select(entry: &VersionEntry) -> VersionSelector {
@@ -67,14 +67,13 @@ fn older(
 }
 
 /// Starts the move that a rule asks for.
-pub(crate) fn send(
-    context: &mut Context<'_>,
-    send: &SendToTier,
-    tags: &[(String, String)],
-) -> Outcome {
+pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier, rule: &RuleCondition) -> Outcome {
+    if context.now < rule.due {
+        return Err(Rejection::NotDue);
+    }
     let Target { bucket, key, .. } = &send.target;
     if let Some(version) = version::by_id(context.tables, *bucket, key, send.version) {
-        check_tags(&version, tags)?;
+        check_tags(&version, &rule.tags)?;
     }
     transition::send(context, send)
 }

@@ -4,7 +4,8 @@
 //! each generation come from a range of its own, and their write epochs are closed.
 
 use crate::id::NodeId;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::ClusterRow;
 use crate::state::context::{Context, Outcome};
 use crate::state::{backend, bucket, cluster_status, epoch, key, member, rows, tiering};
@@ -51,6 +52,7 @@ mod tests {
     #![allow(clippy::wildcard_enum_match_arm, reason = "a test fails by panicking")]
 
     use super::*;
+    use crate::command::NewBucket;
     use crate::command::Operation;
     use crate::id::{BackendId, BucketId, EpochId, UserId};
     use crate::name::BucketName;
@@ -64,7 +66,7 @@ mod tests {
 
     fn bucket(control: &mut Control, owner: UserId, name: &str) -> Bucket {
         let (name, region) = (BucketName::parse(name).unwrap(), String::new());
-        match control.run(Operation::CreateBucket { name, owner, region }) {
+        match control.run(Operation::CreateBucket(NewBucket::plain(name, owner, region))) {
             Response::Bucket(row) => row,
             other => panic!("{other:?}"),
         }

@@ -4,7 +4,8 @@
 use crate::command::{ETagCondition, InitCluster, Preconditions, Target};
 use crate::object::{Blob, Location, Version};
 use crate::planted::{self, PlantedFault};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{
     BackendState, BucketPhase, ClusterRow, Settings, ShardBackend, ShardBucket, Versioning,
 };

@@ -1,11 +1,12 @@
 //! The keys that objects are encrypted with, in the control group. They are encrypted themselves
 //! before they are proposed. None is ever deleted, since stored objects need it.
 
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{ClusterStatus, RingKey};
 use crate::state::context::{Context, Outcome};
-use crate::state::key::Prefix;
-use crate::state::{cluster_status, key, rows};
+use crate::state::key::{self, Prefix};
+use crate::state::{cluster_status, rows};
 use crate::tables::Reader;
 
 /// All keys, oldest first.

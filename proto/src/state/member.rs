@@ -4,11 +4,12 @@
 
 use crate::command::members::MemberChange;
 use crate::id::NodeId;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{JoinToken, NodePhase, NodeRole, NodeRow};
 use crate::state::context::{Context, Outcome};
-use crate::state::key::Prefix;
-use crate::state::{generation, key, rows};
+use crate::state::key::{self, Prefix};
+use crate::state::{generation, rows};
 use crate::tables::{Reader, scan};
 
 /// More nodes than join while one is cut off from the others.

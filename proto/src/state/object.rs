@@ -1,8 +1,9 @@
 //! PUT, DELETE and tags of objects.
 
-use crate::command::{DeleteVersion, PutVersion, Target, VersionSelector};
+use crate::command::{DeleteMode, DeleteVersion, PutVersion, Target, VersionSelector};
 use crate::object::{Body, DeleteMarker, Version, VersionEntry};
-use crate::response::{DeleteOutcome, PutOutcome, Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::{DeleteOutcome, PutOutcome, Response};
 use crate::row::{BlobOwner, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
@@ -93,21 +94,6 @@ fn replace_null(context: &mut Context<'_>, target: &Target, entry: &VersionEntry
     rows::put(context.tables, row_key, entry);
 }
 
-/// How a deletion is decided.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DeleteMode {
-    /// Whether conditions are decided as for a write if there is no object. If not, they hold: there
-    /// is nothing left to do.
-    absent_counts: bool,
-    bypasses_governance: bool,
-}
-
-impl DeleteMode {
-    pub const PLAIN: Self = Self { absent_counts: false, bypasses_governance: false };
-    pub const EXISTING: Self = Self { absent_counts: true, bypasses_governance: false };
-    pub const GOVERNED: Self = Self { absent_counts: true, bypasses_governance: true };
-}
-
 /// Removes an object or one of its versions, or adds a delete marker.
 pub(crate) fn delete(
     context: &mut Context<'_>,
@@ -123,12 +109,12 @@ pub(crate) fn delete(
             version::find(context.tables, *bucket_id, key, selector).and_then(VersionEntry::object)
         }
     };
-    if concerned.is_some() || mode.absent_counts {
+    if concerned.is_some() || mode != DeleteMode::Plain {
         guard::condition(&delete.condition, concerned.as_ref())?;
     }
     match (delete.version, &concerned) {
         (Some(_), Some(version)) => {
-            lock::check_removal(version, context.now, mode.bypasses_governance)?;
+            lock::check_removal(version, context.now, mode == DeleteMode::Governed)?;
         }
         (Some(_), None) => {}
         (None, head) => {

@@ -4,7 +4,8 @@
 use crate::command::{ShareQuota, Target};
 use crate::id::{BucketId, UserId};
 use crate::object::Version;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::quota::{HeldShare, Quota, QuotaShare};
 use crate::row::rules::BucketRules;
 use crate::row::{Bucket, ShardBucket};

@@ -4,13 +4,14 @@
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::object::archived::Restore;
 use crate::object::{Version, VersionEntry};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::RestoreRow;
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::key::Prefix;
-use crate::state::{key, rows, version};
+use crate::state::key::{self, Prefix};
+use crate::state::{rows, version};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 

@@ -1,7 +1,8 @@
 //! Tiers in the control group: their storage classes and prices. A tier is made up of the backends
 //! that have its name.
 
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::Tier;
 use crate::state::context::{Context, Outcome};
 use crate::state::{key, rows};

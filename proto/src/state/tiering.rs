@@ -5,11 +5,12 @@
 
 use crate::command::{ConfigureTiering, SetTiering};
 use crate::id::BucketId;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{Bucket, BucketPhase, ShardTiering, Tiering};
 use crate::state::context::{Context, Outcome};
-use crate::state::key::Prefix;
-use crate::state::{generation, key, rows};
+use crate::state::key::{self, Prefix};
+use crate::state::{generation, rows};
 use crate::tables::{Reader, scan};
 
 /// Every bucket with a tiering configuration.

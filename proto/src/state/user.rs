@@ -2,7 +2,8 @@
 //! proposed.
 
 use crate::id::UserId;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{AccessKey, User};
 use crate::state::context::{Context, Outcome};
 use crate::state::{key, rows};

@@ -3,12 +3,13 @@
 
 use crate::command::changes::UserRulesChange;
 use crate::id::UserId;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{AccessKey, User};
 use crate::state::context::{Context, Outcome};
-use crate::state::key::Prefix;
-use crate::state::{key, quota, rows};
+use crate::state::key::{self, Prefix};
+use crate::state::{quota, rows};
 use crate::tables::Reader;
 
 pub fn of(reader: &(impl Reader + ?Sized), user: UserId) -> UserRules {

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::{Bucket, BucketExtras};
-use vaultaire_proto::{Answer, BucketId, Consistency, ObjectKey, Query, UserId};
+use vaultaire_proto::{BucketId, Consistency, ObjectKey, UserId};
 
 use crate::access::facts;
 use crate::access_cache::{Rules, UserPolicy};
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::error::map::unexpected;
 
 /// What the owner of a bucket has said about its access and its objects' lives.
 pub async fn of(ctx: &Context, bucket: &Bucket) -> Result<Arc<Rules>, Error> {
@@ -57,8 +57,7 @@ pub async fn of_user(
     if let Some(policies) = ctx.access.policies(user, changed) {
         return Ok(policies);
     }
-    let asked = ctx.catalog.query(Query::UserRules(user), Consistency::Linearizable).await?;
-    let Answer::UserRules { row, groups } = asked else { return Err(unexpected("user rules")) };
+    let (row, groups) = queries::user_rules(&*ctx.catalog, Consistency::Linearizable, user).await?;
     let own = ("the user's policy".to_owned(), row.policy);
     let of_groups = groups.into_iter().map(|group| (format!("group {}", group.name), group.policy));
     let mut policies = Vec::new();
@@ -79,10 +78,7 @@ pub async fn of_user(
 
 /// What a bucket has besides its row.
 pub async fn extras(ctx: &Context, bucket: BucketId) -> Result<BucketExtras, Error> {
-    match ctx.catalog.query(Query::BucketExtras(bucket), Consistency::Linearizable).await? {
-        Answer::BucketExtras(extras) => Ok(extras),
-        _ => Err(unexpected("bucket extras")),
-    }
+    Ok(queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket).await?)
 }
 
 /// The object that a request is about, for its tags and its access control list.
@@ -92,19 +88,17 @@ pub async fn existing(
     key: &ObjectKey,
     version: Option<VersionSelector>,
 ) -> Result<Option<Version>, Error> {
-    let query = Query::Version { bucket, key: key.clone(), version, manifest: false };
-    match ctx.catalog.query(query, Consistency::Linearizable).await? {
-        Answer::Version(entry) => Ok(entry.and_then(VersionEntry::object)),
-        _ => Err(unexpected("version")),
-    }
+    let (catalog, fresh) = (&*ctx.catalog, Consistency::Linearizable);
+    let entry =
+        queries::version_without_parts(catalog, fresh, bucket, key.clone(), version).await?;
+    Ok(entry.and_then(VersionEntry::object))
 }
 
 pub async fn user_name(ctx: &Context, user: UserId) -> Result<Arc<str>, Error> {
     if let Some(name) = ctx.access.name(user) {
         return Ok(name);
     }
-    let asked = ctx.catalog.query(Query::User(user), Consistency::Linearizable).await?;
-    let Answer::User(row) = asked else { return Err(unexpected("user")) };
+    let row = queries::user(&*ctx.catalog, Consistency::Linearizable, user).await?;
     let name: Arc<str> = row.ok_or_else(|| Error::new(Code::AccessDenied))?.name.into();
     ctx.access.keep_name(user, &name);
     Ok(name)

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use vaultaire_proto::{Answer, Catalog, Consistency, Query};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::seal::MasterKey;
 
 use crate::auth::Unseal;
 use crate::error::Error;
-use crate::error::map::unexpected;
 
 /// How late a node may learn that new objects are encrypted, or get a new key.
 const READ_EVERY: Duration = Duration::from_secs(10);
@@ -100,10 +100,9 @@ impl KeyRing {
         if let Err(error) = self.read(Consistency::Linearizable).await {
             // An older node, which a gateway may ask, does not know this question. Then there are no
             // keys yet, which it can tell.
-            let asked = self.catalog.query(Query::ClusterStatus, Consistency::Linearizable);
-            match asked.await? {
-                Answer::ClusterStatus(status) if status.exported_ring_key == 0 => {}
-                _ => return Err(error),
+            let status = queries::cluster_status(&*self.catalog, Consistency::Linearizable).await?;
+            if status.exported_ring_key != 0 {
+                return Err(error);
             }
         }
         self.known.lock().read_at = Some(Instant::now());
@@ -111,8 +110,7 @@ impl KeyRing {
     }
 
     async fn read(&self, consistency: Consistency) -> Result<(), Error> {
-        let asked = self.catalog.query(Query::KeyRing, consistency).await?;
-        let Answer::KeyRing { keys, exported } = asked else { return Err(unexpected("key ring")) };
+        let (keys, exported) = queries::key_ring(&*self.catalog, consistency).await?;
         for row in &keys {
             if self.known.lock().keys.contains_key(&row.number) {
                 continue;
@@ -132,7 +130,9 @@ mod tests {
     use async_trait::async_trait;
     use vaultaire_proto::catalog::local::LocalCatalog;
     use vaultaire_proto::row::ClusterRow;
-    use vaultaire_proto::{CatalogError, Command, GroupId, Operation, Response, TimeMs};
+    use vaultaire_proto::{
+        Answer, CatalogError, Command, GroupId, Operation, Query, Response, TimeMs,
+    };
 
     use super::*;
     use crate::request_id;

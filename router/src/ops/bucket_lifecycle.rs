@@ -4,25 +4,25 @@
 use http::StatusCode;
 use http::header::HeaderValue;
 use s3s::dto;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::lifecycle::{
     LifecycleFilter, LifecycleRule, LifecycleState, LifecycleTransition,
 };
-use vaultaire_proto::{Answer, Consistency, Operation as Command, Query, TimeMs};
+use vaultaire_proto::{Consistency, Operation as Command, TimeMs};
 
-use crate::access::rules;
+use crate::access::{self, rules};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::error::map::unexpected;
 use crate::operation::Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 use crate::storage_class::tier_of;
 use crate::tags::{self, Tagged};
-use crate::{access, http_date, limits};
+use crate::{http_date, limits};
 
 /// Tells from which size on objects change their storage class: always AWS's default, which
 /// Terraform compares with its own.
@@ -87,8 +87,7 @@ async fn check_transitions(
         return Ok(());
     }
     let tiers = ctx.settings.targets.tiers();
-    let asked = ctx.catalog.query(Query::Tiers, Consistency::Linearizable).await?;
-    let Answer::Tiers { tiers: configured, .. } = asked else { return Err(unexpected("tiers")) };
+    let (_, configured) = queries::tiers(&*ctx.catalog, Consistency::Linearizable).await?;
     let is_unknown = |class: &&&str| tier_of(class, &tiers, &configured).is_none();
     if let Some(class) = classes.iter().find(is_unknown) {
         let tiers = tiers.join(", ");
@@ -115,8 +114,7 @@ async fn check_transitions(
             ),
         ));
     }
-    let asked = ctx.catalog.query(Query::Tierings, Consistency::Linearizable).await?;
-    let Answer::Tierings(tierings) = asked else { return Err(unexpected("tierings")) };
+    let tierings = queries::tierings(&*ctx.catalog, Consistency::Linearizable).await?;
     match tierings.iter().any(|(id, tiering)| *id == bucket.id && tiering.live) {
         false => Ok(()),
         true => Err(Error::with(

@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use s3s::Body;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::guards::Acl;
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::{Bucket, BucketExtras};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Answer, Consistency, Operation as Command, Query, Response};
+use vaultaire_proto::{Consistency, Operation as Command, Response};
 
-use crate::access::rules;
+use crate::access::{self, rules};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -21,7 +22,7 @@ use crate::error::map::unexpected;
 use crate::markup::Markup;
 use crate::operation::Operation;
 use crate::reply::{self, Reply};
-use crate::{access, acl, commit, limits};
+use crate::{acl, commit, limits};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -95,9 +96,8 @@ async fn unknown_users(ctx: &Context, policy: &Policy) -> Result<BTreeSet<String
     let mut unknown: BTreeSet<String> = policy.users().map(str::to_owned).collect();
     let mut after = None;
     while !unknown.is_empty() {
-        let query = Query::Users { after, limit: limits::LIST_PAGE_MAX };
-        let answer = ctx.catalog.query(query, Consistency::Linearizable).await?;
-        let Answer::Users(users) = answer else { return Err(unexpected("users")) };
+        let limit = limits::LIST_PAGE_MAX;
+        let users = queries::users(&*ctx.catalog, Consistency::Linearizable, after, limit).await?;
         let Some(last) = users.last() else { break };
         after = Some(last.id);
         for user in &users {

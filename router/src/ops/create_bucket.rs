@@ -5,6 +5,7 @@ use http::StatusCode;
 use http::header::LOCATION;
 use s3s::dto;
 use s3s::xml::{DeError, DeResult, Deserialize, Deserializer};
+use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::object::guards::Acl;
 use vaultaire_proto::row::BucketPhase;
 use vaultaire_proto::row::rules::{BucketRules, ObjectLock, ObjectOwnership};
@@ -67,14 +68,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let rules = rules(&call)?;
     let acl = acl_of(ctx, &call, owner, &rules).await?;
     let is_ruled = acl.is_some() || has_effect(ctx, &rules).await?;
-    let create = {
-        let (name, region) = (name.clone(), region.clone());
-        match (is_ruled, tags.is_empty()) {
-            (false, true) => Operation::CreateBucket { name, owner, region },
-            (false, false) => Operation::CreateTaggedBucket { name, owner, region, tags },
-            (true, _) => Operation::CreateRuledBucket { name, owner, region, tags, rules, acl },
-        }
-    };
+    let rules = is_ruled.then_some((rules, acl));
+    let new = NewBucket { name: name.clone(), owner, region: region.clone(), tags, rules };
+    let create = Operation::CreateBucket(new);
     let response =
         commit::commit(ctx, vaultaire_proto::GroupId::CONTROL, call.request_id(), create).await?;
     let (bucket, is_allowed) = match response {

@@ -1,18 +1,18 @@
 //! CreateMultipartUpload: records the attributes of an object before any of its bytes.
 
 use s3s::dto;
-use vaultaire_proto::Response;
 use vaultaire_proto::command::CreateUpload;
 use vaultaire_proto::object::{ChecksumAlgorithm, ChecksumScope};
+use vaultaire_proto::{Operation, Response};
 
-use crate::acl::NewOwner;
+use crate::acl::{self, NewOwner};
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::reply::{self, Reply};
-use crate::{access, acl, attributes, checksum, encryption, object_lock};
+use crate::{access, attributes, checksum, encryption, object_lock};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -27,7 +27,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let command = ObjectCommand::of(&call, &bucket, key);
     let response = commit::on_object(ctx, command, |target| {
         let create = CreateUpload { target, owner, attributes: attributes.clone(), checksum: sum };
-        create.into_operation()
+        Operation::CreateUpload(create)
     });
     let Response::UploadCreated { upload } = response.await? else {
         return Err(unexpected("create upload"));

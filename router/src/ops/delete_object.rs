@@ -3,7 +3,7 @@
 
 use http::StatusCode;
 use tokio::time::Instant;
-use vaultaire_proto::command::{DeleteVersion, Preconditions, VersionSelector};
+use vaultaire_proto::command::{DeleteMode, DeleteVersion, Preconditions, VersionSelector};
 use vaultaire_proto::response::DeleteOutcome;
 use vaultaire_proto::{Operation, Response};
 
@@ -56,12 +56,14 @@ pub async fn delete(
     let owner = command.bucket.owner;
     let response = commit::on_object_by(ctx, deadline, command, |target| {
         let Deletion { version, condition, bypasses_governance } = deletion.clone();
-        let must_exist = condition.if_match.is_some();
-        let delete = DeleteVersion { target, owner, version, condition };
-        match (bypasses_governance, must_exist) {
-            (true, _) => Operation::DeleteGoverned(delete),
-            (false, true) => Operation::DeleteExisting(delete),
-            (false, false) => Operation::DeleteVersion(delete),
+        let mode = match (bypasses_governance, condition.if_match.is_some()) {
+            (true, _) => DeleteMode::Governed,
+            (false, true) => DeleteMode::Existing,
+            (false, false) => DeleteMode::Plain,
+        };
+        Operation::DeleteVersion {
+            delete: DeleteVersion { target, owner, version, condition },
+            mode,
         }
     });
     match response.await? {

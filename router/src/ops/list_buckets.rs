@@ -4,13 +4,13 @@ use std::io::Write;
 
 use s3s::dto;
 use s3s::xml::{SerResult, Serialize, SerializeContent, Serializer};
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{Bucket, BucketPhase};
-use vaultaire_proto::{Answer, BucketName, Consistency, Query};
+use vaultaire_proto::{BucketName, Consistency};
 
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::error::map::unexpected;
 use crate::markup::NAMESPACE;
 use crate::reply::{self, Reply};
 use crate::{http_date, limits, listing, token};
@@ -96,11 +96,8 @@ async fn read(
     limit: usize,
 ) -> Result<Vec<Bucket>, Error> {
     let owner = Some(call.identity.signer()?).filter(|_| !is_limited(call));
-    let query = Query::Buckets { owner, after, prefix, limit: limit.saturating_add(1) };
-    match ctx.catalog.query(query, Consistency::Linearizable).await? {
-        Answer::Buckets(buckets) => Ok(buckets),
-        _ => Err(unexpected("buckets")),
-    }
+    let (catalog, fresh) = (&*ctx.catalog, Consistency::Linearizable);
+    Ok(queries::buckets_of(catalog, fresh, owner, after, prefix, limit.saturating_add(1)).await?)
 }
 
 fn line(bucket: Bucket) -> dto::Bucket {

@@ -1,12 +1,11 @@
 //! ListMultipartUploads: uploads that were neither completed nor aborted.
 
 use s3s::dto;
-use vaultaire_proto::catalog::{ListPage, ListUploads, ListedUpload};
-use vaultaire_proto::{Answer, Consistency, Query, UploadId};
+use vaultaire_proto::catalog::{ListPage, ListUploads, ListedUpload, queries};
+use vaultaire_proto::{Consistency, UploadId};
 
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::error::map::unexpected;
 use crate::listing::{self, Encoding};
 use crate::reply::{self, Reply};
 use crate::{access, checksum, headers, http_date, limits};
@@ -59,10 +58,7 @@ pub async fn page(ctx: &Context, list: ListUploads) -> Result<ListPage<ListedUpl
     if list.limit == 0 {
         return Ok(ListPage { items: Vec::new(), truncated: false });
     }
-    match ctx.catalog.query(Query::ListUploads(list), Consistency::Linearizable).await? {
-        Answer::ListUploads(page) => Ok(page),
-        _ => Err(unexpected("uploads")),
-    }
+    Ok(queries::list_uploads(&*ctx.catalog, Consistency::Linearizable, list).await?)
 }
 
 fn line(listed: &ListedUpload, encoding: Encoding, owner: &dto::Owner) -> dto::MultipartUpload {

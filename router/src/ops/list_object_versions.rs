@@ -5,14 +5,13 @@ use std::io::Write;
 
 use s3s::dto;
 use s3s::xml::{SerResult, Serialize, SerializeContent, Serializer};
-use vaultaire_proto::catalog::{ListPage, ListVersions, ListedVersion};
+use vaultaire_proto::catalog::{ListPage, ListVersions, ListedVersion, queries};
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::{Answer, Consistency, Query, TimeMs};
+use vaultaire_proto::{Consistency, TimeMs};
 
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::error::map::unexpected;
 use crate::listing::{self, Encoding};
 use crate::markup::NAMESPACE;
 use crate::reply::{self, Reply};
@@ -100,10 +99,7 @@ pub async fn page(ctx: &Context, list: ListVersions) -> Result<ListPage<ListedVe
     if list.limit == 0 {
         return Ok(ListPage { items: Vec::new(), truncated: false });
     }
-    match ctx.catalog.query(Query::ListVersions(list), Consistency::Linearizable).await? {
-        Answer::ListVersions(page) => Ok(page),
-        _ => Err(unexpected("versions")),
-    }
+    Ok(queries::list_versions(&*ctx.catalog, Consistency::Linearizable, list).await?)
 }
 
 fn line(

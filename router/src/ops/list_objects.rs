@@ -1,13 +1,12 @@
 //! ListObjects, version 1: the next page begins after a marker that is a key.
 
 use s3s::dto;
-use vaultaire_proto::catalog::{ListObjects, ListPage, ListedObject};
+use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::{ListObjects, ListPage, ListedObject, queries};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{Answer, Consistency, Query};
 
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::error::map::unexpected;
 use crate::listing::{self, Encoding};
 use crate::reply::{self, Reply};
 use crate::{access, archive, limits};
@@ -61,8 +60,5 @@ pub async fn page(ctx: &Context, list: ListObjects) -> Result<ListPage<ListedObj
     if list.limit == 0 {
         return Ok(ListPage { items: Vec::new(), truncated: false });
     }
-    match ctx.catalog.query(Query::List(list), Consistency::Linearizable).await? {
-        Answer::List(page) => Ok(page),
-        _ => Err(unexpected("list")),
-    }
+    Ok(queries::list(&*ctx.catalog, Consistency::Linearizable, list).await?)
 }

@@ -8,10 +8,10 @@ use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Attributes, ChecksumAlgorithm};
 use vaultaire_proto::response::PutOutcome;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{ETag, ObjectKey, Preconditions, Response, UserId};
+use vaultaire_proto::{ETag, ObjectKey, Operation, Preconditions, Response, UserId};
 use vaultaire_storage::backend::BlobAttributes as CopyAttributes;
 
-use crate::acl::NewOwner;
+use crate::acl::{self, NewOwner};
 use crate::body::store::{self, BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
@@ -19,7 +19,7 @@ use crate::error::Error;
 use crate::error::map::unexpected;
 use crate::reply::{self, Reply};
 use crate::request_id::FieldHasher;
-use crate::{access, acl, attributes, checksum, condition, encryption, headers, object_lock};
+use crate::{access, attributes, checksum, condition, encryption, headers, object_lock};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -105,7 +105,7 @@ pub async fn commit_version(
             condition: condition.clone(),
             digest,
         };
-        put.into_operation()
+        Operation::PutVersion(put)
     });
     match committed.await {
         Ok(Response::Put(put)) => Ok(put),

@@ -5,11 +5,11 @@ use http::header::ETAG;
 use vaultaire_proto::command::PutPart;
 use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_proto::row::{Bucket, Upload};
-use vaultaire_proto::{ETag, ObjectKey, Response, TimeMs, UploadId};
+use vaultaire_proto::{ETag, ObjectKey, Operation, Response, TimeMs, UploadId};
 
 use crate::body::store::{self, BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
-use crate::checksum::AnnouncedChecksum;
+use crate::checksum::{self, AnnouncedChecksum};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::map::unexpected;
@@ -17,7 +17,7 @@ use crate::ops::get_object::parse_part_number;
 use crate::ops::put_object::{describe_copy, forget_closed};
 use crate::reply::{self, Reply};
 use crate::request_id::FieldHasher;
-use crate::{access, checksum, encryption, headers, lookup};
+use crate::{access, encryption, headers, lookup};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -91,7 +91,7 @@ pub async fn commit_part(ctx: &Context, call: &Call, part: NewPart<'_>) -> Resul
             blob: written.blob.clone(),
             digest,
         };
-        part.into_operation()
+        Operation::PutPart(part)
     });
     match committed.await {
         Ok(Response::PartPut { modified }) => Ok(modified),

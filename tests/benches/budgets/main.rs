@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use clap::Parser;
 use serde_json::{Value, json};
+use vaultaire_benches::{Error, print_result};
 use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::live::day::{BucketRules, Day};
 use vaultaire_learner::live::savings::Savings;
@@ -20,7 +21,6 @@ use vaultaire_learner::model::weights;
 use vaultaire_learner::progress::Progress;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_proto::prices::{Book, books};
-use vaultaire_tests::bench::{Error, print_result};
 
 /// As in a cluster, a model serves for half of the time that it was trained on, at most this.
 const MODEL_S_MAX: u64 = 30 * DAY_S;

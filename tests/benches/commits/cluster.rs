@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use vaultaire_benches::Error;
 use vaultaire_cluster::peer::authority::Authority;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::forward::LeaderClient;
@@ -20,7 +21,6 @@ use vaultaire_proto::{
     BackendId, BlobKey, BucketId, ClusterId, Command, ETag, Entry, EpochId, GroupId, NodeId,
     ObjectKey, Operation, Preconditions, Rejection, RequestId, Response, TimeMs, UserId,
 };
-use vaultaire_tests::bench::Error;
 
 use crate::drive::Store;
 use crate::follower::{Calls, LeaderConnection};

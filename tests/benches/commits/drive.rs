@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tokio::task::LocalSet;
-use vaultaire_tests::bench::{Error, rank};
+use vaultaire_benches::{Error, rank};
 
 pub trait Store {
     /// Writes a new key. Fails unless the write is committed.

@@ -6,7 +6,7 @@ use hyper::Request;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
-use vaultaire_tests::bench::Error;
+use vaultaire_benches::Error;
 
 use crate::drive::Store;
 

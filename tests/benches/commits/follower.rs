@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use vaultaire_benches::Error;
 use vaultaire_cluster::raft::forward::{CommandResult, LeaderClient};
 use vaultaire_proto::command::COMMANDS_PER_ENTRY_MAX;
 use vaultaire_proto::{Command, NodeId, Response};
-use vaultaire_tests::bench::Error;
 
 /// As many calls as a node has in flight for one group.
 const CALLS_MAX: usize = 2;

@@ -9,7 +9,7 @@ mod follower;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use vaultaire_tests::bench::{Error, print_result};
+use vaultaire_benches::{Error, print_result};
 
 #[derive(Debug, Parser)]
 struct Cli {

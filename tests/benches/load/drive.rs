@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tokio::task::{JoinHandle, LocalSet};
-use vaultaire_tests::bench::{Error, rank};
+use vaultaire_benches::{Error, rank};
 
 use crate::connection::Connection;
 use crate::request::{Plan, Requests};

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use vaultaire_tests::bench::{Error, print_result};
+use vaultaire_benches::{Error, print_result};
 
 use crate::drive::Measurement;
 

@@ -27,8 +27,8 @@ LARGE_BYTES = 1024 * 1024
 def programs(root, binary, tool):
     """The binaries of this workspace with the profile `dist`, built unless they are given."""
     target = installer.target_dir(root)
-    # One after the other: built together, the server would get the features of the tests.
-    for given, package, program in ((binary, "vaultaire", "vaultaire"), (tool, "vaultaire-tests", "vaultaire-load")):
+    # One after the other: built together, the server would get the features of the tool.
+    for given, package, program in ((binary, "vaultaire", "vaultaire"), (tool, "vaultaire-benches", "vaultaire-load")):
         if not given:
             build = ["cargo", "build", "--profile", "dist", "--locked", "-p", package, "--bin", program]
             output_of(build, cwd=root, env={**os.environ, "CARGO_TARGET_DIR": target})

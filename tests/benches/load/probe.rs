@@ -8,7 +8,7 @@ use std::time::Instant;
 use md5::{Digest, Md5};
 use rustix::fs::{Advice, fadvise};
 use serde_json::{Value, json};
-use vaultaire_tests::bench::Error;
+use vaultaire_benches::Error;
 
 const APPEND_BYTES: usize = 4096;
 const BLOCK_BYTES: usize = 1024 * 1024;

@@ -3,8 +3,8 @@
 use std::fmt::Write;
 use std::time::SystemTime;
 
+use chrono::{DateTime, Utc};
 use ring::{digest, hmac};
-use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 /// Signs requests with one access key on one day.
 #[derive(Debug)]
@@ -84,10 +84,7 @@ impl Signer {
 
 /// The time in the form `20130524T000000Z`.
 fn basic_time(now: SystemTime) -> String {
-    let seconds = now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let (days, rest) = (seconds / DAY_S, seconds % DAY_S);
-    let Date { year, month, day } = Date::of_day(days);
-    format!("{year:04}{month:02}{day:02}T{:02}{:02}{:02}Z", rest / 3_600, rest / 60 % 60, rest % 60)
+    DateTime::<Utc>::from(now).format("%Y%m%dT%H%M%SZ").to_string()
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use serde_json::{Value, json};
+use vaultaire_benches::{Error, print_result};
 use vaultaire_learner::live;
 use vaultaire_learner::live::day::{BucketRules, Day};
 use vaultaire_learner::live::terms::Terms;
@@ -28,7 +29,6 @@ use vaultaire_learner::objects::history::{self, Window};
 use vaultaire_learner::progress::Progress;
 use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
-use vaultaire_tests::bench::{Error, print_result};
 
 const OBJECTS_AT_ONCE: usize = 4_096;
 

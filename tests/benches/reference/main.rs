@@ -13,6 +13,7 @@ use std::time::Instant;
 
 use clap::Parser;
 use serde_json::{Value, json};
+use vaultaire_benches::{Error, print_result};
 use vaultaire_learner::advice::actions::Invocation;
 use vaultaire_learner::bill::decisions::RecordingOptions;
 use vaultaire_learner::bill::pricing::Mover;
@@ -28,7 +29,6 @@ use vaultaire_learner::objects::history::Window;
 use vaultaire_learner::policies::learned;
 use vaultaire_learner::progress::Progress;
 use vaultaire_proto::prices::books;
-use vaultaire_tests::bench::{Error, print_result};
 
 use crate::trees::Process;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use vaultaire_proto::command::changes::BucketChange;
-use vaultaire_proto::command::{PutVersion, Target, shard_of};
+use vaultaire_proto::command::{NewBucket, PutVersion, Target, shard_of};
 use vaultaire_proto::object::Attributes;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::lifecycle::LifecycleRule;
@@ -18,12 +18,11 @@ use vaultaire_proto::{
 };
 
 use super::Site;
-use crate::simulation::audit;
 use crate::simulation::bootstrap::{SHARDS, origin};
-use crate::simulation::content;
 use crate::simulation::history::Value;
 use crate::simulation::members::Members;
 use crate::simulation::node::ProcessEnd;
+use crate::simulation::{audit, content};
 
 const KEPT_DAYS: u32 = 365;
 
@@ -90,7 +89,7 @@ async fn create_bucket(members: &mut Members) -> Bucket {
     let Response::User(user) = user else { panic!("a user is answered {user:?}") };
     let name = BucketName::parse("kept-for-a-year").expect("a valid name");
     let (owner, region) = (user.id, String::new());
-    let created = Operation::CreateBucket { name, owner, region };
+    let created = Operation::CreateBucket(NewBucket::plain(name, owner, region));
     let created = members.commit(GroupId::CONTROL, created).await;
     let row = settle(members, created).await;
     let rule = LifecycleRule {

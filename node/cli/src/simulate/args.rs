@@ -43,7 +43,8 @@ How a bill is made:
 
 What it needs:
   With a log, a few hundred bytes of memory for each object, however long it is. What does not fit lies in files in TMPDIR: 64 bytes for
-  each request, 30 more for each read and 100 for each decision of the guard, 36 for each line of --decisions.
+  each request, 30 more for each read and 100 for each decision of the guard, 25 for each former version, and with
+  --decisions 36 for each move or renewal.
   With --policies none, objects that only an inventory names take no memory, and twice their key and 80 bytes in TMPDIR.";
 
 #[derive(Debug, clap::Args)]

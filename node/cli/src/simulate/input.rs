@@ -93,6 +93,8 @@ impl LogInput {
         // A cluster's restores are found by the names of their objects.
         let limits = ReadLimits {
             spills_unlogged: limits.spills_unlogged && self.fetched.is_none(),
+            // Its log also names every bucket that was deleted.
+            buckets_max: if self.fetched.is_some() { usize::MAX } else { limits.buckets_max },
             ..limits
         };
         let is_own = self.cluster_book().as_ref() == Some(book);

@@ -42,7 +42,9 @@ async fn retry<T, A: Future<Output = Result<T, CatalogError>>>(
             Err(_) => cut_off.clone(),
         };
         let is_final = match &error {
-            CatalogError::Stopped | CatalogError::Unsupported => true,
+            CatalogError::Stopped
+            | CatalogError::Unsupported
+            | CatalogError::WrongAnswer { .. } => true,
             CatalogError::NoLeader { .. }
             | CatalogError::Busy { .. }
             | CatalogError::OutcomeUnknown { .. } => false,

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::{Catalog, Consistency, NodeId};
 
-use crate::catalog::queries;
 use crate::data_dir::files::{self, Readers};
 use crate::error::Error;
 use crate::peer::pool::PeerPool;

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::timeout;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::{COMMAND_LEVEL_MIN, supported_command_level};
 use vaultaire_proto::row::{NodePhase, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{CatalogError, Consistency, GroupId, NodeId, Operation};
 
 use crate::catalog::commands::Proposer;
-use crate::catalog::queries;
 use crate::error::Error;
 use crate::peer::about::NodeReporter;
 use crate::peer::pool::PeerPool;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -69,39 +70,44 @@ pub struct PeerServices {
 }
 
 /// Serves until `calls.stop` is cancelled.
-pub async fn serve(listener: TcpListener, parts: PeerServices) -> Result<(), Error> {
-    let engine = |error: tonic::transport::Error| Error::engine("the peer port", error);
-    let PeerServices { calls, blobs, guard, host, credentials } = parts;
-    let stop = calls.stop.clone();
-    // A caller without a certificate can only call `Join`: `Guard` protects the other services.
-    let tls = ServerTlsConfig::new()
-        .identity(credentials.identity)
-        .client_ca_root(credentials.authority)
-        .client_auth_optional(true);
-    let peer = PeerServer::new(calls)
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let blobs = BlobsServer::new(blobs)
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let same = guard.clone();
-    Server::builder()
-        .tls_config(tls)
-        .map_err(engine)?
-        .max_concurrent_streams(STREAMS_MAX)
-        .http2_keepalive_interval(Some(CALLER_SILENT_MAX))
-        .http2_keepalive_timeout(Some(CALLER_SILENT_MAX))
-        .initial_stream_window_size(crate::peer::pool::STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(crate::peer::pool::CONNECTION_WINDOW_BYTES)
-        .add_service(InterceptedService::new(peer, move |request| guard.check(request)))
-        .add_service(InterceptedService::new(blobs, move |request| same.check(request)))
-        .add_service(JoinServer::new(host))
-        .serve_with_incoming_shutdown(
-            TcpIncoming::from(listener).with_nodelay(Some(true)),
-            stop.cancelled_owned(),
-        )
-        .await
-        .map_err(engine)
+///
+/// Boxed, so that the server is compiled here and not in the crate that awaits it.
+#[inline(never)]
+pub fn serve(listener: TcpListener, parts: PeerServices) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(async move {
+        let engine = |error: tonic::transport::Error| Error::engine("the peer port", error);
+        let PeerServices { calls, blobs, guard, host, credentials } = parts;
+        let stop = calls.stop.clone();
+        // A caller without a certificate can only call `Join`: `Guard` protects the other services.
+        let tls = ServerTlsConfig::new()
+            .identity(credentials.identity)
+            .client_ca_root(credentials.authority)
+            .client_auth_optional(true);
+        let peer = PeerServer::new(calls)
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        let blobs = BlobsServer::new(blobs)
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        let same = guard.clone();
+        Server::builder()
+            .tls_config(tls)
+            .map_err(engine)?
+            .max_concurrent_streams(STREAMS_MAX)
+            .http2_keepalive_interval(Some(CALLER_SILENT_MAX))
+            .http2_keepalive_timeout(Some(CALLER_SILENT_MAX))
+            .initial_stream_window_size(crate::peer::pool::STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(crate::peer::pool::CONNECTION_WINDOW_BYTES)
+            .add_service(InterceptedService::new(peer, move |request| guard.check(request)))
+            .add_service(InterceptedService::new(blobs, move |request| same.check(request)))
+            .add_service(JoinServer::new(host))
+            .serve_with_incoming_shutdown(
+                TcpIncoming::from(listener).with_nodelay(Some(true)),
+                stop.cancelled_owned(),
+            )
+            .await
+            .map_err(engine)
+    })
 }
 
 impl PeerHandler {

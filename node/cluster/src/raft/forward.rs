@@ -103,7 +103,8 @@ pub fn fault(error: &CatalogError) -> wire::Fault {
         CatalogError::NoLeader { .. } => wire::Fault::NoLeader,
         CatalogError::OutcomeUnknown { .. } => wire::Fault::OutcomeUnknown,
         CatalogError::Busy { .. } => wire::Fault::Busy,
-        CatalogError::Stopped => wire::Fault::Stopped,
+        // Only the asking node looks at the type of an answer.
+        CatalogError::Stopped | CatalogError::WrongAnswer { .. } => wire::Fault::Stopped,
         CatalogError::Unsupported => wire::Fault::Unsupported,
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -13,14 +13,13 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use vaultaire_proto::GroupId;
 use vaultaire_proto::row::ClusterRow;
 
-use super::clocks;
 use super::directory::Directory;
 use super::disk_watchdog::{self, DiskStall};
 use super::kinds::AllowedCommands;
-use super::purge;
 use super::replica::{GroupMetrics, NodeServices, Replica};
 use super::startup::{GroupsConfig, Startup};
 use super::sync_batcher::{SyncBatcher, WriteCounter};
+use super::{clocks, purge};
 use crate::error::Error;
 use crate::journal::handle::Journal;
 use crate::journal::{Report, Stats};
@@ -96,48 +95,55 @@ impl Groups {
 
     /// Opens the data, starts every group, and founds the cluster if there is none. Returns once
     /// all groups have a leader and have applied everything that may have been acknowledged before.
-    pub async fn start(config: GroupsConfig) -> Result<StartedGroups, Error> {
-        let began = Instant::now();
-        let directory = Arc::clone(&config.directory);
-        let (node, clock) = (config.node, Arc::clone(&config.clock));
-        let place = config.machine.place();
-        let (mut startup, journal_report) = Startup::open(config).await?;
-        let control = startup.start_control_group().await?;
-        let cluster = startup.cluster_row(&control)?;
-        let mut groups = vec![control];
-        groups.extend(startup.start_shards(&cluster).await?);
-        let stop = startup.services.stop.clone();
-        startup.spawn(purge::run(groups.clone(), stop.clone()));
-        startup.spawn(clocks::report_wrong_clocks(node, clock, stop.clone()));
-        let stall = Arc::default();
-        let watched = (groups.clone(), Arc::clone(&startup.services.journal), Arc::clone(&stall));
-        startup.spawn(disk_watchdog::run(watched.0, watched.1, watched.2, stop.clone()));
-        let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let Startup { services, store, tasks, founded, guard, mut log_ends, terms, .. } = startup;
-        for group in groups.iter().filter(|group| !group.is_sole_voter()) {
-            let term = terms.get(&group.id).copied().unwrap_or(u64::MAX);
-            log_ends.insert(group.id, group.last_applied_until(term));
-        }
-        let NodeServices { journal, sync_batcher, .. } = services;
-        let report = StartReport { founded, took_ms, journal: journal_report, log_ends };
-        tracing::info!(groups = groups.len(), founded, took_ms, "consensus is ready");
-        let (journal, tasks) = (Mutex::new(Some(journal)), Mutex::new(tasks));
-        Ok(StartedGroups {
-            groups: Self {
-                groups,
-                store: Some(store),
-                sync_batcher,
-                directory,
-                journal,
-                tasks,
-                stop,
-                place,
-                stall,
-                kinds: Arc::default(),
-                _guard: guard,
-            },
-            cluster,
-            report,
+    ///
+    /// Boxed, so that openraft is compiled here and not in the crate that awaits it.
+    #[inline(never)]
+    pub fn start(config: GroupsConfig) -> BoxFuture<'static, Result<StartedGroups, Error>> {
+        Box::pin(async move {
+            let began = Instant::now();
+            let directory = Arc::clone(&config.directory);
+            let (node, clock) = (config.node, Arc::clone(&config.clock));
+            let place = config.machine.place();
+            let (mut startup, journal_report) = Startup::open(config).await?;
+            let control = startup.start_control_group().await?;
+            let cluster = startup.cluster_row(&control)?;
+            let mut groups = vec![control];
+            groups.extend(startup.start_shards(&cluster).await?);
+            let stop = startup.services.stop.clone();
+            startup.spawn(purge::run(groups.clone(), stop.clone()));
+            startup.spawn(clocks::report_wrong_clocks(node, clock, stop.clone()));
+            let stall = Arc::default();
+            let watched =
+                (groups.clone(), Arc::clone(&startup.services.journal), Arc::clone(&stall));
+            startup.spawn(disk_watchdog::run(watched.0, watched.1, watched.2, stop.clone()));
+            let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+            let Startup { services, store, tasks, founded, guard, mut log_ends, terms, .. } =
+                startup;
+            for group in groups.iter().filter(|group| !group.is_sole_voter()) {
+                let term = terms.get(&group.id).copied().unwrap_or(u64::MAX);
+                log_ends.insert(group.id, group.last_applied_until(term));
+            }
+            let NodeServices { journal, sync_batcher, .. } = services;
+            let report = StartReport { founded, took_ms, journal: journal_report, log_ends };
+            tracing::info!(groups = groups.len(), founded, took_ms, "consensus is ready");
+            let (journal, tasks) = (Mutex::new(Some(journal)), Mutex::new(tasks));
+            Ok(StartedGroups {
+                groups: Self {
+                    groups,
+                    store: Some(store),
+                    sync_batcher,
+                    directory,
+                    journal,
+                    tasks,
+                    stop,
+                    place,
+                    stall,
+                    kinds: Arc::default(),
+                    _guard: guard,
+                },
+                cluster,
+                report,
+            })
         })
     }
 

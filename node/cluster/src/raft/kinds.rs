@@ -5,6 +5,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use vaultaire_proto::command::level::COMMAND_LEVEL_MIN;
+use vaultaire_proto::command::{DeleteMode, NewBucket};
 use vaultaire_proto::{CatalogError, Command, Operation};
 
 /// The newest kind that this node knows to be allowed; at first, what every release can apply.
@@ -37,9 +38,11 @@ impl AllowedCommands {
             return Ok(command);
         }
         let operation = match command.operation {
-            Operation::DeleteExisting(delete) => Operation::DeleteVersion(delete),
-            Operation::CreateTaggedBucket { name, owner, region, .. } => {
-                Operation::CreateBucket { name, owner, region }
+            Operation::DeleteVersion { delete, mode: DeleteMode::Existing } => {
+                Operation::DeleteVersion { delete, mode: DeleteMode::Plain }
+            }
+            Operation::CreateBucket(new) if new.rules.is_none() => {
+                Operation::CreateBucket(NewBucket { tags: Vec::new(), ..new })
             }
             _ => return Err(CatalogError::Unsupported),
         };

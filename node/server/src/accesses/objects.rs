@@ -5,18 +5,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use vaultaire_cluster::catalog::commands::{Proposer, accepted};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::{ListItem, ListObjects};
-use vaultaire_proto::command::{DeleteVersion, Preconditions, PutVersion, Target, shard_of};
+use vaultaire_proto::catalog::{ListItem, ListObjects, queries};
+use vaultaire_proto::command::{
+    DeleteMode, DeleteVersion, Preconditions, PutVersion, Target, shard_of,
+};
 use vaultaire_proto::etag::ETag;
 use vaultaire_proto::object::guards::{Encryption, Guards};
 use vaultaire_proto::object::{Attributes, Blob, Body, Location, VersionEntry};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{
-    Answer, Consistency, GroupId, ObjectKey, Operation, Query, Response, UserId,
-};
+use vaultaire_proto::{Consistency, GroupId, ObjectKey, Operation, Response, UserId};
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::Epochs;
 use vaultaire_router::targets::BackendSelector;
@@ -54,7 +53,7 @@ impl InternalBucket {
         let catalog = self.proposer.catalog();
         let status = queries::cluster_status(catalog, Consistency::Stale).await?;
         let Some(id) = status.log_bucket else { return Ok(None) };
-        queries::bucket_by_id(catalog, Consistency::Stale, id).await
+        Ok(queries::bucket_by_id(catalog, Consistency::Stale, id).await?)
     }
 
     /// Creates the bucket if it does not exist. All nodes must support the command.
@@ -119,7 +118,7 @@ impl InternalBucket {
             condition: Preconditions::default(),
             digest: md5,
         };
-        let put = self.proposer.commit(shard, put.into_operation()).await?;
+        let put = self.proposer.commit(shard, Operation::PutVersion(put)).await?;
         if let Err(error) = accepted(&format!("{name} of the log"), put) {
             self.epochs.forget(&lease.key);
             return Err(error);
@@ -156,8 +155,10 @@ impl InternalBucket {
     pub async fn delete(&self, bucket: &Bucket, key: &ObjectKey) -> Result<(), Error> {
         let (_, shard, target) = self.target(bucket, key.as_str())?;
         let (owner, condition) = (UserId(0), Preconditions::default());
-        let delete =
-            Operation::DeleteVersion(DeleteVersion { target, owner, version: None, condition });
+        let delete = Operation::DeleteVersion {
+            delete: DeleteVersion { target, owner, version: None, condition },
+            mode: DeleteMode::Plain,
+        };
         self.proposer.commit_accepted("the log", shard, delete).await.map(drop)
     }
 
@@ -175,10 +176,7 @@ impl InternalBucket {
             after: after.to_owned(),
             limit: queries::PAGE,
         };
-        let Answer::List(page) = self.proposer.catalog().query(Query::List(list), FRESH).await?
-        else {
-            return Err(Error::UnexpectedAnswer { question: "list" });
-        };
+        let page = queries::list(self.proposer.catalog(), FRESH, list).await?;
         let listed = page.items.into_iter().filter_map(|item| {
             let ListItem::Entry(found) = item else { return None };
             Some(ListedObject { key: found.key, size_bytes: found.version.size_bytes })

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::{Blob, Sealing};
 use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_router::encryption::ring::KeyRing;

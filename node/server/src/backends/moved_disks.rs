@@ -2,9 +2,9 @@
 //! it anew, and keep what their disks hold: each disk knows which backend it is.
 
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, NodePhase};
 use vaultaire_proto::{Consistency, GroupId, NodeId, Operation, Response};
 use vaultaire_storage::backends::disk::identity;

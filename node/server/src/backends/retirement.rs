@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
-use vaultaire_cluster::catalog::queries::{self, live_data_of};
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries::{self, live_data_of};
 use vaultaire_proto::row::{BackendRow, BackendState, Bucket};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{

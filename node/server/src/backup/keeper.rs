@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::registry::Registry;

@@ -1,8 +1,8 @@
 //! The current objects of a bucket, a page at a time.
 
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::{ListItem, ListObjects, ListedObject};
-use vaultaire_proto::{Answer, BucketId, Catalog, Consistency, Query};
+use vaultaire_proto::catalog::{ListItem, ListObjects, ListedObject, queries};
+use vaultaire_proto::{BucketId, Catalog, Consistency};
 
 const PAGE: usize = 1000;
 
@@ -35,11 +35,7 @@ impl ObjectPages {
         catalog: &dyn Catalog,
     ) -> Result<Option<Vec<ListedObject>>, Error> {
         let Some(list) = self.next.take() else { return Ok(None) };
-        let question = Query::List(list.clone());
-        let answer = catalog.query(question, Consistency::Linearizable).await?;
-        let Answer::List(page) = answer else {
-            return Err(Error::UnexpectedAnswer { question: "list" });
-        };
+        let page = queries::list(catalog, Consistency::Linearizable, list.clone()).await?;
         let objects: Vec<ListedObject> = page
             .items
             .into_iter()

@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::ScanPosition;
+use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::convert::Stored;
 use vaultaire_proto::object::archived::RestoreSpeed;

@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{BackendId, Catalog, Consistency, GroupId};
 use vaultaire_storage::backend::Backend;
 

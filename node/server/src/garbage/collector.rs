@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::Garbage;
 use vaultaire_proto::steps::{self, CrashPoint};

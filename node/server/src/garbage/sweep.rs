@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{Epoch, EpochState, Sweep};
 use vaultaire_proto::steps::{self, CrashPoint};

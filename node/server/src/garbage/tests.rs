@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use vaultaire_cluster::catalog::queries;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendState, Epoch, EpochState, Garbage};
 use vaultaire_proto::settle::settle_backend;

@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::journal::TornTail;
@@ -16,6 +15,7 @@ use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::runtime::clock::NodeClock;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{BucketId, Consistency, GroupId, NodeId, Operation, TimeMs};
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_router::salvage::Salvager;

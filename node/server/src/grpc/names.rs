@@ -2,8 +2,8 @@
 //! functions only check a name, and those with a context also look it up.
 
 use vaultaire_cluster::catalog::commands::rejected;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, Bucket, BucketPhase};
 use vaultaire_proto::{BackendId, BucketName, Consistency, NodeId, Rejection, UserId};
 use vaultaire_storage::error::Error as StorageError;

@@ -8,13 +8,13 @@ use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::error::Error as LearnerError;
 use vaultaire_learner::live::terms::Terms;
 use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, files};
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::{Bucket, Tiering};
 use vaultaire_proto::{BucketId, Consistency};
@@ -147,7 +147,7 @@ async fn read_inputs(
             out.flush()
         });
         written.map_err(|source| Error::file("write", &inventory, source))?;
-        let bounds = ReadLimits { until_s, ..ReadLimits::default() };
+        let bounds = ReadLimits { until_s, buckets_max: usize::MAX, ..ReadLimits::default() };
         let mut log = match files::read_within(bounds, &parts, Some(&inventory), |_| {}) {
             Err(LearnerError::Empty { .. } | LearnerError::NoFile { .. }) => return Err(Error::Unmet(
                 "the access log tells of nothing yet: a plan can be made a few minutes after objects were written or read, when nodes have \

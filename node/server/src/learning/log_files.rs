@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::terms::Terms;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::{BucketId, Consistency};
 

@@ -10,7 +10,6 @@ use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use vaultaire_cluster::catalog::commands::unexpected;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live;
 use vaultaire_learner::live::day::{BucketRules, Day};
@@ -18,6 +17,7 @@ use vaultaire_learner::live::proposals::Proposal;
 use vaultaire_learner::live::savings::{Move, Savings};
 use vaultaire_learner::model::weights;
 use vaultaire_learner::progress::Progress;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::{ConfigureTiering, SendToTier, Target};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
@@ -286,7 +286,12 @@ impl Planner {
 
     async fn commit(&self, shard: GroupId, send: SendToTier) -> Result<(), Error> {
         let key = send.target.key.clone();
-        match self.objects.proposer.commit(shard, Operation::SendToTier(send)).await? {
+        match self
+            .objects
+            .proposer
+            .commit(shard, Operation::SendToTier { send, rule: None })
+            .await?
+        {
             // The object has changed meanwhile. The next plan considers its new state.
             Response::SentToTier { .. }
             | Response::Rejected(

@@ -2,9 +2,9 @@
 //! copy that is renewed while it lasts.
 
 use futures::{StreamExt, stream};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::logs::Renewal;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::Target;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::object::archived::Restore;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::{NodePhase, NodeRole};
 use vaultaire_proto::{Clock, Consistency, GroupId, NodeId, TimeMs};

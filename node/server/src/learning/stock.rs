@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::io::Write;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::archived::Restore;
 use vaultaire_proto::object::{Blob, Body, VersionEntry};
 use vaultaire_proto::{

@@ -3,9 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::{ListItem, ListPage, ListUploads, ListVersions, ListedVersion};
+use vaultaire_proto::catalog::{
+    ListItem, ListPage, ListUploads, ListVersions, ListedVersion, queries,
+};
 use vaultaire_proto::command::{Expiring, VersionSelector};
 use vaultaire_proto::lifecycle::{DueTransition, Expired, VersionScan, expired_upload};
 use vaultaire_proto::object::VersionEntry;

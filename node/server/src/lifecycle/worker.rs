@@ -14,11 +14,11 @@ use std::time::Duration;
 
 use futures::{FutureExt, StreamExt, stream};
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
-use vaultaire_proto::command::{Expire, SendToTier, Target, shard_of};
+use vaultaire_proto::command::{Expire, RuleCondition, SendToTier, Target, shard_of};
 use vaultaire_proto::lifecycle::{Expired, day};
 use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
@@ -173,7 +173,8 @@ impl LifecycleWorker {
         let shard = shard_of(bucket.id, &key, context.proposer.catalog().cluster().shards);
         let target = Target { bucket: bucket.id, bucket_generation: bucket.generation, key };
         let send = SendToTier { target, version, tier, after: former, risk_nano_usd: None };
-        match context.proposer.commit(shard, Operation::SendWhenDue { send, due, tags }).await? {
+        let rule = Some(RuleCondition { due, tags });
+        match context.proposer.commit(shard, Operation::SendToTier { send, rule }).await? {
             Response::SentToTier { .. } => {
                 context.metrics.sent_by_rule();
                 Ok(Progress::Done)

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{Epoch, EpochState, NodePhase};
 use vaultaire_proto::{Consistency, Operation};
 

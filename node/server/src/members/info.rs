@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use futures::future::{join, join_all};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level;
 use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{NodePhase, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
 

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::group::Groups;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{Consistency, GroupId};
 
 pub const PAUSE: Duration = Duration::from_secs(2);

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::members::TargetMembership;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::members::MemberChange;
 use vaultaire_proto::row::{NodePhase, NodeRow};
 use vaultaire_proto::state::member;

@@ -4,17 +4,22 @@
 pub mod page_guard;
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use axum::Router;
+use axum::error_handling::HandleErrorLayer;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use axum::serve::ListenerExt;
+use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use tower::limit::GlobalConcurrencyLimitLayer;
+use tower::{BoxError, ServiceBuilder};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::directory::Directory;
 use vaultaire_cluster::raft::group::Groups;
@@ -29,6 +34,10 @@ use crate::observe::readiness::{NodeReadiness, check_leaders};
 const METRICS_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 const INDEX: &str = include_str!("http/index.html");
+
+/// A page reads the whole last plan from a backend. So few are made at once, and none for long.
+const PAGES_MAX: usize = 8;
+const PAGE_WAIT_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
 pub struct HttpState {
@@ -55,25 +64,49 @@ impl HttpState {
     }
 }
 
-pub async fn serve(listener: TcpListener, state: HttpState, stop: CancellationToken) {
-    let routes = Router::new()
-        .route("/", get(|| async { Html(INDEX) }))
-        .route("/savings", get(savings))
-        .route("/livez", get(|| async { "ok\n" }))
-        .route("/readyz", get(readyz))
-        .route("/readyz/write", get(readyz_write))
-        .route("/metrics", get(metrics_text))
-        .with_state(state);
-    // Without this a small answer waits for the client's delayed acknowledgement.
-    let listener = listener.tap_io(|stream| {
-        if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, "TCP_NODELAY was refused");
+/// Serves until `stop` is cancelled.
+///
+/// Boxed, so that the server is compiled here and not in the crate that awaits it.
+#[inline(never)]
+pub fn serve(
+    listener: TcpListener,
+    state: HttpState,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let routes = Router::new()
+            .route("/", get(|| async { Html(INDEX) }))
+            .route("/savings", bounded(get(savings)))
+            .route("/livez", get(|| async { "ok\n" }))
+            .route("/readyz", get(readyz))
+            .route("/readyz/write", get(readyz_write))
+            .route("/metrics", get(metrics_text))
+            .with_state(state);
+        // Without this a small answer waits for the client's delayed acknowledgement.
+        let listener = listener.tap_io(|stream| {
+            if let Err(error) = stream.set_nodelay(true) {
+                tracing::debug!(%error, "TCP_NODELAY was refused");
+            }
+        });
+        let served = axum::serve(listener, routes).with_graceful_shutdown(stop.cancelled_owned());
+        if let Err(error) = served.await {
+            tracing::error!(%error, "the HTTP port stopped");
         }
-    });
-    let served = axum::serve(listener, routes).with_graceful_shutdown(stop.cancelled_owned());
-    if let Err(error) = served.await {
-        tracing::error!(%error, "the HTTP port stopped");
-    }
+    })
+}
+
+fn bounded<S: Clone + Send + Sync + 'static>(page: MethodRouter<S>) -> MethodRouter<S> {
+    let layers = ServiceBuilder::new()
+        .layer(HandleErrorLayer::new(|error: BoxError| async move { try_later(error.to_string()) }))
+        .load_shed()
+        .layer(GlobalConcurrencyLimitLayer::new(PAGES_MAX))
+        .timeout(PAGE_WAIT_MAX);
+    page.layer(layers)
+}
+
+/// A page that reloads by itself must not come to a halt at an error that passes.
+fn try_later(why: String) -> Response {
+    ([(header::REFRESH, savings::RELOAD_S.to_string())], health_response(Err(why))).into_response()
 }
 
 /// The page on what tiers have saved, which names buckets and keys. Browsers ask for the token as a
@@ -88,12 +121,7 @@ async fn savings(State(state): State<HttpState>, headers: HeaderMap) -> Response
         Some(planner) => savings_page(planner).await.map_err(|error| error.to_string()),
         None => Err("the node starts".to_owned()),
     };
-    // A page that reloads by itself must not come to a halt at an error that passes.
-    let again = [(header::REFRESH, savings::RELOAD_S.to_string())];
-    page.map_or_else(
-        |why| (again, health_response(Err(why))).into_response(),
-        |html| Html(html).into_response(),
-    )
+    page.map_or_else(try_later, |html| Html(html).into_response())
 }
 
 async fn savings_page(planner: &Planner) -> Result<String, Error> {
@@ -183,5 +211,23 @@ mod tests {
         assert_eq!((read.0, write.0), (StatusCode::OK, StatusCode::SERVICE_UNAVAILABLE));
         let is_said = read.1.contains("add a disk") && write.1.contains("add a disk");
         assert!(is_said, "{read:?} {write:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn pages_beyond_the_limit_are_refused_at_once_and_those_that_hang_later() {
+        use tower::ServiceExt;
+
+        let routes = Router::new().route("/", bounded(get(std::future::pending::<()>)));
+        let began = tokio::time::Instant::now();
+        let ask = |_| async {
+            let request = axum::http::Request::new(axum::body::Body::empty());
+            let Ok(answer) = routes.clone().oneshot(request).await;
+            assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE);
+            assert!(answer.headers().contains_key(header::REFRESH));
+            began.elapsed()
+        };
+        let waited = futures::future::join_all((0..=PAGES_MAX).map(ask)).await;
+        assert_eq!(waited[..PAGES_MAX], [PAGE_WAIT_MAX; PAGES_MAX]);
+        assert_eq!(waited[PAGES_MAX], Duration::ZERO);
     }
 }

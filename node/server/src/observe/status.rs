@@ -4,9 +4,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::replica::{GroupMetrics, Role};
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BucketPhase;
 use vaultaire_proto::row::events::Outbox;
 use vaultaire_proto::{BucketName, Consistency, UserId};

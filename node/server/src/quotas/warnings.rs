@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::quota::Quota;
 use vaultaire_proto::{Consistency, GroupId, UserId};

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::timeout;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::raft::group::Groups;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::{BackendId, BackendKey, Consistency, NodeId};
 use vaultaire_storage::backend::{Backend, BlobAttributes, LIST_PAGE_MAX, one_chunk_stream};

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::replica::Replica;
 use vaultaire_cluster::tables::table::Table;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{Epoch, EpochState, NodeRole};
 use vaultaire_proto::{BackendKey, BlobKey, Consistency, GroupId, NodeId, Operation};

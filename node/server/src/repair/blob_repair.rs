@@ -3,16 +3,14 @@
 use std::collections::BTreeSet;
 
 use vaultaire_cluster::catalog::commands::unexpected;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::PutCopy;
 use vaultaire_proto::object::{Blob, Body, Location, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{BlobOwner, CopyPolicy};
-use vaultaire_proto::{
-    Answer, BackendId, Consistency, GroupId, Operation, Query, Rejection, Response, steps,
-};
+use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Rejection, Response, steps};
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
 
@@ -212,11 +210,11 @@ impl BlobRepair<'_> {
     /// A planted fault: copies the blob of whichever version is current.
     async fn with_current_blob(&self, put: PutCopy) -> Result<PutCopy, Error> {
         let BlobOwner::Version { bucket, key, .. } = &self.owner else { return Ok(put) };
-        let query =
-            Query::Version { bucket: *bucket, key: key.clone(), version: None, manifest: false };
         let catalog = self.context.proposer.catalog();
-        let current = catalog.query(query, Consistency::Linearizable).await?;
-        let Answer::Version(Some(VersionEntry::Object(version))) = current else { return Ok(put) };
+        let fresh = Consistency::Linearizable;
+        let current =
+            queries::version_without_parts(catalog, fresh, *bucket, key.clone(), None).await?;
+        let Some(VersionEntry::Object(version)) = current else { return Ok(put) };
         let Body::Whole(blob) = version.body else { return Ok(put) };
         let beside = match blob.copies.contains(&put.beside) {
             true => Some(put.beside),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::PutCopy;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::{BackendState, CopyPolicy};

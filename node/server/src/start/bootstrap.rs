@@ -4,10 +4,11 @@
 use std::sync::Arc;
 
 use vaultaire_cluster::catalog::commands::Proposer;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::row::{
     BackendRow, BackendState, BucketPhase, EpochState, NodePhase, Settings as Shared, Tier,
 };
@@ -262,7 +263,7 @@ async fn create_bucket(proposer: &Proposer, name: &str, owner: UserId) -> Result
         Some(_) | None => {}
     }
     let region = catalog.cluster().region.clone();
-    let operation = Operation::CreateBucket { name: name.clone(), owner, region };
+    let operation = Operation::CreateBucket(NewBucket::plain(name.clone(), owner, region));
     match proposer.commit(GroupId::CONTROL, operation).await? {
         Response::Bucket(row) => {
             settle_bucket(catalog, row).await?;

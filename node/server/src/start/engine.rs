@@ -136,7 +136,7 @@ impl Engine {
             snapshot_bytes_per_second: settings.snapshot_bytes_per_second,
             succession: succession.map(|succession| succession.generation),
         };
-        let started = clones::unless_cloned(&pool, &about, Box::pin(Groups::start(config)));
+        let started = clones::unless_cloned(&pool, &about, Groups::start(config));
         let StartedGroups { groups, cluster, report } = started.await?;
         let catalog = Arc::new(RaftCatalog::new(cluster, &groups));
         if let Some(cut) = &report.journal.cut {

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::LocalBoxFuture;
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -84,85 +85,93 @@ pub struct Node {
 
 impl Node {
     /// Starts a node on a directory that this process has locked. Returns once the node serves.
-    pub async fn start(data_dir: DataDir, settings: Settings) -> Result<Self, Error> {
-        settings.check()?;
-        let mut stopwatch = Stopwatch::begin();
-        let connections_max = open_files::allocate(&settings)?;
-        let identity = data_dir.identity()?;
-        let server_tls = tls::load(&settings)?;
-        let certificate = server_tls.as_ref().and_then(|tls| tls.renewed.clone());
-        let live = Arc::new(LiveSettings::new(&settings, certificate.clone()));
-        let token = discovery::load_or_create_token(data_dir.path())?;
-        let listeners = listen::bind(&settings).await?;
-        let peer_port = listen::bind_peer(&settings).await?;
-        warn_of_plain_admin(&settings);
-        stopwatch.lap("files and sockets");
-        let (stop_rest, rest) = (CancellationToken::new(), TaskTracker::new());
-        // If the start fails, dropping this guard stops the servers that were started.
-        let guard = stop_rest.clone().drop_guard();
-        let port = peer_port.map(|listener| PeerPort {
-            listener,
-            stop: stop_rest.clone(),
-            servers: rest.clone(),
-        });
-        let inputs = StartInputs { port, directory: Arc::default() };
-        let announcement = announce(&listeners, server_tls.as_ref())?;
-        StartingNode { http_url: announcement.http_url.clone() }.write(data_dir.path())?;
-        let is_open = !settings.http_addr.ip().is_loopback();
-        let guard_of_pages = PageGuard { token: token.clone(), is_open };
-        let http_state = HttpState::new(&inputs.directory, Some(guard_of_pages));
-        // Health can be queried from here on: without a quorum, the start can take very long.
-        rest.spawn(http::serve(listeners.http, http_state.clone(), stop_rest.clone()));
-        let gateway = identity.as_ref().filter(|identity| identity.gateway);
-        let engine = match gateway {
-            Some(identity) => {
-                gateway::start(&data_dir, identity, &settings, inputs, &mut stopwatch).await?
-            }
-            None => {
-                Engine::start(&data_dir, identity.as_ref(), &settings, inputs, &mut stopwatch)
-                    .await?
-            }
-        };
-        let _ = http_state.groups.set(Arc::clone(&engine.groups));
-        let mut node = Self {
-            announcement,
-            timings: Vec::new(),
-            data_dir,
-            groups: Arc::clone(&engine.groups),
-            epochs: Arc::clone(&engine.epochs),
-            log: None,
-            ready: Arc::clone(&http_state.ready),
-            live,
-            pool: Arc::clone(&engine.pool),
-            workers: Arc::default(),
-            stop_s3: CancellationToken::new(),
-            stop_rest,
-            s3: TaskTracker::new(),
-            rest,
-            connections_max,
-        };
-        guard.disarm();
-        node.ready.watch(Watched {
-            node: engine.node,
-            stall: node.groups.stall(),
-            clock: Arc::clone(&engine.clock),
-            targets: Arc::clone(&engine.watch.targets),
-            registry: Arc::clone(&engine.backends.registry),
-            absent: Arc::clone(&engine.backends.absent),
-            data_dir: node.data_dir.path().to_owned(),
-            metrics: Arc::clone(&http_state.metrics),
-            certificate,
-        });
-        // Each start calls this once.
-        let _ = engine.about.diagnosis.set(Arc::clone(&node.ready) as _);
-        time::wait(&engine.clock, &engine.proposer, &engine.support()).await;
-        let ports = ClientPorts { s3: listeners.s3, admin: listeners.admin, server_tls, token };
-        node.serve(engine, &settings, ports, &http_state);
-        node.announcement.write(node.data_dir.path())?;
-        node.ready.serve();
-        stopwatch.lap("servers");
-        node.timings = stopwatch.timings();
-        Ok(node)
+    ///
+    /// Boxed, so that the node is compiled here and not in the crate that awaits it.
+    #[inline(never)]
+    pub fn start(
+        data_dir: DataDir,
+        settings: Settings,
+    ) -> LocalBoxFuture<'static, Result<Self, Error>> {
+        Box::pin(async move {
+            settings.check()?;
+            let mut stopwatch = Stopwatch::begin();
+            let connections_max = open_files::allocate(&settings)?;
+            let identity = data_dir.identity()?;
+            let server_tls = tls::load(&settings)?;
+            let certificate = server_tls.as_ref().and_then(|tls| tls.renewed.clone());
+            let live = Arc::new(LiveSettings::new(&settings, certificate.clone()));
+            let token = discovery::load_or_create_token(data_dir.path())?;
+            let listeners = listen::bind(&settings).await?;
+            let peer_port = listen::bind_peer(&settings).await?;
+            warn_of_plain_admin(&settings);
+            stopwatch.lap("files and sockets");
+            let (stop_rest, rest) = (CancellationToken::new(), TaskTracker::new());
+            // If the start fails, dropping this guard stops the servers that were started.
+            let guard = stop_rest.clone().drop_guard();
+            let port = peer_port.map(|listener| PeerPort {
+                listener,
+                stop: stop_rest.clone(),
+                servers: rest.clone(),
+            });
+            let inputs = StartInputs { port, directory: Arc::default() };
+            let announcement = announce(&listeners, server_tls.as_ref())?;
+            StartingNode { http_url: announcement.http_url.clone() }.write(data_dir.path())?;
+            let is_open = !settings.http_addr.ip().is_loopback();
+            let guard_of_pages = PageGuard { token: token.clone(), is_open };
+            let http_state = HttpState::new(&inputs.directory, Some(guard_of_pages));
+            // Health can be queried from here on: without a quorum, the start can take very long.
+            rest.spawn(http::serve(listeners.http, http_state.clone(), stop_rest.clone()));
+            let gateway = identity.as_ref().filter(|identity| identity.gateway);
+            let engine = match gateway {
+                Some(identity) => {
+                    gateway::start(&data_dir, identity, &settings, inputs, &mut stopwatch).await?
+                }
+                None => {
+                    Engine::start(&data_dir, identity.as_ref(), &settings, inputs, &mut stopwatch)
+                        .await?
+                }
+            };
+            let _ = http_state.groups.set(Arc::clone(&engine.groups));
+            let mut node = Self {
+                announcement,
+                timings: Vec::new(),
+                data_dir,
+                groups: Arc::clone(&engine.groups),
+                epochs: Arc::clone(&engine.epochs),
+                log: None,
+                ready: Arc::clone(&http_state.ready),
+                live,
+                pool: Arc::clone(&engine.pool),
+                workers: Arc::default(),
+                stop_s3: CancellationToken::new(),
+                stop_rest,
+                s3: TaskTracker::new(),
+                rest,
+                connections_max,
+            };
+            guard.disarm();
+            node.ready.watch(Watched {
+                node: engine.node,
+                stall: node.groups.stall(),
+                clock: Arc::clone(&engine.clock),
+                targets: Arc::clone(&engine.watch.targets),
+                registry: Arc::clone(&engine.backends.registry),
+                absent: Arc::clone(&engine.backends.absent),
+                data_dir: node.data_dir.path().to_owned(),
+                metrics: Arc::clone(&http_state.metrics),
+                certificate,
+            });
+            // Each start calls this once.
+            let _ = engine.about.diagnosis.set(Arc::clone(&node.ready) as _);
+            time::wait(&engine.clock, &engine.proposer, &engine.support()).await;
+            let ports = ClientPorts { s3: listeners.s3, admin: listeners.admin, server_tls, token };
+            node.serve(engine, &settings, ports, &http_state);
+            node.announcement.write(node.data_dir.path())?;
+            node.ready.serve();
+            stopwatch.lap("servers");
+            node.timings = stopwatch.timings();
+            Ok(node)
+        })
     }
 
     pub fn announcement(&self) -> &Announcement {

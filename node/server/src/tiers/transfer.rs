@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 use vaultaire_cluster::catalog::commands::rejected;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::{MoveBlobs, SendToTier, Target, VersionSelector, shard_of};
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::row::{Bucket, CopyPolicy};
@@ -155,7 +155,7 @@ struct Tally {
 impl TierTransfer {
     pub async fn ensure_supported(&self) -> Result<(), Error> {
         let any = MoveBlobs { transition: 0, blobs: Vec::new(), finished: false };
-        self.ctx.ensure_supported(&Operation::MoveBlobs(any)).await
+        self.ctx.ensure_supported(&Operation::MoveBlobs { moved: any, archive: None }).await
     }
 
     pub async fn run(
@@ -239,7 +239,12 @@ impl TierTransfer {
                 after: version.tiered.as_ref().map(|tiered| tiered.transition),
                 risk_nano_usd: None,
             };
-            match self.ctx.proposer.commit(shard, Operation::SendToTier(send)).await? {
+            match self
+                .ctx
+                .proposer
+                .commit(shard, Operation::SendToTier { send, rule: None })
+                .await?
+            {
                 Response::SentToTier { transition } => {
                     return Ok(SendOutcome::Moves(shard, transition));
                 }

@@ -1,9 +1,10 @@
 //! Policies of users, and their groups.
 
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::UserRulesChange;
 use vaultaire_proto::policy::Policy;
-use vaultaire_proto::{Answer, Consistency, Operation, Query};
+use vaultaire_proto::{Consistency, Operation};
 
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
@@ -53,13 +54,9 @@ async fn user_rules(
     ctx: &AdminContext,
     request: admin::GetUserRulesRequest,
 ) -> Result<admin::GetUserRulesResponse, Error> {
-    let query = Query::UserRules(names::find_user(ctx, &request.user).await?);
-    match ctx.proposer.catalog().query(query, FRESH).await? {
-        Answer::UserRules { row, .. } => {
-            Ok(admin::GetUserRulesResponse { policy: row.policy, groups: row.groups })
-        }
-        _ => Err(Error::UnexpectedAnswer { question: "rules of a user" }),
-    }
+    let user = names::find_user(ctx, &request.user).await?;
+    let (row, _) = queries::user_rules(ctx.proposer.catalog(), FRESH, user).await?;
+    Ok(admin::GetUserRulesResponse { policy: row.policy, groups: row.groups })
 }
 
 async fn set_user_policy(
@@ -87,16 +84,9 @@ async fn list_groups(
     ctx: &AdminContext,
     _: admin::ListUserGroupsRequest,
 ) -> Result<admin::ListUserGroupsResponse, Error> {
-    match ctx.proposer.catalog().query(Query::UserGroups, FRESH).await? {
-        Answer::UserGroups(rows) => {
-            let to_proto = |row: vaultaire_proto::row::rules::UserGroup| admin::UserGroup {
-                name: row.name,
-                policy: row.policy,
-            };
-            Ok(admin::ListUserGroupsResponse { groups: rows.into_iter().map(to_proto).collect() })
-        }
-        _ => Err(Error::UnexpectedAnswer { question: "groups of users" }),
-    }
+    let rows = queries::user_groups(ctx.proposer.catalog(), FRESH).await?.into_iter();
+    let groups = rows.map(|row| admin::UserGroup { name: row.name, policy: row.policy });
+    Ok(admin::ListUserGroupsResponse { groups: groups.collect() })
 }
 
 async fn put_group(

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use vaultaire_cluster::blobs::client::name_with_node;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
 
 use crate::admin::verify_response::Event as ProtoEvent;
 use crate::backends::labels::short_backend;

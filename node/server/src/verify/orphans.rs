@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{Epoch, EpochState};
 use vaultaire_proto::{BackendKey, BlobKey, CatalogError, EpochId, GroupId, NodeId, Operation};

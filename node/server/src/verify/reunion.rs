@@ -10,15 +10,13 @@
 use std::collections::BTreeMap;
 
 use futures::StreamExt;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::{PutCopy, VersionSelector};
 use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{BlobOwner, BlobState};
-use vaultaire_proto::{
-    Answer, BucketId, Consistency, GroupId, ObjectKey, Operation, Query, Response, VersionId,
-};
+use vaultaire_proto::{BucketId, Consistency, GroupId, ObjectKey, Operation, Response, VersionId};
 use vaultaire_storage::backend::collect;
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 use vaultaire_storage::pipeline::seal::{self, Header};
@@ -160,10 +158,8 @@ impl Verifier {
             }
             BlobOwner::Part { bucket, key, upload, number } => {
                 let (after, limit) = (number.saturating_sub(1), 1);
-                let parts = Query::Parts { bucket, key, upload, after, limit };
-                let Answer::Parts(found) = catalog.query(parts, FRESH).await? else {
-                    return Err(Error::UnexpectedAnswer { question: "parts" });
-                };
+                let found =
+                    queries::parts(catalog, FRESH, bucket, key, upload, after, limit).await?;
                 let parts = found.map(|(_, parts)| parts).unwrap_or_default();
                 (parts.first().map(|row| row.part.md5), None)
             }

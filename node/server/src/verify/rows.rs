@@ -5,13 +5,12 @@
 use std::sync::Arc;
 
 use futures::{StreamExt, stream};
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::ScanPosition;
+use vaultaire_proto::catalog::{ScanPosition, queries};
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
-use vaultaire_proto::{Answer, Consistency, GroupId, Query};
+use vaultaire_proto::{Consistency, GroupId};
 
 use crate::admin::FindingKind;
 use crate::backends::labels::short_backend;
@@ -233,19 +232,14 @@ impl Verifier {
             (Some(_), true) => Some(VersionSelector::Null),
             (Some(id), false) => Some(VersionSelector::Id(id)),
         };
-        let query = Query::Version {
-            bucket: position.bucket,
-            key: position.key.clone(),
-            version: selector,
-            manifest: true,
-        };
-        match self.proposer.catalog().query(query, Consistency::Linearizable).await? {
-            Answer::Version(Some(VersionEntry::Object(now))) if now.id == version.id => {
-                Ok(Some(now))
-            }
-            Answer::Version(_) => Ok(None),
-            _ => Err(Error::UnexpectedAnswer { question: "version" }),
-        }
+        let found = queries::version(
+            self.proposer.catalog(),
+            Consistency::Linearizable,
+            position.bucket,
+            position.key.clone(),
+            selector,
+        );
+        Ok(found.await?.and_then(VersionEntry::object).filter(|now| now.id == version.id))
     }
 }
 

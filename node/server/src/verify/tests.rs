@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use tokio::sync::mpsc;
-use vaultaire_cluster::catalog::queries;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendState, BlobState, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BackendKey, Consistency, GroupId, Operation, Response};

@@ -10,9 +10,9 @@ use reqwest::StatusCode;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use vaultaire_cluster::catalog::commands::unexpected;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{PendingEvent, Webhook};
 use vaultaire_proto::{Consistency, GroupId, Operation, Response};
 

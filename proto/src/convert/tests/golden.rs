@@ -18,9 +18,8 @@ use crate::object::{
     Attributes, Body, ChecksumAlgorithm, ChecksumScope, Manifest, TierAssignment, Version,
     VersionEntry,
 };
-use crate::response::{
-    CompletedUpload, DeleteOutcome, PutOutcome, Rejection, RememberedAnswer, Response,
-};
+use crate::rejection::Rejection;
+use crate::response::{CompletedUpload, DeleteOutcome, PutOutcome, RememberedAnswer, Response};
 use crate::row::events::{Outbox, PendingEvent};
 use crate::row::quota::{HeldShare, Quota, QuotaShare};
 use crate::row::rules::{BucketRules, UserGroup, UserRules};

@@ -1,14 +1,14 @@
 //! Fixed values, one of every kind, with every field set to a value of its own. They never change,
 //! since `golden.txt` has their bytes.
 
-use crate::command::archives::{ArchiveBlobs, FinishRestore, RequestRestore};
+use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::changes::{BucketChange, Guard, SetGuard, UserRulesChange};
 use crate::command::members::MemberChange;
 use crate::command::{
     BucketShare, Command, CompleteUpload, ConfigureBucket, ConfigureTiering, CreateUpload,
-    DeleteVersion, ETagCondition, Entry, Expire, Expiring, InitCluster, ListedPart, MoveBlobs,
-    MovedBlob, Operation, Preconditions, PutCopy, PutPart, PutVersion, Reported, SendToTier,
-    SetTiering, ShareQuota, Target, VersionSelector,
+    DeleteMode, DeleteVersion, ETagCondition, Entry, Expire, Expiring, InitCluster, ListedPart,
+    MoveBlobs, MovedBlob, NewBucket, Operation, Preconditions, PutCopy, PutPart, PutVersion,
+    Reported, RuleCondition, SendToTier, SetTiering, ShareQuota, Target, VersionSelector,
 };
 use crate::etag::ETag;
 use crate::id::{
@@ -351,14 +351,13 @@ fn quotas() -> Vec<(&'static str, Operation)> {
 
 fn guarded() -> Vec<(&'static str, Operation)> {
     let (bucket, owner, user) = (BUCKET, USER, USER);
-    let create = Operation::CreateRuledBucket {
+    let create = Operation::CreateBucket(NewBucket {
         name: bucket_name(),
         owner,
         region: "eu-north-1".to_owned(),
         tags: attributes().tags,
-        rules: bucket_rules(),
-        acl: Some(acl()),
-    };
+        rules: Some((bucket_rules(), Some(acl()))),
+    });
     let attributes = Attributes { guards: guards(), ..attributes() };
     let condition = Preconditions::default();
     let put = PutVersion {
@@ -412,10 +411,10 @@ fn guarded() -> Vec<(&'static str, Operation)> {
         ("expire.noncurrent", expire(Expiring::Noncurrent(version_id()))),
         ("expire.marker", expire(Expiring::Marker(version_id()))),
         ("expire.upload", expire(Expiring::Upload(upload_id()))),
-        ("put_guarded_version", put.into_operation()),
-        ("create_guarded_upload", upload.into_operation()),
-        ("put_sealed_part", part.into_operation()),
-        ("delete_governed", Operation::DeleteGoverned(delete)),
+        ("put_guarded_version", Operation::PutVersion(put)),
+        ("create_guarded_upload", Operation::CreateUpload(upload)),
+        ("put_sealed_part", Operation::PutPart(part)),
+        ("delete_governed", Operation::DeleteVersion { delete, mode: DeleteMode::Governed }),
         ("set_guard.acl", set(Guard::Acl(Some(acl())))),
         ("set_guard.retention", set(Guard::Retention(guards().retention))),
         ("set_guard.legal_hold", set(Guard::LegalHold(true))),
@@ -444,12 +443,13 @@ fn control() -> Vec<(&'static str, Operation)> {
         token_key: vec![0x70; 8],
     };
     let (bucket, backend, user, name) = (BUCKET, BACKEND, USER, "alice".to_owned());
-    let create_tagged = Operation::CreateTaggedBucket {
+    let create_tagged = Operation::CreateBucket(NewBucket {
         name: bucket_name(),
         owner: user,
         region: region.clone(),
         tags: attributes().tags,
-    };
+        rules: None,
+    });
     let versioning = Versioning::Enabled;
     let copies = Some(CopyPolicy { count: 3, spread: Spread::Zone });
     let access_key = "AKEXAMPLE".to_owned();
@@ -467,7 +467,7 @@ fn control() -> Vec<(&'static str, Operation)> {
     let state = BackendState::Lost;
     vec![
         ("init_cluster", Operation::InitCluster(found)),
-        ("create_bucket", Operation::CreateBucket { name: bucket_name(), owner: user, region }),
+        ("create_bucket", Operation::CreateBucket(NewBucket::plain(bucket_name(), user, region))),
         ("create_tagged_bucket", create_tagged),
         ("set_bucket_tags", Operation::SetBucketTags { bucket, tags: attributes().tags }),
         ("set_policy", Operation::SetPolicy { bucket, policy: policy() }),
@@ -599,7 +599,10 @@ fn object() -> Vec<(&'static str, Operation)> {
         risk_nano_usd: Some(5_000),
     };
     let blobs = vec![MovedBlob { blob: blob(), from: vec![location()], place: 251 }];
-    let sends_later = |tags| Operation::SendWhenDue { send: send.clone(), due: NOW, tags };
+    let sends_later = |tags| Operation::SendToTier {
+        send: send.clone(),
+        rule: Some(RuleCondition { due: NOW, tags }),
+    };
     let moved = MoveBlobs { transition: 8192, blobs, finished: true };
     let storage_class = "DEEP_ARCHIVE".to_owned();
     let request = RequestRestore {
@@ -614,8 +617,11 @@ fn object() -> Vec<(&'static str, Operation)> {
     let finish = FinishRestore { restore: 8192, until: NOW };
     vec![
         ("put_version", put_version()),
-        ("delete_version", Operation::DeleteVersion(delete.clone())),
-        ("delete_existing", Operation::DeleteExisting(delete)),
+        (
+            "delete_version",
+            Operation::DeleteVersion { delete: delete.clone(), mode: DeleteMode::Plain },
+        ),
+        ("delete_existing", Operation::DeleteVersion { delete, mode: DeleteMode::Existing }),
         ("set_tags", Operation::SetTags { target: target(), version, tags }),
         ("drop_copy", Operation::DropCopy { copy: location() }),
         ("put_copy", Operation::PutCopy(put_copy.clone())),
@@ -634,9 +640,9 @@ fn object() -> Vec<(&'static str, Operation)> {
         ("put_price_book", Operation::PutPriceBook { text: "format = 1".to_owned() }),
         ("send_when_due", sends_later(Vec::new())),
         ("send_when_due.tagged", sends_later(vec![("state".to_owned(), "old".to_owned())])),
-        ("send_to_tier", Operation::SendToTier(send)),
-        ("move_blobs", Operation::MoveBlobs(moved.clone())),
-        ("archive_blobs", Operation::ArchiveBlobs(ArchiveBlobs { moved, storage_class })),
+        ("send_to_tier", Operation::SendToTier { send, rule: None }),
+        ("move_blobs", Operation::MoveBlobs { moved: moved.clone(), archive: None }),
+        ("archive_blobs", Operation::MoveBlobs { moved, archive: Some(storage_class) }),
         ("request_restore", Operation::RequestRestore(request)),
         ("request_restore.replacing", Operation::RequestRestore(renewal)),
         ("finish_restore", Operation::FinishRestore(finish)),

@@ -3,12 +3,13 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::command::archives::{ArchiveBlobs, FinishRestore, RequestRestore};
+use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::{MoveBlobs, MovedBlob, Operation, SendToTier};
 use crate::id::BackendId;
 use crate::object::archived::{Restore, RestoreSpeed};
 use crate::object::{Blob, Location};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{BackendState, Versioning};
 use crate::state::tests::shard::{BACKEND, Shard};
 use crate::state::{invariants, restore, version};
@@ -28,17 +29,14 @@ impl Shard {
             after: head.tiered.as_ref().map(|tiered| tiered.transition),
             risk_nano_usd: None,
         };
-        let sent = self.apply(Operation::SendToTier(send));
+        let sent = self.apply(Operation::SendToTier { send, rule: None });
         let Response::SentToTier { transition } = sent else { panic!("{sent:?}") };
         let blob = version::blobs(&self.tables, &head).remove(0);
         let from = blob.copies.clone();
         let copies = vec![Location { backend, ..self.blob().copies[0] }];
         let blobs = vec![MovedBlob { blob: Blob { copies, ..blob }, from, place: 0 }];
         let moved = MoveBlobs { transition, blobs, finished: true };
-        self.done(match class.map(str::to_owned) {
-            None => Operation::MoveBlobs(moved),
-            Some(storage_class) => Operation::ArchiveBlobs(ArchiveBlobs { moved, storage_class }),
-        });
+        self.done(Operation::MoveBlobs { moved, archive: class.map(str::to_owned) });
     }
 
     fn restore(&mut self, name: &str, days: u32, renews: bool) -> Response {

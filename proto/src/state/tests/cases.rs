@@ -5,7 +5,8 @@ use crate::command::{Command, Operation, shard_of};
 use crate::id::{BackendId, GroupId, RequestId};
 use crate::name::ObjectKey;
 use crate::object::Location;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{
     BackendState, BucketPhase, ClusterRow, Epoch, EpochState, Garbage, ShardBackend, Versioning,
 };

@@ -2,7 +2,8 @@
 
 use crate::command::{Expire, Expiring, Operation, Reported, VersionSelector};
 use crate::name::BucketName;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::Versioning;
 use crate::row::events::{EventRule, Origin, Outbox, PendingEvent, ShardEvents};
 use crate::state::events::{outboxes, pending};
@@ -31,7 +32,7 @@ fn reported(how: &str, operation: Operation) -> Operation {
 }
 
 fn put(shard: &mut Shard, key: &str) -> Response {
-    let put = shard.put_of(key).into_operation();
+    let put = Operation::PutVersion(shard.put_of(key));
     shard.apply(reported("Copy", put))
 }
 

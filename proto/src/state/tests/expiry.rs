@@ -2,14 +2,15 @@
 
 use crate::command::{Expire, Expiring, Operation, VersionSelector};
 use crate::id::VersionId;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::Versioning;
 use crate::state::tests::shard::{Shard, USER};
 use crate::state::version;
 
 fn put(shard: &mut Shard) -> VersionId {
     let put = shard.put_of("k");
-    match shard.apply(put.into_operation()) {
+    match shard.apply(Operation::PutVersion(put)) {
         Response::Put(put) => put.version,
         other => panic!("{other:?}"),
     }
@@ -75,7 +76,9 @@ fn an_object_that_was_retagged_to_be_kept_stays() {
         let mut shard = Shard::new(versioning);
         let mut tagged = shard.put_of("k");
         tagged.attributes.tags = tag("tmp");
-        let Response::Put(put) = shard.apply(tagged.into_operation()) else { panic!("no version") };
+        let Response::Put(put) = shard.apply(Operation::PutVersion(tagged)) else {
+            panic!("no version")
+        };
         let expire = |shard: &mut Shard| {
             let (target, due) = (shard.target("k"), shard.now);
             let (what, tags) = (Expiring::Current(put.version), tag("tmp"));

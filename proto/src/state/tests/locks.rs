@@ -1,10 +1,11 @@
 //! Retention and legal holds.
 
 use crate::command::changes::{Guard, SetGuard};
-use crate::command::{DeleteVersion, Operation, Preconditions, VersionSelector};
+use crate::command::{DeleteMode, DeleteVersion, Operation, Preconditions, VersionSelector};
 use crate::id::VersionId;
 use crate::object::guards::{Retention, RetentionMode};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::Versioning;
 use crate::state::tests::shard::{Shard, USER};
 use crate::time::TimeMs;
@@ -20,7 +21,7 @@ fn put(shard: &mut Shard, retention: Option<Retention>, legal_hold: bool) -> Ver
     let mut put = shard.put_of("k");
     put.attributes.guards.retention = retention;
     put.attributes.guards.legal_hold = legal_hold;
-    match shard.apply(put.into_operation()) {
+    match shard.apply(Operation::PutVersion(put)) {
         Response::Put(put) => put.version,
         other => panic!("{other:?}"),
     }
@@ -33,11 +34,8 @@ fn delete(shard: &mut Shard, version: VersionId, bypasses: bool) -> Result<(), R
         version: Some(VersionSelector::Id(version)),
         condition: Preconditions::default(),
     };
-    let operation = match bypasses {
-        true => Operation::DeleteGoverned(delete),
-        false => Operation::DeleteVersion(delete),
-    };
-    match shard.apply(operation) {
+    let mode = if bypasses { DeleteMode::Governed } else { DeleteMode::Plain };
+    match shard.apply(Operation::DeleteVersion { delete, mode }) {
         Response::Deleted(_) => Ok(()),
         Response::Rejected(rejection) => Err(rejection),
         other => panic!("{other:?}"),
@@ -122,7 +120,7 @@ fn nothing_overwrites_a_locked_version_while_versioning_is_suspended_or_off() {
         put(&mut shard, None, true);
         let locked = Response::Rejected(Rejection::ObjectLocked);
         let other = shard.put_of("k");
-        assert_eq!(shard.apply(other.into_operation()), locked, "{versioning:?}");
+        assert_eq!(shard.apply(Operation::PutVersion(other)), locked, "{versioning:?}");
         assert_eq!(shard.apply(shard.delete("k", None)), locked, "{versioning:?}");
         let upload = shard.upload("k", 1);
         assert_eq!(shard.complete("k", upload, 1), locked, "{versioning:?}");

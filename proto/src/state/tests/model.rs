@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::command::{
-    Command, CompleteUpload, DeleteVersion, Operation, PutPart, PutVersion, Target, VersionSelector,
+    Command, CompleteUpload, DeleteMode, DeleteVersion, Operation, PutPart, PutVersion, Target,
+    VersionSelector,
 };
 use crate::etag::ETag;
 use crate::id::{
@@ -12,7 +13,8 @@ use crate::id::{
 };
 use crate::name::ObjectKey;
 use crate::object::Blob;
-use crate::response::{DeleteOutcome, PutOutcome, Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::{DeleteOutcome, PutOutcome, Response};
 use crate::row::{BucketPhase, Versioning};
 use crate::state::tests::rules::{Asked, Forgotten, asked, etag_of, holds, is_final, only_key};
 use crate::state::upload::PART_BYTES_MIN;
@@ -146,8 +148,9 @@ impl Model {
     fn execute(&mut self, id: VersionId, operation: &Operation) -> Result<Response, Rejection> {
         match operation {
             Operation::PutVersion(put) => self.put(id, put),
-            Operation::DeleteVersion(delete) => self.delete(id, delete, false),
-            Operation::DeleteExisting(delete) => self.delete(id, delete, true),
+            Operation::DeleteVersion { delete, mode } => {
+                self.delete(id, delete, *mode != DeleteMode::Plain)
+            }
             Operation::CreateUpload(create) => {
                 self.bucket(&create.target, true)?;
                 let upload = UploadId { shard: GroupId(1), created: id };
@@ -158,8 +161,8 @@ impl Model {
             Operation::PutPart(part) => self.put_part(part),
             Operation::PutCopy(copy) => self.put_copy(copy),
             Operation::DropCopy { copy } => self.drop_copy(copy.key),
-            Operation::SendToTier(send) => self.send_to_tier(id, send),
-            Operation::MoveBlobs(moved) => self.move_blobs(moved),
+            Operation::SendToTier { send, rule: None } => self.send_to_tier(id, send),
+            Operation::MoveBlobs { moved, archive: None } => self.move_blobs(moved),
             Operation::CompleteUpload(complete) => self.complete(id, complete),
             Operation::AbortUpload { target, upload } => {
                 self.bucket(target, false)?;

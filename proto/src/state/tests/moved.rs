@@ -7,11 +7,13 @@ use crate::command::{
 use crate::id::{BackendId, UploadId};
 use crate::name::ObjectKey;
 use crate::object::{Attributes, Blob, Body, INLINE_PARTS_MAX, Location, Version, VersionEntry};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{BackendState, BlobState, BucketPhase, Versioning};
+use crate::state::query::scans;
 use crate::state::tests::shard::{BACKEND, BUCKET, NODE, Shard, USER};
 use crate::state::upload::PART_BYTES_MIN;
-use crate::state::{invariants, key, query::scans, rows, version};
+use crate::state::{invariants, key, rows, version};
 use crate::tables::Reader;
 
 const OTHER: BackendId = BackendId(2);

@@ -1,7 +1,7 @@
 //! Random client requests, often valid enough to reach every rule.
 
 use crate::command::{
-    CompleteUpload, CreateUpload, DeleteVersion, ETagCondition, ListedPart, Operation,
+    CompleteUpload, CreateUpload, DeleteMode, DeleteVersion, ETagCondition, ListedPart, Operation,
     Preconditions, PutPart, PutVersion, Target, VersionSelector,
 };
 use crate::etag::ETag;
@@ -83,11 +83,8 @@ impl Script {
         };
         let condition = self.condition();
         let delete = DeleteVersion { target, owner: OWNER, version, condition };
-        let operation = match self.random.below(2) {
-            0 => Operation::DeleteVersion(delete),
-            _ => Operation::DeleteExisting(delete),
-        };
-        self.client(operation);
+        let mode = if self.random.below(2) == 0 { DeleteMode::Plain } else { DeleteMode::Existing };
+        self.client(Operation::DeleteVersion { delete, mode });
     }
 
     pub fn create_upload(&mut self) {

@@ -7,7 +7,8 @@ use crate::command::{
 use crate::etag::ETag;
 use crate::id::{BlobKey, RequestId, UploadId};
 use crate::object::Blob;
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::state::tests::model::{Entry, Object};
 
 /// The parts of a request that a retry must repeat.
@@ -62,8 +63,7 @@ pub fn asked(operation: &Operation) -> Option<Asked> {
         | Operation::PutPart(PutPart { digest, .. }) => {
             return Some(Asked::Digest(*digest));
         }
-        Operation::DeleteVersion(DeleteVersion { target, .. })
-        | Operation::DeleteExisting(DeleteVersion { target, .. })
+        Operation::DeleteVersion { delete: DeleteVersion { target, .. }, .. }
         | Operation::CompleteUpload(CompleteUpload { target, .. })
         | Operation::AbortUpload { target, .. } => target.bucket_generation = 0,
         Operation::CreateUpload(create) => create.target.bucket_generation = 0,

@@ -177,7 +177,7 @@ impl Script {
             Operation::PutCopy(copy) => {
                 copy.blob.copies[0].key = only_key(&blob);
             }
-            Operation::MoveBlobs(moved) => {
+            Operation::MoveBlobs { moved, archive: None } => {
                 // The bytes that were read then, under new keys.
                 for one in &mut moved.blobs {
                     for copy in &mut one.blob.copies {

@@ -1,8 +1,8 @@
 //! A shard for tests of single commands.
 
 use crate::command::{
-    Command, ConfigureBucket, DeleteVersion, Entry, Operation, Preconditions, PutVersion, Target,
-    VersionSelector,
+    Command, ConfigureBucket, DeleteMode, DeleteVersion, Entry, Operation, Preconditions,
+    PutVersion, Target, VersionSelector,
 };
 use crate::etag::ETag;
 use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, NodeId, RequestId, UserId};
@@ -128,7 +128,10 @@ impl Shard {
 
     pub fn delete(&self, key: &str, version: Option<VersionSelector>) -> Operation {
         let (target, condition) = (self.target(key), Preconditions::default());
-        Operation::DeleteVersion(DeleteVersion { target, owner: USER, version, condition })
+        Operation::DeleteVersion {
+            delete: DeleteVersion { target, owner: USER, version, condition },
+            mode: DeleteMode::Plain,
+        }
     }
 
     pub fn put(&mut self, key: &str) -> Location {

@@ -8,7 +8,8 @@ use crate::command::{
 };
 use crate::id::{BackendId, BlobKey, VersionId};
 use crate::object::{Blob, Location, PARTS_PER_ROW, TierAssignment};
-use crate::response::{Rejection, Response};
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::{BackendState, TransitionTotals, Versioning};
 use crate::state::tests::model::{Entry, Model};
 use crate::state::tests::script::{BACKEND, SECOND, Script};
@@ -138,7 +139,7 @@ impl Script {
         let after = self.model.tiered.get(&version).map(|(_, number)| *number);
         let after = if self.random.one_in(6) { Some(self.random.below(9) * 1024) } else { after };
         let send = SendToTier { target, version, tier, after, risk_nano_usd: None };
-        self.client(Operation::SendToTier(send));
+        self.client(Operation::SendToTier { send, rule: None });
     }
 
     fn move_blobs(&mut self) {
@@ -171,7 +172,10 @@ impl Script {
             blobs.push(MovedBlob { blob, from, place });
         }
         let finished = self.random.one_in(3);
-        self.client(Operation::MoveBlobs(MoveBlobs { transition, blobs, finished }));
+        self.client(Operation::MoveBlobs {
+            moved: MoveBlobs { transition, blobs, finished },
+            archive: None,
+        });
     }
 }
 
@@ -188,7 +192,7 @@ impl Shard {
         let (target, version) = (self.target(name), self.head(name).id);
         let tier = tier.to_owned();
         let send = SendToTier { target, version, tier, after, risk_nano_usd };
-        self.apply(Operation::SendToTier(send))
+        self.apply(Operation::SendToTier { send, rule: None })
     }
 
     /// Sends a version to a tier, and returns the transition.
@@ -228,7 +232,7 @@ fn an_object_of_ten_thousand_parts_moves_for_less_than_20_mb_of_rows() {
         let blobs = shard.moves(name, first, PARTS_PER_ROW);
         let finished = first + blobs.len() == usize::from(PARTS);
         let moved = MoveBlobs { transition, blobs, finished };
-        let (response, _, bytes) = shard.counted(Operation::MoveBlobs(moved));
+        let (response, _, bytes) = shard.counted(Operation::MoveBlobs { moved, archive: None });
         assert_eq!(response, Response::Done);
         written += bytes;
     }
@@ -259,7 +263,7 @@ fn a_late_command_does_not_pass_after_hot_cold_hot() {
     let sent = TierAssignment { tier: "hot".to_owned(), since: shard.now, transition: second };
     assert_eq!(tiered, sent);
     let of_the_first = MoveBlobs { transition: first, blobs: Vec::new(), finished: true };
-    let late = shard.apply(Operation::MoveBlobs(of_the_first));
+    let late = shard.apply(Operation::MoveBlobs { moved: of_the_first, archive: None });
     assert_eq!(late, Response::Rejected(Rejection::Superseded));
     assert_eq!(underway::totals(&shard.tables).objects, 1);
 }
@@ -275,7 +279,10 @@ fn an_overwrite_or_a_delete_ends_a_transition() {
     let new: Vec<Location> = blobs[0].new_copies().collect();
     let delete = shard.delete("k", Some(VersionSelector::Id(shard.head("k").id)));
     assert!(matches!(shard.apply(delete), Response::Deleted(_)));
-    let late = Operation::MoveBlobs(MoveBlobs { transition, blobs, finished: true });
+    let late = Operation::MoveBlobs {
+        moved: MoveBlobs { transition, blobs, finished: true },
+        archive: None,
+    };
     assert_eq!(shard.apply(late), Response::Rejected(Rejection::Superseded));
     for copy in new {
         assert!(shard.is_known(copy), "it is garbage, and not forgotten");

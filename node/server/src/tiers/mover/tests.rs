@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use vaultaire_cluster::catalog::queries;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::SendToTier;
 use vaultaire_proto::object::{Location, Version, VersionEntry};
 use vaultaire_proto::{BackendId, Consistency, GroupId, NodeId, ObjectKey, Operation, Response};
@@ -80,7 +80,12 @@ impl Tiers {
             after: version.tiered.map(|tiered| tiered.transition),
             risk_nano_usd: None,
         };
-        let sent = self.world.context.proposer.commit(SHARD, Operation::SendToTier(send)).await;
+        let sent = self
+            .world
+            .context
+            .proposer
+            .commit(SHARD, Operation::SendToTier { send, rule: None })
+            .await;
         assert!(matches!(sent, Ok(Response::SentToTier { .. })), "{sent:?}");
     }
 

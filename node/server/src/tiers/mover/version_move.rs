@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream};
 use vaultaire_cluster::catalog::commands::unexpected;
-use vaultaire_cluster::catalog::queries;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::command::archives::{ArchiveBlobs, RequestRestore};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::command::{MoveBlobs, MovedBlob, Target, VersionSelector};
 use vaultaire_proto::object::{Blob, Body, Location, PARTS_PER_ROW, Version, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
@@ -275,10 +275,7 @@ impl ObjectMove<'_> {
         }
         let count = leases.len();
         let moved = MoveBlobs { transition: self.transition, blobs, finished };
-        let operation = match self.archive.map(str::to_owned) {
-            None => Operation::MoveBlobs(moved),
-            Some(storage_class) => Operation::ArchiveBlobs(ArchiveBlobs { moved, storage_class }),
-        };
+        let operation = Operation::MoveBlobs { moved, archive: self.archive.map(str::to_owned) };
         match context.proposer.commit(self.shard, operation).await? {
             Response::Done => {
                 steps::reach(CrashPoint::CopyAdded);

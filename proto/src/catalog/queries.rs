@@ -2,42 +2,46 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use vaultaire_proto::catalog::{
-    ListPage, ListUploads, ListVersions, ListedUpload, ListedVersion, ScanPosition,
+use crate::catalog::{
+    Answer, Catalog, CatalogError, Consistency, ListObjects, ListPage, ListUploads, ListVersions,
+    ListedObject, ListedUpload, ListedVersion, Query, ScanPosition,
 };
-use vaultaire_proto::command::VersionSelector;
-use vaultaire_proto::object::{Blob, Location, VersionEntry};
-use vaultaire_proto::row::events::{Outbox, PendingEvent, Webhook};
-use vaultaire_proto::row::{
+use crate::command::VersionSelector;
+use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, NodeId, UploadId, UserId};
+use crate::name::{BucketName, ObjectKey};
+use crate::object::{Blob, Location, VersionEntry};
+use crate::row::events::{Outbox, PendingEvent, Webhook};
+use crate::row::rules::{UserGroup, UserRules};
+use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterStatus, Epoch, Garbage, NodeRow,
-    RestoreRow, ShardBackend, ShardBucket, ShardTiering, Tier, Tiering, Transition,
-    TransitionTotals, User,
+    RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering, Tier, Tiering, Transition,
+    TransitionTotals, Upload, UploadPart, User,
 };
-use vaultaire_proto::{
-    Answer, BackendId, BlobKey, BucketId, BucketName, Catalog, Consistency, EpochId, GroupId,
-    NodeId, ObjectKey, Query, TimeMs, UserId,
-};
-
-use crate::error::Error;
+use crate::time::TimeMs;
 
 pub const PAGE: usize = 1000;
 
 /// Limits the pages that a search for a user's name reads.
 const USER_PAGES_MAX: usize = 1000;
 
-/// Declares a function for each query: the expected variant of the answer, and the type within.
+/// Declares a function for each query: the expected variant of the answer, and what is in it. The
+/// fields of a variant come as a tuple.
 macro_rules! typed_queries {
-    ($($(#[$doc:meta])* $name:ident($($arg:ident: $type:ty),*) -> $variant:ident($answer:ty) = $query:expr;)*) => { $(
+    ($(
+        $(#[$doc:meta])* $name:ident($($arg:ident: $type:ty),*)
+            -> $variant:ident $(($answer:ty))? $({ $($field:ident: $part:ty),* })? = $query:expr;
+    )*) => { $(
         $(#[$doc])*
         pub async fn $name(
             catalog: &dyn Catalog,
             consistency: Consistency,
             $($arg: $type),*
-        ) -> Result<$answer, Error> {
-            let Answer::$variant(answer) = catalog.query($query, consistency).await? else {
-                return Err(Error::UnexpectedAnswer { question: stringify!($name) });
-            };
-            Ok(answer)
+        ) -> Result<$($answer)? $(($($part),*))?, CatalogError> {
+            match catalog.query($query, consistency).await? {
+                $(Answer::$variant(answer) => Ok::<$answer, _>(answer),)?
+                $(Answer::$variant { $($field),* } => Ok(($($field),*)),)?
+                _ => Err(CatalogError::WrongAnswer { query: stringify!($name) }),
+            }
         }
     )* };
 }
@@ -48,6 +52,8 @@ typed_queries! {
     bucket_by_id(id: BucketId) -> Bucket(Option<Bucket>) = Query::BucketById(id);
     /// What a bucket has besides its row.
     bucket_extras(id: BucketId) -> BucketExtras(BucketExtras) = Query::BucketExtras(id);
+    /// A page of a bucket's current objects.
+    list(list: ListObjects) -> List(ListPage<ListedObject>) = Query::List(list);
     /// A page of a bucket's versions, as S3 lists them.
     list_versions(list: ListVersions) -> ListVersions(ListPage<ListedVersion>)
         = Query::ListVersions(list);
@@ -57,6 +63,9 @@ typed_queries! {
     /// A page of buckets by name.
     buckets(after: Option<BucketName>, prefix: String, limit: usize) -> Buckets(Vec<Bucket>)
         = Query::Buckets { owner: None, after, prefix, limit };
+    /// The same for the buckets of one user, or else of all.
+    buckets_of(owner: Option<UserId>, after: Option<BucketName>, prefix: String, limit: usize)
+        -> Buckets(Vec<Bucket>) = Query::Buckets { owner, after, prefix, limit };
     /// Buckets whose configuration may not have reached every shard.
     unsettled_buckets() -> Buckets(Vec<Bucket>) = Query::UnsettledBuckets { limit: PAGE };
     shard_bucket(shard: GroupId, bucket: BucketId) -> ShardBucket(Option<ShardBucket>)
@@ -71,12 +80,29 @@ typed_queries! {
     user(id: UserId) -> User(Option<User>) = Query::User(id);
     /// A page of users by id.
     users(after: Option<UserId>, limit: usize) -> Users(Vec<User>) = Query::Users { after, limit };
+    /// The rules of a user, and the groups that it is in.
+    user_rules(user: UserId) -> UserRules { row: UserRules, groups: Vec<UserGroup> }
+        = Query::UserRules(user);
+    user_groups() -> UserGroups(Vec<UserGroup>) = Query::UserGroups;
+    /// The keys that objects are encrypted with, and the newest one that was exported, or 0.
+    key_ring() -> KeyRing { keys: Vec<RingKey>, exported: u32 } = Query::KeyRing;
+    /// The text of the price book, and the tiers.
+    tiers() -> Tiers { price_book: String, tiers: Vec<Tier> } = Query::Tiers;
     backends() -> Backends(Vec<BackendRow>) = Query::Backends;
     /// The state of the whole cluster, such as paused deletions.
     cluster_status() -> ClusterStatus(ClusterStatus) = Query::ClusterStatus;
     /// The current version of a key, or the selected one, with all its parts.
     version(bucket: BucketId, key: ObjectKey, version: Option<VersionSelector>)
         -> Version(Option<VersionEntry>) = Query::Version { bucket, key, version, manifest: true };
+    /// The same without the parts of a large multipart object.
+    version_without_parts(bucket: BucketId, key: ObjectKey, version: Option<VersionSelector>)
+        -> Version(Option<VersionEntry>) = Query::Version { bucket, key, version, manifest: false };
+    upload(bucket: BucketId, key: ObjectKey, upload: UploadId) -> Upload(Option<Upload>)
+        = Query::Upload { bucket, key, upload };
+    /// An open upload, with its parts after a number.
+    parts(bucket: BucketId, key: ObjectKey, upload: UploadId, after: u16, limit: usize)
+        -> Parts(Option<(Upload, Vec<UploadPart>)>)
+        = Query::Parts { bucket, key, upload, after, limit };
     nodes() -> Nodes(Vec<NodeRow>) = Query::Nodes;
     epochs(shard: GroupId) -> Epochs(Vec<Epoch>) = Query::Epochs { shard };
     /// Garbage of a backend that is due at the time `until`.
@@ -114,7 +140,7 @@ pub async fn blob_row(
     catalog: &dyn Catalog,
     consistency: Consistency,
     copy: Location,
-) -> Result<Option<BlobRow>, Error> {
+) -> Result<Option<BlobRow>, CatalogError> {
     let page = blobs(catalog, consistency, copy.key.shard, Some(predecessor(copy)), 1).await?;
     let found = page.into_iter().find(|(found, _)| *found == copy);
     Ok(found.map(|(_, row)| row))
@@ -134,7 +160,7 @@ fn predecessor(location: Location) -> Location {
 pub async fn live_data(
     catalog: &dyn Catalog,
     consistency: Consistency,
-) -> Result<BTreeMap<BackendId, (u64, u64)>, Error> {
+) -> Result<BTreeMap<BackendId, (u64, u64)>, CatalogError> {
     let mut sums: BTreeMap<BackendId, (u64, u64)> = BTreeMap::new();
     for shard in (1..=catalog.cluster().shards).map(GroupId) {
         for (id, row) in shard_backends(catalog, consistency, shard).await? {
@@ -151,7 +177,7 @@ pub async fn live_data_of(
     catalog: &dyn Catalog,
     consistency: Consistency,
     backend: BackendId,
-) -> Result<(u64, u64), Error> {
+) -> Result<(u64, u64), CatalogError> {
     Ok(live_data(catalog, consistency).await?.get(&backend).copied().unwrap_or_default())
 }
 
@@ -170,24 +196,12 @@ pub async fn transitions(
     shard: GroupId,
     after: u64,
     limit: usize,
-) -> Result<Transitions, Error> {
+) -> Result<Transitions, CatalogError> {
     let query = Query::Transitions { shard, after, limit };
     let Answer::Transitions { underway, rows } = catalog.query(query, consistency).await? else {
-        return Err(Error::UnexpectedAnswer { question: "transitions" });
+        return Err(CatalogError::WrongAnswer { query: "transitions" });
     };
     Ok(Transitions { underway, rows })
-}
-
-/// The text of the price book, and the tiers.
-pub async fn tiers(
-    catalog: &dyn Catalog,
-    consistency: Consistency,
-) -> Result<(String, Vec<Tier>), Error> {
-    let Answer::Tiers { price_book, tiers } = catalog.query(Query::Tiers, consistency).await?
-    else {
-        return Err(Error::UnexpectedAnswer { question: "tiers" });
-    };
-    Ok((price_book, tiers))
 }
 
 /// An epoch, and which of the requested blobs must be kept, from one snapshot.
@@ -207,17 +221,17 @@ pub async fn sweep_view(
     backend: BackendId,
     epoch: (u32, NodeId, EpochId),
     blobs: Vec<BlobKey>,
-) -> Result<SweepView, Error> {
+) -> Result<SweepView, CatalogError> {
     let query = Query::SweepView { shard, backend, epoch, blobs };
     let answer = catalog.query(query, Consistency::Linearizable).await?;
     let Answer::SweepView { epoch, kept, garbage } = answer else {
-        return Err(Error::UnexpectedAnswer { question: "sweep_view" });
+        return Err(CatalogError::WrongAnswer { query: "sweep_view" });
     };
     Ok(SweepView { epoch, kept: kept.into_iter().collect(), garbage })
 }
 
 /// Finds a user by name, by reading all users.
-pub async fn user_by_name(catalog: &dyn Catalog, name: &str) -> Result<Option<User>, Error> {
+pub async fn user_by_name(catalog: &dyn Catalog, name: &str) -> Result<Option<User>, CatalogError> {
     let mut after = None;
     for _ in 0..USER_PAGES_MAX {
         let page = users(catalog, Consistency::Linearizable, after, PAGE).await?;

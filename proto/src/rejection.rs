@@ -1,0 +1,130 @@
+//! The table of rejections: valid refusals of commands, with all that others must know of each. Only
+//! the router adds something, since HTTP is born there: which S3 error a client gets.
+
+/// Hands the table to another macro. A row has the name, the [`RejectionKind`], the [`Retry`] and the
+/// text for people.
+macro_rules! with_rejections {
+    ($then:ident) => {
+        $then! {
+            AlreadyInitialised: Taken, Final, "the cluster is initialised already";
+            NotInitialised: Unmet, Again, "the group is not initialised yet";
+            BucketAlreadyExists: Taken, Final, "the bucket name is taken by another owner";
+            BucketAlreadyOwnedByYou: Taken, Final, "you own this bucket already";
+            NoSuchBucket: Missing, Final, "no such bucket";
+            BucketNotEmpty: Unmet, Final, "the bucket is not empty";
+            OperationAborted: Overtaken, Again, "the bucket is being deleted or changed; try again";
+            NoSuchKey: Missing, Final, "no such key";
+            NoSuchVersion: Missing, Final, "no such version";
+            MethodNotAllowed: Unmet, Final,
+                "the specified method is not allowed against a delete marker";
+            NoSuchUpload: Missing, Final, "no such upload";
+            PreconditionFailed: Unmet, Final, "a precondition failed";
+            InvalidPart: Invalid, Final,
+                "a listed part does not exist or has another ETag or checksum";
+            InvalidPartOrder: Invalid, Final, "parts are not listed in ascending order";
+            EntityTooSmall: Invalid, Final, "a part other than the last is smaller than 5 MiB";
+            EntityTooLarge: Invalid, Final, "the object would be larger than 5 TiB";
+            BadDigest: Invalid, Final, "the object size or checksum differs from the one announced";
+            NoSuchUser: Missing, Final, "no such user";
+            NoSuchAccessKey: Missing, Final, "no such access key";
+            AlreadyExists: Taken, Final, "the name or id exists already";
+            NotDue: Unmet, Again, "the cluster's clocks say that it is too early";
+            NoSuchBackend: Missing, Final, "no such backend";
+            NoSuchEpoch: Missing, Final, "no such epoch";
+            /// The proposer saw an older configuration of the bucket or backend than this shard: it has to
+            /// read it again and retry.
+            StaleConfig: Overtaken, Again, "the configuration changed meanwhile";
+            /// The proposer saw a newer configuration than this shard: it has to wait and retry.
+            ConfigAhead: Overtaken, Again, "the shard has not learned of the configuration yet";
+            /// The bytes were written in an epoch that is closed: they have to be uploaded again.
+            EpochClosed: Overtaken, Again, "the write epoch is closed";
+            /// `not_after` has passed; nothing was changed.
+            Expired: Late, Again, "the command came too late and changed nothing";
+            /// The same bytes were proposed before, and the answer is no longer known.
+            Unknown: Forgotten, Again, "the outcome of this request is no longer known";
+            /// This group does not take such commands, or the fields contradict each other.
+            Malformed: Invalid, Again, "malformed command";
+            NoSuchNode: Missing, Final, "no such node";
+            NodeRemoved: Unmet, Final,
+                "the node was removed from the cluster; a node that comes back joins as a new one";
+            InvalidToken: Denied, Final,
+                "the join token is unknown or has expired; make another with `vaultaire cluster token`";
+            TokenUsed: Denied, Final,
+                "the join token was used already: each lets one node in; make another with `vaultaire cluster token`";
+            MembershipChanging: Overtaken, Again,
+                "another change of the membership is under way; wait until `vaultaire cluster members` shows it done";
+            LastVoter: Unmet, Final, "the cluster would be left without a voter";
+            /// The copy that was read is gone meanwhile, or the target backend has a copy already.
+            Superseded: Overtaken, Again,
+                "the object or its copies changed meanwhile; nothing is lost";
+            WrongBackendState: Unmet, Again,
+                "the backend cannot go from its state to that one: it is drained before it is removed, and one that is lost or removed never comes back";
+            NotTiered: Unmet, Again,
+                "the bucket's objects do not move there: look at `vaultaire bucket tiering`";
+            OverBudget: Unmet, Again,
+                "the move would risk more than the bucket's budget has room for";
+            ObjectLocked: Unmet, Final, "the version is retained or under a legal hold";
+            NoSuchGroup: Missing, Final, "no such group";
+            GroupNotEmpty: Unmet, Again, "the group has members; take them out first";
+            /// The proposer can ask for a larger share, and repeat the command.
+            QuotaExceeded: Unmet, Again, "the quota has no room for this";
+            NoSuchWebhook: Missing, Final, "no such webhook";
+            WebhookInUse: Unmet, Again,
+                "a bucket reports to the webhook; remove it from the bucket's notifications first";
+            NotArchived: Unmet, Final, "the object is in no archive";
+            RestoreUnderway: Unmet, Again, "the object is being restored already";
+            UnknownBytes: Unmet, Again,
+                "since the cluster was recovered or restored, nobody has looked through the bytes that it does not know: `vaultaire catalog reconcile` lists them";
+        }
+    };
+}
+
+macro_rules! declare {
+    ($($(#[$doc:meta])* $name:ident: $kind:ident, $retry:ident, $text:literal;)*) => {
+        /// A valid refusal of a command.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+        pub enum Rejection {
+            $($(#[$doc])* #[error($text)] $name,)*
+        }
+
+        impl Rejection {
+            pub fn kind(self) -> RejectionKind {
+                match self {
+                    $(Self::$name => RejectionKind::$kind,)*
+                }
+            }
+
+            pub fn retry(self) -> Retry {
+                match self {
+                    $(Self::$name => Retry::$retry,)*
+                }
+            }
+        }
+    };
+}
+
+with_rejections!(declare);
+
+/// What a program that calls the admin API can tell apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RejectionKind {
+    Missing,
+    Taken,
+    /// Something else must happen first.
+    Unmet,
+    Denied,
+    /// Another change came between.
+    Overtaken,
+    Late,
+    Forgotten,
+    Invalid,
+}
+
+/// What a request meets that is proposed again. `apply` goes by it, so it never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retry {
+    /// The same answer, which is remembered.
+    Final,
+    /// It is decided again.
+    Again,
+}
