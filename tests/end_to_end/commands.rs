@@ -158,3 +158,28 @@ fn completions_are_printed_for_a_shell() {
     assert!(script.contains("_vaultaire") && script.contains("backend"), "{script}");
     run(vaultaire(&["completions", "tcsh"])).refused(2, &["tcsh"]);
 }
+
+#[test]
+fn a_command_answers_alike_under_both_of_its_names() {
+    let server = Server::start(Options::default());
+    let everything = format!("s3://{}/", server.bucket());
+    for (name, other_name, rest) in [
+        ("access-key list", "key list", String::new()),
+        ("tier move", "transition", format!("{everything} --prefix --to cold")),
+        ("tier bucket", "bucket tiering", format!("{} --off", server.bucket())),
+        ("tier plan", "learner run", String::new()),
+        ("archive rules", "bucket archive", format!("{} --allow", server.bucket())),
+        ("archive restore", "restore", format!("{everything} --prefix")),
+        ("encryption import", "keys import", "absent.json".to_owned()),
+    ] {
+        let answer = |name: &str| {
+            let line = format!("{name} {rest} --json");
+            let ended = on(&server, &line.split_whitespace().collect::<Vec<_>>());
+            assert!(ended.code <= 1, "{line} did not reach the node: {}", ended.stderr);
+            (ended.code, ended.stdout, ended.stderr)
+        };
+        assert_eq!(answer(name), answer(other_name));
+    }
+    let workers = on(&server, &["workers", "--json"]).done().json();
+    assert!(texts(&workers["workers"], "name").contains(&"repair"), "{workers}");
+}

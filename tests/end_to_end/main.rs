@@ -30,6 +30,7 @@ mod objects;
 mod open_files;
 mod packages;
 mod pages;
+mod page_tables;
 mod quotas;
 mod refusals;
 mod reloading;

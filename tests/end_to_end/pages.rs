@@ -1,16 +1,28 @@
-//! The README pages: every command in them exists with its flags, and every link has a target.
+//! The pages of the manual: every command in them exists with its flags, and every link has a target.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::console::{run, vaultaire};
 
-const PAGES: [&str; 9] =
-    ["", "deploy", "jepsen", "learner", "node", "proto", "router", "storage", "tests"];
+const PAGES: [&str; 12] = [
+    "README.md",
+    ".github/ARCHITECTURE.md",
+    ".github/CONTRIBUTING.md",
+    "deploy/README.md",
+    "deploy/chart/README.md",
+    "jepsen/README.md",
+    "learner/README.md",
+    "node/README.md",
+    "proto/README.md",
+    "router/README.md",
+    "storage/README.md",
+    "tests/README.md",
+];
 
 fn pages() -> Vec<(PathBuf, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests lie in a folder");
-    let paths = PAGES.map(|folder| root.join(folder).join("README.md"));
+    let paths = PAGES.map(|page| root.join(page));
     let read = |path: PathBuf| {
         let text =
             std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{error}: {path:?}"));

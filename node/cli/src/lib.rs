@@ -147,7 +147,7 @@ enum Command {
     Savings(savings::Args),
     /// `learner run` is the same as `tier plan`.
     Learner(savings::LearnerArgs),
-    /// Show what an access log would have cost under each policy, and at best.
+    /// Tell from a log or an inventory what to do about a bill, and what each policy would have cost.
     Simulate(Box<simulate::args::Args>),
     /// Tell where an object is and why; or repeat decisions of a simulation from their records.
     Explain(explain::Args),

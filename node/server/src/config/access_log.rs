@@ -16,7 +16,10 @@ const EVERY_MIN: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessLogSection {
+    /// Record object accesses, from which [savings](../learner/README.md) are computed. Default:
+    /// `true`.
     pub enabled: Option<bool>,
+    /// How often the log is stored. A crash loses what is not stored yet. Default: `"5m"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub every: Option<Duration>,
 }

@@ -18,14 +18,22 @@ const KEEP: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BackupSection {
-    /// The backends that backups go to, best two that fail apart.
+    /// Backends that they go to, best two that fail apart. No archives. Required.
     #[serde(default)]
     pub to: Vec<String>,
+    /// File with the passphrase that opens the keys in a backup, of 12 characters or more.
+    /// Required.
     pub passphrase_file: Option<PathBuf>,
+    /// How often one is stored. Default: `"24h"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub every: Option<Duration>,
+    /// How often to store what has changed since the last backup; `"0s"` for never. Default:
+    /// `"5m"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub changes_every: Option<Duration>,
+    /// How long a backup is kept, and the bytes of deleted and replaced objects. At least `every`;
+    /// `"0s"` without `to` [ends backups](../deploy/README.md#back-up-the-cluster). Default:
+    /// `"7d"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub keep: Option<Duration>,
 }

@@ -32,37 +32,58 @@ const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// The least similarity, from 0 to 1, at which a known key is suggested for an unknown one.
 const SIMILARITY_MIN: f64 = 0.6;
 
-/// The whole file.
+/// The whole file. The comments of its fields, and of theirs, are the table in `node/README.md`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
+    /// Journal, metadata tables and secrets. Use a disk of its own that honours `fsync`. Required,
+    /// here or as `--data-dir`.
     pub data_dir: Option<PathBuf>,
+    /// The file that opens stored secrets and [keys](../deploy/README.md#keys). Move it to another
+    /// disk or a mounted secret before you set this. Default: `secrets.key` in `data_dir`.
     pub secrets_file: Option<PathBuf>,
+    /// Name shown to people; unique in a cluster. Default: `peer.advertise`, or `"node-1"` without
+    /// `[peer]`.
     pub node_name: Option<String>,
+    /// Location of the node, for copies spread over regions. The first node's region becomes the
+    /// cluster's, permanently. Default: `"us-east-1"`.
     pub region: Option<String>,
+    /// Part of the region that may fail together, for copies spread over zones.
     pub zone: Option<String>,
-    #[serde(default)]
-    pub s3: S3,
-    #[serde(default)]
-    pub admin: Surface,
-    #[serde(default)]
-    pub http: Surface,
-    pub peer: Option<PeerSection>,
-    #[serde(default)]
-    pub gc: Gc,
-    #[serde(default)]
-    pub repair: RepairSection,
-    #[serde(default)]
-    pub tiering: TieringSection,
-    pub backup: Option<BackupSection>,
-    #[serde(default)]
-    pub access_log: AccessLogSection,
-    #[serde(default)]
-    pub first: FirstSection,
-    /// Where new objects go: the first of these that takes writes.
+    /// Backends that take new objects, preferred one first. Required with several `[backends]`
+    /// sections. Default: the only backend.
     #[serde(default)]
     pub write_to: Vec<String>,
-    /// `[backends.<name>]`.
+    /// The port that clients use.
+    #[serde(default)]
+    pub s3: S3,
+    /// The admin API. Default: port 9001.
+    #[serde(default)]
+    pub admin: Surface,
+    /// Metrics, savings and health. Default: port 9002.
+    #[serde(default)]
+    pub http: Surface,
+    /// How other nodes reach this one. Default: a single node.
+    pub peer: Option<PeerSection>,
+    /// [Backups](../deploy/README.md#back-up-the-cluster) that the cluster stores by itself. The
+    /// same on every node. Default: no backups.
+    pub backup: Option<BackupSection>,
+    /// Copies that are missing or damaged.
+    #[serde(default)]
+    pub repair: RepairSection,
+    /// Limits over all shards that this node leads.
+    #[serde(default)]
+    pub tiering: TieringSection,
+    /// What clients do with objects.
+    #[serde(default)]
+    pub access_log: AccessLogSection,
+    /// Deletion of bytes that nothing refers to.
+    #[serde(default)]
+    pub gc: Gc,
+    /// Created by the first start only.
+    #[serde(default)]
+    pub first: FirstSection,
+    /// One section `[backends.NAME]` for each backend.
     #[serde(default)]
     pub backends: BTreeMap<String, BackendConfig>,
 }
@@ -71,22 +92,31 @@ pub struct Config {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct S3 {
+    /// Address for S3 clients. Default: `127.0.0.1:9000`.
     pub addr: Option<SocketAddr>,
-    /// Serves buckets also as `bucket.<base domain>`, besides paths.
+    /// Also serve `bucket.DOMAIN`.
     pub base_domain: Option<String>,
-    /// Whether policies can make buckets public that have no public access block of their own.
+    /// Let policies make buckets [public](../router/README.md#public-buckets) whose public access
+    /// block nobody has set. Set it alike on all nodes. Default: `false`.
     #[serde(default)]
     pub public_buckets: bool,
-    /// Who owns what others write, in buckets whose owners have not said it.
+    /// Whether [access control lists](../router/README.md#access-control-lists) count in buckets
+    /// without ownership controls: `"BucketOwnerPreferred"` and `"ObjectWriter"` let them. Set it
+    /// alike on all nodes. Default: `"BucketOwnerEnforced"`.
     pub object_ownership: Option<String>,
-    /// Proxies that tell the addresses of clients.
+    /// Load balancers in front, such as `["10.0.0.0/8"]`. Their `X-Forwarded-For` tells
+    /// [policies](../router/README.md#access) the address of the client. Default: `[]`.
     #[serde(default)]
     pub trusted_proxies: Vec<String>,
-    /// Websites whose scripts may use buckets that have no CORS rules of their own.
+    /// Websites whose scripts may use buckets without [CORS rules](../router/README.md#browsers) of
+    /// their own, such as `["https://app.example.com"]`; `["*"]` allows all. Default: `[]`.
     #[serde(default)]
     pub cors_origins: Vec<String>,
+    /// Close idle connections after this time. Longer than a load balancer in front keeps its own,
+    /// or it sends requests into closing ones. Default: `"75s"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub idle_timeout: Option<Duration>,
+    /// TLS with a certificate of yours. Default: plain HTTP.
     pub tls: Option<TlsSection>,
 }
 
@@ -147,7 +177,9 @@ impl S3 {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TlsSection {
+    /// Certificate chain, in PEM. Required.
     pub cert_file: PathBuf,
+    /// Private key, in PEM. Required.
     pub key_file: PathBuf,
 }
 
@@ -155,6 +187,7 @@ pub struct TlsSection {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Surface {
+    /// Address and port to listen on. Default: 127.0.0.1.
     pub addr: Option<SocketAddr>,
 }
 
@@ -162,17 +195,20 @@ pub struct Surface {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PeerSection {
+    /// Address for other nodes. Default: `127.0.0.1:9003`.
     pub addr: Option<SocketAddr>,
-    /// `host:port` as others dial it, where that is not `addr`.
+    /// `host:port` that other nodes dial. Required if `addr` is a wildcard. Default: `addr`.
     pub advertise: Option<String>,
-    /// `host:port` of other nodes, where all have got new addresses at once.
+    /// Where to look for nodes that do not answer at their last address, each as `host:port`: for a
+    /// [move of all nodes at once](../deploy/README.md#when-something-is-wrong). Default: `[]`.
     #[serde(default)]
     pub seeds: Vec<String>,
+    /// Limit for sending snapshots to nodes that lag behind. Default: `"64MiB"`.
     #[serde(default, deserialize_with = "gc::size")]
     pub snapshot_bytes_per_second: Option<ByteSize>,
-    /// `host:port` of a member, through which a node with an empty data directory joins by itself.
+    /// A member as `host:port`. A server with an empty data directory joins through it by itself.
     pub join: Option<String>,
-    /// The file with the token for that, which may come later.
+    /// File with a token. The server waits for it if need be. Required with `join`.
     pub join_token_file: Option<PathBuf>,
 }
 
@@ -214,11 +250,17 @@ impl PeerSection {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FirstSection {
+    /// Name of the first user. Default: `"admin"`.
     pub user: Option<String>,
+    /// Access key of that user. Well-known pairs such as `minioadmin` are refused unless `[s3]
+    /// addr` is loopback.
     pub access_key: Option<String>,
-    /// A file, so that no secret stands in the configuration.
+    /// File with its secret. Required with `access_key`.
     pub secret_key_file: Option<PathBuf>,
+    /// A bucket of that user.
     pub bucket: Option<String>,
+    /// Number of Raft groups that hold the object index, 1 to 64. Fixed for the life of the
+    /// cluster. Default: `4`.
     pub shards: Option<u16>,
 }
 

@@ -11,14 +11,24 @@ use crate::config::settings::GcSettings;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Gc {
+    /// How long an uncommitted upload is kept after its write epoch closed. Must exceed the slowest
+    /// upload. Default: `"15m"`.
     #[serde(default, deserialize_with = "duration")]
     pub upload_grace: Option<Duration>,
+    /// How long replaced or deleted bytes stay readable. Default: `"10m"`.
     #[serde(default, deserialize_with = "duration")]
     pub drain: Option<Duration>,
+    /// When a swept epoch is swept again, counted from its close; ascending. Default: `["1h",
+    /// "24h", "7d"]`.
     #[serde(default, deserialize_with = "durations")]
     pub resweep: Option<Vec<Duration>>,
+    /// Limit of deleted blobs per backend. Default: `500`.
     pub deletes_per_second: Option<u32>,
+    /// Share of a backend's live bytes that may be deleted within an hour; 100 turns the
+    /// [brake](#deletion-brake) off. Also the share of a bucket that new
+    /// [lifecycle rules](../router/README.md#lifecycle-rules) may remove at once. Default: `50`.
     pub brake_percent: Option<u32>,
+    /// Amount that may always be deleted within an hour. Default: `"64GiB"`.
     #[serde(default, deserialize_with = "size")]
     pub brake_floor: Option<ByteSize>,
 }

@@ -12,8 +12,11 @@ use crate::config::settings::RepairSettings;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RepairSection {
+    /// Limit for copying objects off drained or lost backends. Default: `"128MiB"`.
     #[serde(default, deserialize_with = "gc::size")]
     pub bytes_per_second: Option<ByteSize>,
+    /// How often [every copy is looked at](../storage/README.md#damaged-copies); `"0s"`: never.
+    /// Default: `"24h"`.
     #[serde(default, deserialize_with = "gc::duration")]
     pub scrub_every: Option<Duration>,
 }

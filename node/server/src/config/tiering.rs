@@ -10,8 +10,11 @@ use crate::config::settings::TieringSettings;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TieringSection {
+    /// Bytes copied between tiers. Default: `"128MiB"`.
     #[serde(default, deserialize_with = "gc::size")]
     pub bytes_per_second: Option<ByteSize>,
+    /// Log commands for moves. An object takes one; a large one takes one for every few hundred
+    /// parts. Default: `500`.
     pub commands_per_second: Option<u64>,
 }
 

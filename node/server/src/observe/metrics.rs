@@ -42,7 +42,8 @@ type GroupCounts = Family<GroupLabel, Counter>;
 type BackendNumbers = Family<BackendLabel, Number>;
 type WebhookNumbers = Family<WebhookLabel, Number>;
 
-/// Declares the metrics in the order in which they are shown: field, type, name and help text.
+/// Declares the metrics in the order in which they are shown: field, type, name and help text. The
+/// table in `node/README.md` is made from them.
 macro_rules! metrics {
     ($($field:ident: $kind:ty = $name:literal, $help:literal;)*) => {
         #[derive(Debug, Default)]
@@ -89,33 +90,33 @@ metrics! {
         "Groups whose replicas had different rows when this node compared them last";
     repaired_copies: Counter = "repaired_copies",
         "Copies made in the place of others, on backends that are drained or lost";
-    repaired_bytes: Counter = "repaired_bytes", "Bytes of these copies";
+    repaired_bytes: Counter = "repaired_bytes", "Bytes of the copies that repair has made";
     replaced_copies: Counter = "replaced_copies",
         "Damaged or missing copies that were replaced from a good one";
     scrubbed_copies: Counter = "scrubbed_copies",
         "Copies that this node has looked at by itself, to find damage early";
-    scrubbed_bytes: Counter = "scrubbed_bytes", "Bytes of these copies";
+    scrubbed_bytes: Counter = "scrubbed_bytes", "Bytes that scrubbing has looked at";
     scrub_percent: BackendNumbers = "scrub_progress_percent",
         "How much of the backend the current pass has looked at, where this node does it";
     scrub_ended: BackendNumbers = "last_scrub_timestamp_seconds",
         "When the last pass over the backend ended, in seconds since 1970, where this node did it";
     tiered_copies: Counter = "tiered_copies",
         "Copies made in other tiers, for objects that were sent there";
-    tiered_bytes: Counter = "tiered_bytes", "Bytes of these copies";
+    tiered_bytes: Counter = "tiered_bytes", "Bytes of the copies made in other tiers";
     tier_transitions: GroupNumbers = "tier_transitions",
         "Objects on their way to another tier, where this node leads the group";
     logged_accesses: Counter = "logged_accesses",
         "Requests in the access log, as this node has stored it";
     unlogged_accesses: Counter = "unlogged_accesses",
         "Requests that are not in the access log, since there was no room or it could not be stored";
-    ready: Number = "ready", "1 when the node has caught up";
+    ready: Number = "ready", "1 if the node is ready";
     certificate_expires: Number = "certificate_expires_timestamp_seconds",
         "When the certificate of the S3 port expires, in seconds since 1970; 0 without files of an operator's";
     time_held: Number = "time_held",
         "1 while this machine's clock is far ahead of the last change and nobody has confirmed it";
     data_free: Number = "data_dir_free_bytes",
         "The room on the file system of the log and the metadata; a node stops when there is none";
-    data_total: Number = "data_dir_total_bytes", "The size of that file system";
+    data_total: Number = "data_dir_total_bytes", "The size of the file system of the log and the metadata";
     backend_open: BackendNumbers = "backend_open",
         "1 where this node has the backend open, 0 where it cannot be reached";
     backend_well: BackendNumbers = "backend_well",

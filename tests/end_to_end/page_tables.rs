@@ -1,0 +1,131 @@
+//! The tables of `node/README.md` are made from the code: commands from `--help`, settings from the
+//! comments of their fields, and metrics from their declarations.
+
+use std::path::{Path, PathBuf};
+
+use crate::console::{run, vaultaire};
+
+/// With this variable, the test writes the tables instead of failing.
+const UPDATE: &str = "VAULTAIRE_UPDATE_PAGES";
+
+#[test]
+fn the_tables_of_commands_settings_and_metrics_are_those_of_the_code() {
+    let found = read("node/README.md");
+    let mut wanted = found.clone();
+    for (name, header, rows) in [
+        ("commands", "| Command | What it does |\n|---|---|\n", commands(&[])),
+        ("settings", "| Key | Meaning |\n|---|---|\n", settings(&config_source(), "Config", "")),
+        ("metrics", "| Metric | Labels | Meaning |\n|---|---|---|\n", metrics()),
+    ] {
+        assert!(rows.len() > 40, "only {} {name} were found", rows.len());
+        let mark = format!("<!-- made from the code: {name} -->\n");
+        let from = wanted.find(&mark).expect("the page has the table") + mark.len();
+        let to = from + wanted[from..].find("<!-- end -->").expect("it has an end");
+        wanted.replace_range(from..to, &format!("\n{header}{}\n\n", rows.join("\n")));
+    }
+    match std::env::var_os(UPDATE) {
+        Some(_) => std::fs::write(root().join("node/README.md"), wanted).expect("a page"),
+        None => assert!(found == wanted, "node/README.md is outdated: run this with {UPDATE}=1"),
+    }
+}
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    std::fs::read_to_string(root().join(path)).expect("a file of the repository")
+}
+
+fn between<'text>(text: &'text str, from: &str, to: &str) -> Option<&'text str> {
+    Some(text.split_once(from)?.1.split_once(to)?.0)
+}
+
+/// The commands below one, as its help lists them. Other names of a command get a single row.
+fn commands(parent: &[&str]) -> Vec<String> {
+    let help = run(vaultaire(&[parent, &["-h"]].concat())).done().stdout;
+    let mut rows = Vec::new();
+    for (heading, lines) in help.split("\n\n").filter_map(|part| part.split_once(":\n")) {
+        if ["Arguments", "Options", "Exit codes"].contains(&heading) {
+            break;
+        }
+        if parent.is_empty() {
+            rows.push(format!("| **{heading}** | |"));
+        }
+        let listed = lines.lines().filter_map(|line| line.trim().split_once(' '));
+        for (name, about) in listed.filter(|(name, _)| *name != "help") {
+            let path = [parent, &[name]].concat();
+            let below = if heading == "Other names" { Vec::new() } else { commands(&path) };
+            let own = format!("| `{}` | {} |", path.join(" "), about.trim());
+            rows.extend(if below.is_empty() { vec![own] } else { below });
+        }
+    }
+    rows
+}
+
+fn config_source() -> String {
+    let sections = ["file", "access_log", "backup", "gc", "repair", "tiering"];
+    sections.map(|name| read(format!("node/server/src/config/{name}.rs"))).concat()
+}
+
+/// The fields of a struct, each with its comment, name and type.
+fn fields<'text>(source: &'text str, name: &str) -> Vec<(String, &'text str, &'text str)> {
+    let body = between(source, &format!("struct {name} {{\n"), "\n}").unwrap_or_default();
+    let (mut found, mut comment) = (Vec::new(), Vec::new());
+    for line in body.lines().map(str::trim) {
+        if let Some(text) = line.strip_prefix("/// ") {
+            comment.push(text);
+        } else if let Some((name, kind)) = line.trim_start_matches("pub ").split_once(": ") {
+            found.push((std::mem::take(&mut comment).join(" "), name, kind.trim_end_matches(',')));
+        }
+    }
+    found
+}
+
+/// The keys of a section. A field whose type has fields is a section itself.
+fn settings(source: &str, section: &str, prefix: &str) -> Vec<String> {
+    let rows = fields(source, section).into_iter().flat_map(|(comment, name, kind)| {
+        assert!(!comment.is_empty(), "the setting {prefix}{name} needs a comment");
+        let kind = kind.trim_start_matches("Option<").trim_end_matches('>');
+        let below = settings(source, kind, &format!("{prefix}{name}."));
+        let own = match below.is_empty() && !kind.starts_with("BTreeMap") {
+            true => format!("| `{name}` | {comment} |"),
+            false => format!("| **`[{prefix}{name}]`** | {comment} |"),
+        };
+        [vec![own], below].concat()
+    });
+    rows.collect()
+}
+
+/// All metrics by name: those that the router registers, and the rows of the server's table.
+fn metrics() -> Vec<String> {
+    let (router, server) =
+        (read("router/src/metrics.rs"), read("node/server/src/observe/metrics.rs"));
+    let kinds = fields(&router, "Metrics");
+    let of_router = router.split("s3.register").skip(1).filter_map(|call| {
+        let (call, field) = call.split_once("metrics.")?;
+        let (_, _, kind) =
+            kinds.iter().find(|(_, name, _)| field.starts_with(&format!("{name}.")))?;
+        metric(&router, "s3_", kind, call)
+    });
+    let table = between(&server, "\nmetrics! {\n", "\n}").expect("the table of metrics");
+    let of_server = table.split("\";\n").map(|row| {
+        let kind = between(row, ": ", " = ").expect("a row has a type");
+        let alias = between(&server, &format!("type {kind} = "), ";");
+        metric(&server, "", alias.unwrap_or(kind), row).expect("a row has a name and a help text")
+    });
+    let mut rows: Vec<String> = of_router.chain(of_server).collect();
+    rows.sort();
+    rows
+}
+
+/// The row of a metric, from its type and a declaration with its name and help text in quotes.
+fn metric(source: &str, prefix: &str, kind: &str, declaration: &str) -> Option<String> {
+    let mut quoted = declaration.split('"').skip(1).step_by(2);
+    let (name, help) = (quoted.next()?, quoted.next()?);
+    let unit = if declaration.contains("Unit::Seconds") { "_seconds" } else { "" };
+    let total = if kind.contains("Counter") { "_total" } else { "" };
+    let labels = fields(source, between(kind, "Family<", ",").unwrap_or_default());
+    let labels: Vec<String> = labels.iter().map(|(_, label, _)| format!("`{label}`")).collect();
+    Some(format!("| `vaultaire_{prefix}{name}{unit}{total}` | {} | {help} |", labels.join(", ")))
+}
