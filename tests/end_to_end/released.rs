@@ -1,6 +1,8 @@
 //! Data of former releases opens with this one: S3 shows the same, only garbage is deleted, and new
-//! writes work. `released/README.md` explains how the data was recorded.
+//! writes work. Their commands, fields and metrics are still there. `released/README.md` explains how
+//! all this was recorded.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -12,7 +14,7 @@ use vaultaire_tests::cluster::Cluster;
 use vaultaire_tests::server::{Options, Server};
 use vaultaire_tests::shown;
 
-use crate::console::on;
+use crate::console::{on, run, vaultaire};
 use crate::disk::files_below;
 use crate::objects::{read, write};
 
@@ -29,12 +31,15 @@ struct ReleasedData {
     record: PathBuf,
 }
 
+fn releases() -> impl Iterator<Item = PathBuf> {
+    let entries = std::fs::read_dir(RELEASED).expect("the folder of releases");
+    entries.map(|entry| entry.expect("an entry").path()).filter(|path| path.is_dir())
+}
+
 /// The recorded data of this kind from all releases, each unpacked into its own folder.
 fn released_data(kind: &str) -> Vec<(TempDir, ReleasedData)> {
-    let releases = std::fs::read_dir(RELEASED).expect("the folder of releases");
-    let releases = releases.map(|entry| entry.expect("an entry").path());
     let mut kept = Vec::new();
-    for release in releases.filter(|path| path.is_dir()) {
+    for release in releases() {
         let unpacked = unpack(&release.join(format!("{kind}.tar.gz")));
         let folder = unpacked.path().to_owned();
         let (record, blobs) = (release.join(format!("{kind}.jsonl")), blobs_below(&folder));
@@ -131,4 +136,17 @@ async fn a_node_of_a_former_release_is_the_same() {
         let ask = |line: &[&str]| on(&server, &[line, &["--json"]].concat()).done().json();
         assert_unchanged(&server.client(), &kept, &ask).await;
     }
+}
+
+#[test]
+fn what_a_former_release_offered_is_still_offered() {
+    let mut script = Command::new(Path::new(RELEASED).join("interface"));
+    script.arg(vaultaire(&[]).get_program());
+    let offered = run(script).done().stdout;
+    let records = releases().map(|release| release.join("interface.txt"));
+    let recorded: String = records.filter_map(|path| std::fs::read_to_string(path).ok()).collect();
+    assert!(recorded.lines().count() > 1000, "no release has recorded its interface");
+    let offered: BTreeSet<&str> = offered.lines().collect();
+    let missing: Vec<&str> = recorded.lines().filter(|line| !offered.contains(line)).collect();
+    assert!(missing.is_empty(), "{missing:#?}");
 }
