@@ -50,10 +50,11 @@ impl Course {
     /// What a part of the version is charged by. For one from before, the steps begin with its last
     /// move before that part.
     pub fn itinerary(&self, life: &Life) -> Itinerary {
-        let (before, after) =
-            self.moves.split_at(self.moves.partition_point(|step| step.at_s <= life.from_s));
+        // A move in the second of the upload is a move, too.
+        let is_before = |step: &TierStep| !life.is_new && step.at_s <= life.from_s;
+        let (before, after) = self.moves.split_at(self.moves.partition_point(is_before));
         let first = match life.is_new {
-            true => Some(TierStep { at_s: life.from_s, tier: self.tier_at(life.from_s) }),
+            true => Some(TierStep { at_s: life.from_s, tier: self.uploaded }),
             false => before.last().copied().filter(|step| step.at_s < life.from_s),
         };
         let renewals = self.renewals.iter().copied().filter(|renewal| renewal.at_s >= life.from_s);
@@ -81,7 +82,10 @@ impl<'a> Present<'a> {
             let listed_s = is_listed.then_some(listed_s);
             self.expire(facts, life, listed_s);
             let course = self.course(facts, life, listed_s);
-            let tier = course.tier_at(life.from_s.max(from_s));
+            let tier = match life.is_new && life.from_s >= from_s {
+                true => course.uploaded,
+                false => course.tier_at(life.from_s.max(from_s)),
+            };
             life.present = (tier != self.book.hot).then_some(tier);
             course
         };

@@ -235,6 +235,14 @@ fn classes(log: &Log, key: &str, version: usize) -> Vec<(u64, String)> {
 }
 
 #[test]
+fn a_move_in_the_second_of_the_upload_is_not_an_upload_to_its_tier() {
+    let lines = [line(9, "REST.PUT.OBJECT", "quick", 0, 6), transition(9, "_SIA", "quick")];
+    let listed = row("quick", 6, "2026-01-01T00:00:09.000Z").replace("STANDARD", "STANDARD_IA");
+    let log = both(&lines.concat(), &listed).unwrap();
+    assert_eq!(classes(&log, "quick", 0), [(0, "STANDARD".into()), (9, "STANDARD_IA".into())]);
+}
+
+#[test]
 fn objects_change_their_class_as_the_rules_of_the_bucket_moved_them() {
     let lines = [
         log(),
