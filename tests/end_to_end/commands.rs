@@ -170,7 +170,6 @@ fn a_command_answers_alike_under_both_of_its_names() {
         ("tier plan", "learner run", String::new()),
         ("archive rules", "bucket archive", format!("{} --allow", server.bucket())),
         ("archive restore", "restore", format!("{everything} --prefix")),
-        ("encryption import", "keys import", "absent.json".to_owned()),
     ] {
         let answer = |name: &str| {
             let line = format!("{name} {rest} --json");
@@ -179,6 +178,10 @@ fn a_command_answers_alike_under_both_of_its_names() {
             (ended.code, ended.stdout, ended.stderr)
         };
         assert_eq!(answer(name), answer(other_name));
+    }
+    for (name, number) in [("encryption", 2), ("keys", 3)] {
+        let rotated = on(&server, &[name, "rotate"]).done().stdout;
+        assert!(rotated.starts_with(&format!("key {number} ")), "{rotated}");
     }
     let workers = on(&server, &["workers", "--json"]).done().json();
     assert!(texts(&workers["workers"], "name").contains(&"repair"), "{workers}");

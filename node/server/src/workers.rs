@@ -185,7 +185,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn workers_outlive_their_panics_tell_how_they_are_and_stop_together() {
-        let (workers, pause) = (Workers::default(), Duration::from_millis(1));
+        let (workers, pause) = (Workers::default(), Duration::from_secs(1));
         workers.spawn(Worker {
             name: "hangs",
             pause,
