@@ -10,12 +10,14 @@ use std::error::Error;
 use std::path::PathBuf;
 
 /// Every file, named from the include root, which is this crate's folder.
-const FILES: [&str; 8] = [
+const FILES: [&str; 10] = [
     "vaultaire/v1/blob.proto",
     "vaultaire/v1/command.proto",
     "vaultaire/v1/object.proto",
     "vaultaire/v1/peer.proto",
     "vaultaire/v1/query.proto",
+    "vaultaire/v1/region.proto",
+    "vaultaire/v1/replication.proto",
     "vaultaire/v1/response.proto",
     "vaultaire/v1/row.proto",
     "vaultaire/v1/types.proto",

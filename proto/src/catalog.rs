@@ -9,12 +9,14 @@ use async_trait::async_trait;
 
 use crate::command::{Command, VersionSelector};
 use crate::id::{
-    BackendId, BlobKey, BucketId, EpochId, GroupId, NodeId, UploadId, UserId, VersionId,
+    BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId, VersionId,
 };
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::events::{Outbox, PendingEvent, Webhook};
+use crate::row::link::{Lane, Links, Unsent};
+use crate::row::replication::{MarkNote, Remote};
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterRow, ClusterStatus, Epoch,
@@ -116,6 +118,10 @@ pub enum Query {
     KeyRing,
     /// Every webhook.
     Webhooks,
+    /// Every remote.
+    Remotes,
+    /// The last notes of all regions that send here, by sender and shard.
+    MarkNotes,
     /// Every backend there ever was.
     Backends,
     /// Every node there ever was.
@@ -182,6 +188,10 @@ pub enum Query {
     Outboxes { shard: GroupId },
     /// The oldest reports for a webhook.
     PendingEvents { shard: GroupId, webhook: String, limit: usize },
+    /// The links of one bucket, or of all.
+    Links { shard: GroupId, bucket: Option<BucketId> },
+    /// What waits in a lane of a link, from a number on.
+    Unsent { shard: GroupId, bucket: BucketId, link: LinkId, lane: Lane, from: u64, limit: usize },
 }
 
 /// Where a scan over all versions of a shard continues.
@@ -331,6 +341,10 @@ pub enum Answer {
     Webhooks(Vec<Webhook>),
     Outboxes(Vec<(String, Outbox)>),
     PendingEvents(Vec<(u64, PendingEvent)>),
+    Remotes(Vec<Remote>),
+    MarkNotes(Vec<MarkNote>),
+    Links(Links),
+    Unsent(Vec<Unsent>),
 }
 
 /// Which groups answer a query.
@@ -361,6 +375,8 @@ impl Query {
             | Self::UserGroups
             | Self::KeyRing
             | Self::Webhooks
+            | Self::Remotes
+            | Self::MarkNotes
             | Self::Backends
             | Self::Nodes
             | Self::ClusterStatus
@@ -383,6 +399,8 @@ impl Query {
             | Self::ExpiredRestores { shard, .. }
             | Self::Outboxes { shard }
             | Self::PendingEvents { shard, .. }
+            | Self::Links { shard, .. }
+            | Self::Unsent { shard, .. }
             | Self::BlobOf { shard, .. } => *shard,
             Self::List(list) => return QueryScope::Objects(list.clone()),
             Self::ListVersions(list) => return QueryScope::Versions(list.clone()),

@@ -5,19 +5,22 @@ pub mod changes;
 pub mod level;
 pub mod members;
 pub mod profile;
+pub mod replication;
 
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::changes::{BucketChange, SetGuard, UserRulesChange};
 use crate::command::members::MemberChange;
+use crate::command::replication::{BeginReplica, LinkChange, PutReplica, ReplicasSent};
 use crate::etag::ETag;
 use crate::id::{
-    BackendId, BucketId, ClusterId, EpochId, GroupId, NodeId, RequestId, UploadId, UserId,
+    BackendId, BucketId, ClusterId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId, UserId,
     VersionId,
 };
 use crate::name::{BucketName, ObjectKey};
 use crate::object::guards::{Acl, Guards};
 use crate::object::{Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Location};
 use crate::row::events::{Origin, ShardEvents, Webhook};
+use crate::row::replication::{MarkNote, Remote, ShardReplication};
 use crate::row::rules::BucketRules;
 use crate::row::{
     BackendState, CopyPolicy, CorsRule, PublicAccessBlock, Settings, Tier, Versioning,
@@ -144,6 +147,14 @@ pub enum Operation {
     CreateLogBucket,
     /// Replaces the price book by this text.
     PutPriceBook { text: String },
+    /// Adds a remote, or replaces the one of this name. A pause goes on.
+    PutRemote(Remote),
+    /// Deletes a remote that no bucket replicates to.
+    DeleteRemote { name: String },
+    /// While a remote is paused, nothing is sent to it.
+    PauseRemote { name: String, paused: bool },
+    /// Takes the note of another region, which shows its last receipt, and answers with the next one.
+    NoteMarks(MarkNote),
 
     // Every group.
     /// One node goes on as the only member, with what it has.
@@ -228,6 +239,18 @@ pub enum Operation {
     CompleteUpload(CompleteUpload),
     /// Turns all parts of an upload into garbage.
     AbortUpload { target: Target, upload: UploadId },
+
+    // Index shards: other regions.
+    /// Sets what the shard sends of a bucket.
+    ConfigureReplication { bucket: BucketId, replication: ShardReplication },
+    /// Sorts in a version of another region.
+    PutReplica(PutReplica),
+    /// Begins the upload for such a version.
+    BeginReplica(BeginReplica),
+    /// Removes the rows of versions that have arrived.
+    ReplicasSent(ReplicasSent),
+    /// Queues, moves or deletes a page of a link's rows.
+    ChangeLink { bucket: BucketId, link: LinkId, change: LinkChange },
 
     // Every group.
     /// Changes nothing. Each replica hashes its rows as they are after this entry, and keeps the
@@ -332,6 +355,13 @@ pub enum VersionSelector {
     Id(VersionId),
     /// S3's `null`.
     Null,
+}
+
+impl VersionSelector {
+    /// Selects the version of an id. A later version may be `null` too, so compare the id afterwards.
+    pub fn of(id: VersionId, null: bool) -> Self {
+        if null { Self::Null } else { Self::Id(id) }
+    }
 }
 
 /// Makes bytes that are already on their backends the object's current version.

@@ -11,6 +11,7 @@ mod field;
 mod guards;
 mod object;
 mod query;
+mod regions;
 mod response;
 mod row;
 

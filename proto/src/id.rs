@@ -1,5 +1,7 @@
 //! Identifiers that nodes and the state machine assign. Names that users choose are in `name.rs`.
 
+pub mod order;
+
 use std::fmt;
 
 use crate::name::InvalidText;
@@ -33,6 +35,8 @@ number_ids! {
     BucketId: u64,
     /// A user.
     UserId: u64,
+    /// The way from a bucket to one bucket of a remote: a hash of the two names over there.
+    LinkId: u64,
     /// A write epoch of one node in one shard. It comes from the log position that opened it, so it
     /// is never reused.
     EpochId: u64,
@@ -91,7 +95,8 @@ impl fmt::Display for RequestId {
 }
 
 /// A version of an object, identified by the log position that wrote it. Ids are ordered within a
-/// shard, and unique even if the catalog is rebuilt.
+/// shard, and unique even if the catalog is rebuilt. In a bucket that replicates, the same bits have
+/// other fields: `id/order.rs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VersionId {
     /// Raised whenever a catalog is restored or rebuilt.

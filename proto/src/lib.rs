@@ -17,6 +17,7 @@ pub mod planted;
 pub mod policy;
 pub mod prices;
 pub mod quota;
+pub mod region;
 pub mod response;
 pub mod row;
 pub mod settle;
@@ -45,8 +46,8 @@ pub use catalog::{Answer, Catalog, CatalogError, Consistency, Query};
 pub use command::{Command, Entry, Operation, Preconditions};
 pub use etag::ETag;
 pub use id::{
-    BackendId, BackendKey, BlobKey, BucketId, ClusterId, EpochId, GroupId, NodeId, RequestId,
-    UploadId, UserId, VersionId,
+    BackendId, BackendKey, BlobKey, BucketId, ClusterId, EpochId, GroupId, LinkId, NodeId,
+    RequestId, UploadId, UserId, VersionId,
 };
 pub use name::{BucketName, ObjectKey};
 pub use rejection::Rejection;

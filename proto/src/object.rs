@@ -3,9 +3,12 @@
 
 pub mod archived;
 pub mod guards;
+pub mod replication;
 
 use self::archived::Archived;
 use self::guards::Guards;
+use self::replication::{ReplicationState, ReplicationStatus};
+use crate::command::VersionSelector;
 use crate::etag::ETag;
 use crate::id::{BackendId, BlobKey, UserId, VersionId};
 use crate::time::TimeMs;
@@ -127,7 +130,7 @@ pub enum Body {
     Whole(Blob),
     /// Multipart, few parts, in order.
     Parts(Vec<Part>),
-    /// Multipart, many parts: they are in manifest rows, under the version id.
+    /// Multipart, many parts: they are in manifest rows, under [`Version::manifest_id`].
     Manifest { parts: u16 },
 }
 
@@ -164,6 +167,7 @@ pub struct Version {
     pub tiered: Option<TierAssignment>,
     /// None: its bytes can be read at once.
     pub archived: Option<Archived>,
+    pub replication: ReplicationState,
 }
 
 /// What a version row holds.
@@ -183,6 +187,7 @@ pub struct DeleteMarker {
     pub null: bool,
     pub owner: UserId,
     pub modified: TimeMs,
+    pub replication: ReplicationStatus,
 }
 
 impl VersionEntry {
@@ -214,6 +219,34 @@ impl VersionEntry {
             Self::Object(version) => version.modified,
             Self::DeleteMarker(marker) => marker.modified,
         }
+    }
+
+    /// None for a delete marker.
+    pub fn tags(&self) -> &[(String, String)] {
+        match self {
+            Self::Object(version) => &version.attributes.tags,
+            Self::DeleteMarker(_) => &[],
+        }
+    }
+
+    pub fn replication(&self) -> ReplicationStatus {
+        match self {
+            Self::Object(version) => version.replication.status,
+            Self::DeleteMarker(marker) => marker.replication,
+        }
+    }
+
+    pub fn with_replication(mut self, status: ReplicationStatus) -> Self {
+        match &mut self {
+            Self::Object(version) => version.replication.status = status,
+            Self::DeleteMarker(marker) => marker.replication = status,
+        }
+        self
+    }
+
+    /// How a query asks for it.
+    pub fn selector(&self) -> VersionSelector {
+        VersionSelector::of(self.id(), self.null())
     }
 
     /// Whether S3 shows the version id as `null`.

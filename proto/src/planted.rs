@@ -61,9 +61,15 @@ pub enum PlantedFault {
     DamageKept,
     /// A restored cluster does not look for what has moved since the backup.
     MovedNotFound,
+    /// A replica becomes the current object, though a newer version is there.
+    LastArrivalWins,
+    /// A version counts as sent, though its transfer has failed.
+    SentBeforeTaken,
+    /// A delete marker of another region removes the newest version.
+    MarkerRemovesVersion,
 }
 
-pub const ALL: [PlantedFault; 23] = [
+pub const ALL: [PlantedFault; 26] = [
     PlantedFault::AckBeforeSync,
     PlantedFault::VoteUnsynced,
     PlantedFault::ReadWithoutBarrier,
@@ -87,6 +93,9 @@ pub const ALL: [PlantedFault; 23] = [
     PlantedFault::BootClockTrusted,
     PlantedFault::DamageKept,
     PlantedFault::MovedNotFound,
+    PlantedFault::LastArrivalWins,
+    PlantedFault::SentBeforeTaken,
+    PlantedFault::MarkerRemovesVersion,
 ];
 
 /// The name in kebab case, such as `ack-before-sync`.

@@ -75,6 +75,14 @@ macro_rules! with_rejections {
             RestoreUnderway: Unmet, Again, "the object is being restored already";
             UnknownBytes: Unmet, Again,
                 "since the cluster was recovered or restored, nobody has looked through the bytes that it does not know: `vaultaire catalog reconcile` lists them";
+            NoSuchRemote: Missing, Final, "no such remote";
+            RemoteInUse: Unmet, Again,
+                "a bucket replicates to the remote; end that first with `vaultaire bucket replicate BUCKET --to REMOTE --stop`";
+            /// For a rule, or for a replica that arrives.
+            Unversioned: Unmet, Again, "the bucket must have versioning enabled";
+            Replicating: Unmet, Again, "the bucket has replication rules, which need its versions";
+            OtherVersion: Unmet, Again,
+                "the key has another version with this id, or another null version";
         }
     };
 }

@@ -6,6 +6,7 @@ use crate::id::{BucketId, EpochId, UploadId, VersionId};
 use crate::object::Checksum;
 use crate::rejection::Rejection;
 use crate::row::quota::{HeldShare, Quota};
+use crate::row::replication::Receipt;
 use crate::row::{AccessKey, BackendRow, Bucket, NodeRow, User};
 use crate::time::TimeMs;
 
@@ -27,7 +28,7 @@ pub enum Response {
         epoch: EpochId,
         generation: u32,
     },
-    /// `PruneEpoch`: whether rows are left for another page.
+    /// Of commands that work in pages: whether rows are left for another page.
     Pruned {
         more: bool,
     },
@@ -56,6 +57,15 @@ pub enum Response {
     },
     /// `ShareQuota`: the buckets that this shard knows.
     Shares(Vec<HeldShare>),
+    /// `PutReplica`: the index of its entry in the log, and whether it has become the newest version.
+    Replicated {
+        index: u64,
+        is_newest: bool,
+    },
+    /// `NoteMarks`: what the sender has to show next time.
+    Noted {
+        receipt: Receipt,
+    },
 }
 
 /// A version became current.

@@ -5,7 +5,9 @@
 pub mod archive;
 pub mod events;
 pub mod lifecycle;
+pub mod link;
 pub mod quota;
+pub mod replication;
 pub mod rules;
 pub mod time_gap;
 
@@ -13,6 +15,7 @@ use self::archive::ArchiveRules;
 use self::events::EventRule;
 use self::lifecycle::LifecycleRule;
 use self::quota::{Quota, QuotaShare};
+use self::replication::{Replication, SharedBucket};
 use self::rules::BucketRules;
 use self::time_gap::TimeGap;
 use crate::command::level::COMMAND_LEVEL_MIN;
@@ -167,6 +170,7 @@ pub struct BucketExtras {
     pub events: Vec<EventRule>,
     /// None: its objects never go to archives.
     pub archive: Option<ArchiveRules>,
+    pub replication: Replication,
 }
 
 /// A key of the ring that objects are encrypted with. `secrets.key` has sealed it.
@@ -189,6 +193,8 @@ pub struct ShardBucket {
     pub size_bytes: u64,
     /// None: the bucket has never been under a quota.
     pub share: Option<QuotaShare>,
+    /// None: it has never had a replication rule or a replica, so its versions have ordinary ids.
+    pub shared: Option<SharedBucket>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -11,6 +11,7 @@ use crate::quota;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::events::ShardEvents;
+use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::{BackendRow, Bucket, BucketPhase, Versioning};
 use crate::time::TimeMs;
 
@@ -64,6 +65,9 @@ async fn push_bucket(catalog: &dyn Catalog, bucket: &Bucket) -> Result<bool, Cat
             other => return Err(unexpected(shard, &other)),
         }
     }
+    if bucket.rules.has_replication && bucket.phase != BucketPhase::Deleted {
+        push_replication(catalog, bucket).await?;
+    }
     Ok(all_empty)
 }
 
@@ -79,6 +83,22 @@ async fn push_events(catalog: &dyn Catalog, bucket: &Bucket) -> Result<(), Catal
     configure_shards(catalog, || Operation::ConfigureEvents {
         bucket: bucket.id,
         events: events.clone(),
+    })
+    .await
+}
+
+/// Tells every shard what it sends to other regions.
+async fn push_replication(catalog: &dyn Catalog, bucket: &Bucket) -> Result<(), CatalogError> {
+    let extras = queries::bucket_extras(catalog, Consistency::Linearizable, bucket.id).await?;
+    let enabled = extras.replication.rules.into_iter().filter(|rule| rule.is_enabled);
+    // Every write reads them, so they are kept small.
+    let mut rules: Vec<_> =
+        enabled.map(|rule| ReplicationRule { xml: String::new(), ..rule }).collect();
+    rules.sort_by_key(|rule| std::cmp::Reverse(rule.priority));
+    let replication = ShardReplication { generation: bucket.generation, rules };
+    configure_shards(catalog, || Operation::ConfigureReplication {
+        bucket: bucket.id,
+        replication: replication.clone(),
     })
     .await
 }

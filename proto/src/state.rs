@@ -25,12 +25,17 @@ pub mod guard;
 pub mod invariants;
 pub mod key;
 pub mod key_ring;
+pub mod link;
 pub mod lock;
 pub mod manifest;
 pub mod member;
 pub mod object;
+pub mod order;
+pub mod pass;
 pub mod query;
 pub mod quota;
+pub mod remote;
+pub mod replica;
 pub mod restore;
 pub mod rows;
 pub mod shard;
@@ -39,6 +44,7 @@ pub mod tier;
 pub mod tiering;
 pub mod transition;
 pub mod underway;
+pub mod unsent;
 pub mod upload;
 pub mod user;
 pub mod user_rules;
@@ -48,7 +54,7 @@ pub mod version;
 mod tests;
 
 use crate::command::{Command, Entry, Operation};
-use crate::id::GroupId;
+use crate::id::{ClusterId, GroupId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterRow;
@@ -86,6 +92,8 @@ pub fn apply(
         group,
         now,
         generation: cluster.as_ref().map_or(0, |row| row.generation),
+        cluster: cluster.as_ref().map_or(ClusterId([0; 16]), |row| row.cluster),
+        shards: cluster.as_ref().map_or(0, |row| row.shards),
         settings: rows::get(tables, &key::settings()).unwrap_or_default(),
         cause: None,
         position,
@@ -199,6 +207,10 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::PutPriceBook { text } => Ok(tier::put_price_book(context, text)),
         Operation::PutWebhook(webhook) => events::put_webhook(context, webhook),
         Operation::DeleteWebhook { name } => events::delete_webhook(context, name),
+        Operation::PutRemote(remote) => remote::put(context, remote),
+        Operation::DeleteRemote { name } => remote::delete(context, name),
+        Operation::PauseRemote { name, paused } => remote::pause(context, name, *paused),
+        Operation::NoteMarks(note) => remote::note_marks(context, note),
         Operation::CreateLogBucket => Ok(bucket::create_for_log(context)),
         Operation::SetTiering(set) => tiering::set(context, set),
 
@@ -256,5 +268,14 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::PutPart(part) => upload::put_part(context, part),
         Operation::CompleteUpload(complete) => upload::complete(context, complete),
         Operation::AbortUpload { target, upload } => upload::abort(context, target, *upload),
+        Operation::ConfigureReplication { bucket, replication } => {
+            Ok(link::configure(context, *bucket, replication))
+        }
+        Operation::PutReplica(put) => replica::put(context, put),
+        Operation::BeginReplica(begin) => replica::begin(context, begin),
+        Operation::ReplicasSent(sent) => Ok(link::sent(context, sent)),
+        Operation::ChangeLink { bucket, link, change } => {
+            Ok(link::change(context, *bucket, *link, *change))
+        }
     }
 }

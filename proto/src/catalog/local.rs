@@ -13,6 +13,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterRow;
 use crate::state;
+use crate::state::invariants::{self, Violation};
 use crate::state::query;
 use crate::state::query::merge::{self, ListMerge, Listing};
 use crate::tables::{MemTables, Reader};
@@ -25,7 +26,7 @@ pub struct LocalCatalog {
     groups: Mutex<Groups>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Groups {
     /// Indexed by the number of the group.
     tables: Vec<MemTables>,
@@ -34,8 +35,12 @@ struct Groups {
 
 impl LocalCatalog {
     pub fn new(shards: u16, clock: Arc<dyn Clock>) -> Self {
+        Self::of_cluster(ClusterId([0x1c; 16]), shards, clock)
+    }
+
+    pub fn of_cluster(cluster: ClusterId, shards: u16, clock: Arc<dyn Clock>) -> Self {
         let init = InitCluster {
-            cluster: ClusterId([0x1c; 16]),
+            cluster,
             generation: 1,
             shards,
             region: "us-east-1".to_owned(),
@@ -54,6 +59,16 @@ impl LocalCatalog {
         }
         let cluster = state::cluster(&groups.tables[0]).expect("every group was initialised");
         Self { cluster, clock, groups: Mutex::new(groups) }
+    }
+
+    /// What a copy of all files of the cluster would hold.
+    pub fn copy(&self) -> Self {
+        let groups = Mutex::new(self.groups().clone());
+        Self { cluster: self.cluster.clone(), clock: Arc::clone(&self.clock), groups }
+    }
+
+    pub fn violations(&self) -> Vec<Violation> {
+        self.groups().tables.iter().flat_map(|tables| invariants::check(tables)).collect()
     }
 
     fn groups(&self) -> MutexGuard<'_, Groups> {

@@ -7,10 +7,13 @@ use crate::catalog::{
     ListedObject, ListedUpload, ListedVersion, Query, ScanPosition,
 };
 use crate::command::VersionSelector;
-use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, NodeId, UploadId, UserId};
+use crate::command::level::REGIONS_LEVEL;
+use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
+use crate::row::link::{Lane, Links, Unsent};
+use crate::row::replication::{MarkNote, Remote};
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterStatus, Epoch, Garbage, NodeRow,
@@ -130,9 +133,26 @@ typed_queries! {
     pending_events(shard: GroupId, webhook: String, limit: usize)
         -> PendingEvents(Vec<(u64, PendingEvent)>)
         = Query::PendingEvents { shard, webhook, limit };
+    remotes() -> Remotes(Vec<Remote>) = Query::Remotes;
+    /// The last notes of all regions that send here, by sender and shard.
+    mark_notes() -> MarkNotes(Vec<MarkNote>) = Query::MarkNotes;
+    /// A shard's links of one bucket, or of all.
+    links(shard: GroupId, bucket: Option<BucketId>) -> Links(Links) = Query::Links { shard, bucket };
+    /// A page of what waits in a lane of a link, from a number on.
+    unsent(shard: GroupId, link: (BucketId, LinkId), lane: Lane, from: u64, limit: usize)
+        -> Unsent(Vec<Unsent>)
+        = Query::Unsent { shard, bucket: link.0, link: link.1, lane, from, limit };
     /// The tiering of a bucket as a shard knows it, and what moves have risked there.
     shard_tiering(shard: GroupId, bucket: BucketId) -> ShardTiering(Option<ShardTiering>)
         = Query::ShardTiering { shard, bucket };
+}
+
+/// Whether every node knows the commands and queries of replication. Until then nothing replicates.
+pub async fn knows_regions(
+    catalog: &dyn Catalog,
+    consistency: Consistency,
+) -> Result<bool, CatalogError> {
+    Ok(cluster_status(catalog, consistency).await?.kinds >= REGIONS_LEVEL)
 }
 
 /// The row of one copy.

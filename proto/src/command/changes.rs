@@ -8,7 +8,9 @@ use crate::row::archive::ArchiveRules;
 use crate::row::events::EventRule;
 use crate::row::lifecycle::{LifecycleRule, LifecycleState};
 use crate::row::quota::Quota;
+use crate::row::replication::Replication;
 use crate::row::rules::{ObjectLock, ObjectOwnership};
+use crate::time::TimeMs;
 
 /// A change of what a bucket prescribes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +35,9 @@ pub enum BucketChange {
     Events(Vec<EventRule>),
     /// Whether objects may go to archives, and how they come back.
     Archive(Option<ArchiveRules>),
+    Replication(Replication),
+    /// Refuses the writes of clients until this time. None: no longer.
+    HandOver(Option<TimeMs>),
 }
 
 impl BucketChange {

@@ -6,14 +6,16 @@ use self::RepeatRule::{ByDigest, Harmless, Remembered};
 use super::archives::RequestRestore;
 use super::changes::{BucketChange, SetGuard, UserRulesChange};
 use super::members::MemberChange;
+use super::replication::{BeginReplica, LinkNews, PutReplica, ReplicaBytes};
 use super::{
     CompleteUpload, CreateUpload, DeleteMode, DeleteVersion, Expire, NewBucket, Operation, PutPart,
     PutVersion, Reported, SendToTier, Target, shard_of,
 };
 use crate::id::GroupId;
-use crate::object::{Attributes, Blob};
+use crate::object::{Attributes, Blob, VersionEntry};
 use crate::row::events::EventRule;
 use crate::row::lifecycle::LifecycleRule;
+use crate::row::replication::ReplicationRule;
 use crate::row::{CorsRule, NodeRole};
 
 /// The encoded size of a part in a list of parts, or of a blob in a list of blobs.
@@ -118,6 +120,13 @@ impl Operation {
                 .with_bytes(webhook.url.len() + webhook.sealed_token.len()),
             Self::DeleteWebhook { .. }     => row(8, Control, Remembered),
             Self::PutPriceBook { text }    => row(5, Control, Harmless).with_bytes(text.len()),
+            Self::PutRemote(remote)        => row(13, Control, Remembered)
+                .with_bytes(remote.url.len() + remote.authority.len()),
+            Self::DeleteRemote { .. }      => row(13, Control, Remembered),
+            Self::PauseRemote { .. }       => row(13, Control, Remembered),
+            // A repeat only counts one more round.
+            Self::NoteMarks(note)          => row(13, Control, Harmless)
+                .with_bytes(note.marks.len() * LISTED_PART_BYTES),
 
             Self::BeginGeneration { .. }   => row(10, Everywhere, Harmless),
             Self::PutSettings(_)           => row(1, Everywhere, Harmless),
@@ -180,6 +189,15 @@ impl Operation {
             Self::CompleteUpload(complete) => row(1, ShardOf(&complete.target), Remembered)
                 .with_bytes(complete.parts.len() * LISTED_PART_BYTES),
             Self::AbortUpload { target, .. } => row(1, ShardOf(target), Remembered),
+            Self::ConfigureReplication { replication, .. } => row(13, Shards, Harmless)
+                .with_bytes(replication.rules.iter().map(ReplicationRule::text_bytes).sum()),
+            Self::PutReplica(put)          => profile_of_replica(put),
+            Self::BeginReplica(begin)      => row(13, ShardOf(&begin.upload.target), Harmless)
+                .with_bytes(object_bytes(&begin.upload.target, &begin.upload.attributes)),
+            // Numbers of rows are never used again, so a repeat finds none.
+            Self::ReplicasSent(sent)       => row(13, Shards, Harmless)
+                .with_bytes(sent.links.iter().map(news_bytes).sum()),
+            Self::ChangeLink { .. }        => row(13, Shards, Harmless),
         }
     }
 
@@ -199,6 +217,8 @@ impl Operation {
         | Self::CreateUpload(CreateUpload { target, .. })
         | Self::PutPart(PutPart { target, .. })
         | Self::CompleteUpload(CompleteUpload { target, .. })
+        | Self::PutReplica(PutReplica { target, .. })
+        | Self::BeginReplica(BeginReplica { upload: CreateUpload { target, .. }, .. })
         | Self::AbortUpload { target, .. } = &mut self
         {
             target.bucket_generation = 0;
@@ -219,6 +239,25 @@ impl<'a> CommandProfile<'a> {
     fn with_bytes(self, variable_bytes: usize) -> Self {
         Self { variable_bytes, ..self }
     }
+}
+
+fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
+    let profile =
+        row(13, ShardOf(&put.target), ByDigest(&put.digest)).with_bytes(match &put.entry {
+            VersionEntry::Object(version) => object_bytes(&put.target, &version.attributes),
+            VersionEntry::DeleteMarker(_) => put.target.key.as_str().len(),
+        });
+    match &put.bytes {
+        ReplicaBytes::Whole(blob) => profile.with_blob(blob),
+        ReplicaBytes::Absent | ReplicaBytes::Uploaded { .. } => profile,
+    }
+}
+
+fn news_bytes(news: &LinkNews) -> usize {
+    let refusals = news.deliveries.iter().filter_map(|delivery| delivery.refusal.as_ref());
+    (news.deliveries.len() + 1) * LISTED_PART_BYTES
+        + news.problem.len()
+        + refusals.map(String::len).sum::<usize>()
 }
 
 /// Guards and encryption came with the rules of buckets.
@@ -256,9 +295,10 @@ fn level_with(tags: &[(String, String)], plain: u32) -> u32 {
     if tags.is_empty() { plain } else { 11 }
 }
 
-/// Quotas, reports, rules for tiers, and archives came later than other changes.
+/// Quotas, reports, rules for tiers, archives and regions came later than other changes.
 fn level_of_bucket(change: &BucketChange) -> u32 {
     match change {
+        BucketChange::Replication(_) | BucketChange::HandOver(_) => 13,
         BucketChange::Archive(_) => 9,
         BucketChange::Quota(_) | BucketChange::Events(_) | BucketChange::TieringLifecycle(_) => 8,
         _ => 7,
@@ -275,6 +315,7 @@ fn change_bytes(change: &BucketChange) -> usize {
             rules.iter().map(LifecycleRule::text_bytes).sum()
         }
         BucketChange::Events(rules) => rules.iter().map(EventRule::text_bytes).sum(),
+        BucketChange::Replication(new) => new.rules.iter().map(ReplicationRule::text_bytes).sum(),
         _ => 0,
     }
 }

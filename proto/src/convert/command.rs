@@ -31,7 +31,8 @@ choice!(
     messages [
         InitCluster, PutSettings, ConfigureBucket, CompleteUpload, ChangeMembers, PutCopy, PutTier,
         PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
-        Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy,
+        Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy, PutRemote, NoteMarks,
+        PutReplica, BeginReplica, ReplicasSent,
     ],
     records {
         ChangeBucket { bucket, change },
@@ -74,6 +75,10 @@ choice!(
         PauseDeletions { paused },
         PauseTransitions { paused },
         PutPriceBook { text },
+        DeleteRemote { name },
+        PauseRemote { name, paused },
+        ConfigureReplication { bucket, replication },
+        ChangeLink { bucket, link, change },
     },
     renamed { ConfirmTime in ConfirmTime { since: since_ms, now: now_ms } },
     envelopes [Leveled],

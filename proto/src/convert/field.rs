@@ -10,16 +10,19 @@ use proptest::{
 };
 
 use super::shape::{ConversionError, Field, Wire};
+use crate::command::replication::LinkChange;
 use crate::id::{
-    BackendId, BlobKey, BucketId, ClusterId, EpochId, GroupId, NodeId, RequestId, UploadId, UserId,
-    VersionId,
+    BackendId, BlobKey, BucketId, ClusterId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId,
+    UserId, VersionId,
 };
 use crate::name::{BucketName, ObjectKey};
 use crate::object::archived::RestoreSpeed;
 use crate::object::guards::{Permission, RetentionMode};
+use crate::object::replication::ReplicationStatus;
 use crate::object::{ChecksumAlgorithm, ChecksumScope};
 use crate::rejection::Rejection;
 use crate::row::lifecycle::LifecycleState;
+use crate::row::link::Lane;
 use crate::row::rules::ObjectOwnership;
 use crate::row::{BackendState, BucketPhase, NodePhase, NodeRole, Settings, Spread, Versioning};
 use crate::time::TimeMs;
@@ -54,6 +57,8 @@ same!(
     String: any::<String>(),
     Vec<u8>: vec(any::<u8>(), 0..40),
     Vec<String>: vec(any::<String>(), 0..5),
+    Vec<u32>: vec(any::<u32>(), 0..5),
+    Vec<u64>: vec(any::<u64>(), 0..5),
 );
 
 /// Optional values that have no message of their own.
@@ -106,6 +111,7 @@ newtype!(
     BackendId: u32,
     BucketId: u64,
     EpochId: u64,
+    LinkId: u64,
     NodeId: u64,
     TimeMs: u64,
     UserId: u64,
@@ -252,6 +258,9 @@ plain_enum! {
     RestoreSpeed { Bulk, Standard, Expedited } or Unspecified;
     NodeRole { Voter, Learner, Gateway };
     NodePhase { Member, Joining, Changing, Leaving, Removed };
+    ReplicationStatus { Unasked, Completed, Pending, Failed, Replica, Local };
+    Lane { New, Existing, Parked, Held };
+    LinkChange { BeginPass, ContinuePass, Release, Retry, Purge } or Unspecified;
 }
 
 macro_rules! rejections {

@@ -40,7 +40,9 @@ record!(
 record!(DefaultRetention, "default retention", { mode, days, years });
 record!(ObjectLock, "object lock", { retention });
 record!(
-    BucketRules, "rules of a bucket", { encrypts, ownership, lock, lifecycle, has_quota, has_reports },
+    BucketRules, "rules of a bucket",
+    { encrypts, ownership, lock, lifecycle, has_quota, has_reports, has_replication },
+    renamed { handed_over_until: handed_over_until_ms },
     absent Some(Self::default())
 );
 record!(
@@ -82,6 +84,8 @@ choice!(
         Quota in Limit { quota },
         Events in Events { rules },
         Archive in Archives { rules },
+        Replication in Replicate { replication },
+        HandOver in HandOver { until_ms },
     },
     records { CheckLifecycle { generation, state } },
 );

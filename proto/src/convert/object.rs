@@ -43,11 +43,11 @@ record!(
     Version, "version",
     {
         id, null, owner, size_bytes, etag, checksum, place_epoch, attributes, body, tiered,
-        archived,
+        archived, replication,
     },
     renamed { modified: modified_ms }
 );
-record!(DeleteMarker, "delete marker", { id, null, owner }, renamed { modified: modified_ms });
+record!(DeleteMarker, "delete marker", { id, null, owner, replication }, renamed { modified: modified_ms });
 
 choice!(
     VersionEntry => EntryOneof in wire, "version entry",

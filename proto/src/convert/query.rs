@@ -24,7 +24,10 @@ use crate::wire::v1::{answer, query};
 
 choice!(
     Query => QueryOneof in query, "query",
-    units [Cluster, Backends, Nodes, ClusterStatus, Tiers, Tierings, KeyRing, UserGroups, Webhooks],
+    units [
+        Cluster, Backends, Nodes, ClusterStatus, Tiers, Tierings, KeyRing, UserGroups, Webhooks,
+        Remotes, MarkNotes,
+    ],
     messages [List, ListVersions, ListUploads],
     values {
         Bucket in Bucket { name },
@@ -55,6 +58,8 @@ choice!(
         ShardTiering { shard, bucket },
         Outboxes { shard },
         PendingEvents { shard, webhook, limit },
+        Links { shard, bucket },
+        Unsent { shard, bucket, link, lane, from, limit },
     },
     renamed {
         Garbage in Garbage { shard: shard, backend: backend, until: until_ms, limit: limit },
@@ -65,7 +70,7 @@ wrapped!(Query in wire::Query, query);
 
 choice!(
     Answer => AnswerOneof in answer, "answer",
-    messages [List, ListVersions, ListUploads],
+    messages [List, ListVersions, ListUploads, Links],
     values {
         Cluster in OfCluster { row },
         Bucket in OfBucket { row },
@@ -96,6 +101,9 @@ choice!(
         Webhooks in OfWebhooks { rows },
         Outboxes in OfOutboxes { rows },
         PendingEvents in OfPendingEvents { rows },
+        Remotes in OfRemotes { rows },
+        MarkNotes in OfMarkNotes { rows },
+        Unsent in OfUnsent { rows },
     },
     records {
         SweepView { epoch, kept, garbage },

@@ -23,6 +23,8 @@ choice!(
         SentToTier { transition },
         RestoreRequested { was_readable },
         Sharing { round, user, buckets },
+        Replicated { index, is_newest },
+        Noted { receipt },
     },
     renamed { PartPut in PartPut { modified: modified_ms } },
 );

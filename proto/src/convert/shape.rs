@@ -150,16 +150,23 @@ impl<T: Wire> Field for Vec<T> {
     }
 }
 
+/// Nested pairs, as a value or as a pattern: proptest combines no more than 12 in one tuple.
+#[cfg(test)]
+macro_rules! pairs {
+    ($last:ident) => { $last };
+    ($first:ident, $($rest:ident),+) => { ($first, pairs!($($rest),+)) };
+}
+
 /// Values of a type with fields, made of the values of its fields. Each is named twice: as the type
-/// calls it, and by a name for a variable. There may be 12, as many as proptest combines.
+/// calls it, and by a name for a variable.
 #[cfg(test)]
 macro_rules! composed {
     ($made:path { $($inner:tt: $variable:ident),* $(,)? }) => {{
         $(let $variable = Field::values();)*
         let made = proptest::strategy::Strategy::prop_map(
-            ($($variable,)*),
+            pairs!($($variable),*),
             // Without these braces, this is not parsed as a struct.
-            |($($variable,)*)| { $made { $($inner: $variable),* } },
+            |pairs!($($variable),*)| { $made { $($inner: $variable),* } },
         );
         proptest::strategy::Strategy::boxed(made)
     }};

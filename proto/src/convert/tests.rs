@@ -5,6 +5,7 @@
 
 mod golden;
 mod refusals;
+mod regions;
 mod samples;
 
 use std::fmt::Debug;
@@ -18,6 +19,7 @@ use super::{DecodeError, FORMAT, Stored, values};
 use crate::catalog::{Answer, Query};
 use crate::command::{Command, Entry, Operation};
 use crate::object::{Body, DeleteMarker, Manifest, Version, VersionEntry};
+use crate::region::{RegionAnswer, RegionCall};
 use crate::response::{CompletedUpload, RememberedAnswer, Response};
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, ClusterRow, ClusterStatus, Epoch, JoinToken, NodeRow,
@@ -108,6 +110,8 @@ codecs! {
     completed: CompletedUpload,
     queries: Query,
     answers: Answer,
+    region_calls: RegionCall,
+    region_answers: RegionAnswer,
 }
 
 /// The design counts on rows of 250 to 450 bytes, keys included.

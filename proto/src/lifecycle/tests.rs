@@ -38,6 +38,7 @@ fn version(index: u64, modified: TimeMs) -> Version {
         archived: None,
         attributes: Attributes::default(),
         body: Body::Whole(Blob { size_bytes: 100, crc64nvme: 0, copies: vec![], sealing: None }),
+        replication: Default::default(),
     }
 }
 
@@ -50,7 +51,13 @@ fn object(key: &str, index: u64, modified: TimeMs, latest: bool) -> ListedVersio
 }
 
 fn marker(key: &str, index: u64, modified: TimeMs, latest: bool) -> ListedVersion {
-    let marker = DeleteMarker { id: id(index), null: false, owner: UserId(1), modified };
+    let marker = DeleteMarker {
+        id: id(index),
+        null: false,
+        owner: UserId(1),
+        modified,
+        replication: Default::default(),
+    };
     line(key, VersionEntry::DeleteMarker(marker), latest)
 }
 

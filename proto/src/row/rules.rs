@@ -3,6 +3,7 @@
 use crate::object::guards::RetentionMode;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::quota::Quota;
+use crate::time::TimeMs;
 
 /// What a bucket prescribes for its objects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -18,6 +19,10 @@ pub struct BucketRules {
     pub has_quota: bool,
     /// Whether changes of its objects are or were reported, so that its shards know to whom.
     pub has_reports: bool,
+    /// Whether it has or had replication rules, so that its shards know them.
+    pub has_replication: bool,
+    /// Until then clients cannot write, since they are to go on in another region.
+    pub handed_over_until: Option<TimeMs>,
 }
 
 /// Who owns the objects that others write, and whether access control lists count.

@@ -10,6 +10,7 @@ use crate::response::Response;
 use crate::row::events::EventRule;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::quota::Quota;
+use crate::row::replication::ReplicationRule;
 use crate::row::rules::BucketRules;
 use crate::row::{Bucket, BucketExtras, BucketPhase, CopyPolicy, User, Versioning};
 use crate::state::context::{Context, Outcome};
@@ -111,6 +112,19 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
             change_extras(context, id, |extras| extras.events.clone_from(events));
             rules.has_reports = true;
         }
+        BucketChange::Replication(new) => {
+            let is_known =
+                |rule: &ReplicationRule| context.tables.get(&key::remote(&rule.remote)).is_some();
+            if !new.rules.iter().all(is_known) {
+                return Err(Rejection::NoSuchRemote);
+            }
+            if !new.rules.is_empty() && row.versioning != Versioning::Enabled {
+                return Err(Rejection::Unversioned);
+            }
+            change_extras(context, id, |extras| extras.replication.clone_from(new));
+            rules.has_replication |= !new.rules.is_empty();
+        }
+        BucketChange::HandOver(until) => rules.handed_over_until = *until,
     }
     Ok(put_changed(context, Bucket { rules, ..row }))
 }
@@ -200,6 +214,11 @@ pub(crate) fn set_versioning(
     // Without versioning, a write would replace a version that may be locked.
     if versioning == Versioning::Suspended && row.rules.lock.is_some() {
         return Err(Rejection::ObjectLocked);
+    }
+    if versioning == Versioning::Suspended
+        && !extras(context.tables, id).replication.rules.is_empty()
+    {
+        return Err(Rejection::Replicating);
     }
     if row.versioning == versioning {
         return Ok(Response::Bucket(row));

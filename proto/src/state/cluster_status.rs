@@ -6,7 +6,7 @@ use crate::response::Response;
 use crate::row::ClusterStatus;
 use crate::row::time_gap::TimeGap;
 use crate::state::context::{Context, Outcome};
-use crate::state::{dedupe, key, rows};
+use crate::state::{dedupe, key, remote, rows};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -39,6 +39,7 @@ pub(crate) fn pause_deletions(context: &mut Context<'_>, paused: bool) -> Outcom
 /// Nothing is deleted until [`let_unknown_go`]: what the rows do not know may be somebody's object,
 /// acknowledged by a node that is lost.
 pub(crate) fn keep_unknown(context: &mut Context<'_>) {
+    remote::forget_notes(context);
     let status = get(context.tables);
     put(context, ClusterStatus { unknown_since: Some(context.now), ..status });
 }

@@ -1,6 +1,7 @@
 //! What the code of every command works with.
 
-use crate::id::{GroupId, VersionId};
+use crate::id::order::Writer;
+use crate::id::{ClusterId, GroupId, VersionId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Settings;
@@ -31,6 +32,8 @@ pub(crate) struct Context<'a> {
     pub group: GroupId,
     pub now: TimeMs,
     pub generation: u32,
+    pub cluster: ClusterId,
+    pub shards: u16,
     pub settings: Settings,
     /// None: changes are not reported.
     pub cause: Option<Cause>,
@@ -43,6 +46,16 @@ impl Context<'_> {
     pub fn version_id(&self) -> VersionId {
         let LogPosition { index, sub, .. } = self.position;
         VersionId { generation: self.generation, index, sub }
+    }
+
+    /// What gives this command an id for all regions.
+    pub fn writer(&self) -> Writer {
+        Writer {
+            cluster: self.cluster,
+            shard: self.group,
+            position: self.version_id(),
+            now: self.now,
+        }
     }
 
     /// The command's position as one number. Ten bits are enough for the place in the entry, which

@@ -153,7 +153,7 @@ fn edit_in_version(
         Body::Whole(blob) => edit_in_blob(blob, copy, edit)?,
         Body::Parts(parts) => edit_in_parts(parts, copy, edit)?,
         Body::Manifest { .. } => {
-            let rows = manifest::rows_of(context.tables, version.id);
+            let rows = manifest::rows_of(context.tables, version.manifest_id());
             let has_it = |part: &Part| part.blob.copies.contains(&copy);
             let found = rows.into_iter().find(|(_, row)| row.0.iter().any(has_it));
             let (row_key, mut row) = found.ok_or(Rejection::Superseded)?;

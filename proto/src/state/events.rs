@@ -22,14 +22,15 @@ pub const WAITING_MAX: u64 = 100_000;
 /// The most reports that one command removes.
 const REMOVED_MAX: usize = 1000;
 
-/// The name by which AWS calls its own lifecycle rules, where others have an address.
-const LIFECYCLE: &str = "s3.amazonaws.com";
+/// The name by which AWS calls its own work, where others have an address.
+const OWN_WORK: &str = "s3.amazonaws.com";
 
 /// Why a command is carried out.
 #[derive(Clone, Debug)]
 pub(crate) enum Cause {
     Request(Origin),
     Lifecycle,
+    Replication,
 }
 
 /// What has happened to an object.
@@ -43,18 +44,19 @@ pub(crate) enum Happening {
     RestoreRequested,
     Restored,
     RestoreExpired,
+    ReplicationFailed,
 }
 
 impl Cause {
     /// The event's name without `s3:`.
     fn name(&self, happening: Happening) -> String {
         let removal = match self {
-            Self::Request(_) => "ObjectRemoved",
+            Self::Request(_) | Self::Replication => "ObjectRemoved",
             Self::Lifecycle => "LifecycleExpiration",
         };
         let how = match self {
             Self::Request(origin) if !origin.how.is_empty() => origin.how.as_str(),
-            Self::Request(_) | Self::Lifecycle => "Put",
+            Self::Request(_) | Self::Lifecycle | Self::Replication => "Put",
         };
         match happening {
             Happening::Created => format!("ObjectCreated:{how}"),
@@ -65,13 +67,16 @@ impl Cause {
             Happening::RestoreRequested => "ObjectRestore:Post".to_owned(),
             Happening::Restored => "ObjectRestore:Completed".to_owned(),
             Happening::RestoreExpired => "ObjectRestore:Delete".to_owned(),
+            Happening::ReplicationFailed => "Replication:OperationFailedReplication".to_owned(),
         }
     }
 
     fn origin(&self) -> Origin {
         match self {
             Self::Request(origin) => origin.clone(),
-            Self::Lifecycle => Origin { address: LIFECYCLE.to_owned(), ..Origin::default() },
+            Self::Lifecycle | Self::Replication => {
+                Origin { address: OWN_WORK.to_owned(), ..Origin::default() }
+            }
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::rejection::Rejection;
 use crate::state::context::{Context, Outcome};
 use crate::state::events::Cause;
 use crate::state::key::{self, Prefix};
-use crate::state::{object, transition, upload, version};
+use crate::state::{object, transition, unsent, upload, version};
 use crate::tables::scan;
 
 pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> Outcome {
@@ -19,6 +19,9 @@ pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> Outcome {
         return Err(Rejection::NotDue);
     }
     context.cause = Some(Cause::Lifecycle);
+    if let Expiring::Current(id) | Expiring::Noncurrent(id) | Expiring::Marker(id) = expire.what {
+        check_sent(context, &expire.target, id)?;
+    }
     let selector = match expire.what {
         Expiring::Upload(id) => return upload::abort(context, &expire.target, id),
         Expiring::Current(id) => {
@@ -39,10 +42,11 @@ pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> Outcome {
     object::delete(context, &delete, DeleteMode::Plain)
 }
 
-fn select(entry: &VersionEntry) -> VersionSelector {
-    match entry.null() {
-        true => VersionSelector::Null,
-        false => VersionSelector::Id(entry.id()),
+/// Fails while another region waits for a version.
+fn check_sent(context: &Context<'_>, target: &Target, id: VersionId) -> Result<(), Rejection> {
+    match unsent::waits(context.tables, target.bucket, &target.key, id) {
+        true => Err(Rejection::Superseded),
+        false => Ok(()),
     }
 }
 
@@ -63,7 +67,7 @@ fn older(
     if let VersionEntry::Object(version) = &found {
         check_tags(version, &expire.tags)?;
     }
-    Ok(select(&found))
+    Ok(found.selector())
 }
 
 /// Starts the move that a rule asks for.
@@ -75,6 +79,7 @@ pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier, rule: &RuleCond
     if let Some(version) = version::by_id(context.tables, *bucket, key, send.version) {
         check_tags(&version, &rule.tags)?;
     }
+    check_sent(context, &send.target, send.version)?;
     transition::send(context, send)
 }
 
@@ -97,7 +102,7 @@ fn lone_marker(
     let is_alone = rows.take(2).count() == 1;
     let newest = version::newest(context.tables, bucket, key);
     match newest.filter(|entry| is_alone && entry.id() == id) {
-        Some(marker @ VersionEntry::DeleteMarker(_)) => Ok(select(&marker)),
+        Some(marker @ VersionEntry::DeleteMarker(_)) => Ok(marker.selector()),
         Some(VersionEntry::Object(_)) | None => Err(Rejection::NoSuchVersion),
     }
 }

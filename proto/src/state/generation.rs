@@ -8,7 +8,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterRow;
 use crate::state::context::{Context, Outcome};
-use crate::state::{backend, bucket, cluster_status, epoch, key, member, rows, tiering};
+use crate::state::{backend, bucket, cluster_status, epoch, key, member, remote, rows, tiering};
 
 /// More changes than a bucket or backend sees while one node is cut off from the others.
 pub(crate) const CHANGES: u64 = 1 << 32;
@@ -36,6 +36,7 @@ pub(crate) fn begin(context: &mut Context<'_>, generation: u32, survivor: NodeId
         bucket::renew(context);
         backend::renew(context);
         tiering::renew(context);
+        remote::pause_all(context);
         cluster_status::keep_unknown(context);
     }
     epoch::close_all(context);

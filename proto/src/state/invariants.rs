@@ -6,15 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::command::VersionSelector;
 use crate::id::{BackendId, BlobKey, BucketId};
 use crate::name::ObjectKey;
 use crate::object::{Blob, Location, Version, VersionEntry};
+use crate::row::link::{LANES, Unsent, UnsentPlace, UnsentPlaces};
 use crate::row::{
     BlobOwner, BlobRow, BlobState, Epoch, EpochState, ShardBucket, TransitionTotals, UploadPart,
 };
 use crate::state::key::{self, Prefix};
 use crate::state::query::scans;
-use crate::state::{backend, restore, rows, underway, upload, version};
+use crate::state::{backend, link, restore, rows, underway, unsent, upload, version};
 use crate::tables::{Reader, scan};
 use crate::time::TimeMs;
 
@@ -38,6 +40,7 @@ pub fn check(reader: &dyn Reader) -> Vec<Violation> {
         backends_are_told_apart(reader),
         transitions_are_of_versions(reader),
         restores_are_of_versions(reader),
+        unsent_rows_are_of_versions(reader),
     ]
     .into_iter()
     .filter_map(Result::err)
@@ -56,14 +59,14 @@ fn versions(reader: &dyn Reader) -> Vec<(BucketId, ObjectKey, Version)> {
             && let Ok(key) = ObjectKey::parse(text)
         {
             let head: Version = rows::decode(&row_key, &value);
-            found.insert(head.id, (bucket, key, head));
+            found.insert((bucket, key.clone(), head.id), (bucket, key, head));
         }
     }
     for (row_key, value) in scan(reader, &key::all(Prefix::Version)) {
         if let Some((bucket, key, _)) = key::split_version(&row_key)
             && let VersionEntry::Object(version) = rows::decode(&row_key, &value)
         {
-            found.insert(version.id, (bucket, key, version));
+            found.insert((bucket, key.clone(), version.id), (bucket, key, version));
         }
     }
     found.into_values().collect()
@@ -302,6 +305,48 @@ pub fn restores_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
         }
     }
     Ok(())
+}
+
+/// Each row that waits for another region has its version and is found by it. The counts of its link are
+/// exact, and changes wait in the order of their times: the mark relies on both.
+pub fn unsent_rows_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
+    let mut found = 0_usize;
+    for link in link::of_bucket(reader, None) {
+        for lane in LANES {
+            let waiting = unsent::page(reader, (link.bucket, link.id), lane, 0, usize::MAX);
+            let size_bytes = waiting.iter().map(unsent::bytes_of).fold(0, u64::saturating_add);
+            let counted = link.backlog(lane);
+            let is_exact = (usize::try_from(counted.count), counted.size_bytes)
+                == (Ok(waiting.len()), size_bytes)
+                && waiting.first().is_none_or(|row| row.number == counted.first)
+                && waiting.is_sorted_by_key(|row| row.queued_at);
+            if !is_exact {
+                return Err(format!(
+                    "link to {}: counted {counted:?}, has {waiting:?}",
+                    link.remote
+                ));
+            }
+            for Unsent { number, key, version: id, null, .. } in &waiting {
+                let entry =
+                    version::find(reader, link.bucket, key, VersionSelector::of(*id, *null));
+                let place = UnsentPlace { link: link.id, lane, number: *number };
+                let mut places = unsent::places(reader, link.bucket, key, *id);
+                places.retain(|other| other.link == link.id);
+                if entry.is_none_or(|entry| entry.id() != *id) || places != [place] {
+                    return Err(format!(
+                        "{place:?} of {key} {id} has no version, or is at {places:?}"
+                    ));
+                }
+            }
+            found = found.saturating_add(waiting.len());
+        }
+    }
+    let places: Vec<UnsentPlaces> = rows::all(reader, &key::all(Prefix::UnsentPlaces));
+    let indexed = places.iter().flat_map(|places| &places.0).count();
+    match (indexed, scan(reader, &key::all(Prefix::Unsent)).count()) == (found, found) {
+        true => Ok(()),
+        false => Err(format!("links have {found} rows, and {indexed} are known by their versions")),
+    }
 }
 
 /// A name and a node identify one backend, and a pool is of one kind: a node finds its disks by

@@ -2,11 +2,13 @@
 //! fields do. No other module builds row keys. Values are encoded in `convert/`.
 
 use crate::id::{
-    BackendId, BlobKey, BucketId, EpochId, GroupId, NodeId, RequestId, UploadId, UserId, VersionId,
+    BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId, UserId,
+    VersionId,
 };
 use crate::name::ObjectKey;
 use crate::object::Location;
 use crate::row::Epoch;
+use crate::row::link::{Lane, UnsentPlace};
 use crate::time::TimeMs;
 
 /// The first byte of every row key. A discriminant is never reused. `0x00` belongs to the tables
@@ -55,6 +57,10 @@ pub enum Prefix {
     UserGroup = 0x31,
     /// Name -> where reports go to.
     Webhook = 0x32,
+    /// Name -> another region.
+    Remote = 0x37,
+    /// (sender, its shard) -> how far it has got with what it sends here.
+    MarkNote = 0x38,
 
     // Index shards.
     /// (bucket, key) -> current object. A key whose newest version is a delete marker has no row,
@@ -94,6 +100,18 @@ pub enum Prefix {
     Restore = 0x35,
     /// (expiry time, number) -> a version that has a restored copy.
     Restored = 0x36,
+    /// Bucket -> its replication rules.
+    ShardReplication = 0x39,
+    /// (bucket, link) -> how much waits for one destination.
+    Link = 0x3a,
+    /// Remote -> what was last heard of it.
+    Contact = 0x3b,
+    /// (bucket, link, lane, number) -> a version that waits to be sent.
+    Unsent = 0x3c,
+    /// (bucket, version, key) -> where its rows of `Unsent` are.
+    UnsentPlaces = 0x3d,
+    /// (bucket, key) -> the id of a removed version whose time has not passed yet.
+    RemovedAhead = 0x3e,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -205,6 +223,53 @@ pub fn pending_event(webhook: &str, number: u64) -> Vec<u8> {
 pub fn split_pending_event(key: &[u8]) -> Option<u64> {
     let (_, number) = key.split_last_chunk::<8>()?;
     Some(u64::from_be_bytes(*number))
+}
+
+pub fn remote(name: &str) -> Vec<u8> {
+    joined(Prefix::Remote, &[name.as_bytes()])
+}
+
+/// Names have no zero byte.
+pub fn mark_note(sender: &str, shard: GroupId) -> Vec<u8> {
+    joined(Prefix::MarkNote, &[sender.as_bytes(), &[0], &shard.0.to_be_bytes()])
+}
+
+pub fn shard_replication(bucket: BucketId) -> Vec<u8> {
+    rows_of_bucket(Prefix::ShardReplication, bucket)
+}
+
+pub fn link(bucket: BucketId, link: LinkId) -> Vec<u8> {
+    joined(Prefix::Link, &[&bucket.0.to_be_bytes(), &link.0.to_be_bytes()])
+}
+
+pub fn contact(remote: &str) -> Vec<u8> {
+    joined(Prefix::Contact, &[remote.as_bytes()])
+}
+
+/// The prefix of all rows that wait in a lane.
+pub fn lane(bucket: BucketId, link: LinkId, lane: Lane) -> Vec<u8> {
+    let lane = match lane {
+        Lane::New => 0,
+        Lane::Existing => 1,
+        Lane::Parked => 2,
+        Lane::Held => 3,
+    };
+    joined(Prefix::Unsent, &[&bucket.0.to_be_bytes(), &link.0.to_be_bytes(), &[lane]])
+}
+
+pub fn unsent(bucket: BucketId, place: UnsentPlace) -> Vec<u8> {
+    let mut row = lane(bucket, place.link, place.lane);
+    row.extend_from_slice(&place.number.to_be_bytes());
+    row
+}
+
+pub fn unsent_places(bucket: BucketId, key: &ObjectKey, version: VersionId) -> Vec<u8> {
+    let fields = [&bucket.0.to_be_bytes()[..], &version.to_bytes(), key.as_str().as_bytes()];
+    joined(Prefix::UnsentPlaces, &fields)
+}
+
+pub fn removed_ahead(bucket: BucketId, key: &ObjectKey) -> Vec<u8> {
+    joined(Prefix::RemovedAhead, &[&bucket.0.to_be_bytes(), key.as_str().as_bytes()])
 }
 
 /// The one row of `Prefix::PriceBook`.

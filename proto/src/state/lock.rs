@@ -11,7 +11,7 @@ use crate::row::Versioning;
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{object, version};
+use crate::state::{object, unsent, version};
 use crate::time::TimeMs;
 
 /// Whether a version may be removed, by somebody who may or may not bypass the governance mode.
@@ -63,9 +63,20 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
         }
     }
     version::update(context, set.target.bucket, &set.target.key, &changed);
-    if matches!(set.guard, Guard::Acl(_)) {
-        let (entry, happening) = (VersionEntry::Object(changed), Happening::AclChanged);
-        events::report(context, set.target.bucket, &set.target.key, happening, &entry);
+    let Target { bucket, key, .. } = &set.target;
+    match set.guard {
+        Guard::Acl(_) => {
+            events::report(
+                context,
+                *bucket,
+                key,
+                Happening::AclChanged,
+                &VersionEntry::Object(changed),
+            );
+        }
+        Guard::LegalHold(_) | Guard::Retention(_) => {
+            unsent::queue_changed(context, *bucket, key, &changed, &[])
+        }
     }
     Ok(Response::Done)
 }

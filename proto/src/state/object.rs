@@ -1,14 +1,15 @@
 //! PUT, DELETE and tags of objects.
 
 use crate::command::{DeleteMode, DeleteVersion, PutVersion, Target, VersionSelector};
+use crate::object::replication::{ReplicationState, ReplicationStatus};
 use crate::object::{Body, DeleteMarker, Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::response::{DeleteOutcome, PutOutcome, Response};
-use crate::row::{BlobOwner, Versioning};
+use crate::row::{BlobOwner, ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, key, lock, quota, rows, version};
+use crate::state::{blob, key, lock, order, quota, rows, unsent, version};
 
 /// Makes bytes that are already on their backends the current version.
 pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
@@ -21,7 +22,7 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
         })
         .inspect_err(|_| blob::discard_new(context, &put.blob))?;
     quota::check(context, &put.target, &bucket, head.as_ref(), put.blob.content_bytes())?;
-    let id = context.version_id();
+    let id = order::next_id(context, &bucket, &put.target);
     let owner =
         BlobOwner::Version { bucket: put.target.bucket, key: put.target.key.clone(), version: id };
     blob::make_live(context, &put.blob, &owner);
@@ -36,21 +37,26 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
         place_epoch: 1,
         tiered: None,
         archived: None,
+        replication: ReplicationState::default(),
         attributes: put.attributes.clone(),
         body: Body::Whole(put.blob.clone()),
     };
-    Ok(install(context, &put.target, bucket.versioning, &new))
+    Ok(install(context, &put.target, &bucket, new))
 }
 
 /// Makes `new` the current version, as the bucket's versioning requires. Its blobs must be live.
 pub(crate) fn install(
     context: &mut Context<'_>,
     target: &Target,
-    versioning: Versioning,
-    new: &Version,
+    row: &ShardBucket,
+    mut new: Version,
 ) -> Response {
     let Target { bucket, key, .. } = target;
-    match versioning {
+    if row.shared.is_some() {
+        let entry = VersionEntry::Object(new.clone());
+        new.replication.status = unsent::queue_written(context, (*bucket, row), key, &entry);
+    }
+    match row.versioning {
         Versioning::Off => {
             if let Some(former) = version::head(context.tables, *bucket, key) {
                 version::release(context, *bucket, &former);
@@ -68,7 +74,7 @@ pub(crate) fn install(
     version::update_counters(context, *bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_add(new.size_bytes)
     });
-    version::set_head(context, *bucket, key, Some(new));
+    version::set_head(context, *bucket, key, Some(&new));
     if context.cause.is_some() {
         let entry = VersionEntry::Object(new.clone());
         events::report(context, *bucket, key, Happening::Created, &entry);
@@ -77,7 +83,7 @@ pub(crate) fn install(
         version: new.id,
         null: new.null,
         etag: new.etag,
-        checksum: new.checksum.clone(),
+        checksum: new.checksum,
         size_bytes: new.size_bytes,
         modified: new.modified,
     })
@@ -132,16 +138,21 @@ pub(crate) fn delete(
             }
             Response::Deleted(DeleteOutcome { version: None, null: false, marker: false })
         }
-        (None, Versioning::Enabled) => add_marker(context, delete, false),
-        (None, Versioning::Suspended) => add_marker(context, delete, true),
+        (None, Versioning::Enabled | Versioning::Suspended) => add_marker(context, delete, &bucket),
     })
 }
 
-fn add_marker(context: &mut Context<'_>, delete: &DeleteVersion, null: bool) -> Response {
+fn add_marker(context: &mut Context<'_>, delete: &DeleteVersion, row: &ShardBucket) -> Response {
     let Target { bucket, key, .. } = &delete.target;
-    let marker =
-        DeleteMarker { id: context.version_id(), null, owner: delete.owner, modified: context.now };
-    let entry = VersionEntry::DeleteMarker(marker);
+    let (id, null) =
+        (order::next_id(context, row, &delete.target), row.versioning != Versioning::Enabled);
+    let replication = ReplicationStatus::Unasked;
+    let marker = DeleteMarker { id, null, owner: delete.owner, modified: context.now, replication };
+    let mut entry = VersionEntry::DeleteMarker(marker);
+    if row.shared.is_some() {
+        let status = unsent::queue_written(context, (*bucket, row), key, &entry);
+        entry = entry.with_replication(status);
+    }
     if null {
         replace_null(context, &delete.target, &entry);
     } else {
@@ -183,9 +194,14 @@ pub(crate) fn set_tags(
     selector: Option<VersionSelector>,
     tags: &[(String, String)],
 ) -> Outcome {
-    guard::bucket(context, target, Intent::Add)?;
+    let bucket = guard::bucket(context, target, Intent::Add)?;
     let mut tagged = selected(context, target, selector)?;
-    tagged.attributes.tags = tags.to_vec();
+    let former_tags = std::mem::replace(&mut tagged.attributes.tags, tags.to_vec());
+    if bucket.shared.is_some() {
+        let changed = &mut tagged.replication.tags_changed;
+        *changed = Some(context.writer().id_after(*changed));
+        unsent::queue_changed(context, target.bucket, &target.key, &tagged, &former_tags);
+    }
     version::update(context, target.bucket, &target.key, &tagged);
     let entry = VersionEntry::Object(tagged);
     events::report(context, target.bucket, &target.key, Happening::Tagged, &entry);

@@ -16,8 +16,8 @@ use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
 use crate::state::key::Prefix;
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
-    backend, bucket, cluster_status, copy, events, key, key_ring, member, restore, rows, tier,
-    tiering, underway, user_rules, version,
+    backend, bucket, cluster_status, copy, events, key, key_ring, link, member, remote, restore,
+    rows, tier, tiering, underway, unsent, user_rules, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -103,6 +103,12 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::Outboxes { .. } => Answer::Outboxes(events::outboxes(reader)),
         Query::PendingEvents { webhook, limit, .. } => {
             Answer::PendingEvents(events::pending(reader, webhook, *limit))
+        }
+        Query::Remotes => Answer::Remotes(remote::all(reader)),
+        Query::MarkNotes => Answer::MarkNotes(remote::notes(reader)),
+        Query::Links { bucket, .. } => Answer::Links(link::progress(reader, *bucket)),
+        Query::Unsent { bucket, link, lane, from, limit, .. } => {
+            Answer::Unsent(unsent::page(reader, (*bucket, *link), *lane, *from, *limit))
         }
         Query::BlobOf { copy, .. } => Answer::BlobOf(copy::blob_of(reader, *copy)),
     }
@@ -214,7 +220,7 @@ fn one_version(
             None => version::newest(reader, bucket, key),
         },
     };
-    match entry {
+    match entry.map(|entry| unsent::with_status(reader, bucket, key, entry)) {
         Some(VersionEntry::Object(version)) if manifest => {
             Some(VersionEntry::Object(version::with_parts(reader, version)))
         }

@@ -7,7 +7,7 @@ use crate::response::Response;
 use crate::row::{BackendState, BucketPhase, ShardBackend, ShardBucket};
 use crate::state::context::Context;
 use crate::state::key::Prefix;
-use crate::state::{epoch, key, rows};
+use crate::state::{epoch, key, link, rows};
 use crate::tables::{Reader, scan};
 
 /// Stores a bucket's configuration, and reports whether this shard has nothing in the bucket.
@@ -22,10 +22,12 @@ pub(crate) fn configure_bucket(context: &mut Context<'_>, configure: &ConfigureB
             objects: former.map_or(0, |row| row.objects),
             size_bytes: former.map_or(0, |row| row.size_bytes),
             share: former.and_then(|row| row.share),
+            shared: former.and_then(|row| row.shared),
         };
         rows::put(context.tables, row_key, &row);
         if row.phase == BucketPhase::Deleted {
             context.tables.delete(&key::shard_events(configure.bucket));
+            link::forget_bucket(context, configure.bucket);
         }
     }
     Response::Configured { empty: is_empty(context.tables, configure.bucket) }
@@ -33,9 +35,15 @@ pub(crate) fn configure_bucket(context: &mut Context<'_>, configure: &ConfigureB
 
 /// Whether a bucket has no object, version, delete marker or upload in this shard.
 pub fn is_empty(reader: &dyn Reader, bucket: BucketId) -> bool {
-    [Prefix::Head, Prefix::Version, Prefix::Upload]
-        .into_iter()
-        .all(|prefix| scan(reader, &key::rows_of_bucket(prefix, bucket)).next().is_none())
+    !has_versions(reader, bucket) && !has_rows(reader, Prefix::Upload, bucket)
+}
+
+pub(crate) fn has_versions(reader: &dyn Reader, bucket: BucketId) -> bool {
+    has_rows(reader, Prefix::Head, bucket) || has_rows(reader, Prefix::Version, bucket)
+}
+
+fn has_rows(reader: &dyn Reader, prefix: Prefix, bucket: BucketId) -> bool {
+    scan(reader, &key::rows_of_bucket(prefix, bucket)).next().is_some()
 }
 
 pub(crate) fn configure_backend(

@@ -14,7 +14,7 @@ use crate::response::Response;
 use crate::row::{BlobOwner, Transition};
 use crate::state::context::{Context, Outcome};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, key, manifest, restore, rows, tiering, underway, version};
+use crate::state::{blob, key, manifest, restore, rows, tiering, underway, unsent, version};
 
 /// Starts a transition, unless another one of the version began since the proposer read it.
 pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> Outcome {
@@ -33,6 +33,10 @@ pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> Outcome {
         };
     }
     if let Some(risk) = send.risk_nano_usd {
+        // It is about to be read for another region, which no plan has reckoned with.
+        if unsent::waits(context.tables, *bucket, key, version.id) {
+            return Err(Rejection::Superseded);
+        }
         tiering::charge_risk(context, *bucket, &send.tier, risk)?;
     }
     underway::end(context, &version);
@@ -160,10 +164,10 @@ fn replace_copies(
             }
         }
         Body::Manifest { .. } => {
-            manifest::split(context.tables, version.id);
+            manifest::split(context.tables, version.manifest_id());
             let mut changed: BTreeMap<Vec<u8>, Manifest> = BTreeMap::new();
             for one in moved {
-                let (row_key, place) = manifest::locate(version.id, place(one));
+                let (row_key, place) = manifest::locate(version.manifest_id(), place(one));
                 if !changed.contains_key(&row_key) {
                     let row = rows::get(context.tables, &row_key).ok_or(Rejection::Malformed)?;
                     changed.insert(row_key.clone(), row);

@@ -6,13 +6,14 @@ use md5::{Digest, Md5};
 use crate::command::{CompleteUpload, CreateUpload, ListedPart, PutPart, Target};
 use crate::etag::ETag;
 use crate::id::UploadId;
+use crate::object::replication::ReplicationState;
 use crate::object::{Part, Version};
 use crate::rejection::Rejection;
 use crate::response::{CompletedUpload, Response};
 use crate::row::{BlobOwner, ShardBucket, Upload, UploadPart, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, key, lock, object, quota, rows, version};
+use crate::state::{blob, key, lock, object, order, quota, rows, version};
 use crate::tables::Reader;
 
 /// Every part but the last has at least this size
@@ -27,6 +28,11 @@ pub const PART_NUMBER_MAX: u16 = 10_000;
 pub(crate) fn create(context: &mut Context<'_>, create: &CreateUpload) -> Outcome {
     guard::bucket(context, &create.target, Intent::Add)?;
     let upload = UploadId { shard: context.group, created: context.version_id() };
+    open(context, create, upload);
+    Ok(Response::UploadCreated { upload })
+}
+
+pub(crate) fn open(context: &mut Context<'_>, create: &CreateUpload, upload: UploadId) {
     let row = Upload {
         owner: create.owner,
         created: context.now,
@@ -34,7 +40,6 @@ pub(crate) fn create(context: &mut Context<'_>, create: &CreateUpload) -> Outcom
         checksum: create.checksum,
     };
     rows::put(context.tables, key::upload(create.target.bucket, &create.target.key, upload), &row);
-    Ok(Response::UploadCreated { upload })
 }
 
 /// Records a part, in place of an earlier one with the same number.
@@ -75,7 +80,11 @@ pub(crate) fn put_part(context: &mut Context<'_>, put: &PutPart) -> Outcome {
 }
 
 /// The open upload, if it is of this bucket and key.
-fn find(reader: &dyn Reader, target: &Target, upload: UploadId) -> Result<Upload, Rejection> {
+pub(crate) fn find(
+    reader: &dyn Reader,
+    target: &Target,
+    upload: UploadId,
+) -> Result<Upload, Rejection> {
     let row_key = key::upload(target.bucket, &target.key, upload);
     rows::get(reader, &row_key).ok_or(Rejection::NoSuchUpload)
 }
@@ -169,13 +178,15 @@ fn finish(
     let kept: Vec<u16> = listed.iter().map(|part| part.number).collect();
     remove(context, &complete.target, complete.upload, &kept);
     let size_bytes = size_of(&listed);
-    let Target { bucket: id, key, .. } = &complete.target;
-    let owner = BlobOwner::Version { bucket: *id, key: key.clone(), version: context.version_id() };
+    let (target, id) = (&complete.target, order::next_id(context, &bucket, &complete.target));
+    let owner = BlobOwner::Version { bucket: target.bucket, key: target.key.clone(), version: id };
     for part in &listed {
         blob::set_owner(context, &part.blob, &owner);
     }
+    let body = version::body_of_parts(context, listed);
+    let manifest = version::manifest_name(context, id, &body);
     let new = Version {
-        id: context.version_id(),
+        id,
         null: bucket.versioning != Versioning::Enabled,
         owner: upload.owner,
         size_bytes,
@@ -186,12 +197,13 @@ fn finish(
         tiered: None,
         archived: None,
         attributes: upload.attributes,
-        body: version::body_of_parts(context, listed),
+        body,
+        replication: ReplicationState { manifest, ..ReplicationState::default() },
     };
-    object::install(context, &complete.target, bucket.versioning, &new)
+    object::install(context, target, &bucket, new)
 }
 
-fn size_of(parts: &[Part]) -> u64 {
+pub(crate) fn size_of(parts: &[Part]) -> u64 {
     parts.iter().fold(0, |sum, part| sum.saturating_add(part.blob.content_bytes()))
 }
 
@@ -205,7 +217,7 @@ fn etag_of(parts: &[Part]) -> ETag {
 }
 
 /// Deletes the rows of an upload. Parts that are not in `kept` (sorted) become garbage.
-fn remove(context: &mut Context<'_>, target: &Target, upload: UploadId, kept: &[u16]) {
+pub(crate) fn remove(context: &mut Context<'_>, target: &Target, upload: UploadId, kept: &[u16]) {
     for row in parts(context.tables, upload) {
         if kept.binary_search(&row.part.number).is_err() {
             blob::release(context, &row.part.blob);

@@ -7,11 +7,12 @@ use std::borrow::Cow;
 use crate::command::{Target, VersionSelector};
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
+use crate::object::replication::ReplicationStatus;
 use crate::object::{Blob, Body, INLINE_PARTS_MAX, Part, Version, VersionEntry};
 use crate::row::{ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::key::Prefix;
-use crate::state::{blob, key, manifest, restore, rows, underway};
+use crate::state::{blob, key, manifest, order, restore, rows, underway, unsent};
 use crate::tables::{Reader, scan};
 
 /// The current object of a key.
@@ -29,6 +30,20 @@ pub fn newest(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey) -> Option<
         (Some(first), Some(null)) if null.id() > first.id() => Some(null),
         (Some(first), _) => Some(first),
         (None, null) => null,
+    }
+}
+
+/// The id of a key's newest version, also if that is an object which was never versioned.
+pub fn newest_id(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey) -> Option<VersionId> {
+    let newest = newest(reader, bucket, key).map(|entry| entry.id());
+    newest.max(head(reader, bucket, key).map(|head| head.id))
+}
+
+/// The key of a version's row.
+pub(crate) fn row_key(bucket: BucketId, key: &ObjectKey, entry: &VersionEntry) -> Vec<u8> {
+    match entry.null() {
+        true => key::null_version(bucket, key),
+        false => key::version(bucket, key, entry.id()),
     }
 }
 
@@ -108,6 +123,21 @@ pub(crate) fn update(
     }
 }
 
+/// The same for what may be a delete marker, and has a row.
+pub(crate) fn update_entry(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) {
+    match entry {
+        VersionEntry::Object(version) => update(context, bucket, key, version),
+        VersionEntry::DeleteMarker(_) => {
+            rows::put(context.tables, row_key(bucket, key, entry), entry)
+        }
+    }
+}
+
 /// The blobs of a version: one for each part, or one for an object that was put whole.
 pub fn blobs(reader: &dyn Reader, version: &Version) -> Vec<Blob> {
     match &version.body {
@@ -122,7 +152,7 @@ pub fn parts(reader: &dyn Reader, version: &Version) -> Vec<Part> {
     match &version.body {
         Body::Whole(_) => Vec::new(),
         Body::Parts(parts) => parts.clone(),
-        Body::Manifest { .. } => manifest::parts(reader, version.id),
+        Body::Manifest { .. } => manifest::parts(reader, version.manifest_id()),
     }
 }
 
@@ -148,6 +178,15 @@ pub(crate) fn body_of_parts(context: &mut Context<'_>, parts: Vec<Part>) -> Body
     Body::Manifest { parts: count }
 }
 
+/// What the row of a new version must say of the manifest rows that this command has written.
+pub(crate) fn manifest_name(
+    context: &Context<'_>,
+    id: VersionId,
+    body: &Body,
+) -> Option<VersionId> {
+    Some(context.version_id()).filter(|name| *name != id && matches!(body, Body::Manifest { .. }))
+}
+
 /// Gives a head from before the bucket was versioned a version row, as the null version, so that
 /// the next write does not lose it.
 pub(crate) fn adopt_null_head(context: &mut Context<'_>, bucket: BucketId, key: &ObjectKey) {
@@ -169,12 +208,11 @@ pub(crate) fn remove_entry(
     key: &ObjectKey,
     entry: &VersionEntry,
 ) {
-    let row_key = if entry.null() {
-        key::null_version(bucket, key)
-    } else {
-        key::version(bucket, key, entry.id())
-    };
-    context.tables.delete(&row_key);
+    context.tables.delete(&row_key(bucket, key, entry));
+    order::note_removed(context, bucket, key, entry.id());
+    if entry.replication() != ReplicationStatus::Unasked {
+        unsent::forget(context, bucket, key, entry.id());
+    }
     if let VersionEntry::Object(version) = entry {
         release(context, bucket, version);
     }
@@ -189,7 +227,7 @@ pub(crate) fn release(context: &mut Context<'_>, bucket: BucketId, version: &Ver
     underway::end(context, version);
     restore::forget(context, version);
     if let Body::Manifest { .. } = version.body {
-        manifest::delete(context.tables, version.id);
+        manifest::delete(context.tables, version.manifest_id());
     }
     update_counters(context, bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_sub(version.size_bytes)

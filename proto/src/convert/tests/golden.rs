@@ -36,13 +36,13 @@ use crate::time::TimeMs;
 const GOLDEN: &str = include_str!("golden.txt");
 
 /// Compares samples with their lines, and collects all differences for one report.
-struct Golden {
+pub struct Golden {
     lines: BTreeMap<&'static str, &'static str>,
     wrong: String,
 }
 
 impl Golden {
-    fn check<T: Stored + PartialEq + Debug>(&mut self, name: &str, value: &T) {
+    pub fn check<T: Stored + PartialEq + Debug>(&mut self, name: &str, value: &T) {
         let written = hex::encode(value.encode());
         match self.lines.remove(name) {
             Some(line) if line == written => {}
@@ -70,6 +70,7 @@ fn stored_bytes_never_change() {
     control_rows(&mut golden);
     shard_rows(&mut golden);
     upload_rows(&mut golden);
+    super::regions::check(&mut golden);
 
     let Golden { lines, wrong } = golden;
     assert!(wrong.is_empty(), "golden.txt differs; only new names may be added:\n{wrong}");
@@ -223,6 +224,7 @@ fn control_rows(golden: &mut Golden) {
         quota: Quota::default(),
         events: Vec::new(),
         archive: None,
+        replication: Default::default(),
     };
     golden.check("bucket_extras", &extras);
     golden.check("bucket_extras.with_acl", &BucketExtras { acl: Some(acl()), ..extras.clone() });
@@ -311,6 +313,7 @@ fn shard_rows(golden: &mut Golden) {
         objects: 1_000,
         size_bytes: 123_456_789,
         share: None,
+        shared: None,
     };
     golden.check("shard_bucket", &shard_bucket);
     let share = Some(QuotaShare { round: 8192, size_bytes: 1 << 30, objects: 250_000 });

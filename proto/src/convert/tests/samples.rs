@@ -100,6 +100,8 @@ pub(super) fn bucket_rules() -> BucketRules {
         lifecycle: LifecycleState::Held,
         has_quota: false,
         has_reports: false,
+        has_replication: false,
+        handed_over_until: None,
     }
 }
 
@@ -226,6 +228,7 @@ pub(super) fn version() -> Version {
         archived: None,
         attributes: attributes(),
         body: Body::Parts(vec![part(1), part(9)]),
+        replication: Default::default(),
     }
 }
 
@@ -263,7 +266,13 @@ pub(super) fn tier() -> Tier {
 }
 
 pub(super) fn delete_marker() -> DeleteMarker {
-    DeleteMarker { id: version_id(), null: false, owner: USER, modified: NOW }
+    DeleteMarker {
+        id: version_id(),
+        null: false,
+        owner: USER,
+        modified: NOW,
+        replication: Default::default(),
+    }
 }
 
 pub(super) fn settings() -> Settings {

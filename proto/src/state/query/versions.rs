@@ -172,7 +172,7 @@ fn push_versions(
     let Ok(key) = ObjectKey::parse(text) else {
         return true;
     };
-    let newest = newest_id(reader, list.bucket, &key);
+    let newest = version::newest_id(reader, list.bucket, &key);
     let room = list.limit.saturating_sub(page.items.len());
     let mut found = newest_first(reader, list.bucket, &key, older_than, room.saturating_add(1));
     let full = found.len() > room;
@@ -183,12 +183,6 @@ fn push_versions(
     }
     page.truncated = full;
     !full
-}
-
-fn newest_id(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey) -> Option<VersionId> {
-    let newest = version::newest(reader, bucket, key).map(|entry| entry.id());
-    let head = version::head(reader, bucket, key).map(|head| head.id);
-    newest.max(head)
 }
 
 fn newest_first(
@@ -283,7 +277,13 @@ mod tests {
 
     fn rows_of(text: &str, left: Left) -> [(Vec<u8>, Option<Bytes>); 2] {
         let id = VersionId { generation: 1, index: 1, sub: 0 };
-        let marker = DeleteMarker { id, null: false, owner: UserId(1), modified: TimeMs(0) };
+        let marker = DeleteMarker {
+            id,
+            null: false,
+            owner: UserId(1),
+            modified: TimeMs(0),
+            replication: Default::default(),
+        };
         let marker = Bytes::from(VersionEntry::DeleteMarker(marker).encode());
         let version = key::version(BUCKET, &ObjectKey::parse(text).unwrap(), id);
         let head = key::head(BUCKET, text);

@@ -48,7 +48,13 @@ fn id(number: usize) -> VersionId {
 fn entry(id: VersionId, null: bool, marker: bool) -> VersionEntry {
     if marker {
         let modified = TimeMs(0);
-        return VersionEntry::DeleteMarker(DeleteMarker { id, null, owner: UserId(1), modified });
+        return VersionEntry::DeleteMarker(DeleteMarker {
+            id,
+            null,
+            owner: UserId(1),
+            modified,
+            replication: Default::default(),
+        });
     }
     VersionEntry::Object(Version {
         id,
@@ -63,6 +69,7 @@ fn entry(id: VersionId, null: bool, marker: bool) -> VersionEntry {
         archived: None,
         attributes: Attributes::default(),
         body: Body::Whole(Blob::default()),
+        replication: Default::default(),
     })
 }
 

@@ -1,0 +1,96 @@
+//! Commands of replication: what arrives from other regions, and what has become of what was sent.
+
+use crate::command::{CreateUpload, Target};
+use crate::id::{BucketId, GroupId, LinkId, UploadId, VersionId};
+use crate::name::ObjectKey;
+use crate::object::{Blob, VersionEntry};
+use crate::row::link::{Contact, Lane};
+
+/// The most deliveries in one command.
+pub const DELIVERIES_MAX: usize = 1000;
+
+/// Sorts in a version of another region. If it is known, only newer tags and stronger locks count.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PutReplica {
+    pub target: Target,
+    /// With an owner and guards of this cluster. Its body does not count.
+    pub entry: VersionEntry,
+    pub bytes: ReplicaBytes,
+    /// The tier that it moves to at once.
+    pub tier: Option<String>,
+    /// Whether it was just written, and not found by a pass.
+    pub is_new: bool,
+    pub digest: [u8; 16],
+}
+
+/// Where the bytes of a replica are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReplicaBytes {
+    /// Nowhere: it is a delete marker, or should be known.
+    Absent,
+    /// On their backends.
+    Whole(Blob),
+    /// In the parts of its upload, which are so many.
+    Uploaded { parts: u16 },
+}
+
+/// Begins the upload for a replica that has parts, unless it was begun before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BeginReplica {
+    pub upload: CreateUpload,
+    pub version: VersionId,
+}
+
+/// The id follows from the version, so that a transfer that was cut finds its parts again.
+pub fn upload_of_replica(
+    shard: GroupId,
+    bucket: BucketId,
+    key: &ObjectKey,
+    version: VersionId,
+) -> UploadId {
+    let name = [&bucket.0.to_be_bytes()[..], &version.to_bytes(), key.as_str().as_bytes()].concat();
+    UploadId { shard, created: VersionId::of_hash(xxhash_rust::xxh3::xxh3_128(&name)) }
+}
+
+/// What a shard has heard of a remote. It also moves the shard's time on, and with it the mark.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicasSent {
+    /// Without `heard`, what was heard before stays.
+    pub contact: Contact,
+    /// Only those of which there is news.
+    pub links: Vec<LinkNews>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LinkNews {
+    pub bucket: BucketId,
+    pub link: LinkId,
+    /// 0: the remote has no such bucket.
+    pub destination_id: BucketId,
+    pub problem: String,
+    pub deliveries: Vec<Delivery>,
+}
+
+/// What has become of one row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Delivery {
+    pub lane: Lane,
+    pub number: u64,
+    pub revision: u64,
+    /// Why it is parked. None: it has arrived.
+    pub refusal: Option<String>,
+}
+
+/// Changes of a link. Each touches one page of rows, and answers whether there are more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkChange {
+    BeginPass,
+    /// Does nothing while many existing versions wait already.
+    ContinuePass,
+    /// Lets held markers go, and those of the next hour.
+    Release,
+    /// Makes parked versions wait like new ones.
+    Retry,
+    /// Deletes the rows of a link that was removed.
+    Purge,
+}

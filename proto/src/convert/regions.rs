@@ -1,0 +1,128 @@
+//! Converts the rows and commands of replication, and what regions say to each other.
+
+use super::shape::{Choice, ConversionError, Field, Wire};
+use crate::command::replication::{
+    BeginReplica, Delivery, LinkNews, PutReplica, ReplicaBytes, ReplicasSent,
+};
+use crate::id::VersionId;
+use crate::name::ObjectKey;
+use crate::object::replication::ReplicationState;
+use crate::region::{
+    FarBucket, FarMark, RegionAnswer, RegionCall, RegionRequest, Replica, Verdict,
+};
+use crate::row::link::{
+    Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Unsent, UnsentPlace,
+    UnsentPlaces,
+};
+use crate::row::replication::{
+    Mark, MarkNote, Receipt, Remote, Replication, ReplicationRule, ShardReplication, SharedBucket,
+};
+use crate::wire::v1 as wire;
+use crate::wire::v1::put_replica::Bytes as BytesOneof;
+use crate::wire::v1::region_answer::Answer as AnswerOneof;
+use crate::wire::v1::region_call::Request as RequestOneof;
+use crate::wire::v1::{put_replica, region_answer, region_call};
+
+record!(
+    ReplicationState, "replication of a version", { status, tags_changed, manifest },
+    absent Some(Self::default())
+);
+record!(Remote, "remote", { name, url, access_key, sealed_secret, authority, is_paused, foreign_region });
+record!(Replication, "replication of a bucket", { role, rules }, absent Some(Self::default()));
+record!(
+    ReplicationRule, "replication rule",
+    {
+        id, is_enabled, priority, filter, remote, destination, storage_class, sends_markers,
+        sends_existing, restores_archives, sends_replica_changes, xml,
+    }
+);
+record!(ShardReplication, "replication rules of a shard", { generation, rules });
+record!(SharedBucket, "shared bucket", { had_versions, crossed }, renamed { latest: latest_ms });
+record!(Receipt, "receipt", { history, round }, absent Some(Self::default()));
+record!(Mark, "mark", { bucket, except }, renamed { until: until_ms });
+record!(
+    MarkNote, "note of marks", { sender, cluster, shard, shards, receipt, marks },
+    renamed { sent_at: sent_at_ms, noted_at: noted_at_ms }
+);
+
+record!(
+    Link, "link",
+    {
+        bucket, id, remote, destination, destination_id, is_removed, next, new, existing, parked,
+        held, pass, brake, problem,
+    }
+);
+record!(Backlog, "backlog", { count, size_bytes, first }, absent Some(Self::default()));
+record!(Pass, "pass over a bucket", { is_refill, has_ended, after, seen_bytes, awaited });
+record!(
+    MarkerBrake, "brake for markers", { left }, renamed { ends_at: ends_at_ms },
+    absent Some(Self::default())
+);
+record!(
+    Unsent, "unsent version",
+    { number, key, version, null, size_bytes, is_whole, revision, storage_class, restores, refusal },
+    renamed { queued_at: queued_at_ms }
+);
+record!(UnsentPlace, "place of an unsent version", { link, lane, number });
+record!(UnsentPlaces, "places of an unsent version", {}, renamed { 0: places });
+record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent });
+record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms });
+record!(LinkProgress, "progress of a link", { link }, renamed { oldest: oldest_ms });
+record!(Links, "links", { contacts, links }, renamed { clock: clock_ms });
+tuple! {
+    (ObjectKey: key, VersionId: version) => wire::VersionOfKey, "version of a key";
+}
+
+record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest });
+choice!(
+    ReplicaBytes => BytesOneof in put_replica, "bytes of a replica",
+    units [Absent],
+    messages [Whole],
+    records { Uploaded { parts } },
+);
+embedded!(ReplicaBytes);
+record!(BeginReplica, "start of a replica", { upload, version });
+record!(ReplicasSent, "sent replicas", { contact, links });
+record!(LinkNews, "news of a link", { bucket, link, destination_id, problem, deliveries });
+record!(Delivery, "delivery", { lane, number, revision, refusal });
+
+record!(RegionCall, "call of a region", { from, request });
+choice!(
+    RegionRequest => RequestOneof in region_call, "request of a region",
+    units [Greet],
+    records {
+        Inspect { to, storage_classes, needs_lock },
+        Offer { to, replicas },
+        Put { to, replica },
+        Begin { to, replica },
+        PutPart { to, key, version, part },
+        Complete { to, replica },
+        CatchUp { destination },
+        List { of, after },
+        Fetch { of, key, version, null, place },
+    },
+    renamed {
+        Note in Note { shard: shard, shards: shards, receipt: receipt, sent_at: sent_at_ms, marks: marks },
+    },
+);
+embedded!(RegionRequest);
+choice!(
+    RegionAnswer => AnswerOneof in region_answer, "answer of a region",
+    units [Done],
+    records {
+        Verdicts { verdicts },
+        Begun { parts },
+        Noted { cluster, receipt, is_mending, buckets },
+        Listed { page },
+    },
+    renamed {
+        Greeting in Greeting {
+            cluster: cluster, now: now_ms, sends_back: sends_back, had_versions: had_versions
+        },
+    },
+);
+wrapped!(RegionAnswer in wire::RegionAnswer, answer);
+record!(FarBucket, "bucket of a region", { name, owner });
+record!(Replica, "replica", { key, entry, number, storage_class, is_new });
+record!(Verdict, "verdict", { is_wanted, refusal });
+record!(FarMark, "mark of a region", { bucket, id, except }, renamed { until: until_ms });

@@ -1,0 +1,159 @@
+//! Version ids that have the same order in every region.
+//!
+//! An ordinary id is a place in one shard's log, which means nothing in another cluster. A bucket that
+//! replicates puts a time in front of that place, in the same 16 bytes:
+//!
+//! | bits | 2 | 42 | 15 | 6 | 13 | 40 | 9 | 1 |
+//! |---|---|---|---|---|---|---|---|---|
+//! | | `11` | milliseconds | tag | shard | generation | log index | place in the entry | expiry |
+//!
+//! Ordinary ids begin with zeros, so the versions from before sort below all of these.
+
+use super::{ClusterId, GroupId, VersionId};
+use crate::time::TimeMs;
+
+/// A field of an id: its lowest bit, and how many it has.
+struct Bits(u32, u32);
+
+const KIND: Bits = Bits(126, 2);
+const TIME: Bits = Bits(84, 42);
+const TAG: Bits = Bits(69, 15);
+const SHARD: Bits = Bits(63, 6);
+const GENERATION: Bits = Bits(50, 13);
+const INDEX: Bits = Bits(10, 40);
+const SUB: Bits = Bits(1, 9);
+
+const TIMED: u64 = 0b11;
+const HASHED: u64 = 0b10;
+
+/// The first moment of 2100. Replicas with later ids are refused.
+pub const TIME_MAX: TimeMs = TimeMs(4_102_444_800_000);
+/// A later clock counts as this one, which leaves a year of milliseconds for the versions that follow.
+pub const CLOCK_MAX: TimeMs = TimeMs(TIME_MAX.0 - 365 * 24 * 60 * 60 * 1000);
+
+impl Bits {
+    fn mask(&self) -> u64 {
+        (1 << self.1) - 1
+    }
+
+    fn of(&self, value: u64) -> u128 {
+        u128::from(value & self.mask()) << self.0
+    }
+
+    fn within(&self, id: VersionId) -> u64 {
+        (u128::from_be_bytes(id.to_bytes()) >> self.0) as u64 & self.mask()
+    }
+}
+
+/// The command that makes a version.
+#[derive(Clone, Copy, Debug)]
+pub struct Writer {
+    pub cluster: ClusterId,
+    pub shard: GroupId,
+    pub position: VersionId,
+    pub now: TimeMs,
+}
+
+impl Writer {
+    /// The first id from now on that is greater than `newest`. So a write is newer than
+    /// all that its region has seen of the key, however wrong clocks are.
+    pub fn id_after(self, newest: Option<VersionId>) -> VersionId {
+        let seen = newest.and_then(VersionId::time).unwrap_or_default();
+        let time = self.now.min(CLOCK_MAX).max(seen);
+        // At home the log decides within a millisecond, so a busy key does not run ahead of the clock.
+        match self.id_at(time) {
+            id if Some(id) > newest => id,
+            _ => self.id_at(time.plus_ms(1)),
+        }
+    }
+
+    /// The tag tells clusters apart. It changes each second, since a cluster that was put back comes to the
+    /// same places in its log again. Two ids of one key with the same tag would still have to agree in
+    /// time and place to be the same.
+    fn id_at(self, time: TimeMs) -> VersionId {
+        let VersionId { generation, index, sub } = self.position;
+        let bits = KIND.of(TIMED)
+            | TIME.of(time.0)
+            | TAG.of(xxhash_rust::xxh3::xxh3_64_with_seed(&self.cluster.0, self.now.0 / 1000))
+            | SHARD.of(self.shard.0.saturating_sub(1).into())
+            | GENERATION.of(generation.saturating_sub(1).into())
+            | INDEX.of(index)
+            | SUB.of(sub.into());
+        VersionId::from_bytes(bits.to_be_bytes())
+    }
+}
+
+impl VersionId {
+    /// None: it is an ordinary id.
+    pub fn time(self) -> Option<TimeMs> {
+        (KIND.within(self) == TIMED).then(|| TimeMs(TIME.within(self)))
+    }
+
+    /// The index of the entry that made it, in the log of its own shard.
+    pub fn log_index(self) -> u64 {
+        self.time().map_or(self.index, |_| INDEX.within(self))
+    }
+
+    /// The id of the marker by which a lifecycle rule hides this version. It follows directly, so that it
+    /// hides no newer write that is still on its way.
+    pub fn of_expiry(self) -> Self {
+        let bit = if self.time().is_some() { 1 } else { 1 << 31 };
+        Self { sub: self.sub | bit, ..self }
+    }
+
+    /// Whether a release of this kind can have given it to a version.
+    pub fn is_of_version(self) -> bool {
+        match self.time() {
+            Some(time) => time <= TIME_MAX,
+            None => KIND.within(self) == 0 && self != Self::default(),
+        }
+    }
+
+    /// An id that no log position and no version has.
+    pub fn of_hash(hash: u128) -> Self {
+        Self::from_bytes((KIND.of(HASHED) | hash >> KIND.1).to_be_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn writer(cluster: u8, index: u64, now: u64) -> Writer {
+        let position = VersionId { generation: 8192, index, sub: 511 };
+        Writer { cluster: ClusterId([cluster; 16]), shard: GroupId(64), position, now: TimeMs(now) }
+    }
+
+    #[test]
+    fn an_id_keeps_its_time_and_its_place_in_the_log() {
+        let id = writer(1, (1 << 40) - 1, 1_800_000_000_000).id_after(None);
+        assert_eq!((id.time(), id.log_index()), (Some(TimeMs(1_800_000_000_000)), (1 << 40) - 1));
+        assert!(id.is_of_version() && id > VersionId { generation: 8192, index: u64::MAX, sub: 0 });
+    }
+
+    #[test]
+    fn a_busy_key_does_not_run_ahead_of_the_clock() {
+        let ids = (1..2000).scan(None, |newest, index| {
+            *newest = Some(writer(1, index, 5).id_after(*newest));
+            *newest
+        });
+        let ids: Vec<VersionId> = ids.collect();
+        assert!(ids.is_sorted_by(|one, next| one < next));
+        assert_eq!(ids.last().and_then(|id| id.time()), Some(TimeMs(5)));
+    }
+
+    #[test]
+    fn a_write_follows_what_it_has_seen_whatever_its_clock_says() {
+        for (first, second) in [(1, 2), (2, 1)] {
+            let seen = writer(first, 900, u64::MAX).id_after(None);
+            let next = writer(second, 1, 0).id_after(Some(seen));
+            assert!(next > seen.of_expiry() && seen.of_expiry() > seen && next.is_of_version());
+        }
+    }
+
+    #[test]
+    fn a_log_that_was_put_back_gives_no_id_twice() {
+        let ahead = Some(writer(2, 900, 1_000_000).id_after(None));
+        assert_ne!(writer(1, 7, 5000).id_after(ahead), writer(1, 7, 9000).id_after(ahead));
+    }
+}

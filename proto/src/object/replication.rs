@@ -1,0 +1,65 @@
+//! What a version knows of other regions.
+
+use crate::id::VersionId;
+use crate::object::Version;
+use crate::object::guards::{Retention, RetentionMode};
+
+/// Whether a version goes to other regions, or has come from one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReplicationStatus {
+    /// No rule has asked for it.
+    #[default]
+    Unasked,
+    /// It was queued. Where it still waits, answers have `Pending` or `Failed` instead; rows do not.
+    Completed,
+    Pending,
+    /// A destination refuses it, or its rule was removed while it waited.
+    Failed,
+    Replica,
+    /// A delete marker of a lifecycle rule, which never travels: each region has rules of its own.
+    Local,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplicationState {
+    pub status: ReplicationStatus,
+    /// Orders changes of the tags as ids order versions. None: they are those that it was written with.
+    pub tags_changed: Option<VersionId>,
+    /// The name of its manifest rows, if that is not its id: one id can arrive twice in a shard.
+    pub manifest: Option<VersionId>,
+}
+
+impl Version {
+    /// The name of its manifest rows.
+    pub fn manifest_id(&self) -> VersionId {
+        self.replication.manifest.unwrap_or(self.id)
+    }
+
+    /// Whether another version of the same id is this one.
+    pub fn is_same(&self, other: &Self) -> bool {
+        let facts = |one: &Self| (one.id, one.null, one.etag, one.size_bytes, one.modified);
+        facts(self) == facts(other)
+    }
+
+    /// With what another region's copy has of newer tags and stronger locks. None: it has nothing new.
+    pub fn merged_with(&self, other: &Self) -> Option<Self> {
+        let mut merged = self.clone();
+        if other.replication.tags_changed > self.replication.tags_changed {
+            merged.replication.tags_changed = other.replication.tags_changed;
+            merged.attributes.tags.clone_from(&other.attributes.tags);
+        }
+        let (guards, theirs) = (&mut merged.attributes.guards, &other.attributes.guards);
+        guards.legal_hold |= theirs.legal_hold;
+        if let Some(new) = theirs.retention
+            && guards.retention.is_none_or(|own| is_stronger(new, own))
+        {
+            guards.retention = Some(new);
+        }
+        (merged != *self).then_some(merged)
+    }
+}
+
+fn is_stronger(new: Retention, former: Retention) -> bool {
+    new.until >= former.until
+        && (new.mode == RetentionMode::Compliance || former.mode == RetentionMode::Governance)
+}

@@ -1,0 +1,204 @@
+//! What one region asks of another, and the answers. Regions are upgraded one by one, so fields are only
+//! ever added. No request removes a version, shortens a lock or lifts a hold.
+
+use crate::catalog::{ListPage, ListedVersion};
+use crate::id::{BucketId, ClusterId, GroupId, UserId, VersionId};
+use crate::name::{BucketName, ObjectKey};
+use crate::object::guards::{Encryption, Guards, KeyProof};
+use crate::object::replication::ReplicationState;
+use crate::object::{Attributes, Blob, Body, DeleteMarker, Part, Version, VersionEntry};
+use crate::row::replication::Receipt;
+use crate::time::TimeMs;
+
+/// What the names of the users begin with that other regions sign as.
+pub const USER_PREFIX: &str = "remote@";
+/// The parameter of the query that tells such a request from all of S3's. Its value is the SHA-256 of the
+/// message, so that the signature covers that.
+pub const PARAMETER: &str = "replica";
+/// A body begins with the length of its message, in so many bytes. Bytes of an object may follow that.
+pub const LENGTH_BYTES: usize = 4;
+/// More than a version of 10,000 parts takes, or an offer of the most versions with the most metadata.
+pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The most versions in one offer.
+pub const OFFERED_MAX: usize = 200;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RegionCall {
+    pub from: ClusterId,
+    pub request: RegionRequest,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RegionRequest {
+    /// Who are you?
+    Greet,
+    /// Could this bucket take replicas, in these classes, and locked ones?
+    Inspect {
+        to: FarBucket,
+        storage_classes: Vec<String>,
+        needs_lock: bool,
+    },
+    /// Takes what needs no bytes: delete markers, and tags and locks of known versions. Parts are not listed.
+    Offer {
+        to: FarBucket,
+        replicas: Vec<Replica>,
+    },
+    /// The bytes of an object that was put whole follow.
+    Put {
+        to: FarBucket,
+        replica: Replica,
+    },
+    /// Begins the transfer of an object that has parts, or goes on with it.
+    Begin {
+        to: FarBucket,
+        replica: Replica,
+    },
+    /// The bytes of one part follow.
+    PutPart {
+        to: FarBucket,
+        key: ObjectKey,
+        version: VersionId,
+        part: Part,
+    },
+    Complete {
+        to: FarBucket,
+        replica: Replica,
+    },
+    /// Tells how far one shard has got.
+    Note {
+        shard: GroupId,
+        shards: u16,
+        receipt: Receipt,
+        sent_at: TimeMs,
+        marks: Vec<FarMark>,
+    },
+    /// Answers once all that was written so far for the caller's bucket of this name has arrived there.
+    CatchUp {
+        destination: BucketName,
+    },
+    /// A page of versions after a key and an id.
+    List {
+        of: FarBucket,
+        after: Option<(ObjectKey, VersionId)>,
+    },
+    /// Is answered with the bytes of a version: those of the part with this index, if it has parts.
+    Fetch {
+        of: FarBucket,
+        key: ObjectKey,
+        version: VersionId,
+        null: bool,
+        place: u32,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RegionAnswer {
+    Done,
+    /// `sends_back`: whether it replicates to the caller. `had_versions`: whether the bucket has versions
+    /// of its own from before it replicated. After `Inspect` both are about that bucket.
+    Greeting {
+        cluster: ClusterId,
+        now: TimeMs,
+        sends_back: bool,
+        had_versions: bool,
+    },
+    /// One for each offered version.
+    Verdicts {
+        verdicts: Vec<Verdict>,
+    },
+    /// The numbers of the parts that have arrived.
+    Begun {
+        parts: Vec<u32>,
+    },
+    /// `buckets` has an id for each mark, or 0.
+    Noted {
+        cluster: ClusterId,
+        receipt: Receipt,
+        is_mending: bool,
+        buckets: Vec<u64>,
+    },
+    Listed {
+        page: ListPage<ListedVersion>,
+    },
+}
+
+/// A bucket of the region that is asked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FarBucket {
+    pub name: BucketName,
+    /// The name that its owner must have, so that no tenant reaches another one's bucket.
+    pub owner: String,
+}
+
+/// A version on its way.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Replica {
+    pub key: ObjectKey,
+    /// See [`portable`].
+    pub entry: VersionEntry,
+    /// Tells a repeat, which must not bring back what was removed meanwhile, from a new transfer.
+    pub number: u64,
+    pub storage_class: String,
+    /// Whether it was just written, and not found by a pass.
+    pub is_new: bool,
+}
+
+/// What has become of an offered version.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// Whether it is unknown there, and needs its bytes.
+    pub is_wanted: bool,
+    /// Why this one is not taken.
+    pub refusal: Option<String>,
+}
+
+/// A mark, for a bucket as its sender knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FarMark {
+    pub bucket: BucketName,
+    /// The mark does not count for another bucket of that name.
+    pub id: Option<BucketId>,
+    pub until: Option<TimeMs>,
+    pub except: u64,
+}
+
+/// A version without all that means nothing in another cluster: users, locations, keys and tiers. Its blobs
+/// have the size and the checksum of the plain bytes.
+pub fn portable(entry: VersionEntry) -> VersionEntry {
+    let version = match entry {
+        VersionEntry::Object(version) => version,
+        VersionEntry::DeleteMarker(marker) => {
+            return VersionEntry::DeleteMarker(DeleteMarker { owner: UserId(0), ..marker });
+        }
+    };
+    let plain = |blob: &Blob| Blob {
+        size_bytes: blob.content_bytes(),
+        crc64nvme: blob.content_crc64nvme(),
+        ..Blob::default()
+    };
+    let body = match version.body {
+        Body::Whole(blob) => Body::Whole(plain(&blob)),
+        Body::Parts(parts) => Body::Parts(
+            parts.into_iter().map(|part| Part { blob: plain(&part.blob), ..part }).collect(),
+        ),
+        body @ Body::Manifest { .. } => body,
+    };
+    let Guards { retention, legal_hold, encryption, acl: _ } = version.attributes.guards;
+    let encryption = encryption.map(|encryption| match encryption {
+        Encryption::Cluster => Encryption::Cluster,
+        Encryption::Customer(_) => {
+            Encryption::Customer(KeyProof { salt: Vec::new(), digest: Vec::new() })
+        }
+    });
+    let guards = Guards { acl: None, retention, legal_hold, encryption };
+    VersionEntry::Object(Version {
+        owner: UserId(0),
+        place_epoch: 1,
+        attributes: Attributes { guards, ..version.attributes },
+        body,
+        tiered: None,
+        archived: None,
+        replication: ReplicationState { manifest: None, ..version.replication },
+        ..version
+    })
+}

@@ -1,0 +1,207 @@
+//! What a shard has still to send to other regions. A link leads from one bucket to one bucket of a
+//! remote. Nothing here has a limit or is given up: each waiting version is a row.
+
+use crate::id::{BucketId, ClusterId, LinkId, VersionId};
+use crate::name::{BucketName, ObjectKey};
+use crate::row::replication::Receipt;
+use crate::time::TimeMs;
+
+/// One shard's part of a link.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Link {
+    pub bucket: BucketId,
+    pub id: LinkId,
+    pub remote: String,
+    pub destination: BucketName,
+    /// The bucket that had this name over there; 0 if none had. None: the remote has not answered yet.
+    pub destination_id: Option<BucketId>,
+    /// No rule names it any more. It goes with its last row.
+    pub is_removed: bool,
+    /// The number of the next row.
+    pub next: u64,
+    pub new: Backlog,
+    pub existing: Backlog,
+    pub parked: Backlog,
+    pub held: Backlog,
+    /// None: nobody has asked for the versions that were there.
+    pub pass: Option<Pass>,
+    pub brake: MarkerBrake,
+    /// Why the destination takes nothing. Empty: it does.
+    pub problem: String,
+}
+
+/// The queues of a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lane {
+    /// Changes, in the order of the log.
+    New,
+    /// What a pass has found.
+    Existing,
+    /// What was refused, and is tried again now and then.
+    Parked,
+    /// Delete markers that wait for an operator.
+    Held,
+}
+
+pub const LANES: [Lane; 4] = [Lane::New, Lane::Existing, Lane::Parked, Lane::Held];
+
+/// What waits in a lane.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Backlog {
+    pub count: u64,
+    pub size_bytes: u64,
+    /// The lowest number, if there are rows. A search from there passes no deleted ones.
+    pub first: u64,
+}
+
+/// A walk through all versions of a bucket, which queues those that the destination should have.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Pass {
+    /// The destination has lost what it had taken.
+    pub is_refill: bool,
+    pub has_ended: bool,
+    /// The last version that it has looked at. None: it is at the start.
+    pub after: Option<(ObjectKey, VersionId)>,
+    /// The size of all that it has looked at.
+    pub seen_bytes: u64,
+    /// It waits for the rows below this number among the new ones too: some are of its versions.
+    pub awaited: u64,
+}
+
+/// How many more objects delete markers may hide over there within this hour.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MarkerBrake {
+    pub ends_at: TimeMs,
+    pub left: u64,
+}
+
+impl Link {
+    pub fn backlog(&self, lane: Lane) -> Backlog {
+        match lane {
+            Lane::New => self.new,
+            Lane::Existing => self.existing,
+            Lane::Parked => self.parked,
+            Lane::Held => self.held,
+        }
+    }
+
+    pub(crate) fn backlog_mut(&mut self, lane: Lane) -> &mut Backlog {
+        match lane {
+            Lane::New => &mut self.new,
+            Lane::Existing => &mut self.existing,
+            Lane::Parked => &mut self.parked,
+            Lane::Held => &mut self.held,
+        }
+    }
+
+    /// Whether a pass has more versions to look at.
+    pub fn is_passing(&self) -> bool {
+        self.pass.as_ref().is_some_and(|pass| !pass.has_ended)
+    }
+
+    /// Whether versions of a pass are still to arrive.
+    pub fn is_copying(&self) -> bool {
+        let awaits_new = |pass: &Pass| self.new.count > 0 && self.new.first < pass.awaited;
+        self.is_passing() || self.existing.count > 0 || self.pass.as_ref().is_some_and(awaits_new)
+    }
+
+    pub fn is_refilling(&self) -> bool {
+        self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.is_refill)
+    }
+
+    /// The versions that the mark passes over.
+    pub fn except(&self) -> u64 {
+        self.parked.count.saturating_add(self.held.count)
+    }
+}
+
+/// A version that a link has still to send. It is written in the same commit as the version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unsent {
+    pub number: u64,
+    pub key: ObjectKey,
+    pub version: VersionId,
+    /// Whether S3 shows the version id as `null`.
+    pub null: bool,
+    pub size_bytes: u64,
+    pub queued_at: TimeMs,
+    /// Otherwise only its tags and locks are sent.
+    pub is_whole: bool,
+    /// Rises if the version changes while it waits, so that an older copy does not count as sent.
+    pub revision: u64,
+    /// As the rule has them.
+    pub storage_class: String,
+    pub restores: bool,
+    /// Why it is parked.
+    pub refusal: String,
+}
+
+/// Where the rows of one version are.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnsentPlaces(pub Vec<UnsentPlace>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnsentPlace {
+    pub link: LinkId,
+    pub lane: Lane,
+    pub number: u64,
+}
+
+/// What a shard has last heard of a remote.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Contact {
+    pub remote: String,
+    /// None: it has never answered.
+    pub heard: Option<Heard>,
+    /// Why the last note did not arrive. Empty: it did.
+    pub problem: String,
+    /// `gc.brake_percent` of the node that sends.
+    pub brake_percent: u32,
+}
+
+/// The answer to a note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Heard {
+    pub cluster: ClusterId,
+    pub receipt: Receipt,
+    /// When the note was sent: then the remote still had all that it had acknowledged.
+    pub at: TimeMs,
+    /// Whether it has lost a backend, and not yet replaced all that was there.
+    pub is_mending: bool,
+}
+
+/// Links of a shard, from one view of its rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Links {
+    /// The shard's time. Nothing that is written later has an earlier one.
+    pub clock: TimeMs,
+    pub contacts: Vec<Contact>,
+    pub links: Vec<LinkProgress>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LinkProgress {
+    pub link: Link,
+    /// When the oldest of the changes that wait was made.
+    pub oldest: Option<TimeMs>,
+}
+
+impl Links {
+    pub fn contact(&self, remote: &str) -> Option<&Contact> {
+        self.contacts.iter().find(|contact| contact.remote == remote)
+    }
+
+    pub fn heard(&self, remote: &str) -> Option<Heard> {
+        self.contact(remote)?.heard
+    }
+
+    /// The mark: all changes until then have arrived, except those that are parked or held. None: it is
+    /// withdrawn.
+    pub fn mark(&self, LinkProgress { link, oldest }: &LinkProgress) -> Option<TimeMs> {
+        let heard = self.heard(&link.remote).filter(|heard| !heard.is_mending)?;
+        link.destination_id.filter(|id| id.0 != 0 && !link.is_refilling())?;
+        // Another change may come within the same millisecond.
+        let before = oldest.unwrap_or(self.clock).0.checked_sub(1)?;
+        Some(TimeMs(before).min(heard.at))
+    }
+}

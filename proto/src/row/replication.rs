@@ -1,0 +1,165 @@
+//! Replication as the control group knows it: other regions, the rules of buckets, and how far others
+//! have got with what they send here. What a shard has still to send is in `link.rs`.
+
+use crate::id::{BucketId, ClusterId, GroupId, LinkId};
+use crate::name::{BucketName, ObjectKey};
+use crate::row::lifecycle::LifecycleFilter;
+use crate::time::TimeMs;
+
+/// Another cluster, which buckets may replicate to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Remote {
+    pub name: String,
+    pub url: String,
+    pub access_key: String,
+    /// `secrets.key` has sealed it.
+    pub sealed_secret: Vec<u8>,
+    /// Certificates that are trusted for it, as PEM. Empty: those of the system.
+    pub authority: String,
+    /// Whether nothing is sent to it.
+    pub is_paused: bool,
+    /// What requests are signed for, if it is any S3 service and no cluster of this kind.
+    pub foreign_region: Option<String>,
+}
+
+/// The replication configuration of a bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Replication {
+    /// As the client named it.
+    pub role: String,
+    pub rules: Vec<ReplicationRule>,
+}
+
+/// Copies versions to a bucket of a remote.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicationRule {
+    /// Unique in the bucket.
+    pub id: String,
+    pub is_enabled: bool,
+    /// Of several rules for one destination, the highest counts.
+    pub priority: u32,
+    /// A prefix and tags.
+    pub filter: LifecycleFilter,
+    pub remote: String,
+    pub destination: BucketName,
+    /// Names a tier over there. Empty: replicas lie where new objects do.
+    pub storage_class: String,
+    pub sends_markers: bool,
+    /// Whether versions from before the rule are sent too.
+    pub sends_existing: bool,
+    /// Whether such versions are restored from archives for that.
+    pub restores_archives: bool,
+    /// Whether new tags and locks of replicas travel.
+    pub sends_replica_changes: bool,
+    /// The rule as the client put it, and wants it back. Empty: an operator's command made it.
+    pub xml: String,
+}
+
+impl ReplicationRule {
+    pub fn link(&self) -> LinkId {
+        let name = format!("{}/{}", self.remote, self.destination);
+        LinkId(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
+    }
+
+    /// Whether it is about an object. A delete marker has no tags.
+    pub fn selects(&self, key: &ObjectKey, tags: &[(String, String)]) -> bool {
+        self.is_enabled
+            && self.filter.prefix.as_ref().is_none_or(|prefix| key.as_str().starts_with(prefix))
+            && self.filter.tags.iter().all(|tag| tags.contains(tag))
+    }
+
+    /// The length of all texts together.
+    pub fn text_bytes(&self) -> usize {
+        let tags: usize = self.filter.tags.iter().map(|(key, value)| key.len() + value.len()).sum();
+        let prefix = self.filter.prefix.as_ref().map_or(0, String::len);
+        let names = self.id.len() + self.remote.len() + self.destination.as_str().len();
+        names + self.storage_class.len() + prefix + tags + self.xml.len()
+    }
+}
+
+/// The rules of a bucket as a shard knows them: those that are enabled, by falling priority.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShardReplication {
+    pub generation: u64,
+    pub rules: Vec<ReplicationRule>,
+}
+
+/// What a shard keeps of a bucket whose versions have ids for all regions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SharedBucket {
+    /// Whether it had versions of its own when that began.
+    pub had_versions: bool,
+    /// The latest time in an id that the clock did not give. After it, no write needs to look at others.
+    pub latest: TimeMs,
+    /// Replicas that were sorted in below a version of this region: both wrote the key.
+    pub crossed: u64,
+}
+
+/// What one shard of another region has last said of how far it has got.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MarkNote {
+    /// The name that this cluster has given to that region.
+    pub sender: String,
+    pub cluster: ClusterId,
+    pub shard: GroupId,
+    pub shards: u16,
+    pub receipt: Receipt,
+    /// By the sender's clock, as the marks are.
+    pub sent_at: TimeMs,
+    /// By this cluster's clock.
+    pub noted_at: TimeMs,
+    pub marks: Vec<Mark>,
+}
+
+/// Counts the notes that a region has taken. Its sender shows the last one with the next note. A region
+/// that does not know it has lost what it had acknowledged, and begins another history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Receipt {
+    /// 0: there is none yet.
+    pub history: u64,
+    pub round: u64,
+}
+
+/// All that was written for a bucket until a time has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Mark {
+    /// The bucket that receives.
+    pub bucket: BucketId,
+    /// None: nothing is promised, since older versions are still on their way.
+    pub until: Option<TimeMs>,
+    /// Versions that are parked or held, and that the mark passes over.
+    pub except: u64,
+}
+
+impl Mark {
+    /// What both promise together.
+    pub fn and(self, other: Self) -> Self {
+        let except = self.except.saturating_add(other.except);
+        Self { bucket: self.bucket, until: self.until.min(other.until), except }
+    }
+}
+
+/// The marks of each region that sends here, from the notes of its shards.
+pub fn marks(notes: &[MarkNote]) -> Vec<(&str, Mark)> {
+    let mut found = Vec::new();
+    for of_sender in notes.chunk_by(|one, next| one.sender == next.sender) {
+        let Some(last) = of_sender.iter().max_by_key(|note| note.noted_at) else { continue };
+        // A region that was founded anew may have fewer shards than the one before.
+        let current = || of_sender.iter().filter(|note| note.cluster == last.cluster);
+        let mut joined = std::collections::BTreeMap::<BucketId, (Mark, Vec<GroupId>)>::new();
+        for (shard, mark) in
+            current().flat_map(|note| note.marks.iter().map(|mark| (note.shard, *mark)))
+        {
+            let (sum, shards) =
+                joined.entry(mark.bucket).or_insert((Mark { except: 0, ..mark }, Vec::new()));
+            *sum = sum.and(mark);
+            shards.push(shard);
+        }
+        for (mark, mut shards) in joined.into_values() {
+            shards.dedup();
+            let until = mark.until.filter(|_| shards.len() == usize::from(last.shards));
+            found.push((last.sender.as_str(), Mark { until, ..mark }));
+        }
+    }
+    found
+}

@@ -1,0 +1,217 @@
+//! The links of a shard: rules make them, and the sender reports what has become of their rows.
+
+use crate::command::VersionSelector;
+use crate::command::replication::{Delivery, LinkChange, ReplicasSent};
+use crate::id::{BucketId, LinkId};
+use crate::object::replication::ReplicationStatus;
+use crate::response::Response;
+use crate::row::link::{
+    Backlog, Contact, LANES, Lane, Link, LinkProgress, Links, MarkerBrake, Unsent, UnsentPlace,
+};
+use crate::row::replication::{ReplicationRule, ShardReplication};
+use crate::row::{BucketPhase, ShardBucket};
+use crate::state::context::Context;
+use crate::state::events::{self, Cause, Happening};
+use crate::state::key::{self, Prefix};
+use crate::state::{dedupe, order, pass, rows, shard, unsent, version};
+use crate::tables::Reader;
+
+/// The most rows that one command moves or deletes.
+const PAGE: usize = 500;
+
+/// Stores the rules of a bucket, and makes their links. Older rules are ignored, as in `shard.rs`.
+pub(crate) fn configure(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    new: &ShardReplication,
+) -> Response {
+    let row_key = key::shard_replication(bucket);
+    let former: ShardReplication = rows::get(context.tables, &row_key).unwrap_or_default();
+    let row: Option<ShardBucket> = rows::get(context.tables, &key::shard_bucket(bucket));
+    if former.generation > new.generation || row.is_none_or(|row| row.phase == BucketPhase::Deleted)
+    {
+        return Response::Done;
+    }
+    rows::put(context.tables, row_key, new);
+    order::share(context, bucket);
+    if !shard::has_versions(context.tables, bucket) {
+        order::change_shared(context, bucket, |shared| shared.had_versions = false);
+    }
+    for mut link in of_bucket(context.tables, Some(bucket)) {
+        link.is_removed = new.rules.iter().all(|rule| rule.link() != link.id);
+        rows::put(context.tables, key::link(bucket, link.id), &link);
+    }
+    for rule in &new.rules {
+        let row_key = key::link(bucket, rule.link());
+        let mut link =
+            rows::get(context.tables, &row_key).unwrap_or_else(|| of_rule(context, bucket, rule));
+        if rule.sends_existing && !former.rules.contains(rule) {
+            pass::begin(&mut link);
+        }
+        rows::put(context.tables, row_key, &link);
+    }
+    Response::Done
+}
+
+fn of_rule(context: &Context<'_>, bucket: BucketId, rule: &ReplicationRule) -> Link {
+    Link {
+        bucket,
+        id: rule.link(),
+        remote: rule.remote.clone(),
+        destination: rule.destination.clone(),
+        destination_id: None,
+        is_removed: false,
+        // Above the numbers of a former link to the same destination, of which news may still come.
+        next: context.position_number(),
+        new: Backlog::default(),
+        existing: Backlog::default(),
+        parked: Backlog::default(),
+        held: Backlog::default(),
+        pass: None,
+        brake: MarkerBrake::default(),
+        problem: String::new(),
+    }
+}
+
+/// Deletes what a shard knows of a bucket that is gone. It had no versions, so nothing waits.
+pub(crate) fn forget_bucket(context: &mut Context<'_>, bucket: BucketId) {
+    for link in of_bucket(context.tables, Some(bucket)) {
+        context.tables.delete(&key::link(bucket, link.id));
+    }
+    context.tables.delete(&key::shard_replication(bucket));
+}
+
+/// Records the answer to a note, and what had arrived before it.
+pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
+    let row_key = key::contact(&sent.contact.remote);
+    let former = rows::get::<Contact>(context.tables, &row_key).and_then(|contact| contact.heard);
+    let mut heard = sent.contact.heard.or(former);
+    if let (Some(new), Some(former)) = (&mut heard, former) {
+        match new.receipt.history == former.receipt.history {
+            // The news of a former leader may come late.
+            true if new.receipt.round < former.receipt.round => *new = former,
+            true => {}
+            false => refill_all(context, &sent.contact.remote),
+        }
+    }
+    rows::put(context.tables, row_key, &Contact { heard, ..sent.contact.clone() });
+    for news in &sent.links {
+        unsent::with_link(context, news.bucket, news.link, |context, link| {
+            let former = link.destination_id.replace(news.destination_id);
+            if former.is_some_and(|former| former != news.destination_id) {
+                pass::begin_refill(link);
+            }
+            link.problem.clone_from(&news.problem);
+            news.deliveries.iter().for_each(|delivery| deliver(context, link, delivery));
+        });
+    }
+    Response::Done
+}
+
+fn refill_all(context: &mut Context<'_>, remote: &str) {
+    for mut link in of_bucket(context.tables, None) {
+        if link.remote == remote && link.destination_id.is_some() {
+            pass::begin_refill(&mut link);
+            rows::put(context.tables, key::link(link.bucket, link.id), &link);
+        }
+    }
+}
+
+/// Removes or parks a row, unless its version has changed since it was read.
+fn deliver(context: &mut Context<'_>, link: &mut Link, delivery: &Delivery) {
+    let place = UnsentPlace { link: link.id, lane: delivery.lane, number: delivery.number };
+    let row: Option<Unsent> = rows::get(context.tables, &key::unsent(link.bucket, place));
+    let Some(row) = row.filter(|row| row.revision == delivery.revision) else { return };
+    unsent::take(context.tables, link, place.lane, place.number);
+    let Some(refusal) = &delivery.refusal else { return };
+    let selector = VersionSelector::of(row.version, row.null);
+    if place.lane != Lane::Parked
+        && let Some(entry) = version::find(context.tables, link.bucket, &row.key, selector)
+    {
+        context.cause = Some(Cause::Replication);
+        events::report(context, link.bucket, &row.key, Happening::ReplicationFailed, &entry);
+    }
+    unsent::insert(context.tables, link, Lane::Parked, &Unsent { refusal: refusal.clone(), ..row });
+}
+
+pub(crate) fn change(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    id: LinkId,
+    change: LinkChange,
+) -> Response {
+    let changed = unsent::with_link(context, bucket, id, |context, link| {
+        let more = match change {
+            LinkChange::BeginPass => {
+                pass::begin(link);
+                false
+            }
+            LinkChange::ContinuePass => pass::go_on(context, link),
+            LinkChange::Release => {
+                link.brake =
+                    MarkerBrake { ends_at: context.now.plus_ms(unsent::HOUR_MS), left: u64::MAX };
+                requeue(context, link, Lane::Held)
+            }
+            LinkChange::Retry => requeue(context, link, Lane::Parked),
+            LinkChange::Purge => link.is_removed && purge(context, link),
+        };
+        (more, link.is_removed)
+    });
+    if change == LinkChange::Purge && changed == Some((false, true)) {
+        context.tables.delete(&key::link(bucket, id));
+    }
+    Response::Pruned { more: changed.is_some_and(|(more, _)| more) }
+}
+
+/// Takes a page of rows out of a lane.
+fn take_page(context: &mut Context<'_>, link: &mut Link, lane: Lane) -> Vec<Unsent> {
+    let Backlog { count: 1.., first, .. } = link.backlog(lane) else { return Vec::new() };
+    let page = unsent::page(context.tables, (link.bucket, link.id), lane, first, PAGE);
+    page.iter().filter_map(|row| unsent::take(context.tables, link, lane, row.number)).collect()
+}
+
+/// The rows keep their numbers and times, so the mark goes back to them.
+fn requeue(context: &mut Context<'_>, link: &mut Link, lane: Lane) -> bool {
+    for row in take_page(context, link, lane) {
+        unsent::insert(context.tables, link, Lane::New, &Unsent { refusal: String::new(), ..row });
+    }
+    link.backlog(lane).count > 0
+}
+
+/// Deletes a page of rows. Their versions must not look as if they had arrived.
+fn purge(context: &mut Context<'_>, link: &mut Link) -> bool {
+    let Some(lane) = LANES.into_iter().find(|lane| link.backlog(*lane).count > 0) else {
+        return false;
+    };
+    for row in take_page(context, link, lane) {
+        let selector = VersionSelector::of(row.version, row.null);
+        let entry = version::find(context.tables, link.bucket, &row.key, selector);
+        if let Some(entry) =
+            entry.filter(|entry| entry.replication() == ReplicationStatus::Completed)
+        {
+            let failed = entry.with_replication(ReplicationStatus::Failed);
+            version::update_entry(context, link.bucket, &row.key, &failed);
+        }
+    }
+    true
+}
+
+/// The links of one bucket, or of all.
+pub fn of_bucket(reader: &dyn Reader, bucket: Option<BucketId>) -> Vec<Link> {
+    let prefix = bucket.map_or(key::all(Prefix::Link), |id| key::rows_of_bucket(Prefix::Link, id));
+    rows::all(reader, &prefix)
+}
+
+/// The same with how far they have got.
+pub fn progress(reader: &dyn Reader, bucket: Option<BucketId>) -> Links {
+    let with_oldest = |link: Link| {
+        let first = UnsentPlace { link: link.id, lane: Lane::New, number: link.new.first };
+        let row: Option<Unsent> = rows::get(reader, &key::unsent(link.bucket, first));
+        LinkProgress { oldest: row.map(|row| row.queued_at), link }
+    };
+    Links {
+        clock: dedupe::clock(reader).0,
+        contacts: rows::all(reader, &key::all(Prefix::Contact)),
+        links: of_bucket(reader, bucket).into_iter().map(with_oldest).collect(),
+    }
+}

@@ -1,0 +1,81 @@
+//! Gives new versions their ids. In a bucket that replicates, an id is greater than that of every version
+//! that the key has or had here, so the order by cause is the same in all regions.
+
+use crate::command::Target;
+use crate::id::order::CLOCK_MAX;
+use crate::id::{BucketId, VersionId};
+use crate::name::ObjectKey;
+use crate::row::ShardBucket;
+use crate::row::replication::SharedBucket;
+use crate::state::context::Context;
+use crate::state::events::Cause;
+use crate::state::{key, rows, shard, version};
+
+/// The id of the version that this command writes.
+pub(crate) fn next_id(
+    context: &mut Context<'_>,
+    bucket: &ShardBucket,
+    target: &Target,
+) -> VersionId {
+    let Some(shared) = bucket.shared else { return context.version_id() };
+    if matches!(context.cause, Some(Cause::Lifecycle))
+        && let Some(hidden) = version::head(context.tables, target.bucket, &target.key)
+    {
+        return hidden.id.of_expiry();
+    }
+    if shared.latest < context.now && context.now < CLOCK_MAX {
+        return context.writer().id_after(None);
+    }
+    let removed = rows::get(context.tables, &key::removed_ahead(target.bucket, &target.key));
+    let newest = version::newest_id(context.tables, target.bucket, &target.key).max(removed);
+    let id = context.writer().id_after(newest);
+    note_seen(context, target.bucket, id);
+    id
+}
+
+/// From now on the bucket's versions get ids for all regions.
+pub(crate) fn share(context: &mut Context<'_>, bucket: BucketId) {
+    let row: Option<ShardBucket> = rows::get(context.tables, &key::shard_bucket(bucket));
+    let Some(row) = row.filter(|row| row.shared.is_none()) else { return };
+    let had_versions = shard::has_versions(context.tables, bucket);
+    let shared = Some(SharedBucket { had_versions, ..SharedBucket::default() });
+    rows::put(context.tables, key::shard_bucket(bucket), &ShardBucket { shared, ..row });
+}
+
+/// Notes an id whose time the clock did not give.
+pub(crate) fn note_seen(context: &mut Context<'_>, bucket: BucketId, id: VersionId) {
+    let Some(time) = id.time().filter(|time| *time >= context.now.min(CLOCK_MAX)) else { return };
+    change_shared(context, bucket, |shared| shared.latest = shared.latest.max(time));
+}
+
+pub(crate) fn change_shared(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    change: impl FnOnce(&mut SharedBucket),
+) {
+    version::update_counters(context, bucket, |row| {
+        if let Some(shared) = &mut row.shared {
+            change(shared);
+        }
+    });
+}
+
+/// Keeps the id of a removed version until the clock has passed it: other regions may still have it.
+pub(crate) fn note_removed(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    id: VersionId,
+) {
+    let Some(time) = id.time().filter(|time| *time >= context.now.min(CLOCK_MAX)) else { return };
+    let row_key = key::removed_ahead(bucket, key);
+    let former: Option<VersionId> = rows::get(context.tables, &row_key);
+    if former > Some(id) {
+        return;
+    }
+    if let Some(time) = former.and_then(VersionId::time) {
+        context.tables.delete(&key::expiry(time, &row_key));
+    }
+    context.tables.put(key::expiry(time, &row_key), Vec::new());
+    rows::put(context.tables, row_key, &id);
+}

@@ -1,0 +1,86 @@
+//! Other regions in the control group: those that buckets replicate to, and the notes of those that send here.
+
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::BucketExtras;
+use crate::row::replication::{MarkNote, Receipt, Remote};
+use crate::state::context::{Context, Outcome};
+use crate::state::key::{self, Prefix};
+use crate::state::rows;
+use crate::tables::Reader;
+
+pub fn all(reader: &dyn Reader) -> Vec<Remote> {
+    rows::all(reader, &key::all(Prefix::Remote))
+}
+
+pub fn notes(reader: &dyn Reader) -> Vec<MarkNote> {
+    rows::all(reader, &key::all(Prefix::MarkNote))
+}
+
+pub(crate) fn put(context: &mut Context<'_>, remote: &Remote) -> Outcome {
+    if remote.name.is_empty() {
+        return Err(Rejection::Malformed);
+    }
+    let row_key = key::remote(&remote.name);
+    let is_paused = rows::get::<Remote>(context.tables, &row_key).is_some_and(|row| row.is_paused);
+    rows::put(context.tables, row_key, &Remote { is_paused, ..remote.clone() });
+    Ok(Response::Done)
+}
+
+pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> Outcome {
+    let row_key = key::remote(name);
+    context.tables.get(&row_key).ok_or(Rejection::NoSuchRemote)?;
+    let extras: Vec<BucketExtras> = rows::all(context.tables, &key::all(Prefix::BucketExtras));
+    if extras.iter().flat_map(|extras| &extras.replication.rules).any(|rule| rule.remote == name) {
+        return Err(Rejection::RemoteInUse);
+    }
+    context.tables.delete(&row_key);
+    Ok(Response::Done)
+}
+
+pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> Outcome {
+    let row: Remote =
+        rows::get(context.tables, &key::remote(name)).ok_or(Rejection::NoSuchRemote)?;
+    rows::put(context.tables, key::remote(name), &Remote { is_paused, ..row });
+    Ok(Response::Done)
+}
+
+/// A backup that somebody tries out on another machine must not write into other regions.
+pub(crate) fn pause_all(context: &mut Context<'_>) {
+    for row in all(context.tables) {
+        rows::put(context.tables, key::remote(&row.name), &Remote { is_paused: true, ..row });
+    }
+}
+
+/// The rows may lack what was acknowledged. Without their notes, senders learn of that with the next one.
+pub(crate) fn forget_notes(context: &mut Context<'_>) {
+    for note in notes(context.tables) {
+        context.tables.delete(&key::mark_note(&note.sender, note.shard));
+    }
+}
+
+/// Takes the marks of a sender that shows a receipt which this cluster remembers. Another sender is told of
+/// the history here, and offers everything again before its marks count.
+pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> Outcome {
+    if note.sender.is_empty() || note.sender.contains('\0') {
+        return Err(Rejection::Malformed);
+    }
+    let row_key = key::mark_note(&note.sender, note.shard);
+    let row = match rows::get::<MarkNote>(context.tables, &row_key) {
+        Some(row) if row.receipt.history != note.receipt.history => row,
+        Some(row) if row.receipt.round >= note.receipt.round => {
+            let receipt = Receipt { round: row.receipt.round.saturating_add(1), ..row.receipt };
+            MarkNote { receipt, noted_at: context.now, ..note.clone() }
+        }
+        Some(_) | None => {
+            // A log that was put back comes to the same position again, but not at the same time.
+            let name = context.writer().id_after(None).to_bytes();
+            let receipt = Receipt { history: xxhash_rust::xxh3::xxh3_64(&name).max(1), round: 0 };
+            let mut row = MarkNote { receipt, noted_at: context.now, ..note.clone() };
+            row.marks.iter_mut().for_each(|mark| mark.until = None);
+            row
+        }
+    };
+    rows::put(context.tables, row_key, &row);
+    Ok(Response::Noted { receipt: row.receipt })
+}

@@ -1,0 +1,201 @@
+//! Versions that arrive from other regions. Each keeps its id, which says where it is sorted in. So they
+//! may arrive in any order and any number of times. Nothing here removes a version.
+
+use crate::command::replication::{BeginReplica, PutReplica, ReplicaBytes, upload_of_replica};
+use crate::command::{SendToTier, Target, VersionSelector};
+use crate::id::{UploadId, VersionId};
+use crate::object::replication::{ReplicationState, ReplicationStatus};
+use crate::object::{Body, Part, Version, VersionEntry};
+use crate::planted::{self, PlantedFault};
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::{BlobOwner, ShardBucket, Upload, Versioning};
+use crate::state::context::{Context, Outcome};
+use crate::state::events::{self, Happening};
+use crate::state::guard::{self, Intent};
+use crate::state::{blob, order, quota, rows, transition, unsent, upload, version};
+
+pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> Outcome {
+    let bucket = versioned(context, &put.target)?;
+    if let ReplicaBytes::Whole(blob) = &put.bytes {
+        guard::new_bytes(context, blob)?;
+    }
+    if !put.entry.id().is_of_version() {
+        return Err(Rejection::Malformed);
+    }
+    let is_newest = match known(context, put)? {
+        Some(known) => {
+            merge(context, put, known);
+            false
+        }
+        None => add(context, put, &bucket)?,
+    };
+    Ok(Response::Replicated { index: context.version_id().index, is_newest })
+}
+
+pub(crate) fn begin(context: &mut Context<'_>, begin: &BeginReplica) -> Outcome {
+    let create = &begin.upload;
+    versioned(context, &create.target)?;
+    let upload = upload_id(context, &create.target, begin.version);
+    if upload::find(context.tables, &create.target, upload).is_err() {
+        upload::open(context, create, upload);
+    }
+    Ok(Response::UploadCreated { upload })
+}
+
+fn versioned(context: &Context<'_>, target: &Target) -> Result<ShardBucket, Rejection> {
+    let bucket = guard::bucket(context, target, Intent::Add)?;
+    (bucket.versioning == Versioning::Enabled).then_some(bucket).ok_or(Rejection::Unversioned)
+}
+
+fn upload_id(context: &Context<'_>, target: &Target, version: VersionId) -> UploadId {
+    upload_of_replica(context.group, target.bucket, &target.key, version)
+}
+
+/// The version, if it has arrived before. Ordinary ids of two clusters can be the same, and a key has only
+/// one null version: what is here is never replaced by another one.
+fn known(context: &Context<'_>, put: &PutReplica) -> Result<Option<VersionEntry>, Rejection> {
+    let find =
+        |selector| version::find(context.tables, put.target.bucket, &put.target.key, selector);
+    let id = put.entry.id();
+    let null = find(VersionSelector::Null).filter(|null| put.entry.null() || null.id() == id);
+    let Some(found) = find(VersionSelector::Id(id)).or(null) else { return Ok(None) };
+    let is_same = match (&found, &put.entry) {
+        (VersionEntry::Object(own), VersionEntry::Object(other)) => own.is_same(other),
+        (VersionEntry::DeleteMarker(own), VersionEntry::DeleteMarker(other)) => {
+            (own.id, own.modified) == (other.id, other.modified)
+        }
+        (VersionEntry::Object(_) | VersionEntry::DeleteMarker(_), _) => false,
+    };
+    is_same.then_some(Some(found)).ok_or(Rejection::OtherVersion)
+}
+
+/// Takes newer tags and stronger locks of a known version, and lets its second bytes go.
+fn merge(context: &mut Context<'_>, put: &PutReplica, known: VersionEntry) {
+    let Target { bucket, key, .. } = &put.target;
+    match &put.bytes {
+        ReplicaBytes::Absent => {}
+        ReplicaBytes::Whole(blob) => blob::discard_new(context, blob),
+        ReplicaBytes::Uploaded { .. } => {
+            let upload = upload_id(context, &put.target, known.id());
+            upload::remove(context, &put.target, upload, &[]);
+        }
+    }
+    if let (VersionEntry::Object(own), VersionEntry::Object(other)) = (&known, &put.entry)
+        && let Some(merged) = own.merged_with(other)
+    {
+        version::update(context, *bucket, key, &merged);
+        // A third region may have lacked the version when it was told, so its writer passes the change on.
+        if own.replication.status != ReplicationStatus::Replica {
+            unsent::queue_changed(context, *bucket, key, &merged, &own.attributes.tags);
+        }
+    }
+}
+
+/// Sorts a new version in, and returns whether it is the newest.
+fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result<bool, Rejection> {
+    let Target { bucket, key, .. } = &put.target;
+    let head = version::head(context.tables, *bucket, key);
+    let entry = match &put.entry {
+        VersionEntry::Object(version) => {
+            quota::check(context, &put.target, row, head.as_ref(), version.size_bytes)?;
+            VersionEntry::Object(with_bytes(context, put, version)?)
+        }
+        marker @ VersionEntry::DeleteMarker(_) => marker.clone(),
+    };
+    let entry = entry.with_replication(ReplicationStatus::Replica);
+    order::share(context, *bucket);
+    order::note_seen(context, *bucket, entry.id());
+    version::adopt_null_head(context, *bucket, key);
+    let newest = version::newest(context.tables, *bucket, key);
+    if planted::is(PlantedFault::MarkerRemovesVersion)
+        && let (VersionEntry::DeleteMarker(_), Some(newest)) = (&entry, &newest)
+    {
+        version::remove_entry(context, *bucket, key, newest);
+    }
+    let newer = newest.filter(|newest| newest.id() > entry.id());
+    rows::put(context.tables, version::row_key(*bucket, key, &entry), &entry);
+    version::update_counters(context, *bucket, |row| {
+        row.size_bytes = row.size_bytes.saturating_add(entry.size_bytes());
+    });
+    if newer.is_none() || planted::is(PlantedFault::LastArrivalWins) {
+        version::set_head(context, *bucket, key, entry.clone().object().as_ref());
+    }
+    if put.is_new
+        && newer.as_ref().is_some_and(|own| own.replication() == ReplicationStatus::Completed)
+    {
+        order::change_shared(context, *bucket, |shared| {
+            shared.crossed = shared.crossed.saturating_add(1)
+        });
+    }
+    let happening = match &entry {
+        VersionEntry::Object(_) => Happening::Created,
+        VersionEntry::DeleteMarker(_) => Happening::MarkerCreated,
+    };
+    events::report(context, *bucket, key, happening, &entry);
+    if let (Some(tier), VersionEntry::Object(version)) = (&put.tier, &entry) {
+        let (target, tier) = (put.target.clone(), tier.clone());
+        let send =
+            SendToTier { target, version: version.id, tier, after: None, risk_nano_usd: None };
+        transition::send(context, &send)?;
+    }
+    Ok(newer.is_none())
+}
+
+/// The version with its bytes here, which are live from now on. Changes nothing if it fails.
+fn with_bytes(
+    context: &mut Context<'_>,
+    put: &PutReplica,
+    sent: &Version,
+) -> Result<Version, Rejection> {
+    let Target { bucket, key, .. } = &put.target;
+    let owner = BlobOwner::Version { bucket: *bucket, key: key.clone(), version: sent.id };
+    let mut attributes = sent.attributes.clone();
+    let body = match &put.bytes {
+        ReplicaBytes::Absent => return Err(Rejection::NoSuchVersion),
+        ReplicaBytes::Whole(blob) if blob.content_bytes() != sent.size_bytes => {
+            return Err(Rejection::BadDigest);
+        }
+        ReplicaBytes::Whole(blob) => {
+            blob::make_live(context, blob, &owner);
+            Body::Whole(blob.clone())
+        }
+        ReplicaBytes::Uploaded { parts } => {
+            let (upload, parts) = take_parts(context, &put.target, sent, *parts)?;
+            // The upload has decided whether its parts are encrypted.
+            attributes.guards.encryption = upload.attributes.guards.encryption;
+            parts.iter().for_each(|part| blob::set_owner(context, &part.blob, &owner));
+            version::body_of_parts(context, parts)
+        }
+    };
+    let manifest = version::manifest_name(context, sent.id, &body);
+    let replication = ReplicationState { manifest, ..sent.replication };
+    Ok(Version {
+        attributes,
+        body,
+        place_epoch: 1,
+        tiered: None,
+        archived: None,
+        replication,
+        ..sent.clone()
+    })
+}
+
+/// Ends the upload of a replica, if it has all parts.
+fn take_parts(
+    context: &mut Context<'_>,
+    target: &Target,
+    sent: &Version,
+    count: u16,
+) -> Result<(Upload, Vec<Part>), Rejection> {
+    let id = upload_id(context, target, sent.id);
+    let upload = upload::find(context.tables, target, id).map_err(|_| Rejection::Superseded)?;
+    let parts: Vec<Part> =
+        upload::parts(context.tables, id).into_iter().map(|row| row.part).collect();
+    if parts.len() != usize::from(count) || upload::size_of(&parts) != sent.size_bytes {
+        return Err(Rejection::Superseded);
+    }
+    let kept: Vec<u16> = parts.iter().map(|part| part.number).collect();
+    upload::remove(context, target, id, &kept);
+    Ok((upload, parts))
+}

@@ -1,0 +1,281 @@
+//! The rows of versions that wait to be sent. Each is written in the same commit as its change, so none is
+//! lost. A version has at most one for each link, and none outlives it.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use crate::id::{BucketId, LinkId, VersionId};
+use crate::name::ObjectKey;
+use crate::object::replication::ReplicationStatus;
+use crate::object::{Version, VersionEntry};
+use crate::row::ShardBucket;
+use crate::row::link::{Contact, Lane, Link, MarkerBrake, Unsent, UnsentPlace, UnsentPlaces};
+use crate::row::replication::{ReplicationRule, ShardReplication};
+use crate::state::context::Context;
+use crate::state::events::Cause;
+use crate::state::{key, rows};
+use crate::tables::{Reader, Tables, prefix_end};
+
+pub(crate) const HOUR_MS: u64 = 60 * 60 * 1000;
+/// So many objects of a bucket may be deleted within an hour, however small it is.
+const MARKERS_MIN: u64 = 1000;
+/// Keys are not spread evenly, so each shard gets a quarter more than its share of these, and this many.
+const MARKERS_SLACK: u64 = 30;
+
+/// A version that is queued.
+#[derive(Clone, Copy)]
+pub(crate) struct Wanted<'a> {
+    pub key: &'a ObjectKey,
+    pub entry: &'a VersionEntry,
+    pub rule: &'a ReplicationRule,
+    pub lane: Lane,
+    pub is_whole: bool,
+}
+
+/// The rules of a bucket, by falling priority.
+pub(crate) fn rules(reader: &dyn Reader, bucket: BucketId) -> Vec<ReplicationRule> {
+    let row: Option<ShardReplication> = rows::get(reader, &key::shard_replication(bucket));
+    row.unwrap_or_default().rules
+}
+
+/// For each link, the first of the rules that select something.
+fn deciding(
+    rules: &[ReplicationRule],
+    selects: impl Fn(&ReplicationRule) -> bool,
+) -> impl Iterator<Item = &ReplicationRule> {
+    let mut decided = BTreeSet::new();
+    rules.iter().filter(move |rule| selects(rule) && decided.insert(rule.link()))
+}
+
+/// Queues a version that is being written, and returns the status for its row.
+pub(crate) fn queue_written(
+    context: &mut Context<'_>,
+    (bucket, row): (BucketId, &ShardBucket),
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) -> ReplicationStatus {
+    if matches!(context.cause, Some(Cause::Lifecycle)) {
+        return ReplicationStatus::Local;
+    }
+    let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
+    let rules = rules(context.tables, bucket);
+    let mut status = ReplicationStatus::Unasked;
+    for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
+        if is_marker && !rule.sends_markers {
+            continue;
+        }
+        with_link(context, bucket, rule.link(), |context, link| {
+            let lane = if is_marker && !admit(context, link, row) { Lane::Held } else { Lane::New };
+            queue(context, link, Wanted { key, entry, rule, lane, is_whole: true });
+            status = ReplicationStatus::Completed;
+        });
+    }
+    status
+}
+
+/// Queues new tags or locks of a version. `former_tags` may have been why it was sent.
+pub(crate) fn queue_changed(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    version: &Version,
+    former_tags: &[(String, String)],
+) {
+    let is_replica = match version.replication.status {
+        ReplicationStatus::Unasked | ReplicationStatus::Local => return,
+        ReplicationStatus::Completed | ReplicationStatus::Pending | ReplicationStatus::Failed => {
+            false
+        }
+        ReplicationStatus::Replica => true,
+    };
+    let (rules, entry) = (rules(context.tables, bucket), &VersionEntry::Object(version.clone()));
+    let selects =
+        |rule: &ReplicationRule| rule.selects(key, entry.tags()) || rule.selects(key, former_tags);
+    for rule in deciding(&rules, selects).filter(|rule| !is_replica || rule.sends_replica_changes) {
+        with_link(context, bucket, rule.link(), |context, link| {
+            queue(context, link, Wanted { key, entry, rule, lane: Lane::New, is_whole: false });
+        });
+    }
+}
+
+/// Whether one more marker may go within this hour. One that hides nothing here counts too: over there it may.
+fn admit(context: &Context<'_>, link: &mut Link, bucket: &ShardBucket) -> bool {
+    if link.brake.ends_at <= context.now {
+        let contact: Option<Contact> = rows::get(context.tables, &key::contact(&link.remote));
+        let left = match u64::from(contact.map_or(0, |contact| contact.brake_percent)) {
+            100.. => u64::MAX,
+            percent => {
+                let share = MARKERS_MIN.checked_div(context.shards.into()).unwrap_or(MARKERS_MIN);
+                let floor = share.saturating_add(share / 4).saturating_add(MARKERS_SLACK);
+                floor.max(bucket.objects.saturating_mul(percent) / 100)
+            }
+        };
+        link.brake = MarkerBrake { ends_at: context.now.plus_ms(HOUR_MS), left };
+    }
+    let is_admitted = link.brake.left > 0;
+    link.brake.left = link.brake.left.saturating_sub(1);
+    is_admitted
+}
+
+/// Changes a link, if there is one.
+pub(crate) fn with_link<T>(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    id: LinkId,
+    change: impl FnOnce(&mut Context<'_>, &mut Link) -> T,
+) -> Option<T> {
+    let row_key = key::link(bucket, id);
+    let mut link: Link = rows::get(context.tables, &row_key)?;
+    let outcome = change(context, &mut link);
+    rows::put(context.tables, row_key, &link);
+    Some(outcome)
+}
+
+/// Adds a row, or revises the one that the version has.
+pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'_>) {
+    let Wanted { key, entry, rule, lane, is_whole } = wanted;
+    let places = places(context.tables, link.bucket, key, entry.id());
+    if let Some(place) = places.into_iter().find(|place| place.link == link.id) {
+        let Some(row) = take(context.tables, link, place.lane, place.number) else { return };
+        let (is_whole, revision) = (row.is_whole || is_whole, row.revision.saturating_add(1));
+        let row = Unsent { is_whole, revision, restores: rule.restores_archives, ..row };
+        // The mark does not wait for what a pass has found, and has to wait for this change.
+        if (place.lane, lane) != (Lane::Existing, Lane::New) {
+            return insert(context.tables, link, place.lane, &row);
+        }
+        let row = Unsent { number: next_number(link), queued_at: context.now, ..row };
+        if let Some(pass) = &mut link.pass {
+            pass.awaited = link.next;
+        }
+        return insert(context.tables, link, lane, &row);
+    }
+    let row = Unsent {
+        number: next_number(link),
+        key: key.clone(),
+        version: entry.id(),
+        null: entry.null(),
+        size_bytes: entry.size_bytes(),
+        queued_at: context.now,
+        is_whole,
+        revision: 0,
+        storage_class: rule.storage_class.clone(),
+        restores: rule.restores_archives,
+        refusal: String::new(),
+    };
+    insert(context.tables, link, lane, &row);
+}
+
+fn next_number(link: &mut Link) -> u64 {
+    link.next = link.next.saturating_add(1);
+    link.next.saturating_sub(1)
+}
+
+/// The bytes that a row sends.
+pub(crate) fn bytes_of(row: &Unsent) -> u64 {
+    if row.is_whole { row.size_bytes } else { 0 }
+}
+
+pub(crate) fn insert(tables: &mut dyn Tables, link: &mut Link, lane: Lane, row: &Unsent) {
+    let place = UnsentPlace { link: link.id, lane, number: row.number };
+    rows::put(tables, key::unsent(link.bucket, place), row);
+    let mut places = places(tables, link.bucket, &row.key, row.version);
+    places.push(place);
+    rows::put(
+        tables,
+        key::unsent_places(link.bucket, &row.key, row.version),
+        &UnsentPlaces(places),
+    );
+    let backlog = link.backlog_mut(lane);
+    backlog.first = if backlog.count == 0 { row.number } else { backlog.first.min(row.number) };
+    backlog.count = backlog.count.saturating_add(1);
+    backlog.size_bytes = backlog.size_bytes.saturating_add(bytes_of(row));
+}
+
+/// Removes a row, and returns it.
+pub(crate) fn take(
+    tables: &mut dyn Tables,
+    link: &mut Link,
+    lane: Lane,
+    number: u64,
+) -> Option<Unsent> {
+    let place = UnsentPlace { link: link.id, lane, number };
+    let row_key = key::unsent(link.bucket, place);
+    let row: Unsent = rows::get(tables, &row_key)?;
+    tables.delete(&row_key);
+    let mut places = places(tables, link.bucket, &row.key, row.version);
+    places.retain(|other| *other != place);
+    let places_key = key::unsent_places(link.bucket, &row.key, row.version);
+    match places.is_empty() {
+        true => tables.delete(&places_key),
+        false => rows::put(tables, places_key, &UnsentPlaces(places)),
+    }
+    let (bucket, id, backlog) = (link.bucket, link.id, link.backlog_mut(lane));
+    backlog.count = backlog.count.saturating_sub(1);
+    backlog.size_bytes = backlog.size_bytes.saturating_sub(bytes_of(&row));
+    if backlog.count > 0 && backlog.first == number {
+        backlog.first =
+            page(tables, (bucket, id), lane, number, 1).first().map_or(number, |next| next.number);
+    }
+    Some(row)
+}
+
+/// Removes the rows of a version that is gone.
+pub(crate) fn forget(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    version: VersionId,
+) {
+    for place in places(context.tables, bucket, key, version) {
+        with_link(context, bucket, place.link, |context, link| {
+            take(context.tables, link, place.lane, place.number)
+        });
+    }
+}
+
+pub fn places(
+    reader: &dyn Reader,
+    bucket: BucketId,
+    key: &ObjectKey,
+    version: VersionId,
+) -> Vec<UnsentPlace> {
+    let row: Option<UnsentPlaces> = rows::get(reader, &key::unsent_places(bucket, key, version));
+    row.unwrap_or_default().0
+}
+
+/// Whether a version waits for some region. Rules and plans leave it alone until it has arrived.
+pub fn waits(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey, version: VersionId) -> bool {
+    reader.get(&key::unsent_places(bucket, key, version)).is_some()
+}
+
+/// A version with the status that clients see.
+pub fn with_status(
+    reader: &dyn Reader,
+    bucket: BucketId,
+    key: &ObjectKey,
+    entry: VersionEntry,
+) -> VersionEntry {
+    if entry.replication() != ReplicationStatus::Completed {
+        return entry;
+    }
+    let places = places(reader, bucket, key, entry.id());
+    match places.iter().any(|place| place.lane == Lane::Parked) {
+        true => entry.with_replication(ReplicationStatus::Failed),
+        false if places.is_empty() => entry,
+        false => entry.with_replication(ReplicationStatus::Pending),
+    }
+}
+
+/// Rows of a lane, from a number on.
+pub fn page(
+    reader: &dyn Reader,
+    (bucket, link): (BucketId, LinkId),
+    lane: Lane,
+    from: u64,
+    limit: usize,
+) -> Vec<Unsent> {
+    let from = key::unsent(bucket, UnsentPlace { link, lane, number: from });
+    let end = prefix_end(&key::lane(bucket, link, lane)).unwrap_or_default();
+    let found = reader.range(Bound::Included(&from), Bound::Excluded(&end)).take(limit);
+    found.map(|(row_key, value)| rows::decode(&row_key, &value)).collect()
+}
