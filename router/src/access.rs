@@ -68,6 +68,11 @@ pub async fn bucket(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     };
     let bucket = allow(ctx, row, call.bucket_name()?, Wanted::of(call)).await?;
     expect_owner(call, "x-amz-expected-bucket-owner", &bucket)?;
+    if bucket.rules.has_replication
+        && let Some(regions) = &ctx.settings.regions
+    {
+        regions.catch_up(&bucket).await;
+    }
     Ok(bucket)
 }
 

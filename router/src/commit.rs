@@ -16,7 +16,7 @@ use crate::access::{self, Wanted};
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::{limits, quota, reports};
+use crate::{limits, quota, regions, reports};
 
 /// How long a request may wait for the cluster from now on. Called after the body was received, so
 /// that a slow upload does not use up the time.
@@ -108,6 +108,7 @@ pub async fn on_object_by(
     let mut bucket = command.bucket.clone();
     let mut changes = 0;
     while changes < limits::STALE_CONFIG_ATTEMPTS_MAX {
+        regions::check_not_handed_over(ctx, &bucket, command.wanted.call)?;
         let target = Target {
             bucket: bucket.id,
             bucket_generation: bucket.generation,
@@ -132,8 +133,10 @@ pub async fn on_object_by(
             }
             Response::Rejected(rejection) => return Err(rejection.into()),
             response => {
-                if let Response::Put(put) = &response {
-                    ctx.epochs.acknowledge(shard, put.version.index);
+                match &response {
+                    Response::Put(put) => ctx.epochs.acknowledge(shard, put.version.log_index()),
+                    Response::Replicated { index, .. } => ctx.epochs.acknowledge(shard, *index),
+                    _ => {}
                 }
                 log_change(ctx, command.bucket, command.key, &response);
                 return Ok(response);

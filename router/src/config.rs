@@ -10,6 +10,7 @@ use vaultaire_proto::row::{CorsRule, PublicAccessBlock};
 
 use crate::accesses::AccessLog;
 use crate::limits;
+use crate::regions::Regions;
 use crate::targets::BackendSelector;
 
 /// What applies to buckets whose owners have not said it, and the proxies in front.
@@ -56,6 +57,8 @@ pub struct Settings {
     pub targets: Arc<BackendSelector>,
     /// The log of accesses to objects, if one is kept.
     pub accesses: Option<Arc<dyn AccessLog>>,
+    /// None: no other region can be reached.
+    pub regions: Option<Arc<dyn Regions>>,
     /// With `Some("s3.example.com")`, `bucket.s3.example.com` names a bucket. Path style always
     /// works.
     pub base_domain: Option<String>,
@@ -70,6 +73,7 @@ impl Settings {
         Self {
             targets,
             accesses: None,
+            regions: None,
             base_domain: None,
             defaults: Arc::default(),
             in_flight_bytes_max: limits::IN_FLIGHT_BYTES_MAX,

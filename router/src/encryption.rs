@@ -46,11 +46,21 @@ pub async fn of_new(
         let kind = Encryption::Customer(customer::proof(&key));
         return Ok(Some(NewEncryption { key, kind }));
     }
-    if !is_asked && !bucket.rules.encrypts && !ctx.keys.is_default().await? {
-        return Ok(None);
+    match is_asked || is_default(ctx, bucket).await? {
+        true => with_ring(ctx).await.map(Some),
+        false => Ok(None),
     }
+}
+
+/// Whether new objects of a bucket are encrypted though nobody asks for it.
+pub async fn is_default(ctx: &Context, bucket: &Bucket) -> Result<bool, Error> {
+    Ok(bucket.rules.encrypts || ctx.keys.is_default().await?)
+}
+
+/// Encryption with the cluster's newest key.
+pub async fn with_ring(ctx: &Context) -> Result<NewEncryption, Error> {
     match ctx.keys.current().await? {
-        Some(key) => Ok(Some(NewEncryption { key, kind: Encryption::Cluster })),
+        Some(key) => Ok(NewEncryption { key, kind: Encryption::Cluster }),
         None => Err(Error::slow_down(
             "This node has no key to encrypt with. During an upgrade, try again after it; otherwise `vaultaire keys import` brings the keys back.",
         )),

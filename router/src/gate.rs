@@ -22,6 +22,9 @@ use crate::operation::Operation;
 use crate::query::Query;
 use table::{NoRoute, Resource};
 
+/// The health check of a region that clients are to prefer.
+pub const HOME_CHECK: &str = "readyz/home";
+
 /// A request that passed the gate.
 #[derive(Clone, Debug)]
 pub struct ParsedRequest {
@@ -59,7 +62,7 @@ pub fn health(
         return None;
     }
     let name = uri.path().strip_prefix('/')?;
-    RESERVED_BUCKETS.into_iter().find(|reserved| *reserved == name)
+    RESERVED_BUCKETS.into_iter().chain([HOME_CHECK]).find(|reserved| *reserved == name)
 }
 
 /// Parses a request, or refuses it. Headers that a presigned URL has in its query are put back.

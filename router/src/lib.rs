@@ -45,6 +45,7 @@ pub mod query;
 pub mod quota;
 pub mod range;
 pub mod reader;
+pub mod regions;
 pub mod salvage;
 pub mod reply;
 pub mod reports;

@@ -62,6 +62,10 @@ pub const DELETE_KEYS_MAX: usize = 1000;
 pub const DELETE_CONCURRENCY: usize = 64;
 /// Keys, uploads and parts per page of a list: S3's 1,000.
 pub const LIST_PAGE_MAX: usize = 1000;
+
+/// The most replication rules of a bucket, as at AWS, and the most bytes of all together.
+pub const REPLICATION_RULES_MAX: usize = 1000;
+pub const REPLICATION_BYTES_MAX: usize = 1024 * 1024;
 /// Pages of uploads that one DeleteBucket aborts.
 pub const DELETE_BUCKET_PAGES_MAX: usize = 1000;
 /// Buckets per page of ListBuckets: S3's 10,000.

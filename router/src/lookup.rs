@@ -77,10 +77,7 @@ pub struct PinnedVersion {
 
 impl PinnedVersion {
     pub fn new(bucket: BucketId, key: &ObjectKey, version: &Version) -> Self {
-        let selector = match version.null {
-            true => VersionSelector::Null,
-            false => VersionSelector::Id(version.id),
-        };
+        let selector = VersionSelector::of(version.id, version.null);
         Self { bucket, key: key.clone(), id: version.id, selector }
     }
 

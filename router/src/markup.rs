@@ -56,6 +56,11 @@ impl Markup {
         self.close(name)
     }
 
+    /// Writes what is XML already.
+    pub fn verbatim(&mut self, xml: &str) {
+        self.0.push_str(xml);
+    }
+
     pub fn finish(self) -> String {
         self.0
     }

@@ -72,7 +72,7 @@ fn sent_at(ctx: &Context, call: &Call) -> TimeMs {
     }
 }
 
-fn from_now(default: DefaultRetention, now: TimeMs) -> Retention {
+pub fn from_now(default: DefaultRetention, now: TimeMs) -> Retention {
     // As at AWS, a year has 365 days here.
     let days = u64::from(default.days) + 365 * u64::from(default.years);
     Retention { mode: default.mode, until: now.plus_ms(days.saturating_mul(DAY_MS)) }

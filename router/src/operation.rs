@@ -32,7 +32,7 @@ operations! {
     PutBucketRequestPayment, PutBucketAccelerateConfiguration, PutBucketOwnershipControls,
     PutPublicAccessBlock, DeletePublicAccessBlock, PutBucketPolicy, PutBucketLogging, PutBucketNotificationConfiguration,
     DeleteBucketPolicy, DeleteBucketCors, DeleteBucketTagging, DeleteBucketLifecycle,
-    DeleteBucketWebsite,
+    DeleteBucketWebsite, PutBucketReplication, DeleteBucketReplication, Replicate,
     ListObjects, ListObjectsV2, ListObjectVersions, ListMultipartUploads,
     DeleteObjects, GetObject, HeadObject, PutObject, PostObject, CopyObject, DeleteObject,
     GetObjectAttributes, GetObjectAcl, PutObjectAcl,

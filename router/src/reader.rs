@@ -1,11 +1,12 @@
-//! Reads whole objects for the operators of a node, who need no permission of the bucket's.
+//! Reads objects for the operators and the workers of a node, who need no permission of the bucket's.
 
 use std::sync::Arc;
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
+use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{ObjectKey, TimeMs};
+use vaultaire_proto::{BucketId, ObjectKey, TimeMs};
 use vaultaire_storage::backend::ByteStream;
 
 use crate::body::outgoing;
@@ -37,19 +38,7 @@ impl ObjectReader {
     pub async fn open(&self, bucket: &Bucket, key: &ObjectKey) -> Result<OpenObject, Error> {
         let Self(ctx) = self;
         let version = lookup::version(ctx, bucket, key, None, Manifest::Include).await?;
-        let now = ctx.clock.now();
-        if version.archived.as_ref().is_some_and(|archived| !archived.is_readable(now)) {
-            return Err(Error::with(
-                Code::InvalidObjectState,
-                "it is in an archive: `vaultaire restore` makes it readable",
-            ));
-        }
-        if let Some(Encryption::Customer(_)) = version.attributes.guards.encryption {
-            return Err(Error::with(
-                Code::InvalidRequest,
-                "it is encrypted with a key that only its client has",
-            ));
-        }
+        self.check_readable(&version)?;
         let (size_bytes, modified) = (version.size_bytes, version.modified);
         let mut headers = HeaderMap::new();
         headers::describe(&mut headers, &version, bucket.versioning);
@@ -59,5 +48,35 @@ impl ObjectReader {
         let headers = headers.iter().filter_map(header).collect();
         let excerpt = Excerpt::new(bucket.id, key, version, 0..size_bytes)?;
         Ok(OpenObject { size_bytes, modified, headers, bytes: outgoing::stream(ctx, excerpt) })
+    }
+
+    /// The plain bytes of a version that was looked up with its parts: those of the part with this index, or
+    /// all if it was put whole.
+    pub fn blob(
+        &self,
+        bucket: BucketId,
+        key: &ObjectKey,
+        version: &Version,
+        place: usize,
+    ) -> Result<ByteStream, Error> {
+        self.check_readable(version)?;
+        Ok(outgoing::stream(&self.0, Excerpt::of_blob(bucket, key, version, place)?))
+    }
+
+    pub fn check_readable(&self, version: &Version) -> Result<(), Error> {
+        let now = self.0.clock.now();
+        if version.archived.as_ref().is_some_and(|archived| !archived.is_readable(now)) {
+            return Err(Error::with(
+                Code::InvalidObjectState,
+                "it is in an archive: `vaultaire restore` makes it readable",
+            ));
+        }
+        match version.attributes.guards.encryption {
+            Some(Encryption::Customer(_)) => Err(Error::with(
+                Code::InvalidRequest,
+                "it is encrypted with a key that only its client has",
+            )),
+            Some(Encryption::Cluster) | None => Ok(()),
+        }
     }
 }

@@ -23,6 +23,7 @@ pub fn with_origin(
             | Command::SetGuard(_)
             | Command::SetTags { .. }
             | Command::CompleteUpload(_)
+            | Command::PutReplica(_)
     );
     if !bucket.rules.has_reports || !changes_object {
         return command;

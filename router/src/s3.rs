@@ -117,8 +117,11 @@ fn dispatch(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error
         | Operation::GetBucketWebsite
         | Operation::GetBucketRequestPayment
         | Operation::GetBucketAccelerateConfiguration
-        | Operation::GetBucketReplication
         | Operation::DeleteBucketWebsite => ops::absent_configuration::handle(ctx, call).boxed(),
+        Operation::GetBucketReplication
+        | Operation::PutBucketReplication
+        | Operation::DeleteBucketReplication => ops::bucket_replication::handle(ctx, call).boxed(),
+        Operation::Replicate => ops::replicate::handle(ctx, call).boxed(),
         Operation::GetBucketPolicy
         | Operation::GetBucketPolicyStatus
         | Operation::PutBucketPolicy

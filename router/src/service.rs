@@ -46,6 +46,11 @@ const BUCKET_REGION: &str = "x-amz-bucket-region";
 pub trait Readiness: Send + Sync + std::fmt::Debug {
     /// Returns the reason why not, in one line.
     fn ready(&self) -> Result<(), String>;
+
+    /// The same, and whether the node has what was written in other regions while it was away.
+    fn home(&self) -> Result<(), String> {
+        self.ready()
+    }
 }
 
 /// The dependencies and settings of an [`S3Service`].
@@ -220,12 +225,14 @@ impl Inner {
     }
 
     fn health(&self, method: &Method, name: &str) -> Reply {
-        let (status, text) = match name {
-            "readyz" => match self.readiness.ready() {
-                Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
-                Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")),
-            },
-            _ => (StatusCode::OK, "alive\n".to_owned()),
+        let verdict = match name {
+            "readyz" => self.readiness.ready().map(|()| "ready"),
+            gate::HOME_CHECK => self.readiness.home().map(|()| "ready"),
+            _ => Ok("alive"),
+        };
+        let (status, text) = match verdict {
+            Ok(word) => (StatusCode::OK, format!("{word}\n")),
+            Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")),
         };
         let body = if *method == Method::HEAD { Body::empty() } else { Body::from(text) };
         let mut reply = Reply::new(body);

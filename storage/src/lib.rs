@@ -11,5 +11,6 @@ pub mod label;
 pub mod layer;
 pub mod pipeline;
 pub mod probe;
+pub mod region;
 pub mod registry;
 pub mod space;

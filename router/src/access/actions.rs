@@ -46,7 +46,7 @@ pub fn of(operation: Operation, is_versioned: bool) -> &'static [&'static str] {
         // They need no bucket.
         (Op::ListBuckets | Op::CreateBucket, _) => &[],
         // Each object is checked by itself.
-        (Op::DeleteObjects, _) => &[],
+        (Op::DeleteObjects | Op::Replicate, _) => &[],
         (Op::GetObject | Op::HeadObject, false) => &["s3:GetObject"],
         (Op::GetObject | Op::HeadObject, true) => &["s3:GetObjectVersion"],
         (Op::GetObjectAttributes, false) => &["s3:GetObject", "s3:GetObjectAttributes"],
@@ -119,6 +119,9 @@ pub fn of(operation: Operation, is_versioned: bool) -> &'static [&'static str] {
         (Op::GetBucketAccelerateConfiguration, _) => &["s3:GetAccelerateConfiguration"],
         (Op::PutBucketAccelerateConfiguration, _) => &["s3:PutAccelerateConfiguration"],
         (Op::GetBucketReplication, _) => &["s3:GetReplicationConfiguration"],
+        (Op::PutBucketReplication | Op::DeleteBucketReplication, _) => {
+            &["s3:PutReplicationConfiguration"]
+        }
         (Op::GetBucketOwnershipControls, _) => &["s3:GetBucketOwnershipControls"],
         (Op::PutBucketOwnershipControls | Op::DeleteBucketOwnershipControls, _) => {
             &["s3:PutBucketOwnershipControls"]

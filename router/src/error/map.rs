@@ -36,6 +36,25 @@ impl From<Rejection> for Error {
                 Code::InvalidArgument,
                 "Unable to validate the following destination configurations: there is no such webhook.",
             ),
+            Rejection::NoSuchRemote => {
+                Self::with(Code::InvalidArgument, "The role names no remote of this cluster.")
+            }
+            // Terraform waits for these very words to pass.
+            Rejection::Unversioned => Self::with(
+                Code::InvalidRequest,
+                "Versioning must be 'Enabled' on the bucket to apply a replication configuration",
+            ),
+            Rejection::Replicating => Self::with(
+                Code::InvalidBucketState,
+                "A replication configuration is present on this bucket, so you cannot change the versioning state. To change the versioning state, first delete the replication configuration.",
+            ),
+            Rejection::OtherVersion => Self::with(
+                Code::InvalidArgument,
+                "The key has another version with this id, or another null version; delete that one there to let this one in.",
+            ),
+            Rejection::Superseded => {
+                Self::slow_down("The object has changed meanwhile; try again.")
+            }
             Rejection::ObjectLocked => Self::with(
                 Code::AccessDenied,
                 "Access Denied because object protected by object lock.",
@@ -71,7 +90,7 @@ impl From<Rejection> for Error {
             | Rejection::TokenUsed
             | Rejection::MembershipChanging
             | Rejection::LastVoter
-            | Rejection::Superseded
+            | Rejection::RemoteInUse
             | Rejection::WrongBackendState
             | Rejection::NotTiered
             | Rejection::OverBudget

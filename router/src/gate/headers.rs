@@ -12,6 +12,7 @@ const KNOWN: &[&str] = &[
     "x-amz-acl",
     "x-amz-api-version",
     "x-amz-bucket-object-lock-enabled",
+    "x-amz-bucket-object-lock-token",
     "x-amz-bypass-governance-retention",
     "x-amz-cf-id",
     "x-amz-checksum-algorithm",

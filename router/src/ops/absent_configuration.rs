@@ -16,7 +16,6 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let absent = |code: Code| Err(Error::new(code).detail("BucketName", bucket.name.as_str()));
     match call.operation {
         Operation::GetBucketWebsite => absent(Code::NoSuchWebsiteConfiguration),
-        Operation::GetBucketReplication => absent(Code::ReplicationConfigurationNotFoundError),
         Operation::GetBucketLogging => Ok(empty("BucketLoggingStatus")),
         Operation::GetBucketAccelerateConfiguration => Ok(empty("AccelerateConfiguration")),
         Operation::GetBucketRequestPayment => Ok(one("RequestPaymentConfiguration", |xml| {

@@ -22,7 +22,7 @@ use crate::reply::{self, Reply};
 
 /// The events that happen here, without `s3:`. S3's other ones are refused: nobody should wait for
 /// them.
-const EVENTS: [&str; 20] = [
+const EVENTS: [&str; 22] = [
     "ObjectCreated:*",
     "ObjectCreated:Put",
     "ObjectCreated:Post",
@@ -43,6 +43,8 @@ const EVENTS: [&str; 20] = [
     "ObjectRestore:Post",
     "ObjectRestore:Completed",
     "ObjectRestore:Delete",
+    "Replication:*",
+    "Replication:OperationFailedReplication",
 ];
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {

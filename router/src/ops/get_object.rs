@@ -22,7 +22,7 @@ use crate::operation::Operation;
 use crate::range::{self, RangeSpec};
 use crate::reply::{self, Reply};
 use crate::{
-    access, archive, checksum, encryption, headers, lifecycle, limits, object_lock, query,
+    access, archive, checksum, encryption, headers, lifecycle, limits, object_lock, query, regions,
 };
 
 /// The bytes to send, and how the response describes them.
@@ -66,6 +66,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         encryption::describe(answer.headers_mut(), &call.headers, encryption);
         object_lock::describe(answer.headers_mut(), &version.attributes.guards);
         archive::describe(answer.headers_mut(), &version, ctx.clock.now());
+        regions::describe(answer.headers_mut(), &version);
         if selector.is_none() {
             lifecycle::describe(ctx, &bucket, key, &version, answer.headers_mut()).await?;
         }

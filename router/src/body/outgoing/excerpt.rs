@@ -10,6 +10,7 @@ use vaultaire_storage::pipeline::seal::MasterKey;
 
 use crate::call::Context;
 use crate::error::Error;
+use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::lookup::PinnedVersion;
 
@@ -41,6 +42,31 @@ impl Excerpt {
         let pinned = PinnedVersion::new(bucket, key, &version);
         let segments = segments(version.body, &range)?;
         Ok(Self { version: pinned, range, segments, customer_key: None })
+    }
+
+    /// One blob of such a version: the part with this index, or all if it was put whole.
+    pub fn of_blob(
+        bucket: BucketId,
+        key: &ObjectKey,
+        version: &Version,
+        place: usize,
+    ) -> Result<Self, Error> {
+        let (start, blob) = match &version.body {
+            Body::Whole(blob) => (0, Some(blob).filter(|_| place == 0)),
+            Body::Parts(parts) => {
+                let before = parts.iter().take(place).map(|part| part.blob.content_bytes());
+                (before.sum(), parts.get(place).map(|part| &part.blob))
+            }
+            Body::Manifest { .. } => return Err(unexpected("the parts of a version")),
+        };
+        let blob = blob.ok_or_else(|| Error::new(Code::InvalidPartNumber))?;
+        let size_bytes = blob.content_bytes();
+        Ok(Self {
+            version: PinnedVersion::new(bucket, key, version),
+            range: start..start + size_bytes,
+            segments: vec![Segment { blob: blob.clone(), range: 0..size_bytes }],
+            customer_key: None,
+        })
     }
 
     pub fn opened_with(self, customer_key: Option<MasterKey>) -> Self {

@@ -65,6 +65,7 @@ fn excerpt(blob: &Blob, range: Range<u64>) -> Excerpt {
         archived: None,
         attributes: object::Attributes::default(),
         body: object::Body::Whole(blob.clone()),
+        replication: Default::default(),
     };
     Excerpt::new(BucketId(1), &ObjectKey::parse("k").unwrap(), version, range).unwrap()
 }

@@ -1,0 +1,151 @@
+//! The bucket that another region sends to, and what it prescribes for replicas: owner, encryption, locks
+//! and tier are this cluster's own. What keeps all versions out is `InvalidBucketState`, by which the sender
+//! tells it from the refusal of one.
+
+use std::sync::Arc;
+
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::object::guards::Encryption;
+use vaultaire_proto::region::FarBucket;
+use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
+use vaultaire_proto::{Consistency, ObjectKey};
+
+use crate::access::{self, Wanted, rules};
+use crate::call::{Call, Context};
+use crate::encryption::{self, NewEncryption};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::{limits, storage_class};
+
+#[derive(Debug)]
+pub struct Destination<'a> {
+    pub ctx: &'a Arc<Context>,
+    pub call: &'a Call,
+    pub bucket: Bucket,
+}
+
+fn unfit(message: impl Into<String>) -> Error {
+    Error::with(Code::InvalidBucketState, message.into())
+}
+
+impl<'a> Destination<'a> {
+    pub async fn open(
+        ctx: &'a Arc<Context>,
+        call: &'a Call,
+        far: FarBucket,
+    ) -> Result<Self, Error> {
+        let FarBucket { name, owner } = far;
+        let bucket =
+            access::read(ctx, &name).await?.filter(|bucket| bucket.phase != BucketPhase::Deleted);
+        let bucket = bucket.ok_or_else(|| {
+            unfit(format!("Destination bucket must exist: there is no bucket {name}."))
+        })?;
+        if *rules::user_name(ctx, bucket.owner).await? != owner {
+            return Err(unfit(format!(
+                "Destination bucket {name} belongs to another user than {owner}."
+            )));
+        }
+        match bucket.versioning {
+            Versioning::Enabled => Ok(Self { ctx, call, bucket }),
+            Versioning::Off | Versioning::Suspended => {
+                Err(unfit("Destination bucket must have versioning enabled."))
+            }
+        }
+    }
+
+    /// Checks what new rules would need.
+    pub async fn inspect(&self, storage_classes: &[String], needs_lock: bool) -> Result<(), Error> {
+        if needs_lock {
+            self.check_locks()?;
+        }
+        for class in storage_classes {
+            self.tier(class).await?;
+        }
+        Ok(())
+    }
+
+    fn check_locks(&self) -> Result<(), Error> {
+        let message = "Destination bucket must have Object Lock enabled, since the source has.";
+        self.bucket.rules.lock.map(drop).ok_or_else(|| unfit(message))
+    }
+
+    /// Checks an action on an object, and returns what is checked again if the bucket changes.
+    pub async fn allow<'key>(
+        &self,
+        actions: &'static [&'static str],
+        key: &'key ObjectKey,
+    ) -> Result<Wanted<'key>, Error>
+    where
+        'a: 'key,
+    {
+        let wanted = Wanted::of(self.call).with(actions, key);
+        access::check(self.ctx, &self.bucket, wanted).await?;
+        Ok(wanted)
+    }
+
+    /// The tier that a storage class means. None: where new objects lie.
+    pub async fn tier(&self, class: &str) -> Result<Option<String>, Error> {
+        if class.is_empty() {
+            return Ok(None);
+        }
+        let (ctx, names) = (self.ctx, self.ctx.settings.targets.tiers());
+        let (_, configured) = queries::tiers(&*ctx.catalog, Consistency::Stale).await?;
+        let tier = storage_class::tier_of(class, &names, &configured).ok_or_else(|| {
+            unfit(format!(
+                "The storage class {class} means no tier of the destination, which has: {}.",
+                names.join(", ")
+            ))
+        })?;
+        let is_archive =
+            configured.iter().any(|row| row.name == tier && row.archive_class().is_some());
+        if is_archive && rules::extras(ctx, self.bucket.id).await?.archive.is_none() {
+            let name = &self.bucket.name;
+            return Err(unfit(format!(
+                "The tier {tier} is an archive; allow that there with `vaultaire bucket archive {name}`."
+            )));
+        }
+        Ok(Some(tier).filter(|tier| !ctx.settings.targets.takes_new_objects(tier)))
+    }
+
+    /// What was encrypted there is encrypted here too.
+    pub async fn encryption(
+        &self,
+        sent: Option<&Encryption>,
+    ) -> Result<Option<NewEncryption>, Error> {
+        match sent {
+            Some(Encryption::Customer(_)) => Err(Error::with(
+                Code::InvalidArgument,
+                "It is encrypted with a key that only its client has.",
+            )),
+            None if !encryption::is_default(self.ctx, &self.bucket).await? => Ok(None),
+            Some(Encryption::Cluster) | None => encryption::with_ring(self.ctx).await.map(Some),
+        }
+    }
+
+    /// A version as this bucket's owner has it.
+    pub fn adopt(&self, mut entry: VersionEntry) -> Result<VersionEntry, Error> {
+        let (id, now) = (entry.id(), self.ctx.clock.now());
+        if !id.is_of_version() {
+            let message = format!("The version id {id} is not valid, or its time is after 2100.");
+            return Err(Error::with(Code::InvalidArgument, message));
+        }
+        let ahead_s = id.time().map_or(0, |time| time.since_ms(now) / 1000);
+        if ahead_s > u64::from(limits::CLOCK_SKEW_SECONDS_MAX) {
+            tracing::warn!(bucket = %self.bucket.name, version = %id, ahead_s,
+                "a replica was written by a clock that is ahead of this one; later writes of its key still sort above it");
+        }
+        match &mut entry {
+            VersionEntry::DeleteMarker(marker) => marker.owner = self.bucket.owner,
+            VersionEntry::Object(version) => {
+                version.owner = self.bucket.owner;
+                let guards = &mut version.attributes.guards;
+                guards.acl = None;
+                if guards.legal_hold || guards.retention.is_some() {
+                    self.check_locks()?;
+                }
+            }
+        }
+        Ok(entry)
+    }
+}

@@ -1,0 +1,163 @@
+//! What regions tell each other of how far they have got.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::region::{FarMark, RegionAnswer};
+use vaultaire_proto::row::link::{Link, Links};
+use vaultaire_proto::row::replication::{Mark, MarkNote, Receipt};
+use vaultaire_proto::row::{BackendState, Bucket};
+use vaultaire_proto::{
+    BucketName, ClusterId, Consistency, GroupId, Operation, Response, TimeMs, settle,
+};
+
+use crate::call::Context;
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::error::map::unexpected;
+use crate::{commit, regions, request_id};
+
+/// How long a region that clients return to waits for what they have written here.
+const CATCH_UP_MAX: Duration = Duration::from_secs(5);
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(20);
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// The region that has sent a request.
+#[derive(Clone, Copy, Debug)]
+pub struct Sender<'a> {
+    /// As this cluster calls it.
+    pub name: &'a str,
+    pub cluster: ClusterId,
+}
+
+impl Sender<'_> {
+    /// The links of a shard that lead to it.
+    fn links(self, all: &Links) -> impl Iterator<Item = &Link> + use<'_> {
+        let cluster = self.cluster;
+        let leads_there = move |link: &&Link| {
+            all.heard(&link.remote).is_some_and(|heard| heard.cluster == cluster)
+        };
+        all.links
+            .iter()
+            .map(|progress| &progress.link)
+            .filter(|link| !link.is_removed)
+            .filter(leads_there)
+    }
+}
+
+pub fn check_is_another(ctx: &Context, sender: Sender<'_>) -> Result<(), Error> {
+    match sender.cluster == ctx.catalog.cluster().cluster {
+        true => Err(Error::with(
+            Code::InvalidBucketState,
+            "The destination is this very cluster, or a copy of it.",
+        )),
+        false => Ok(()),
+    }
+}
+
+pub async fn greet(
+    ctx: &Context,
+    sender: Sender<'_>,
+    bucket: Option<&Bucket>,
+) -> Result<RegionAnswer, Error> {
+    let (catalog, bucket) = (&*ctx.catalog, bucket.map(|bucket| bucket.id));
+    // All shards have the same links.
+    let links = queries::links(catalog, FRESH, GroupId(1), bucket).await?;
+    let sends_back = sender.links(&links).next().is_some();
+    let had_versions = match bucket {
+        Some(bucket) => regions::had_versions(catalog, bucket).await?,
+        None => false,
+    };
+    Ok(RegionAnswer::Greeting {
+        cluster: catalog.cluster().cluster,
+        now: ctx.clock.now(),
+        sends_back,
+        had_versions,
+    })
+}
+
+pub async fn note(
+    ctx: &Context,
+    sender: Sender<'_>,
+    (shard, shards): (GroupId, u16),
+    receipt: Receipt,
+    sent_at: TimeMs,
+    far_marks: Vec<FarMark>,
+) -> Result<RegionAnswer, Error> {
+    check_is_another(ctx, sender)?;
+    // The key of the request was read behind a barrier, so this node's rows are new enough.
+    let (catalog, stale) = (&*ctx.catalog, Consistency::Stale);
+    let is_mending = is_mending(ctx).await?;
+    let (mut marks, mut buckets) = (Vec::new(), Vec::new());
+    for FarMark { bucket, id, until, except } in far_marks {
+        let found = queries::bucket(catalog, stale, bucket).await?.map(|bucket| bucket.id);
+        buckets.push(found.unwrap_or_default().0);
+        let until = until.filter(|_| found == id && !is_mending);
+        marks.extend(found.map(|bucket| Mark { bucket, until, except }));
+    }
+    let (sender, cluster, noted_at) = (sender.name.to_owned(), sender.cluster, TimeMs(0));
+    let note = MarkNote { sender, cluster, shard, shards, receipt, sent_at, noted_at, marks };
+    match commit::control(ctx, request_id::fresh(), Operation::NoteMarks(note)).await? {
+        Response::Noted { receipt } => Ok(RegionAnswer::Noted {
+            cluster: catalog.cluster().cluster,
+            receipt,
+            is_mending,
+            buckets,
+        }),
+        _ => Err(unexpected("note of marks")),
+    }
+}
+
+/// Whether a lost backend still holds copies. Some may have been the only ones, so no mark can be trusted.
+async fn is_mending(ctx: &Context) -> Result<bool, Error> {
+    let (catalog, stale) = (&*ctx.catalog, Consistency::Stale);
+    for backend in queries::backends(catalog, stale).await? {
+        if backend.state == BackendState::Lost
+            && queries::live_data_of(catalog, stale, backend.id).await?.0 > 0
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Waits until all that was written here so far, for a bucket of the sender, has arrived there.
+pub async fn catch_up(
+    ctx: &Context,
+    sender: Sender<'_>,
+    destination: &BucketName,
+) -> Result<RegionAnswer, Error> {
+    let deadline = Instant::now() + CATCH_UP_MAX;
+    let shards = settle::shards(&*ctx.catalog).map(async |shard| {
+        let links = queries::links(&*ctx.catalog, FRESH, shard, None).await?;
+        let waited: Vec<&Link> =
+            sender.links(&links).filter(|link| link.destination == *destination).collect();
+        for link in waited {
+            wait_for(ctx, shard, link, deadline).await?;
+        }
+        Ok::<(), Error>(())
+    });
+    futures::future::try_join_all(shards).await?;
+    Ok(RegionAnswer::Done)
+}
+
+async fn wait_for(
+    ctx: &Context,
+    shard: GroupId,
+    then: &Link,
+    deadline: Instant,
+) -> Result<(), Error> {
+    let is_behind =
+        |link: &Link| link.id == then.id && link.new.count > 0 && link.new.first < then.next;
+    let mut waits = is_behind(then);
+    while waits {
+        if Instant::now() >= deadline {
+            return Err(Error::slow_down("What was written here has not all arrived there yet."));
+        }
+        sleep(CATCH_UP_PAUSE).await;
+        let now = queries::links(&*ctx.catalog, FRESH, shard, Some(then.bucket)).await?;
+        waits = now.links.iter().any(|progress| is_behind(&progress.link));
+    }
+    Ok(())
+}

@@ -1,0 +1,266 @@
+//! Takes the versions of another region: stores their bytes by this cluster's rules, compares them with
+//! the checksum that was recorded when the client wrote, and commits them under their own ids.
+
+use futures::{StreamExt, TryStreamExt, stream};
+use vaultaire_proto::command::replication::{
+    BeginReplica, PutReplica, ReplicaBytes, upload_of_replica,
+};
+use vaultaire_proto::command::{CreateUpload, PutPart};
+use vaultaire_proto::convert::Stored;
+use vaultaire_proto::object::{
+    Attributes, Blob, Body, ChecksumAlgorithm, Part, Version, VersionEntry,
+};
+use vaultaire_proto::region::{OFFERED_MAX, RegionAnswer, Replica, Verdict};
+use vaultaire_proto::{
+    Consistency, ObjectKey, Operation, RequestId, Response, UploadId, VersionId, catalog::queries,
+};
+use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::pipeline::seal::MasterKey;
+
+use super::destination::Destination;
+use crate::accesses::AccessKind;
+use crate::body::store::{self, BlobSource, UncommittedBlob};
+use crate::checksum::AnnouncedChecksum;
+use crate::commit::{self, ObjectCommand};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::ops::put_object::{describe_copy, forget_closed};
+use crate::request_id::{self, FieldHasher};
+use crate::{access, encryption, limits, lookup, object_lock};
+
+const OBJECT: &[&str] = &["s3:ReplicateObject"];
+const MARKER: &[&str] = &["s3:ReplicateDelete"];
+const TAGS: &[&str] = &["s3:ReplicateObject", "s3:ReplicateTags"];
+/// Versions of one offer that are looked up or committed at a time.
+const OFFERED_AT_ONCE: usize = 64;
+
+pub async fn offer(to: &Destination<'_>, replicas: Vec<Replica>) -> Result<RegionAnswer, Error> {
+    if replicas.len() > OFFERED_MAX {
+        return Err(Error::new(Code::MaxMessageLengthExceeded));
+    }
+    let verdicts = stream::iter(replicas).map(|replica| judge(to, replica));
+    Ok(RegionAnswer::Verdicts { verdicts: verdicts.buffered(OFFERED_AT_ONCE).try_collect().await? })
+}
+
+async fn judge(to: &Destination<'_>, replica: Replica) -> Result<Verdict, Error> {
+    match take_without_bytes(to, &replica).await {
+        Ok(is_here) => Ok(Verdict { is_wanted: !is_here, refusal: None }),
+        Err(error) if error.is(Code::AccessDenied) || error.is(Code::InvalidArgument) => {
+            Ok(Verdict { is_wanted: false, refusal: Some(error.message().to_owned()) })
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns whether the version is here now.
+async fn take_without_bytes(to: &Destination<'_>, replica: &Replica) -> Result<bool, Error> {
+    to.allow(actions(&replica.entry), &replica.key).await?;
+    let entry = to.adopt(replica.entry.clone())?;
+    let (catalog, fresh, selector) =
+        (&*to.ctx.catalog, Consistency::Linearizable, Some(entry.selector()));
+    let found =
+        queries::version_without_parts(catalog, fresh, to.bucket.id, replica.key.clone(), selector);
+    match (found.await?, &entry) {
+        (None, VersionEntry::Object(_)) => return Ok(false),
+        (Some(VersionEntry::Object(own)), VersionEntry::Object(sent))
+            if own.is_same(sent) && own.merged_with(sent).is_none() =>
+        {
+            return Ok(true);
+        }
+        (Some(own @ VersionEntry::DeleteMarker(_)), VersionEntry::DeleteMarker(sent))
+            if (own.id(), own.modified()) == (sent.id, sent.modified) =>
+        {
+            return Ok(true);
+        }
+        _ => {}
+    }
+    match commit(to, replica, entry, ReplicaBytes::Absent).await {
+        Err(error) if error.is(Code::NoSuchVersion) => Ok(false),
+        committed => committed.map(|()| true),
+    }
+}
+
+pub async fn put(
+    to: &Destination<'_>,
+    replica: Replica,
+    payload: ByteStream,
+) -> Result<RegionAnswer, Error> {
+    let mut version = new_version(to, &replica).await?;
+    let Body::Whole(described) = &version.body else { return Err(malformed()) };
+    let encryption = to.encryption(version.attributes.guards.encryption.as_ref()).await?;
+    let (sealing_key, kind) = encryption.map(|new| (new.key, new.kind)).unzip();
+    let written =
+        store(to, (&replica.key, &version.attributes), described, payload, sealing_key).await?;
+    version.attributes.guards.encryption = kind;
+    let committed = commit(
+        to,
+        &replica,
+        VersionEntry::Object(version),
+        ReplicaBytes::Whole(written.blob.clone()),
+    );
+    committed.await.inspect_err(|error| forget_closed(to.ctx, error, &written))?;
+    Ok(RegionAnswer::Done)
+}
+
+/// Answers `Done` if the version is known.
+pub async fn begin(to: &Destination<'_>, replica: Replica) -> Result<RegionAnswer, Error> {
+    if take_without_bytes(to, &replica).await? {
+        return Ok(RegionAnswer::Done);
+    }
+    let Version { id, owner, mut attributes, body, .. } = new_version(to, &replica).await?;
+    let encryption = to.encryption(attributes.guards.encryption.as_ref()).await?;
+    attributes.guards.encryption = encryption.map(|new| new.kind);
+    let command = command(to, &replica.key, OBJECT, request_id::fresh());
+    let begun = commit::on_object(to.ctx, command, |target| {
+        let upload = CreateUpload { target, owner, attributes: attributes.clone(), checksum: None };
+        Operation::BeginReplica(BeginReplica { upload, version: id })
+    });
+    begun.await?;
+    Ok(RegionAnswer::Begun { parts: arrived(to, (&replica.key, id), &body).await? })
+}
+
+pub async fn put_part(
+    to: &Destination<'_>,
+    (key, version): (&ObjectKey, VersionId),
+    part: Part,
+    payload: ByteStream,
+) -> Result<RegionAnswer, Error> {
+    to.allow(OBJECT, key).await?;
+    let (ctx, id) = (to.ctx, upload_id(to, key, version));
+    let upload = lookup::upload(ctx, &to.bucket, key, id).await?;
+    let sealing_key = encryption::of_part(ctx, to.call, &upload).await?;
+    let written = store(to, (key, &upload.attributes), &part.blob, payload, sealing_key).await?;
+    let command = command(to, key, OBJECT, request_id::fresh()).adding(part.blob.size_bytes);
+    let committed = commit::on_object(ctx, command, |target| {
+        let Part { number, md5, checksum, .. } = part.clone();
+        let blob = written.blob.clone();
+        Operation::PutPart(PutPart { target, upload: id, number, md5, checksum, blob, digest: md5 })
+    });
+    committed.await.inspect_err(|error| forget_closed(ctx, error, &written))?;
+    Ok(RegionAnswer::Done)
+}
+
+pub async fn complete(to: &Destination<'_>, replica: Replica) -> Result<RegionAnswer, Error> {
+    let version = new_version(to, &replica).await?;
+    let Body::Parts(described) = &version.body else { return Err(malformed()) };
+    let parts = u16::try_from(described.len()).map_err(|_| malformed())?;
+    if arrived(to, (&replica.key, version.id), &version.body).await?.len() != described.len() {
+        return Err(Error::new(Code::InvalidPart));
+    }
+    commit(to, &replica, VersionEntry::Object(version), ReplicaBytes::Uploaded { parts }).await?;
+    Ok(RegionAnswer::Done)
+}
+
+fn malformed() -> Error {
+    Error::with(Code::InvalidArgument, "The version is not of the kind that this request is for.")
+}
+
+fn actions(entry: &VersionEntry) -> &'static [&'static str] {
+    match entry {
+        VersionEntry::DeleteMarker(_) => MARKER,
+        VersionEntry::Object(version) if version.attributes.tags.is_empty() => OBJECT,
+        VersionEntry::Object(_) => TAGS,
+    }
+}
+
+/// An object that brings its bytes. Without a retention of its own it gets the bucket's, as at AWS.
+async fn new_version(to: &Destination<'_>, replica: &Replica) -> Result<Version, Error> {
+    to.allow(actions(&replica.entry), &replica.key).await?;
+    let mut version = to.adopt(replica.entry.clone())?.object().ok_or_else(malformed)?;
+    let default = to.bucket.rules.lock.and_then(|lock| lock.retention);
+    let retention = &mut version.attributes.guards.retention;
+    *retention =
+        retention.or(default.map(|default| object_lock::from_now(default, to.ctx.clock.now())));
+    Ok(version)
+}
+
+fn upload_id(to: &Destination<'_>, key: &ObjectKey, version: VersionId) -> UploadId {
+    upload_of_replica(to.ctx.shard(&to.bucket, key), to.bucket.id, key, version)
+}
+
+/// The numbers of the parts that are stored as they are described.
+async fn arrived(
+    to: &Destination<'_>,
+    (key, version): (&ObjectKey, VersionId),
+    body: &Body,
+) -> Result<Vec<u32>, Error> {
+    let Body::Parts(described) = body else { return Err(malformed()) };
+    let (id, all) = (upload_id(to, key, version), (0, usize::from(limits::PART_NUMBER_MAX)));
+    let (_, stored) = lookup::parts(to.ctx, &to.bucket, key, id, all)
+        .await?
+        .ok_or_else(|| lookup::no_such_upload(id))?;
+    let facts = |part: &Part| (part.md5, part.blob.content_bytes(), part.blob.content_crc64nvme());
+    let is_stored = |part: &&Part| {
+        let place = stored.binary_search_by_key(&part.number, |row| row.part.number);
+        place
+            .ok()
+            .and_then(|place| stored.get(place))
+            .is_some_and(|row| facts(&row.part) == facts(part))
+    };
+    Ok(described.iter().filter(is_stored).map(|part| part.number.into()).collect())
+}
+
+async fn store(
+    to: &Destination<'_>,
+    (key, attributes): (&ObjectKey, &Attributes),
+    described: &Blob,
+    payload: ByteStream,
+    sealing_key: Option<MasterKey>,
+) -> Result<UncommittedBlob, Error> {
+    let (size_bytes, algorithm) = (described.size_bytes, ChecksumAlgorithm::Crc64Nvme);
+    let announced = AnnouncedChecksum::Value(algorithm, described.crc64nvme.to_be_bytes().to_vec());
+    let source = BlobSource { announced, ..BlobSource::of_stored(payload, size_bytes, algorithm) };
+    let copy = describe_copy(&to.bucket, key, attributes, Some(size_bytes));
+    store::write(to.ctx, (&to.bucket, key), &copy, source.sealed_with(sealing_key)).await
+}
+
+fn command<'a>(
+    to: &'a Destination<'_>,
+    key: &'a ObjectKey,
+    actions: &'static [&'static str],
+    request: RequestId,
+) -> ObjectCommand<'a> {
+    let wanted = access::Wanted::of(to.call).with(actions, key);
+    ObjectCommand { bucket: &to.bucket, key, wanted, request, adds_bytes: 0 }
+}
+
+async fn commit(
+    to: &Destination<'_>,
+    replica: &Replica,
+    mut entry: VersionEntry,
+    bytes: ReplicaBytes,
+) -> Result<(), Error> {
+    // A late repeat gets the remembered answer, and does not bring back what was removed meanwhile.
+    let mut fields = FieldHasher::default();
+    fields.number(to.bucket.id.0);
+    fields.number(u64::from(bytes == ReplicaBytes::Absent));
+    fields.bytes(&replica.encode());
+    let digest = fields.digest();
+    let access = match &mut entry {
+        VersionEntry::DeleteMarker(_) => AccessKind::Delete,
+        VersionEntry::Object(version) => {
+            // The log need not have the list of parts.
+            version.body = Body::Whole(Blob::default());
+            AccessKind::Put { size_bytes: version.size_bytes }
+        }
+    };
+    let tier = to.tier(&replica.storage_class).await?;
+    let command =
+        command(to, &replica.key, actions(&entry), RequestId(digest)).adding(entry.size_bytes());
+    let committed = commit::on_object(to.ctx, command, |target| {
+        let (entry, bytes, tier) = (entry.clone(), bytes.clone(), tier.clone());
+        Operation::PutReplica(PutReplica {
+            target,
+            entry,
+            bytes,
+            tier,
+            is_new: replica.is_new,
+            digest,
+        })
+    });
+    // The first copy of an old object is no sign that anybody uses it.
+    if matches!(committed.await?, Response::Replicated { is_newest: true, .. }) && replica.is_new {
+        to.ctx.log_access(&to.bucket.name, &replica.key, access);
+    }
+    Ok(())
+}

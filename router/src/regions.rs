@@ -1,0 +1,93 @@
+//! What clients notice of other regions: headers that tell how far replication has got, and requests that
+//! wait or are refused while clients move from one region to another. What other regions send is taken by
+//! `ops/replicate.rs`; the node sends to them.
+
+use std::fmt::Debug;
+
+use async_trait::async_trait;
+use http::HeaderMap;
+use http::header::{HeaderName, HeaderValue};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::Version;
+use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::row::replication::{self, Mark, ReplicationRule};
+use vaultaire_proto::row::{Bucket, Versioning};
+use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, settle};
+
+use crate::call::{Call, Context};
+use crate::error::Error;
+use crate::http_date;
+use crate::operation::Operation;
+
+const STATUS: HeaderName = HeaderName::from_static("x-amz-replication-status");
+const MARK: HeaderName = HeaderName::from_static("x-vaultaire-replicated-until");
+
+/// The other regions, as requests need them.
+#[async_trait]
+pub trait Regions: Send + Sync + Debug {
+    /// Asks the destinations of new rules whether they take what these would send.
+    async fn check_rules(&self, bucket: &Bucket, rules: &[ReplicationRule]) -> Result<(), Error>;
+
+    /// While clients return to this region, waits for what they have written to the bucket in others.
+    async fn catch_up(&self, bucket: &Bucket);
+}
+
+/// Sets `x-amz-replication-status`.
+pub fn describe(headers: &mut HeaderMap, version: &Version) {
+    let status = match version.replication.status {
+        ReplicationStatus::Unasked | ReplicationStatus::Local => return,
+        ReplicationStatus::Completed => "COMPLETED",
+        ReplicationStatus::Pending => "PENDING",
+        ReplicationStatus::Failed => "FAILED",
+        ReplicationStatus::Replica => "REPLICA",
+    };
+    headers.insert(STATUS, HeaderValue::from_static(status));
+}
+
+/// Tells until when a bucket has all that other regions have written for it. An older mark is true too, so
+/// this node's rows will do.
+pub async fn describe_mark(
+    ctx: &Context,
+    bucket: &Bucket,
+    headers: &mut HeaderMap,
+) -> Result<(), Error> {
+    let (catalog, stale) = (&*ctx.catalog, Consistency::Stale);
+    if bucket.versioning == Versioning::Off || !queries::knows_regions(catalog, stale).await? {
+        return Ok(());
+    }
+    let notes = queries::mark_notes(catalog, stale).await?;
+    let marks = replication::marks(&notes).into_iter().map(|(_, mark)| mark);
+    let joined = marks.filter(|mark| mark.bucket == bucket.id).reduce(Mark::and);
+    let Some(Mark { until: Some(until), except, .. }) = joined else { return Ok(()) };
+    let text = match except {
+        0 => http_date::iso8601(until),
+        _ => format!("{}; except={except}", http_date::iso8601(until)),
+    };
+    headers.extend(HeaderValue::try_from(text).map(|value| (MARK, value)));
+    Ok(())
+}
+
+/// Refuses a client's write to a bucket that is handed over. The shard refuses one that has passed here
+/// before, since the bucket has changed.
+pub fn check_not_handed_over(ctx: &Context, bucket: &Bucket, call: &Call) -> Result<(), Error> {
+    match bucket.rules.handed_over_until {
+        Some(until) if until > ctx.clock.now() && call.operation != Operation::Replicate => {
+            Err(Error::slow_down(
+                "The bucket is being handed over to another region; try again, or write there.",
+            ))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Whether a bucket has versions of its own whose ids say nothing of their order in another region.
+pub async fn had_versions(catalog: &dyn Catalog, bucket: BucketId) -> Result<bool, CatalogError> {
+    for shard in settle::shards(catalog) {
+        let row = queries::shard_bucket(catalog, Consistency::Linearizable, shard, bucket).await?;
+        let row = row.filter(|row| row.objects > 0 || row.size_bytes > 0);
+        if row.is_some_and(|row| row.shared.is_none_or(|shared| shared.had_versions)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
