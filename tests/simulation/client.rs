@@ -273,7 +273,7 @@ impl Clients {
         AttemptResult::Outcome(match ready.catalog.commit(prepared.command.clone()).await {
             Ok(Response::Put(put)) => {
                 // The next keys of this node tell how far the log was.
-                ready.gateway.epochs.acknowledge(prepared.command.group, put.version.index);
+                ready.gateway.epochs.acknowledge(prepared.command.group, put.version.log_index());
                 Outcome::Done
             }
             Ok(Response::Deleted(_) | Response::PartPut { .. }) => Outcome::Done,

@@ -8,7 +8,7 @@ use vaultaire_server::grpc::names::{BUCKETS, USERS};
 
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};
-use crate::{archive, quota, tiering};
+use crate::{archive, quota, replicate, tiering};
 
 const PAGES_MAX: usize = 10_000;
 
@@ -51,6 +51,8 @@ pub enum Command {
     Quota(quota::Args),
     /// Say whether objects may go to archives, and what reading them does there.
     Archive(archive::Args),
+    /// Copy every version to a bucket of another region, or stop that.
+    Replicate(replicate::Args),
     /// Delete an empty bucket.
     Delete { name: String },
 }
@@ -99,6 +101,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             };
             copies(client, output, &name, request).await
         }
+        Command::Replicate(args) => replicate::run(client, args, output).await,
         Command::Delete { name } => delete(client, output, &name).await,
     }
 }

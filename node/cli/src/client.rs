@@ -99,6 +99,11 @@ impl Target {
         Self { data_dir: Some(data_dir.to_owned()), admin: None, token_file: None }
     }
 
+    /// For a command whose `--token-file` is about another token.
+    pub fn with_token_file(self, path: &Path) -> Self {
+        Self { token_file: Some(path.to_owned()), ..self }
+    }
+
     /// Connects to the admin port. The error says how to start a node.
     pub async fn connect(&self) -> Result<Client, Error> {
         let (channel, token) = self.channel().await?;

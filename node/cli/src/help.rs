@@ -6,7 +6,7 @@ use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue};
 
 /// Every command is in one group. clap has a single heading for all of them.
-pub const GROUPS: [(&str, &[&str]); 8] = [
+pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Run a node", &["dev", "server", "config"]),
     ("Look at a cluster", &["info", "status", "workers", "operations", "verify"]),
     (
@@ -18,6 +18,7 @@ pub const GROUPS: [(&str, &[&str]); 8] = [
         &["simulate", "tier", "archive", "savings", "explain", "prices", "generate-trace"],
     ),
     ("Nodes and backends", &["cluster", "backend", "gc", "backup", "catalog"]),
+    ("Regions", &["remote", "replication"]),
     ("Move out", &["evacuate", "verify-manifest", "export"]),
     ("Other names", &["key", "keys", "transition", "learner", "restore"]),
     ("Help", &["completions", "man", "help"]),

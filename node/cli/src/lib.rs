@@ -32,6 +32,9 @@ pub mod prices;
 pub mod quota;
 pub mod recover;
 pub mod reload;
+pub mod remote;
+pub mod replicate;
+pub mod replication;
 pub mod restore;
 pub mod run;
 pub mod savings;
@@ -115,6 +118,10 @@ enum Command {
     Lifecycle(lifecycle::Args),
     /// Say who is told of changes of objects.
     Webhook(webhook::Args),
+    /// Say which other regions buckets may replicate to, and let them send here.
+    Remote(remote::Args),
+    /// Show how far buckets have got in other regions, wait for them, and compare them.
+    Replication(replication::Args),
     /// List backends, check what they can do, and let held deletions go.
     Backend(backend::Args),
     /// Form a cluster, and change who belongs to it.
@@ -212,6 +219,8 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Group(args) => run_command(user::run_group(args, output)),
         Command::Lifecycle(args) => run_command(lifecycle::run(args, output)),
         Command::Webhook(args) => run_command(webhook::run(args, output)),
+        Command::Remote(args) => run_command(remote::run(args, output)),
+        Command::Replication(args) => run_command(replication::run(args, output)),
         Command::Backend(args) => run_command(backend::run(args, output)),
         Command::Cluster(args) => run_command(cluster::run(args, output)),
         Command::Gc(args) => run_command(gc::run(args, output)),

@@ -13,6 +13,7 @@ pub mod quotas;
 pub mod encryption;
 pub mod lifecycle;
 pub mod webhooks;
+pub mod regions;
 pub mod settle;
 
 // Where the bytes are.

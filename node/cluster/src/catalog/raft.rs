@@ -171,6 +171,8 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::UserRules(_)
         | Query::KeyRing
         | Query::Outboxes { .. }
+        | Query::Remotes
+        | Query::Links { bucket: Some(_), .. }
         | Query::Version { .. }
         | Query::Upload { .. }
         | Query::Epoch { .. }
@@ -184,6 +186,9 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::UserGroups
         | Query::Webhooks
         | Query::PendingEvents { .. }
+        | Query::MarkNotes
+        | Query::Links { .. }
+        | Query::Unsent { .. }
         | Query::Backends
         | Query::Nodes
         | Query::Tiers

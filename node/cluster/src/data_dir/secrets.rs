@@ -170,6 +170,16 @@ impl Sealer {
         String::from_utf8(opened).ok().map(Secret)
     }
 
+    /// Encrypts the secret key for a remote, for its name.
+    pub fn seal_remote_secret(&self, remote: &str, secret: &Secret) -> Vec<u8> {
+        self.seal(&remote_subject(remote), secret)
+    }
+
+    /// Decrypts what `seal_remote_secret` made for the same name with the same key file.
+    pub fn unseal_remote_secret(&self, remote: &str, sealed: &[u8]) -> Result<Secret, Error> {
+        self.unseal(&remote_subject(remote), sealed)
+    }
+
     fn encrypt(&self, subject: &str, plain: &[u8]) -> Vec<u8> {
         // 96 random bits per secret: far below 2^32 secrets a key, so no nonce repeats in practice.
         let nonce: [u8; NONCE_LEN] = rand::rng().random();
@@ -211,6 +221,10 @@ fn ring_subject(number: u32) -> String {
 
 fn webhook_subject(name: &str) -> String {
     format!("webhook/{name}")
+}
+
+fn remote_subject(name: &str) -> String {
+    format!("remote/{name}")
 }
 
 fn damaged(path: &Path, problem: &str) -> Error {

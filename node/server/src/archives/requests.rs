@@ -249,6 +249,7 @@ mod tests {
             body: Body::Whole(Blob::default()),
             tiered: Some(tiered),
             archived: None,
+            replication: Default::default(),
         };
         let price = |speed, day: u64| {
             let mut prices = RestorePrices::default();

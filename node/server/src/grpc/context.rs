@@ -28,6 +28,7 @@ use crate::backup::create::BackupSource;
 use crate::garbage::brake::Brake;
 use crate::grpc::recent_requests::RecentRequests;
 use crate::learning::planner::Planner;
+use crate::regions::RegionClients;
 use crate::tiers::mover::MoveLimits;
 use crate::verify::compare::Comparer;
 use crate::workers::Workers;
@@ -44,6 +45,9 @@ pub struct AdminContext {
     pub planner: Arc<Planner>,
     pub reader: ObjectReader,
     pub salvager: Salvager,
+    pub regions: Arc<RegionClients>,
+    /// The authority of the S3 port, if this node has made its own.
+    pub ca_file: Option<PathBuf>,
     pub absent: Arc<MissingBackends>,
     pub sealer: Arc<Sealer>,
     pub groups: Arc<Groups>,

@@ -80,6 +80,7 @@ pub fn serve(
             .route("/livez", get(|| async { "ok\n" }))
             .route("/readyz", get(readyz))
             .route("/readyz/write", get(readyz_write))
+            .route("/readyz/home", get(readyz_home))
             .route("/metrics", get(metrics_text))
             .with_state(state);
         // Without this a small answer waits for the client's delayed acknowledgement.
@@ -150,6 +151,11 @@ async fn readyz_write(State(state): State<HttpState>) -> Response {
     let groups = state.groups.get().map(|groups| groups.metrics()).unwrap_or_default();
     let ready = state.ready.ready().and(check_leaders(&groups));
     health_response(ready.and(state.ready.check_writable()))
+}
+
+/// Whether clients may return here from other regions.
+async fn readyz_home(State(state): State<HttpState>) -> Response {
+    health_response(state.ready.home())
 }
 
 fn health_response(ready: Result<(), String>) -> Response {

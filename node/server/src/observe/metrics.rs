@@ -1,10 +1,11 @@
 //! The node's own metrics. The router has those of requests; both are in one registry, which
 //! `http.rs` serves. Object keys and users are never labels.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -36,11 +37,32 @@ struct WebhookLabel {
     webhook: String,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct BucketLabel {
+    bucket: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct LinkLabel {
+    bucket: String,
+    remote: String,
+}
+
+/// How a bucket is doing with a remote, in the shards that this node leads.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LinkGauges {
+    pub lag_ms: u64,
+    pub waiting: u64,
+    pub parked: u64,
+    pub held: u64,
+}
+
 type Number = Gauge<u64, AtomicU64>;
 type GroupNumbers = Family<GroupLabel, Number>;
 type GroupCounts = Family<GroupLabel, Counter>;
 type BackendNumbers = Family<BackendLabel, Number>;
 type WebhookNumbers = Family<WebhookLabel, Number>;
+type LinkNumbers = Family<LinkLabel, Number>;
 
 /// Declares the metrics in the order in which they are shown: field, type, name and help text. The
 /// table in `node/README.md` is made from them.
@@ -49,6 +71,8 @@ macro_rules! metrics {
         #[derive(Debug, Default)]
         pub struct Metrics {
             $($field: $kind,)*
+            /// The links that have gauges.
+            links: Mutex<Vec<LinkLabel>>,
         }
 
         impl Metrics {
@@ -84,6 +108,18 @@ metrics! {
         "Changes that a webhook did not take while it took others, and that were left out";
     waiting_events: WebhookNumbers = "events_waiting",
         "Changes that wait to be reported, in shards that this node leads";
+    replication_lag: Family<LinkLabel, Gauge<f64, AtomicU64>> = "replication_lag_seconds",
+        "The age of the oldest change that waits for the remote, in shards that this node leads";
+    replication_waiting: LinkNumbers = "replication_waiting",
+        "Versions that wait for the remote, in shards that this node leads";
+    replication_failed: LinkNumbers = "replication_failed",
+        "Versions that are parked since they were refused, in shards that this node leads";
+    replication_held: LinkNumbers = "replication_held",
+        "Delete markers that wait for an operator, in shards that this node leads";
+    replication_sent: Family<LinkLabel, Counter> = "replication_sent_bytes",
+        "Bytes of objects that this node has sent to the remote";
+    replication_crossed: Family<BucketLabel, Counter> = "replication_crossed",
+        "Replicas that were sorted in below a version of this region, since both had written the key";
     full_quotas: Number = "quotas_nearly_used",
         "Quotas of which 80 percent or more are used, where this node leads the control group";
     differing_groups: Number = "differing_groups",
@@ -193,6 +229,41 @@ impl Metrics {
     pub fn events_waiting(&self, webhook: &str, count: u64) {
         let label = WebhookLabel { webhook: webhook.to_owned() };
         self.waiting_events.get_or_create(&label).set(count);
+    }
+
+    /// Sets the gauges of these links, by bucket and remote, and removes those of others.
+    pub fn replication_links(&self, links: BTreeMap<(String, String), LinkGauges>) {
+        let mut known = self.links.lock();
+        for gone in known
+            .drain(..)
+            .filter(|label| !links.contains_key(&(label.bucket.clone(), label.remote.clone())))
+        {
+            self.replication_lag.remove(&gone);
+            self.replication_waiting.remove(&gone);
+            self.replication_failed.remove(&gone);
+            self.replication_held.remove(&gone);
+        }
+        for ((bucket, remote), gauges) in links {
+            let label = LinkLabel { bucket, remote };
+            self.replication_lag
+                .get_or_create(&label)
+                .set(Duration::from_millis(gauges.lag_ms).as_secs_f64());
+            self.replication_waiting.get_or_create(&label).set(gauges.waiting);
+            self.replication_failed.get_or_create(&label).set(gauges.parked);
+            self.replication_held.get_or_create(&label).set(gauges.held);
+            known.push(label);
+        }
+    }
+
+    /// Counts the bytes that a bucket sends to a remote.
+    pub fn replicated_bytes(&self, bucket: String, remote: String) -> Counter {
+        self.replication_sent.get_or_create(&LinkLabel { bucket, remote }).clone()
+    }
+
+    pub fn replicas_crossed(&self, bucket: &str, count: u64) {
+        self.replication_crossed
+            .get_or_create(&BucketLabel { bucket: bucket.to_owned() })
+            .inc_by(count);
     }
 
     /// How many quotas are nearly used up.

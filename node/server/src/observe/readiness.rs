@@ -30,6 +30,7 @@ use vaultaire_storage::space::Space;
 use crate::backends::missing::MissingBackends;
 use crate::config::certificate::RenewedCertificate;
 use crate::observe::metrics::Metrics;
+use crate::regions::homecoming::Homecoming;
 
 /// The greatest difference between this node's clock and that of a client that signs requests.
 const SIGNED_WITHIN_MS: u64 = limits::CLOCK_SKEW_SECONDS_MAX as u64 * 1000;
@@ -93,6 +94,7 @@ pub struct NodeReadiness {
     serving: RwLock<Option<Result<(), String>>>,
     directory: Arc<Directory>,
     watched: OnceLock<Watched>,
+    homecoming: OnceLock<Arc<Homecoming>>,
     is_cut_off: AtomicBool,
     /// How far this machine's clock is from those of most voters, if it refuses signed requests for that.
     wrong_clock: RwLock<Option<Difference>>,
@@ -105,6 +107,7 @@ impl NodeReadiness {
             serving,
             directory,
             watched,
+            homecoming: OnceLock::new(),
             is_cut_off: AtomicBool::new(false),
             wrong_clock: RwLock::default(),
         }
@@ -122,6 +125,20 @@ impl NodeReadiness {
     pub fn watch(&self, watched: Watched) {
         // Each start calls this once.
         let _ = self.watched.set(watched);
+    }
+
+    pub fn watch_regions(&self, homecoming: Arc<Homecoming>) {
+        // Each start calls this once.
+        let _ = self.homecoming.set(homecoming);
+    }
+
+    /// Finds out whether clients may return from other regions.
+    pub async fn come_home(&self) {
+        match (self.homecoming.get(), self.ready()) {
+            (Some(homecoming), Ok(())) => homecoming.step().await,
+            (Some(homecoming), Err(_)) => homecoming.leave(),
+            (None, _) => {}
+        }
     }
 
     /// Finds out whether requests can be answered: each needs a leader that a majority confirms.
@@ -204,6 +221,11 @@ impl Readiness for NodeReadiness {
             true => Err(CUT_OFF.to_owned()),
             false => Ok(()),
         }
+    }
+
+    fn home(&self) -> Result<(), String> {
+        let Some(homecoming) = self.homecoming.get() else { return self.ready() };
+        self.ready().inspect_err(|_| homecoming.leave()).and_then(|()| homecoming.check())
     }
 }
 

@@ -36,6 +36,8 @@ use crate::observe::http::page_guard::PageGuard;
 use crate::observe::http::{self, HttpState};
 use crate::observe::metrics::Metrics;
 use crate::observe::readiness::{NodeReadiness, Watched};
+use crate::regions::RegionClients;
+use crate::regions::homecoming::Homecoming;
 use crate::start::engine::{Engine, PeerPort, StartInputs};
 use crate::start::listen::{self, Listeners, address, url};
 use crate::start::live_settings::LiveSettings;
@@ -228,8 +230,13 @@ impl Node {
         // Nothing else sets this cell, so the call cannot fail.
         let _ = http_state.planner.set(Arc::clone(&planner));
         let notes = settings.access_log.map(|_| notes);
+        let catalog = engine.proposer.shared_catalog();
+        let regions =
+            Arc::new(RegionClients::over_s3(Arc::clone(&catalog), Arc::clone(&engine.sealer)));
+        let homecoming = Arc::new(Homecoming::new(Arc::clone(&catalog), Arc::clone(&regions)));
+        self.ready.watch_regions(Arc::clone(&homecoming));
         let service = S3Service::new(ServiceDeps {
-            catalog: engine.proposer.shared_catalog(),
+            catalog,
             registry: Arc::clone(&engine.backends.registry),
             clock: Arc::clone(&engine.clock) as _,
             secrets: Arc::new(SecretUnsealer(Arc::clone(&engine.sealer))),
@@ -240,6 +247,7 @@ impl Node {
                 base_domain: settings.base_domain.clone(),
                 defaults: Arc::clone(&self.live.defaults),
                 accesses: notes.clone().map(|notes| notes as _),
+                regions: Some(homecoming),
                 ..vaultaire_router::config::Settings::new(Arc::clone(&engine.watch.targets))
             },
         });
@@ -263,8 +271,10 @@ impl Node {
             targets: Arc::clone(&engine.watch.targets),
             backend_sync: Arc::clone(&engine.watch),
             planner: Arc::clone(&planner),
-            reader,
+            reader: reader.clone(),
             salvager,
+            regions: Arc::clone(&regions),
+            ca_file: self.announcement.ca_file.clone(),
             absent: Arc::clone(&engine.backends.absent),
             sealer: Arc::clone(&engine.sealer),
             groups: Arc::clone(&engine.groups),
@@ -296,6 +306,8 @@ impl Node {
             engine,
             ready: Arc::clone(&self.ready),
             comparer,
+            regions,
+            reader,
             data_dir: self.data_dir.path().to_owned(),
         };
         spawn_all(&self.workers, parts, planner, settings, &self.live);

@@ -10,6 +10,7 @@ use vaultaire_cluster::gateway::roster;
 use vaultaire_cluster::peer::command_level::{self, CommandLevelCheck};
 use vaultaire_cluster::peer::wall_clocks;
 use vaultaire_proto::GroupId;
+use vaultaire_router::reader::ObjectReader;
 
 use crate::accesses::notes::AccessLogBuffer;
 use crate::archives::restorer::{self, Restorer};
@@ -30,6 +31,8 @@ use crate::observe::readiness::{self, NodeReadiness};
 use crate::quotas::warnings::{self, QuotaWatch};
 use crate::recovery::generations;
 use crate::recovery::marks::{self, MarkFolder, Marker};
+use crate::regions::sender::ReplicaSender;
+use crate::regions::{self, RegionClients, homecoming};
 use crate::repair::scrub::{self, Scrubber};
 use crate::repair::{self, Repairer};
 use crate::start::engine::Engine;
@@ -47,6 +50,8 @@ pub struct WorkerParts {
     pub support: CommandLevelCheck,
     pub ready: Arc<NodeReadiness>,
     pub comparer: Arc<Comparer>,
+    pub regions: Arc<RegionClients>,
+    pub reader: ObjectReader,
     pub data_dir: PathBuf,
 }
 
@@ -132,6 +137,9 @@ pub fn spawn_all(
             => |mover, node| mover.step(&node.context);
         "restores", restorer::PAUSE, Restorer::default()
             => |restorer, node| restorer.step(&node.context);
+        "replication", regions::sender::PAUSE, ReplicaSender::new(Arc::clone(&parts.regions), parts.reader.clone())
+            => |sender, node| sender.step(&node.context);
+        "homecoming", homecoming::PAUSE, () => |(), node| node.ready.come_home();
     }
     if let Some(backup) = &settings.backup {
         spawn! { workers, parts:

@@ -1,0 +1,205 @@
+//! `vaultaire remote`: other regions. One gives out a token, and the other one is set up with it.
+
+use std::path::{Path, PathBuf};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use clap::Subcommand;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+
+use crate::client::{Client, NodeArgs};
+use crate::output::{Output, table};
+use crate::replication;
+
+/// Tells a token from other secrets, and says how the rest is read.
+const TOKEN_PREFIX: &str = "vaultaire-remote-1.";
+
+pub type Args = NodeArgs<Command>;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Print a token with which another region may send replicas here. It is a secret.
+    Token {
+        /// The region that will use it.
+        name: String,
+    },
+    /// Add a region that buckets may replicate to, or change its address or key.
+    Set(SetArgs),
+    /// List remotes.
+    List,
+    /// Send nothing to a remote until `resume`. Versions wait, and none is lost.
+    Pause { name: String },
+    /// Send to a remote again, after `pause` or a restore.
+    Resume { name: String },
+    /// Delete a remote that no bucket replicates to.
+    Delete { name: String },
+}
+
+#[derive(Debug, clap::Args)]
+pub struct SetArgs {
+    name: String,
+    /// Its S3 port, such as https://s3.us.example.com. Not an address that falls back to this region.
+    #[arg(long)]
+    url: String,
+    /// A file with what `vaultaire remote token` has printed there.
+    #[arg(long, value_name = "FILE", required_unless_present = "access_key")]
+    token_file: Option<PathBuf>,
+    /// With --admin: the file with the node's bearer token, which other commands call --token-file.
+    #[arg(long, value_name = "FILE", env = "VAULTAIRE_TOKEN_FILE")]
+    admin_token_file: Option<PathBuf>,
+    /// Instead of a token: a key of a user `remote@NAME` there.
+    #[arg(long, requires = "secret_key_file")]
+    access_key: Option<String>,
+    /// A file with the secret of that key.
+    #[arg(long, requires = "access_key")]
+    secret_key_file: Option<PathBuf>,
+    /// Certificates to trust for it, as PEM [default: that in the token, or else those of the system].
+    #[arg(long)]
+    ca_file: Option<PathBuf>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+struct Token {
+    access_key: String,
+    secret_key: String,
+    authority: String,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let target = match &args.command {
+        Command::Set(SetArgs { admin_token_file: Some(path), .. }) => {
+            args.target.with_token_file(path)
+        }
+        _ => args.target,
+    };
+    let client = target.connect().await?;
+    match args.command {
+        Command::Token { name } => {
+            let admin::CreateRemoteTokenResponse { access_key, secret_key, authority } =
+                client.call(admin::CreateRemoteTokenRequest { name }).await?;
+            let text = json!(Token { access_key, secret_key, authority }).to_string();
+            let token = format!("{TOKEN_PREFIX}{}", BASE64.encode(text));
+            output.print(&json!({ "token": token }), || token.clone())
+        }
+        Command::Set(args) => set(client, args, output).await,
+        Command::List => list(client, output).await,
+        Command::Pause { name } => {
+            client.call(admin::PauseRemoteRequest { name: name.clone(), paused: true }).await?;
+            let text =
+                || format!("nothing is sent to {name} until `vaultaire remote resume {name}`");
+            output.print(&json!({ "name": name, "is_paused": true }), text)
+        }
+        Command::Resume { name } => resume(client, name, output).await,
+        Command::Delete { name } => {
+            client.call(admin::DeleteRemoteRequest { name: name.clone() }).await?;
+            output.print(&json!({ "deleted": name }), || format!("deleted remote {name}"))
+        }
+    }
+}
+
+/// Editors and shells add marks and line ends, and PowerShell's `>` writes UTF-16. These files are ASCII.
+fn read_text(path: &Path) -> Result<String, Error> {
+    let bytes = std::fs::read(path).map_err(|source| Error::file("read", path, source))?;
+    let text: String =
+        bytes.into_iter().filter(|byte| (1..0x80).contains(byte)).map(char::from).collect();
+    Ok(text.trim().to_owned())
+}
+
+fn parse_token(text: &str) -> Option<Token> {
+    let (_, rest) = text.split_once(TOKEN_PREFIX)?;
+    // Mail breaks long lines, and `--json` ends with a quote.
+    let encoded: String = rest
+        .chars()
+        .take_while(|letter| *letter != '"')
+        .filter(|letter| !letter.is_whitespace())
+        .collect();
+    serde_json::from_slice(&BASE64.decode(encoded).ok()?).ok()
+}
+
+async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error> {
+    let SetArgs { name, url, token_file, access_key, secret_key_file, ca_file, .. } = args;
+    let Token { access_key, secret_key, authority } = match (access_key.zip(secret_key_file), token_file) {
+        (Some((access_key, path)), _) => Token { access_key, secret_key: read_text(&path)?, ..Token::default() },
+        (None, Some(path)) => parse_token(&read_text(&path)?).ok_or_else(|| {
+            Error::Usage(format!("{} holds no whole token; make one in the other region with `vaultaire remote token NAME`", path.display()))
+        })?,
+        (None, None) => Token::default(),
+    };
+    let authority = ca_file.as_deref().map_or(Ok(authority), read_text)?;
+    let request =
+        admin::PutRemoteRequest { name: name.clone(), url, access_key, secret_key, authority };
+    let admin::PutRemoteResponse { round_trip_ms, takes_replicas, clock_ahead_ms, is_paused } =
+        client.call(request).await?;
+    let value = json!({
+        "name": name,
+        "round_trip_ms": round_trip_ms,
+        "takes_replicas": takes_replicas,
+        "clock_ahead_ms": takes_replicas.then_some(clock_ahead_ms),
+        "is_paused": is_paused,
+    });
+    output.print(&value, || {
+        let side = if clock_ahead_ms < 0 { "behind" } else { "ahead" };
+        let state = match takes_replicas {
+            true => format!("takes replicas, clock {} ms {side}", clock_ahead_ms.abs()),
+            false => "but runs an older release: its key is not checked, and versions wait until it was upgraded".to_owned(),
+        };
+        let pause = if is_paused { format!("\nit is paused until `vaultaire remote resume {name}`") } else { String::new() };
+        format!("{name}: reached in {round_trip_ms} ms, {state}{pause}")
+    })
+}
+
+async fn list(client: Client, output: Output) -> Result<(), Error> {
+    let remotes = client.call(admin::ListRemotesRequest {}).await?.remotes;
+    let to_json = |remote: &admin::Remote| json!({ "name": remote.name, "url": remote.url, "access_key": remote.access_key, "is_paused": remote.is_paused });
+    let row = |admin::Remote { name, url, access_key, is_paused }| {
+        vec![name, url, access_key, if is_paused { "paused" } else { "active" }.to_owned()]
+    };
+    output.print(&json!({ "remotes": remotes.iter().map(to_json).collect::<Vec<_>>() }), || {
+        table(&["REMOTE", "URL", "ACCESS KEY", "STATE"], remotes.iter().cloned().map(row))
+    })
+}
+
+/// Names what is sent from now on.
+async fn resume(client: Client, name: String, output: Output) -> Result<(), Error> {
+    let mut links = client.call(admin::GetReplicationStatusRequest::default()).await?.links;
+    links.retain(|link| link.remote == name);
+    client.call(admin::PauseRemoteRequest { name: name.clone(), paused: false }).await?;
+    let waiting: u64 = links.iter().map(|link| link.waiting).sum();
+    output.print(&json!({ "name": name, "is_paused": false, "waiting": waiting }), || {
+        let lines = links
+            .iter()
+            .map(|link| format!("\n  {}: {} wait", link.bucket, replication::waiting(link)));
+        format!("sending to {name} goes on{}", lines.collect::<String>())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    #[test]
+    fn a_token_is_read_however_it_was_saved() {
+        let token = Token { access_key: "VTKEY".to_owned(), ..Token::default() };
+        let token = format!("{TOKEN_PREFIX}{}", BASE64.encode(json!(token).to_string()));
+        let utf16 =
+            format!("\u{feff}{token}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let (start, end) = token.split_at(40);
+        let texts = [
+            format!("\u{feff}{token}\r\n"),
+            format!("{start}\n{end}"),
+            json!({ "token": token }).to_string(),
+        ];
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("token");
+        for bytes in texts.map(String::into_bytes).into_iter().chain([utf16]) {
+            std::fs::write(&path, bytes).unwrap();
+            assert_eq!(parse_token(&read_text(&path).unwrap()).unwrap().access_key, "VTKEY");
+        }
+        assert!(parse_token(start).is_none());
+    }
+}

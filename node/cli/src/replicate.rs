@@ -1,0 +1,79 @@
+//! `vaultaire bucket replicate`: the rule by which a bucket is copied to another region.
+
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::client::Client;
+use crate::output::{Output, bytes};
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    name: String,
+    /// A name that `vaultaire remote list` shows.
+    #[arg(long, value_name = "REMOTE")]
+    to: String,
+    /// The bucket there [default: that of the same name]. Its owner must have the same name too.
+    #[arg(long = "as", value_name = "BUCKET")]
+    destination: Option<String>,
+    /// Only keys that start with this.
+    #[arg(long)]
+    prefix: Option<String>,
+    /// The tier there that replicas go to.
+    #[arg(long)]
+    tier: Option<String>,
+    /// Send what is there already too, as far as the other region lacks it.
+    #[arg(long)]
+    existing: bool,
+    /// Restore existing objects from archives for that, which costs money.
+    #[arg(long, requires = "existing")]
+    with_archives: bool,
+    /// Objects that are deleted here stay visible there.
+    #[arg(long)]
+    no_deletions: bool,
+    /// Check whether it can be done, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Send nothing more. What has arrived stays there.
+    #[arg(long, conflicts_with_all = ["prefix", "tier", "existing", "no_deletions", "dry_run"])]
+    stop: bool,
+}
+
+pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error> {
+    let Args { name, to, existing, dry_run, .. } = &args;
+    let (bucket, destination) =
+        (format!("{BUCKETS}{name}"), args.destination.clone().unwrap_or_default());
+    if args.stop {
+        let abandoned = client
+            .call(admin::StopReplicationRequest { bucket, remote: to.clone(), destination })
+            .await?
+            .abandoned;
+        return output.print(&json!({ "bucket": name, "remote": to, "abandoned": abandoned }), || match abandoned {
+            0 => format!("{name} no longer replicates to {to}"),
+            _ => format!("{name} no longer replicates to {to}; {abandoned} version(s) had not arrived yet"),
+        });
+    }
+    let request = admin::ReplicateBucketRequest {
+        bucket,
+        remote: to.clone(),
+        destination,
+        prefix: args.prefix.clone(),
+        tier: args.tier.clone(),
+        deletions: args.no_deletions.then_some(false),
+        existing: *existing,
+        with_archives: args.with_archives,
+        validate_only: *dry_run,
+    };
+    let admin::ReplicateBucketResponse { objects, size_bytes } = client.call(request).await?;
+    let value = json!({ "bucket": name, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run });
+    output.print(&value, || {
+        let held = format!("{objects} object(s), {}", bytes(size_bytes));
+        match (dry_run, existing, objects) {
+            (true, ..) => format!("this can be done; {name} holds {held}\nnothing was changed"),
+            (false, true, _) => format!("{name} replicates to {to}, with what it holds: {held}; `vaultaire replication status` tells how far"),
+            (false, false, 0) => format!("{name} replicates to {to}"),
+            (false, false, _) => format!("{name} replicates to {to} from now on; --existing also sends what it holds: {held}"),
+        }
+    })
+}

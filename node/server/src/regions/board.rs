@@ -1,0 +1,271 @@
+//! Which rows of a link are sent next. A board is only the memory of one shipment: what it forgets is read
+//! from the rows again, and sent once more.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use vaultaire_proto::command::replication::Delivery;
+use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::link::{Lane, Link, Unsent};
+
+const REST_MIN: Duration = Duration::from_secs(1);
+const REST_MAX: Duration = Duration::from_secs(60);
+/// How soon a lane is read from its start again, for rows that have failed or changed.
+const REREAD: Duration = Duration::from_secs(1);
+const REREAD_PARKED: Duration = Duration::from_secs(10 * 60);
+/// So many rows that have failed are remembered. Others are tried again sooner than they need be.
+const RESTING_MAX: usize = 10_000;
+
+/// A row, and where it waits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Parcel {
+    pub lane: Lane,
+    pub row: Unsent,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Job {
+    /// Asks which of these versions the destination lacks.
+    Offer(Vec<Parcel>),
+    Send(Parcel),
+}
+
+/// What has become of a row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// It is there, or there is nothing to send.
+    Arrived,
+    /// The destination lacks it.
+    Wanted,
+    /// This version will not be taken until somebody does something.
+    Refused(String),
+    /// The destination takes no version for now.
+    Blocked(String),
+    /// Another attempt may succeed.
+    Failed(String),
+}
+
+/// A pause that doubles with each failure.
+#[derive(Clone, Copy, Debug)]
+struct Rest {
+    until: Instant,
+    length: Duration,
+}
+
+impl Rest {
+    fn after(former: Option<Self>, now: Instant) -> Self {
+        let length = former.map_or(REST_MIN, |former| (former.length * 2).min(REST_MAX));
+        Self { until: now + length, length }
+    }
+}
+
+/// Where a lane is read.
+#[derive(Clone, Copy, Debug)]
+struct Cursor {
+    next: u64,
+    /// Whether the last page was the lane's end.
+    is_at_end: bool,
+    began: Instant,
+}
+
+#[derive(Debug, Default)]
+pub struct Board {
+    cursors: BTreeMap<Lane, Cursor>,
+    new: VecDeque<Job>,
+    /// Of the other lanes, which wait behind new versions.
+    old: VecDeque<Job>,
+    /// The numbers of rows from when they were read until the shard knows what has become of them.
+    busy: BTreeSet<u64>,
+    resting: BTreeMap<u64, Rest>,
+    running: usize,
+    /// While the destination is blocked, one row at a time finds out whether it still is.
+    blocked: Option<Rest>,
+    pub problem: String,
+    pub deliveries: Vec<Delivery>,
+}
+
+impl Board {
+    /// From which number a lane should be read now.
+    pub fn wants(&mut self, link: &Link, lane: Lane, now: Instant) -> Option<u64> {
+        let backlog = link.backlog(lane);
+        let jobs = if lane == Lane::New { &self.new } else { &self.old };
+        if backlog.count == 0 || !jobs.is_empty() {
+            return None;
+        }
+        let start = Cursor { next: backlog.first, is_at_end: false, began: now };
+        let cursor = self.cursors.entry(lane).or_insert(start);
+        let is_parked = lane == Lane::Parked;
+        if cursor.is_at_end && now >= cursor.began + if is_parked { REREAD_PARKED } else { REREAD }
+        {
+            *cursor = start;
+        }
+        let has_more = !cursor.is_at_end || !is_parked && cursor.next < link.next;
+        has_more.then_some(cursor.next.max(backlog.first))
+    }
+
+    /// Takes a page that was read. A short one ends its lane.
+    pub fn take(&mut self, lane: Lane, page: Vec<Unsent>, is_at_end: bool, now: Instant) {
+        if let Some(cursor) = self.cursors.get_mut(&lane) {
+            cursor.next = page.last().map_or(cursor.next, |row| row.number + 1);
+            cursor.is_at_end = is_at_end;
+        }
+        let is_due =
+            |row: &Unsent| self.resting.get(&row.number).is_none_or(|rest| rest.until <= now);
+        let due = page.into_iter().filter(is_due).filter(|row| self.busy.insert(row.number));
+        let parcels: Vec<Parcel> = due.map(|row| Parcel { lane, row }).collect();
+        match lane {
+            Lane::New => self.new.extend(parcels.into_iter().map(Job::Send)),
+            _ if parcels.is_empty() => {}
+            Lane::Existing | Lane::Parked | Lane::Held => self.old.push_back(Job::Offer(parcels)),
+        }
+    }
+
+    /// The next job of new versions, or else of the others.
+    pub fn start(&mut self, of_new: bool, now: Instant) -> Option<Job> {
+        if self.blocked.is_some_and(|rest| rest.until > now || self.running > 0) {
+            return None;
+        }
+        let job = if of_new { self.new.pop_front() } else { self.old.pop_front() }?;
+        self.running += 1;
+        Some(job)
+    }
+
+    /// Takes the outcomes of a job.
+    pub fn finish(&mut self, outcomes: Vec<(Parcel, Outcome)>, now: Instant) {
+        self.running -= 1;
+        for (parcel, outcome) in outcomes {
+            let Parcel { lane, row: Unsent { number, revision, .. } } = parcel;
+            let refusal = match outcome {
+                Outcome::Failed(_) if planted::is(PlantedFault::SentBeforeTaken) => None,
+                Outcome::Arrived => {
+                    self.recover(number);
+                    None
+                }
+                Outcome::Refused(why) => Some(why),
+                Outcome::Wanted => {
+                    self.old.push_back(Job::Send(parcel));
+                    continue;
+                }
+                Outcome::Blocked(why) => {
+                    // Jobs that ran side by side count as one failure.
+                    if self.blocked.is_none_or(|rest| rest.until <= now) {
+                        self.blocked = Some(Rest::after(self.blocked, now));
+                    }
+                    self.problem = why;
+                    self.busy.remove(&number);
+                    continue;
+                }
+                Outcome::Failed(why) => {
+                    self.rest(number, now);
+                    self.problem = why;
+                    continue;
+                }
+            };
+            self.deliveries.push(Delivery { lane, number, revision, refusal });
+        }
+    }
+
+    fn recover(&mut self, number: u64) {
+        self.resting.remove(&number);
+        self.blocked = None;
+        self.problem.clear();
+    }
+
+    fn rest(&mut self, number: u64, now: Instant) {
+        if self.resting.len() >= RESTING_MAX {
+            self.resting.clear();
+        }
+        self.resting.insert(number, Rest::after(self.resting.get(&number).copied(), now));
+        self.busy.remove(&number);
+    }
+
+    /// The shard has recorded these deliveries.
+    pub fn recorded(&mut self, deliveries: &[Delivery]) {
+        for delivery in deliveries {
+            self.busy.remove(&delivery.number);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use vaultaire_proto::row::link::{Backlog, MarkerBrake};
+    use vaultaire_proto::{BucketId, BucketName, LinkId, ObjectKey, TimeMs, VersionId};
+
+    use super::*;
+
+    fn link(count: u64) -> Link {
+        Link {
+            bucket: BucketId(1),
+            id: LinkId(1),
+            remote: "us".to_owned(),
+            destination: BucketName::parse("photos").unwrap(),
+            destination_id: None,
+            is_removed: false,
+            next: count,
+            new: Backlog { count, size_bytes: 0, first: 0 },
+            existing: Backlog::default(),
+            parked: Backlog::default(),
+            held: Backlog::default(),
+            pass: None,
+            brake: MarkerBrake::default(),
+            problem: String::new(),
+        }
+    }
+
+    fn row(number: u64) -> Unsent {
+        Unsent {
+            number,
+            key: ObjectKey::parse("a").unwrap(),
+            version: VersionId::default(),
+            null: false,
+            size_bytes: 0,
+            queued_at: TimeMs(0),
+            is_whole: true,
+            revision: 0,
+            storage_class: String::new(),
+            restores: false,
+            refusal: String::new(),
+        }
+    }
+
+    /// Reads what the board asks for of three rows, and starts all that it lets start.
+    fn started(board: &mut Board, now: Instant) -> Vec<Parcel> {
+        if let Some(from) = board.wants(&link(3), Lane::New, now) {
+            board.take(Lane::New, (from..3).map(row).collect(), true, now);
+        }
+        let jobs = std::iter::from_fn(|| board.start(true, now));
+        jobs.map(|job| if let Job::Send(parcel) = job { parcel } else { panic!("{job:?}") })
+            .collect()
+    }
+
+    #[test]
+    fn only_a_row_that_has_failed_is_sent_again_and_later_each_time() {
+        let (mut board, start) = (Board::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let [first, second, _still_running] = started(&mut board, start).try_into().unwrap();
+        board.finish(vec![(first.clone(), Outcome::Failed("cut".to_owned()))], start);
+        board.finish(vec![(second, Outcome::Arrived)], start);
+        assert_eq!(started(&mut board, start), []);
+        assert_eq!(started(&mut board, at(1)), std::slice::from_ref(&first));
+        board.finish(vec![(first.clone(), Outcome::Failed("cut".to_owned()))], at(1));
+        assert_eq!(started(&mut board, at(2)), []);
+        assert_eq!(started(&mut board, at(3)), [first]);
+        assert_eq!(board.deliveries.iter().map(|one| one.number).collect::<Vec<_>>(), [1]);
+    }
+
+    #[test]
+    fn a_blocked_destination_is_tried_with_one_row_until_it_takes_one() {
+        let (mut board, start) = (Board::default(), Instant::now());
+        for parcel in started(&mut board, start) {
+            board.finish(vec![(parcel, Outcome::Blocked("full".to_owned()))], start);
+        }
+        assert_eq!((started(&mut board, start).len(), board.problem.as_str()), (0, "full"));
+        let [probe] = started(&mut board, start + REST_MIN).try_into().unwrap();
+        board.finish(vec![(probe, Outcome::Arrived)], start + REST_MIN);
+        assert_eq!((started(&mut board, start + REST_MIN).len(), board.problem.as_str()), (2, ""));
+    }
+}

@@ -1,0 +1,225 @@
+//! Remotes: the addresses and keys of other regions, and the keys that this one gives to them.
+
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use reqwest::Url;
+use tokio::time::timeout;
+use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::changes::UserRulesChange;
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, USER_PREFIX};
+use vaultaire_proto::row::replication::Remote;
+use vaultaire_proto::{Consistency, Operation};
+use vaultaire_storage::region::{Region, RegionError};
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::{Effect, reads};
+use crate::users::{create_key, ensure_user};
+use crate::{admin, handlers, regions};
+
+const REMOTES_MAX: usize = 8;
+const NAME_LEN_MAX: usize = 32;
+const AUTHORITY_BYTES_MAX: usize = 256 * 1024;
+/// How long somebody waits for a remote who asks it something small.
+const ANSWER_MAX: Duration = Duration::from_secs(6);
+
+/// All that another region may do here.
+const POLICY: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Resource": "arn:aws:s3:::*/*",
+ "Action": ["s3:ReplicateObject", "s3:ReplicateDelete", "s3:ReplicateTags", "s3:GetObjectVersionForReplication"]}]}"#;
+
+handlers! {
+    CreateRemoteTokenRequest => create_token, |request| Effect::on(&request.name);
+    PutRemoteRequest => put, |request| Effect::on(&request.name);
+    ListRemotesRequest => list, reads;
+    DeleteRemoteRequest => delete, |request| Effect::on(&request.name);
+    PauseRemoteRequest => pause, |request| Effect::on(&request.name);
+}
+
+/// Asks for something that takes no time.
+pub async fn ask(region: &dyn Region, request: RegionRequest) -> Result<RegionAnswer, RegionError> {
+    let late = format!("it has not answered within {} s", ANSWER_MAX.as_secs());
+    timeout(ANSWER_MAX, region.ask(request, None))
+        .await
+        .unwrap_or(Err(RegionError::Unreachable(late)))
+}
+
+/// A name is a part of ARNs and of a user's name.
+fn check_name(name: &str) -> Result<(), Error> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    match !name.is_empty() && name.len() <= NAME_LEN_MAX && name.bytes().all(is_plain) {
+        true => Ok(()),
+        false => Err(Error::Usage(format!(
+            "remote name `{name}` may hold letters, digits and . _ - only, 1 to {NAME_LEN_MAX}"
+        ))),
+    }
+}
+
+async fn create_token(
+    ctx: &AdminContext,
+    request: admin::CreateRemoteTokenRequest,
+) -> Result<admin::CreateRemoteTokenResponse, Error> {
+    check_name(&request.name)?;
+    ctx.ensure_groups()?;
+    // The other region may send as soon as it has the key.
+    ctx.ensure_supported(&Operation::PutRemote(Remote::default())).await?;
+    let user = ensure_user(&ctx.proposer, &format!("{USER_PREFIX}{}", request.name)).await?;
+    // An operator may have narrowed the policy.
+    let catalog = ctx.proposer.catalog();
+    let (rules, _) = queries::user_rules(catalog, Consistency::Linearizable, user.id).await?;
+    if rules.policy.is_empty() && rules.groups.is_empty() {
+        let change = UserRulesChange::UserPolicy { user: user.id, policy: POLICY.to_owned() };
+        ctx.propose(&user.name, Operation::ChangeUserRules(change)).await?;
+    }
+    let authority = match &ctx.ca_file {
+        Some(path) => {
+            std::fs::read_to_string(path).map_err(|error| Error::file("read", path, error))?
+        }
+        None => String::new(),
+    };
+    let credentials = Credentials::generate();
+    create_key(&ctx.proposer, &ctx.sealer, user.id, &credentials).await?;
+    let secret_key = credentials.secret_key.expose().to_owned();
+    Ok(admin::CreateRemoteTokenResponse {
+        access_key: credentials.access_key,
+        secret_key,
+        authority,
+    })
+}
+
+fn checked_url(text: &str) -> Result<String, Error> {
+    let is_bare = |url: &Url| {
+        ["http", "https"].contains(&url.scheme())
+            && (url.path(), url.query(), url.username(), url.password()) == ("/", None, "", None)
+    };
+    let url = Url::parse(text).ok().filter(is_bare).ok_or_else(|| {
+        Error::Usage("the address must be that of the other region's S3 port, without a path, such as https://s3.us.example.com".to_owned())
+    })?;
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    let is_loopback =
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    match url.scheme() == "https" || is_loopback {
+        true => Ok(url.origin().ascii_serialization()),
+        false => Err(Error::Usage(format!(
+            "with http:// everybody on the way to {host} could read and change objects; use https://"
+        ))),
+    }
+}
+
+async fn put(
+    ctx: &AdminContext,
+    request: admin::PutRemoteRequest,
+) -> Result<admin::PutRemoteResponse, Error> {
+    let admin::PutRemoteRequest { name, url, access_key, secret_key, authority } = request;
+    check_name(&name)?;
+    let others = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
+    if others.iter().filter(|other| other.name != name).count() >= REMOTES_MAX {
+        return Err(Error::Unmet(format!(
+            "a cluster has at most {REMOTES_MAX} remotes; delete one first"
+        )));
+    }
+    if authority.len() > AUTHORITY_BYTES_MAX
+        || !authority.is_empty() && !authority.contains("BEGIN CERTIFICATE")
+    {
+        return Err(Error::Usage("the authority must be a few certificates as PEM, each after -----BEGIN CERTIFICATE-----".to_owned()));
+    }
+    let is_paused = others.iter().any(|other| other.name == name && other.is_paused);
+    let sealed_secret = ctx.sealer.seal_remote_secret(&name, &Secret::new(secret_key));
+    let remote = Remote {
+        name,
+        url: checked_url(&url)?,
+        access_key,
+        sealed_secret,
+        authority,
+        is_paused,
+        foreign_region: None,
+    };
+    let answer = greet(ctx, &remote).await?;
+    ctx.propose(&format!("remote {}", remote.name), Operation::PutRemote(remote)).await?;
+    Ok(answer)
+}
+
+async fn greet(ctx: &AdminContext, remote: &Remote) -> Result<admin::PutRemoteResponse, Error> {
+    let region = ctx.regions.connect(remote)?;
+    let refused = |why: String| {
+        Error::Unmet(format!("{} at {} {why}; nothing was stored", remote.name, remote.url))
+    };
+    let mut answer = admin::PutRemoteResponse { is_paused: remote.is_paused, ..Default::default() };
+    // The first request also pays for the connection.
+    for _ in 0..2 {
+        let began = Instant::now();
+        let greeting = ask(&*region, RegionRequest::Greet).await;
+        answer.round_trip_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        match greeting {
+            Ok(RegionAnswer::Greeting { cluster, .. })
+                if cluster == ctx.proposer.catalog().cluster().cluster =>
+            {
+                return Err(refused("is this very cluster, or a copy of it".to_owned()));
+            }
+            Ok(RegionAnswer::Greeting { now, .. }) => {
+                let own = ctx.proposer.clock().now().0.saturating_sub(answer.round_trip_ms / 2);
+                answer.takes_replicas = true;
+                answer.clock_ahead_ms = now.0.checked_signed_diff(own).unwrap_or_default();
+            }
+            Ok(other) => return Err(refused(RegionError::unexpected(&other).to_string())),
+            Err(RegionError::OlderRelease) => {}
+            Err(error) => return Err(refused(error.to_string().trim_end_matches('.').to_owned())),
+        }
+    }
+    Ok(answer)
+}
+
+async fn list(
+    ctx: &AdminContext,
+    _: admin::ListRemotesRequest,
+) -> Result<admin::ListRemotesResponse, Error> {
+    let rows = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
+    let shown = |Remote { name, url, access_key, is_paused, .. }| admin::Remote {
+        name,
+        url,
+        access_key,
+        is_paused,
+    };
+    Ok(admin::ListRemotesResponse { remotes: rows.into_iter().map(shown).collect() })
+}
+
+async fn delete(
+    ctx: &AdminContext,
+    request: admin::DeleteRemoteRequest,
+) -> Result<admin::DeleteRemoteResponse, Error> {
+    let name = regions::find(ctx.proposer.catalog(), &request.name).await?.name;
+    ctx.propose(&format!("remote {name}"), Operation::DeleteRemote { name }).await?;
+    Ok(admin::DeleteRemoteResponse {})
+}
+
+async fn pause(
+    ctx: &AdminContext,
+    request: admin::PauseRemoteRequest,
+) -> Result<admin::PauseRemoteResponse, Error> {
+    let name = regions::find(ctx.proposer.catalog(), &request.name).await?.name;
+    ctx.propose(&format!("remote {name}"), Operation::PauseRemote { name, paused: request.paused })
+        .await?;
+    Ok(admin::PauseRemoteResponse {})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::checked_url;
+
+    #[test]
+    fn plain_http_reaches_only_this_machine() {
+        for (text, stored) in [
+            ("https://S3.us.example.com/", Some("https://s3.us.example.com")),
+            ("http://127.0.0.1:9000", Some("http://127.0.0.1:9000")),
+            ("http://[::1]:9000", Some("http://[::1]:9000")),
+            ("http://s3.us.example.com", None),
+            ("http://127.0.0.1.example.com", None),
+            ("https://s3.us.example.com/photos", None),
+            ("https://user:secret@s3.us.example.com", None),
+            ("s3.us.example.com:443", None),
+        ] {
+            assert_eq!(checked_url(text).ok().as_deref(), stored, "{text}");
+        }
+    }
+}
