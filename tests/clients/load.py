@@ -7,6 +7,7 @@ import hashlib
 import itertools
 import os
 import random
+import re
 import subprocess
 import threading
 import time
@@ -40,22 +41,28 @@ def answers(url):
 
 
 @contextlib.contextmanager
-def balanced(haproxy, folder, nodes):
-    """Runs HAProxy with deploy/haproxy.cfg, and with the addresses of these nodes. Gives its URL once it answers."""
+def balanced(haproxy, folder, nodes, other=None):
+    """Runs HAProxy with deploy/haproxy.cfg, and with the addresses of these nodes. Gives its URL once it answers.
+    `other` is the endpoint of another region, over TLS."""
     with open(os.path.join(ROOT, "deploy", "haproxy.cfg"), encoding="utf-8") as file:
         lines = file.read().splitlines()
     address, written, servers = f"127.0.0.1:{free_port()}", [], iter(nodes)
     for line in lines:
         if line.strip().startswith("bind "):
             line = f"    bind {address}"
-        elif line.strip().startswith("server "):
+        elif other and line.strip().startswith("# setenv OTHER_REGION "):
+            line = f"    setenv OTHER_REGION {other.host.split(':')[0]}"
+        elif other and line.strip().startswith("server other "):
+            line = re.sub(r"ca-file \S+", f"ca-file {other.ca_file}", line.replace(":443", f":{other.host.split(':')[1]}"))
+        elif line.strip().startswith("server node-"):
             node = next(servers)
             line = f"    server node-{node.number} {node.host} port {node.http.split(':')[-1]}"
         written.append(line)
     path = os.path.join(folder, "haproxy.cfg")
     with open(path, "w", encoding="utf-8") as file:
         file.write("\n".join(written) + "\n")
-    proxy = subprocess.Popen([haproxy, "-db", "-f", path], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    with open(os.path.join(folder, "haproxy.log"), "w", encoding="utf-8") as log:
+        proxy = subprocess.Popen([haproxy, "-db", "-f", path], stdout=log, stderr=log, env={"PATH": os.environ["PATH"]})
     try:
         wait_until(lambda: answers(f"http://{address}"), "the load balancer")
         yield f"http://{address}"
