@@ -130,6 +130,18 @@ def form(binary, folder, count, fixed_ports=False, peer_lines="", shards=None, k
         Node(binary, folder, number, fixed_ports, peer_lines, shards, tiers=tiers, arguments=arguments, place=place)
         for number, place in zip(numbers, places, strict=True)
     ]
+    try:
+        join_all(nodes, folder, count)
+    except BaseException:
+        for node in nodes:
+            if node.process:
+                node.kill()
+        raise
+    return nodes
+
+
+def join_all(nodes, folder, count):
+    """Founds a cluster on the first node, and lets the others join. The first `count` get a vote."""
     first = nodes[0]
     first.run("cluster", "init", "--config", first.config)
     first.start()
@@ -142,7 +154,6 @@ def form(binary, folder, count, fixed_ports=False, peer_lines="", shards=None, k
         node.run("cluster", "join", "--config", node.config, "--member", first.peer, "--token-file", token, *role)
         node.start()
     wait_until(lambda: all(member["state"] == "member" for member in first.members()), "the last join")
-    return nodes
 
 
 def wait_until(condition, what):

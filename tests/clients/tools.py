@@ -15,6 +15,8 @@ import sys
 HERE = os.path.dirname(os.path.abspath(__file__))
 PIN_FILES = ["requirements.txt", "package.json", "package-lock.json"]
 INSTALL_TIMEOUT_S = 900
+# Builds of conda-forge. Debian has neither.
+OPENTOFU, AWS_PROVIDER = "opentofu=1.11.5", "terraform-provider-aws=6.46.0"
 
 
 def cache_dir():
@@ -220,6 +222,24 @@ def python_of(requirements, fallback_dir):
     os.makedirs(folder, exist_ok=True)
     with locked(folder):
         return install_python(folder, requirements)
+
+
+def opentofu(fallback_dir):
+    """The folder of OpenTofu and Terraform's provider for AWS."""
+    folder = os.path.join(cache_dir() or fallback_dir, "tools", f"{OPENTOFU}-{AWS_PROVIDER}".replace("=", "-"))
+    prefix = os.path.join(folder, "prefix")
+
+    def install():
+        if not shutil.which("micromamba"):
+            raise RuntimeError("OpenTofu is installed by micromamba, which is missing")
+        shutil.rmtree(prefix, ignore_errors=True)
+        channel = ["--override-channels", "--channel", "conda-forge"]
+        run_or_raise(["micromamba", "create", "--yes", "--quiet", "--prefix", prefix, *channel, OPENTOFU, AWS_PROVIDER])
+
+    os.makedirs(folder, exist_ok=True)
+    with locked(folder):
+        install_once(folder, "opentofu", os.path.join(prefix, "bin", "tofu"), install)
+    return prefix
 
 
 def fault_tools():
