@@ -36,20 +36,20 @@ class Signer:
         self.digest = hashlib.sha256(body).hexdigest()
         self.day = self.key = None
 
-    def request(self, method, host, name):
+    def request(self, method, host, name, bucket=BUCKET, query=""):
         stamp = datetime.datetime.now(datetime.timezone.utc).strftime("%Y%m%dT%H%M%SZ")
         if stamp[:8] != self.day:
             self.day = stamp[:8]
             self.key = f"AWS4{SECRET_KEY}".encode()
             for part in (self.day, REGION, "s3", "aws4_request"):
                 self.key = hmac.new(self.key, part.encode(), hashlib.sha256).digest()
-        path, names = f"/{BUCKET}/{name}", "host;x-amz-content-sha256;x-amz-date"
+        path, names = f"/{bucket}/{name}", "host;x-amz-content-sha256;x-amz-date"
         lines = f"host:{host}\nx-amz-content-sha256:{self.digest}\nx-amz-date:{stamp}\n"
-        canonical = hashlib.sha256("\n".join([method, path, "", lines, names, self.digest]).encode()).hexdigest()
+        canonical = hashlib.sha256("\n".join([method, path, query, lines, names, self.digest]).encode()).hexdigest()
         scope = f"{self.day}/{REGION}/s3/aws4_request"
         signature = hmac.new(self.key, f"AWS4-HMAC-SHA256\n{stamp}\n{scope}\n{canonical}".encode(), hashlib.sha256).hexdigest()
         head = (
-            f"{method} {path} HTTP/1.1\r\nhost: {host}\r\nx-amz-content-sha256: {self.digest}\r\nx-amz-date: {stamp}\r\ncontent-length: {len(self.body)}\r\n"
+            f"{method} {path}{'?' if query else ''}{query} HTTP/1.1\r\nhost: {host}\r\nx-amz-content-sha256: {self.digest}\r\nx-amz-date: {stamp}\r\ncontent-length: {len(self.body)}\r\n"
             f"authorization: AWS4-HMAC-SHA256 Credential={ACCESS_KEY}/{scope}, SignedHeaders={names}, Signature={signature}\r\n\r\n"
         )
         return head.encode() + self.body
@@ -58,20 +58,20 @@ class Signer:
 class Connection:
     def __init__(self, host):
         self.host = host
-        self.reader = self.writer = None
+        self.reader = self.writer = self.head = None
 
     async def open(self):
         address, port = self.host.split(":")
         self.reader, self.writer = await asyncio.open_connection(address, int(port))
 
     async def send(self, request):
-        """Sends a request and returns status and body."""
+        """Sends a request and returns status and body. The head of the answer is kept."""
         if self.writer is None:
             await self.open()
         try:
             self.writer.write(request)
-            head = await asyncio.wait_for(self.reader.readuntil(b"\r\n\r\n"), GIVE_UP_S)
-            length = LENGTH.search(head)
+            head = self.head = await asyncio.wait_for(self.reader.readuntil(b"\r\n\r\n"), GIVE_UP_S)
+            length = None if request.startswith(b"HEAD ") else LENGTH.search(head)
             body = await asyncio.wait_for(self.reader.readexactly(int(length.group(1)) if length else 0), GIVE_UP_S)
             return int(head[9:12]), body
         except BaseException:
