@@ -13,15 +13,15 @@ from harness import Endpoint, check
 from load import at_work, balanced
 
 CLIENTS = 4
-PAUSE_S = 0.05
-# How many rounds the clients make together in each phase.
-ROUNDS = 60
+PAUSE_S = 0.1
+# How many writes the clients make together in each phase.
+WRITES = 40
 # So long that eu dies with writes that it has not sent, and that it is always somewhat behind when it is back.
 ROUND_TRIP_S = 0.3
 
 
 class Counters:
-    """Clients that count up a key each, and read those of the others. No read may show less than was seen before it began."""
+    """Clients that count up a key each, and as many that read them. No read may show less than was seen before it began."""
 
     def __init__(self, endpoint):
         self.endpoint = endpoint
@@ -31,30 +31,30 @@ class Counters:
         self.seen = None
 
     def running(self):
-        return at_work([functools.partial(self.run, number) for number in range(CLIENTS)], self.stop)
+        works = [functools.partial(self.run, action, f"counter/{number}") for action in (self.write, self.read) for number in range(CLIENTS)]
+        return at_work(works, self.stop)
 
-    def run(self, number):
+    def run(self, action, key):
         # The retries that boto3 has by itself.
         s3 = client(self.endpoint, retries=None)
-        for count in itertools.count():
+        for number in itertools.count():
             if self.stop.wait(PAUSE_S):
                 return
             try:
-                self.write(s3, f"counter/{number}", count)
-                self.read(s3, f"counter/{(number + count) % CLIENTS}" if self.seen else f"counter/{number}")
+                action(s3, key, number)
             except Exception as error:  # noqa: BLE001: whatever a client is told is what is counted
-                self.failures.append(f"client {number}, round {count}: {error}")
+                self.failures.append(f"{action.__name__} {number} of {key}: {error}")
 
-    def write(self, s3, key, count):
+    def write(self, s3, key, number):
         seen = self.seen
-        self.written.append((key, s3.put_object(Bucket=BUCKET, Key=key, Body=str(count))["VersionId"]))
-        self.note(seen, key, count)
+        self.written.append((key, s3.put_object(Bucket=BUCKET, Key=key, Body=str(number))["VersionId"]))
+        self.note(seen, key, number)
 
-    def read(self, s3, key):
+    def read(self, s3, key, _number):
         seen = self.seen
         least = (seen or {}).get(key, 0)
         count = int(s3.get_object(Bucket=BUCKET, Key=key)["Body"].read())
-        check(count >= least, f"{key} went back from {least} to {count}")
+        check(count >= least, f"it went back from {least} to {count}")
         self.note(seen, key, count)
 
     def note(self, seen, key, count):
@@ -63,7 +63,7 @@ class Counters:
                 seen[key] = max(seen.get(key, 0), count)
 
     def go_on(self, what):
-        wanted = len(self.written) + ROUNDS
+        wanted = len(self.written) + WRITES
         eventually(lambda: len(self.written) >= wanted or self.failures, what)
         check(not self.failures, f"{what}: {len(self.failures)} operations failed: {self.failures[:3]}")
 
@@ -72,7 +72,7 @@ def failover(case):
     """A region dies and comes back under clients behind HAProxy. None gets an error, and on the way back none reads an older version."""
     eu, us = case.region("eu", count=3), case.region("us", tls=True)
     case.connect(eu, us, "--ca-file", us.endpoint.ca_file, round_trip_s=ROUND_TRIP_S)
-    case.connect(us, eu, round_trip_s=ROUND_TRIP_S)
+    way_back = case.connect(us, eu, round_trip_s=ROUND_TRIP_S)
     for region in (eu, us):
         region.make_versioned()
     eu.replicate(us)
@@ -103,7 +103,11 @@ def failover(case):
         (received,) = us.cli("replication", "status", BUCKET)["received"]
         equal(mark_of(us), (received["complete_until_ms"], 0), "the mark that clients are told")
         without_eu = {(version.key, version.id) for version in versions(us)}
+        # At first eu cannot catch up, however soon it serves.
+        way_back.cut()
         eu.start()
+        clients.go_on("while eu is behind")
+        way_back.heal()
         eventually(lambda: clients.failures or is_served_by(eu), "clients back in eu")
         clients.go_on("after eu is back")
     equal(clients.failures, [], "the operations that failed")
@@ -134,7 +138,7 @@ def hand_over(case):
                 written.append(put(eu, f"{number}/{count}", b"x"))
 
     with at_work([functools.partial(write, number) for number in range(CLIENTS)], stop):
-        eventually(lambda: len(written) > ROUNDS, "writes")
+        eventually(lambda: len(written) > WRITES, "writes")
         eu.cli("replication", "hand-over", BUCKET, "--to", "us", "--stay")
         there = versions(us)
     equal(same_lists(eu, us, written), there, "the versions, beside those in us when the command ended")
