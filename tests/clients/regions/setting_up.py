@@ -14,7 +14,7 @@ from botocore.credentials import Credentials
 
 from case import client, equal, eventually, keys, put, refused, rules, same_lists, same_object, set_rules, status_of, versions
 from cluster import BUCKET, REGION
-from harness import Endpoint, check, payload, same
+from harness import Endpoint, payload, same
 from region import Dev, make_certificate
 
 # The provider asks nobody but the endpoint.
