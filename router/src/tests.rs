@@ -16,6 +16,7 @@ mod notifications;
 mod objects;
 mod policies;
 mod quotas;
+mod replicas;
 mod signatures;
 mod slow;
 mod users;

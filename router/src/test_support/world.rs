@@ -235,7 +235,8 @@ pub async fn add_backend(catalog: &LocalCatalog, name: &str) -> BackendId {
     id
 }
 
-async fn user(catalog: &LocalCatalog, name: &str) -> Keys {
+/// Adds a user with one key.
+pub async fn user(catalog: &LocalCatalog, name: &str) -> Keys {
     let Response::User(user) =
         commit(catalog, Operation::CreateUser { name: name.to_owned() }).await
     else {

@@ -166,7 +166,7 @@ async fn b11_unknown_sub_resources_are_501_and_change_nothing() {
     for method in [Method::GET, Method::PUT, Method::DELETE] {
         world.ask(method, "/photos/k?restore").body("x").await.refused(501, "NotImplemented");
     }
-    for uri in ["/photos?replication", "/photos?website"] {
+    for uri in ["/photos?analytics", "/photos?website"] {
         world.put(uri).body("x").await.refused(501, "NotImplemented");
     }
     world.delete("/photos?logging").await.refused(501, "NotImplemented");
