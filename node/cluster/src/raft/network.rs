@@ -42,6 +42,10 @@ const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// How long a peer may take to read and check what it already has of a snapshot.
 const PROGRESS_MAX: Duration = Duration::from_secs(60);
 
+/// How long a stream may take to open. On a new connection that is three round trips, which
+/// openraft's own limit, a part of the heartbeat's interval, allows only between near nodes.
+const OPEN_MAX: Duration = Duration::from_secs(2);
+
 /// The pause after a stream could not be opened. openraft's own pause is in the stream of requests,
 /// which nobody reads before that: it would dial a dead member a thousand times a second.
 const OPENED_AGAIN_AFTER: Duration = Duration::from_millis(100);
@@ -131,7 +135,6 @@ impl PeerClient {
     async fn open(
         &self,
         input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static,
-        option: RPCOption,
     ) -> Result<BoxStream<'static, AppendOutcome>, RPCError<TypeConfig>> {
         let unanswered = Arc::new(AtomicUsize::new(0));
         let (sent, clock) = (Arc::clone(&unanswered), Arc::clone(&self.clock));
@@ -140,7 +143,7 @@ impl PeerClient {
             messages::append_request(request, clock.own())
         });
         let opening = self.peers.append(self.target, self.group, requests.boxed());
-        let answers = match tokio::time::timeout(option.soft_ttl(), opening).await {
+        let answers = match tokio::time::timeout(OPEN_MAX, opening).await {
             Ok(Ok(answers)) => answers,
             Ok(Err(error)) => {
                 tokio::time::sleep(OPENED_AGAIN_AFTER).await;
@@ -158,21 +161,24 @@ impl PeerClient {
 
     /// Sends a single request and waits for its answer. The stream stays open for the next one,
     /// unless the answer is missing or a refusal, or this future is dropped.
+    ///
+    /// openraft drops it after the heartbeat's interval. So the first request travels with the
+    /// opening of its stream: after it, the two round trips would never fit between far nodes.
     async fn heartbeat(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
     ) -> Result<Option<AppendOutcome>, RPCError<TypeConfig>> {
         let mut open = match self.heartbeats.get_mut().take() {
-            Some(open) if !open.requests.is_closed() => open,
+            Some(mut open) if !open.requests.is_closed() => {
+                open.requests.try_send(request).map_err(|_| no_answer("has closed the stream"))?;
+                open
+            }
             _ => {
-                let (requests, input) = mpsc::channel(0);
-                Heartbeats { requests, answers: self.open(input, option).await? }
+                let (requests, later) = mpsc::channel(0);
+                let input = stream::iter([request]).chain(later);
+                Heartbeats { requests, answers: self.open(input).await? }
             }
         };
-        if open.requests.try_send(request).is_err() {
-            return Err(no_answer("has closed the stream").into());
-        }
         let answer = open.answers.next().await;
         if matches!(answer, Some(Ok(Ok(_)))) {
             *self.heartbeats.get_mut() = Some(open);
@@ -187,8 +193,9 @@ impl PeerClient {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = messages::vote_request(self.group, &request, ballot);
+        // All the time that openraft waits, since a round trip and the voter's sync must fit.
         let answer =
-            or_unreachable(self.peers.vote(self.target, option.soft_ttl(), message).await)?;
+            or_unreachable(self.peers.vote(self.target, option.hard_ttl(), message).await)?;
         // Before the vote counts, so that a new leader knows the clocks of a majority.
         self.clock.record_clock(self.target, TimeMs(answer.clock_ms));
         Ok(messages::read_vote_response(answer).map_err(invalid)?)
@@ -229,7 +236,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, AppendOutcome>, RPCError<TypeConfig>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
@@ -238,10 +245,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let is_heartbeat = input.size_hint() == (1, Some(1));
         let opened = async move {
             if !is_heartbeat {
-                return Ok(self.open(input, option).await?.boxed());
+                return Ok(self.open(input).await?.boxed());
             }
             let answer = match input.next().await {
-                Some(request) => self.heartbeat(request, option).await?,
+                Some(request) => self.heartbeat(request).await?,
                 None => None,
             };
             Ok(stream::iter(answer).boxed())
@@ -298,7 +305,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = messages::transfer_request(self.group, &request);
-        let answer = self.peers.transfer_leader(self.target, option.soft_ttl(), message).await;
+        let answer = self.peers.transfer_leader(self.target, option.hard_ttl(), message).await;
         Ok(messages::read_transfer_response(or_unreachable(answer)?).map_err(invalid)?)
     }
 }

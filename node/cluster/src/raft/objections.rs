@@ -20,8 +20,9 @@ use crate::peer::{AHEAD, REMOVED, SUPERSEDED};
 use crate::raft::startup::superseded;
 use crate::tables::table::Table;
 
-/// Nodes that do not answer by then are not waited for: they may be started later.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// Nodes that do not answer by then are not waited for: they may be started later. The answer
+/// takes a round trip, and up to four more until a majority has confirmed a busy leader.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// The nodes that may know better, from the rows of the control group.
 pub fn others(control: &Table, node: NodeId) -> Vec<NodeId> {
