@@ -36,7 +36,8 @@ use crate::tables::meta::Applied;
 use crate::tables::table::Table;
 
 /// Each costs work on every node, also when nothing happens. Two of them may get lost within a
-/// leader's lease.
+/// leader's lease. openraft waits no longer than this for the answer, so it also bounds the round
+/// trip between voters.
 const HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// openraft counts this from the end of the leader's lease, which is as long as the upper bound, so
@@ -204,6 +205,10 @@ impl Replica {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(engine(self.id, &error)),
         }
+    }
+
+    pub fn node(&self) -> NodeId {
+        self.node
     }
 
     /// Whether this node leads the group, as far as it knows.

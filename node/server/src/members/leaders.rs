@@ -1,5 +1,6 @@
-//! Spreads the leaders of the Raft groups over the voters. The group's number determines its
-//! preferred voter. A leader hands over to that voter if it is healthy and the current leadership
+//! Spreads the leaders of the Raft groups over the voters of the cluster's own region, or over all
+//! if it has none: a request there then never travels to a far leader. The group's number determines
+//! its preferred voter. A leader hands over to that voter if it is healthy and the current leadership
 //! is at least 20 seconds old, so that elections and manual transfers have effect for a while.
 
 use std::collections::BTreeMap;
@@ -9,8 +10,11 @@ use tokio::time::Instant;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::group::Groups;
+use vaultaire_cluster::raft::members::FollowerProgress;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::{Consistency, GroupId};
+use vaultaire_proto::row::NodeRow;
+use vaultaire_proto::state::member;
+use vaultaire_proto::{Consistency, GroupId, NodeId};
 
 pub const PAUSE: Duration = Duration::from_secs(2);
 
@@ -51,19 +55,45 @@ impl LeaderBalancer {
             return Ok(());
         }
         let nodes = queries::nodes(proposer.catalog(), Consistency::Stale).await?;
-        let (voters, _) = vaultaire_proto::state::member::wanted_members(&nodes);
+        let voters = eligible(&nodes, &proposer.catalog().cluster().region);
         for replica in groups.replicas().iter().filter(|replica| settled(&replica.id)) {
-            let Some(preferred) = preferred(replica.id, &voters) else { return Ok(()) };
             let followers = replica.followers();
-            let Some(follower) = followers.get(&preferred.0) else { continue };
-            let is_healthy = follower.behind_entries <= BEHIND_ENTRIES_MAX
-                && follower.heard_ms_ago.is_some_and(|ago| ago <= SILENCE_MAX_MS);
-            if is_healthy {
-                return replica.hand_over(&[preferred.0].into()).await;
+            let is_healthy = |node: NodeId| followers.get(&node.0).is_some_and(is_healthy);
+            if let Some(next) = successor(replica.id, replica.node(), &voters, is_healthy) {
+                return replica.hand_over(&[next.0].into()).await;
             }
         }
         Ok(())
     }
+}
+
+/// The voters that are to lead: those in the cluster's region, or all if none is.
+fn eligible(nodes: &[NodeRow], region: &str) -> Vec<NodeId> {
+    let (voters, _) = member::wanted_members(nodes);
+    let is_home = |id: &NodeId| nodes.iter().any(|row| row.id == *id && row.region == region);
+    let at_home: Vec<NodeId> = voters.iter().copied().filter(is_home).collect();
+    if at_home.is_empty() { voters } else { at_home }
+}
+
+/// Whom a leader hands over to. One that is not eligible takes any that is, if the preferred fails.
+fn successor(
+    group: GroupId,
+    leader: NodeId,
+    eligible: &[NodeId],
+    is_healthy: impl Fn(NodeId) -> bool,
+) -> Option<NodeId> {
+    let healthy: Vec<NodeId> = eligible.iter().copied().filter(|node| is_healthy(*node)).collect();
+    match preferred(group, eligible)? {
+        first if first == leader => None,
+        first if healthy.contains(&first) => Some(first),
+        _ if eligible.contains(&leader) => None,
+        _ => preferred(group, &healthy),
+    }
+}
+
+fn is_healthy(follower: &FollowerProgress) -> bool {
+    follower.behind_entries <= BEHIND_ENTRIES_MAX
+        && follower.heard_ms_ago.is_some_and(|ago| ago <= SILENCE_MAX_MS)
 }
 
 fn preferred<T: Copy>(group: GroupId, voters: &[T]) -> Option<T> {
@@ -73,7 +103,45 @@ fn preferred<T: Copy>(group: GroupId, voters: &[T]) -> Option<T> {
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::row::{NodePhase, NodeRole};
+
     use super::*;
+
+    #[test]
+    fn voters_of_the_clusters_region_lead_if_there_are_any() {
+        let row = |id, role, region: &str| NodeRow {
+            id: NodeId(id),
+            name: String::new(),
+            incarnation: 1,
+            address: String::new(),
+            role,
+            phase: NodePhase::Member,
+            zone: String::new(),
+            region: region.to_owned(),
+        };
+        let nodes = [
+            row(1, NodeRole::Voter, "eu"),
+            row(2, NodeRole::Voter, "us"),
+            row(3, NodeRole::Voter, "eu"),
+            row(4, NodeRole::Learner, "ap"),
+        ];
+        assert_eq!(eligible(&nodes, "eu"), [1, 3].map(NodeId));
+        assert_eq!(eligible(&nodes, "ap"), [1, 2, 3].map(NodeId));
+    }
+
+    #[test]
+    fn a_lead_comes_home_even_if_its_preferred_voter_is_down() {
+        let [first, second, far] = [1, 2, 3].map(NodeId);
+        let next = |leader, healthy: &[NodeId]| {
+            successor(GroupId(0), leader, &[first, second], |node| healthy.contains(&node))
+        };
+        assert_eq!(next(far, &[first, second]), Some(first));
+        assert_eq!(next(far, &[second]), Some(second));
+        assert_eq!(next(far, &[]), None);
+        assert_eq!(next(second, &[first, far]), Some(first));
+        assert_eq!(next(second, &[far]), None);
+        assert_eq!(next(first, &[second, far]), None);
+    }
 
     #[test]
     fn leads_are_spread_evenly() {
