@@ -3,7 +3,7 @@
 //!
 //! R1 A read uses only a confirmation that was requested after the read arrived. R2 A confirmation
 //! is used once. R3 It names the leader's term; if this node has heard of another leader since, it
-//! asks again. R4 One view, taken after the release. No leases: nothing here reads a clock.
+//! asks again. R4 One view, taken after the release. No leases: no answer depends on a clock.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{ReadPolicy, ServerState};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::{CatalogError, GroupId, NodeId};
@@ -33,6 +33,12 @@ const READ_WAIT: Duration = Duration::from_secs(5);
 
 /// How often a confirmation is requested if elections keep overtaking it.
 const ATTEMPTS_MAX: usize = 3;
+
+/// Where a confirmation takes this long, as between regions, a read waits a moment for others. A
+/// gateway asks for access key and bucket in two calls, and the second would else wait for the
+/// confirmation of the first, and then for its own.
+const GATHER_FROM: Duration = Duration::from_millis(20);
+const GATHER_FOR: Duration = Duration::from_millis(1);
 
 enum PendingRead {
     /// A read on this node, released once the node has applied the confirmed index.
@@ -140,7 +146,7 @@ struct BarrierTask {
 impl BarrierTask {
     /// Requests one confirmation at a time. It serves every read that arrived before the request.
     async fn run(self, mut queue: mpsc::Receiver<PendingRead>, stop: CancellationToken) {
-        let mut waiting = Vec::new();
+        let (mut waiting, mut took) = (Vec::new(), Duration::ZERO);
         loop {
             tokio::select! {
                 biased;
@@ -149,7 +155,13 @@ impl BarrierTask {
                     return;
                 },
             }
+            if took >= GATHER_FROM {
+                sleep(GATHER_FOR).await;
+                waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(QUEUE_MAX));
+            }
+            let began = Instant::now();
             self.serve(waiting.drain(..), &mut queue).await;
+            took = began.elapsed();
         }
     }
 
