@@ -42,13 +42,16 @@ pub struct LinkConditions {
     pub cut: BTreeSet<(NodeId, NodeId)>,
     /// The least and the greatest latency of a message.
     pub takes_ms: (u64, u64),
+    /// The time that every message is on its way besides, between far nodes. Messages of a stream
+    /// spend it side by side.
+    pub way: Duration,
     /// How many of 1,000 calls get lost, and how many answers.
     pub lost_permille: u64,
 }
 
 impl LinkConditions {
     pub fn normal() -> Self {
-        Self { cut: BTreeSet::new(), takes_ms: (1, 4), lost_permille: 0 }
+        Self { cut: BTreeSet::new(), takes_ms: (1, 4), way: Duration::ZERO, lost_permille: 0 }
     }
 }
 
@@ -158,6 +161,18 @@ impl Network {
     fn takes(&self) -> Duration {
         let (from, to) = self.state.lock().conditions.takes_ms;
         self.dice.ms(from, to)
+    }
+
+    fn way(&self) -> Duration {
+        self.state.lock().conditions.way
+    }
+
+    /// Waits while a message is on its way between far nodes.
+    async fn travel(&self) {
+        let way = self.way();
+        if !way.is_zero() {
+            sleep(way).await;
+        }
     }
 
     fn loses(&self) -> bool {

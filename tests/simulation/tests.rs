@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "tests/far.rs"]
+mod far;
 #[path = "tests/linear.rs"]
 mod linear;
 #[path = "tests/successions.rs"]

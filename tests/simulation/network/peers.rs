@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use vaultaire_cluster::peer::calls::{AppendResponses, CallError, HeldLog, Peers};
 use vaultaire_cluster::raft::refusal::Refusal;
 use vaultaire_cluster::raft::replica::Replica;
@@ -75,6 +75,7 @@ impl SimulatedPeers {
             let what = what.to_owned();
             tokio::spawn(async move {
                 let (lost, answer_lost) = (network.loses(), network.loses());
+                network.travel().await;
                 if network.deliver(from, end).await.is_err() || lost {
                     network.trace.add(format_args!("lost {what} {group} {from:?} {end:?}"));
                     return;
@@ -84,6 +85,7 @@ impl SimulatedPeers {
                     Some(replica) => work(replica).await,
                     None => Err(CallError::Refused("the group does not run here".to_owned())),
                 };
+                network.travel().await;
                 if network.deliver(end, from).await.is_err() || answer_lost {
                     network.trace.add(format_args!("lost answer {what} {group} {from:?} {end:?}"));
                     return;
@@ -136,6 +138,33 @@ async fn pump<T: Send>(
             return;
         }
     }
+}
+
+/// Takes each item as soon as it is there, and gives it out after its way.
+fn delayed<T: Send + 'static>(
+    mut items: BoxStream<'static, T>,
+    way: Duration,
+) -> BoxStream<'static, T> {
+    if way.is_zero() {
+        return items;
+    }
+    let (tx, rx) = mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        loop {
+            let item = tokio::select! {
+                biased;
+                () = tx.closed() => None,
+                item = items.next() => item,
+            };
+            let Some(item) = item else { return };
+            let _ = tx.send((Instant::now() + way, item));
+        }
+    });
+    let arrive = |(due, item)| async move {
+        sleep_until(due).await;
+        item
+    };
+    receiver(rx).then(arrive).boxed()
 }
 
 fn receiver<T: Send + 'static>(from: mpsc::UnboundedReceiver<T>) -> BoxStream<'static, T> {
@@ -205,6 +234,9 @@ impl Peers for SimulatedPeers {
     ) -> Result<AppendResponses, CallError> {
         let (end, endpoint) = self.reach(to).await?;
         let from = self.end();
+        // As in HTTP/2, requests follow the opening at once, and its answer takes a round trip.
+        let requests = delayed(requests, self.network.way());
+        self.network.travel().await;
         if self.network.deliver(from, end).await.is_err() {
             return Err(failed("the connection broke"));
         }
@@ -229,7 +261,9 @@ impl Peers for SimulatedPeers {
             Ok(answer) => answer.map_err(refused),
             Err(broken) => Err(broken),
         });
-        Ok(answers.boxed())
+        let answers = delayed(answers.boxed(), self.network.way());
+        self.network.travel().await;
+        Ok(answers)
     }
 
     async fn vote(
