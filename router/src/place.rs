@@ -29,6 +29,17 @@ pub struct Candidate {
     pub local: bool,
 }
 
+impl Candidate {
+    /// How far its bytes travel to this node. Without a known location, all other nodes are alike.
+    pub fn distance(self, here: Option<NodeLocation>) -> usize {
+        match (self.local, here.zip(self.home)) {
+            (true, _) => 0,
+            (false, Some((here, home))) => here.distance(home),
+            (false, None) => usize::MAX,
+        }
+    }
+}
+
 /// What a backend accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Accepts {
@@ -62,6 +73,12 @@ impl NodeLocation {
             Spread::Zone => Domain::Zone(self.region, self.zone),
             Spread::Region => Domain::Region(self.region),
         }
+    }
+
+    /// How many borders lie between the two: 0 on one node, 1 in one zone, 2 in one region, else 3.
+    pub fn distance(self, other: Self) -> usize {
+        let differs = |spread: &Spread| self.domain(*spread) != other.domain(*spread);
+        [Spread::Node, Spread::Zone, Spread::Region].into_iter().filter(differs).count()
     }
 }
 
@@ -271,17 +288,17 @@ fn is_apart(candidate: &Candidate, others: &[Candidate], spread: Spread) -> bool
     })
 }
 
-/// The copies of a blob in the order to try them: healthy backends first, then local ones.
+/// The copies of a blob in the order to try them: healthy backends first, then the nearest.
 pub fn read_order(
     blob: &Blob,
     health: impl Fn(BackendId) -> Health,
-    is_local: impl Fn(BackendId) -> bool,
+    distance: impl Fn(BackendId) -> usize,
 ) -> Vec<Location> {
     let mut copies = blob.copies.clone();
     copies.sort_by_key(|copy| {
         let health = health(copy.backend);
         let is_gone = matches!(health, Health::Away | Health::Absent);
-        (!health.serves(), is_gone, !is_local(copy.backend))
+        (!health.serves(), is_gone, distance(copy.backend))
     });
     copies
 }

@@ -20,7 +20,7 @@ use vaultaire_storage::space::Space;
 use crate::damage::DamagedCopies;
 use crate::place::tier::{self, TierError};
 use crate::place::upkeep::{self, HeldCopies, UpkeepStep};
-use crate::place::{self, Accepts, Candidate, Health, NotEnoughBackends};
+use crate::place::{self, Accepts, Candidate, Health, NodeLocation, NotEnoughBackends};
 
 /// How long a backend that failed is avoided if another one can take its place.
 pub const SUSPECT_FOR: Duration = Duration::from_secs(10);
@@ -59,6 +59,8 @@ pub struct Condition {
 #[derive(Debug, Default)]
 pub struct BackendSelector {
     candidates: RwLock<Vec<Candidate>>,
+    /// Where this node is. `None` without a cluster.
+    here: RwLock<Option<NodeLocation>>,
     /// The names of the pools, by number.
     pools: RwLock<Vec<String>>,
     /// Why no backend takes new objects, and what to do about it.
@@ -101,6 +103,11 @@ impl BackendSelector {
     /// Sets the backends and what they accept.
     pub fn replace(&self, candidates: Vec<Candidate>) {
         *self.candidates.write() = candidates;
+    }
+
+    /// Sets where this node is, in the numbers that the backends' locations have.
+    pub fn locate(&self, here: NodeLocation) {
+        *self.here.write() = Some(here);
     }
 
     /// Sets the names of the pools.
@@ -400,9 +407,12 @@ impl BackendSelector {
         if let [_] = blob.copies.as_slice() {
             return blob.copies.clone();
         }
-        let is_local =
-            |id: BackendId| self.candidates.read().iter().any(|one| one.backend == id && one.local);
-        place::read_order(blob, |id| self.health(registry, id, 0), is_local)
+        let here = *self.here.read();
+        let distance = |id: BackendId| {
+            let found = self.candidates.read().iter().copied().find(|one| one.backend == id);
+            found.map_or(usize::MAX, |one| one.distance(here))
+        };
+        place::read_order(blob, |id| self.health(registry, id, 0), distance)
     }
 }
 
@@ -420,7 +430,6 @@ mod tests {
     use vaultaire_storage::backends::memory::Memory;
 
     use super::*;
-    use crate::place::NodeLocation;
     use crate::test_support::faulty::FaultyBackend;
 
     #[tokio::test(start_paused = true)]

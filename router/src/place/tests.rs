@@ -141,7 +141,7 @@ fn copies_at_hand_come_first() {
         3 => Health::Suspect,
         _ => Health::Well,
     };
-    let order = read_order(&blob, health, |id| id == BackendId(4) || id == BackendId(3));
+    let order = read_order(&blob, health, |id| usize::from(id.0 < 3));
     assert_eq!(order, vec![copy(4), copy(2), copy(3), copy(1)]);
 }
 

@@ -65,6 +65,8 @@ impl BackendSync {
         let (mut candidates, mut zones) = (Vec::new(), ZoneNumbers::default());
         let (_, tiers) = queries::tiers(catalog, Consistency::Stale).await?;
         let pools = Pools::new(&self.write_to, &rows, &tiers);
+        // Numbered first, so that its numbers fit the candidates of the last step too.
+        self.targets.locate(zones.home(self.pool.node(), &nodes));
         for row in &rows {
             self.register(row);
             candidates.extend(self.candidate(row, &pools, &nodes, &mut zones));
@@ -249,10 +251,14 @@ impl ZoneNumbers {
 mod tests {
     use vaultaire_cluster::catalog::commands::Proposer;
     use vaultaire_proto::catalog::local::LocalCatalog;
-    use vaultaire_proto::row::CopyPolicy;
+    use vaultaire_proto::command::members::MemberChange;
+    use vaultaire_proto::object::{Blob, Location};
+    use vaultaire_proto::row::{CopyPolicy, NodeRole};
     use vaultaire_proto::settle::settle_backend;
     use vaultaire_proto::time::ManualClock;
-    use vaultaire_proto::{BackendId, ClusterId, GroupId, Operation, Response, TimeMs};
+    use vaultaire_proto::{
+        BackendId, BlobKey, ClusterId, EpochId, GroupId, Operation, Response, TimeMs,
+    };
     use vaultaire_storage::backends::memory::Memory;
 
     use super::*;
@@ -278,6 +284,24 @@ mod tests {
                 trials: Trials::default(),
             };
             Self { proposer: Proposer::new(catalog, clock), watch }
+        }
+
+        /// Lets the next node in. The first needs no invitation.
+        async fn admit(&self, node: u64, region: &str, zone: &str) {
+            let (name, address) = (format!("node-{node}"), format!("node-{node}:1"));
+            let (hash, role) = ([u8::try_from(node).unwrap(); 16], NodeRole::Voter);
+            let invite = MemberChange::Invite { hash, expires_at: TimeMs(1_000) };
+            let join =
+                MemberChange::Join { hash, name: name.clone(), address: address.clone(), role };
+            let settle = MemberChange::Settle { node: NodeId(node), phase: NodePhase::Joining };
+            let joining = [invite, join, settle].into_iter().filter(|_| node > 1);
+            let (node, region, zone) = (NodeId(node), region.to_owned(), zone.to_owned());
+            let register =
+                Operation::RegisterNode { node, incarnation: 1, name, address, zone, region };
+            for operation in joining.map(Operation::ChangeMembers).chain([register]) {
+                let answer = self.proposer.commit(GroupId::CONTROL, operation).await.unwrap();
+                assert!(!matches!(answer, Response::Rejected(_)), "{answer:?}");
+            }
         }
 
         /// Adds a backend of a node, or one that all nodes share if `node` is 0.
@@ -333,6 +357,36 @@ mod tests {
         assert_eq!(world.seen().await, ["hot@3"]);
         world.set(third, BackendState::Removed).await;
         assert_eq!(world.seen().await, Vec::<String>::new());
+    }
+
+    #[tokio::test]
+    async fn the_nearest_copy_that_is_well_is_read_first() {
+        let world = World::new();
+        let places = [("eu", "a"), ("us", "a"), ("eu", "b"), ("eu", "a")];
+        let mut disks = Vec::new();
+        for (node, (region, zone)) in (1..).zip(places) {
+            world.admit(node, region, zone).await;
+            disks.push(world.put("hot", "disk", node).await);
+        }
+        let [own, far, in_region, in_zone] = disks[..] else { panic!("{disks:?}") };
+        let BackendSync { registry, targets, .. } = &world.watch;
+        registry.insert(Arc::new(Memory::new(own, "hot"))).unwrap();
+        world.watch.follow(world.proposer.catalog()).await.unwrap();
+        let key = BlobKey {
+            generation: 1,
+            shard: GroupId(1),
+            node: NodeId(1),
+            epoch: EpochId(1),
+            seq: 1,
+        };
+        let copies = [far, in_region, in_zone, own].map(|backend| Location { backend, key });
+        let blob = Blob { copies: copies.to_vec(), ..Blob::default() };
+        let order = || -> Vec<BackendId> {
+            targets.read_order(registry, &blob).iter().map(|copy| copy.backend).collect()
+        };
+        assert_eq!(order(), [own, in_zone, in_region, far]);
+        targets.suspect(in_zone, "it has failed");
+        assert_eq!(order(), [own, in_region, far, in_zone]);
     }
 
     #[tokio::test]
