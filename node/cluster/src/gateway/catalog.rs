@@ -4,19 +4,20 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::try_join_all;
 use vaultaire_proto::catalog::{QueryScope, WAIT_MAX};
 use vaultaire_proto::convert::Stored;
-use vaultaire_proto::row::{ClusterRow, NodePhase, NodeRole, NodeRow};
+use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::wire::v1::query_response::Outcome;
 use vaultaire_proto::{
     Answer, Catalog, CatalogError, Command, Consistency, GroupId, NodeId, Query, Response, TimeMs,
 };
 
+use super::nearest::{FirstAsked, by_preference};
 use crate::catalog::attempts;
 use crate::peer::calls::CallError;
 use crate::peer::pool::PeerPool;
@@ -34,29 +35,39 @@ pub struct MemberClient {
     pool: Arc<PeerPool>,
     /// Follows the clocks of the nodes that answer.
     clock: Arc<NodeClock>,
-    /// The node that answered last, which is asked first.
-    last: AtomicU64,
+    first: FirstAsked,
 }
 
 impl MemberClient {
     pub fn new(pool: Arc<PeerPool>, clock: Arc<NodeClock>) -> Self {
-        Self { pool, clock, last: AtomicU64::new(0) }
+        Self { pool, clock, first: FirstAsked::default() }
     }
 
     /// The next node to ask. When `to_ask` is empty, a new round over all nodes begins.
-    fn next(&self, to_ask: &mut VecDeque<NodeId>) -> Option<NodeId> {
+    fn next(&self, first: NodeId, to_ask: &mut VecDeque<NodeId>) -> Option<NodeId> {
         if to_ask.is_empty() {
-            let last = NodeId(self.last.load(Ordering::Relaxed));
-            to_ask.extend(by_preference(self.pool.node(), last, &self.pool.gateway_nodes()));
+            to_ask.extend(by_preference(self.pool.node(), first, &self.pool.gateway_nodes()));
         }
         to_ask.pop_front()
     }
 
-    fn answered(&self, node: NodeId) {
-        let former = self.last.swap(node.0, Ordering::Relaxed);
-        if former != node.0 {
-            tracing::info!(%node, "asking this node from now on");
-        }
+    /// Asks a nearer node from now on, if one serves.
+    pub async fn return_to_nearest(&self, shards: u16) {
+        let nodes = self.pool.gateway_nodes();
+        let serves = |node| self.serves(node, shards);
+        self.first.return_to_nearest(self.pool.node(), &nodes, serves).await;
+    }
+
+    /// Whether a node answers linearizable reads of every group. One that is cut off or far behind
+    /// still answers stale ones.
+    async fn serves(&self, node: NodeId, shards: u16) -> bool {
+        let of_shards = (1..=shards).map(|shard| Query::ShardBackends { shard: GroupId(shard) });
+        let reads = of_shards.chain([Query::Cluster]).map(|query| async move {
+            let message = wire::QueryRequest { query: query.encode(), stale: false };
+            let asked = within(ANSWER_WAIT, self.pool.query(node, ANSWER_WAIT, message)).await;
+            read_answer(GroupId::CONTROL, asked)
+        });
+        try_join_all(reads).await.is_ok()
     }
 
     /// Asks one node after the other until one answers. An error names `group`.
@@ -68,14 +79,14 @@ impl MemberClient {
     ) -> Result<Answer, CatalogError> {
         let stale = consistency == Consistency::Stale;
         let message = wire::QueryRequest { query: query.encode(), stale };
-        let mut to_ask = VecDeque::new();
+        let (first, mut to_ask) = (self.first.get(), VecDeque::new());
         attempts::retry_query(group, WAIT_MAX, || {
-            let (node, message) = (self.next(&mut to_ask), message.clone());
+            let (node, message) = (self.next(first, &mut to_ask), message.clone());
             async move {
                 let node = node.ok_or(CatalogError::NoLeader { group })?;
                 let asked = within(ANSWER_WAIT, self.pool.query(node, ANSWER_WAIT, message)).await;
                 self.clock.applied(TimeMs(asked.as_ref().map_or(0, |answer| answer.now_ms)));
-                read_answer(group, asked).inspect(|_| self.answered(node))
+                read_answer(group, asked).inspect(|_| self.first.replace(first, node))
             }
         })
         .await
@@ -89,14 +100,14 @@ impl MemberClient {
     ) -> Result<Response, CatalogError> {
         let group = command.group;
         let message = wire::CommitRequest { command: command.encode() };
-        let mut to_ask = VecDeque::new();
+        let (first, mut to_ask) = (self.first.get(), VecDeque::new());
         attempts::retry_command(group, wait, || {
-            let (node, message) = (self.next(&mut to_ask), message.clone());
+            let (node, message) = (self.next(first, &mut to_ask), message.clone());
             async move {
                 let node = node.ok_or(CatalogError::NoLeader { group })?;
                 let asked = within(ANSWER_WAIT, self.pool.commit(node, ANSWER_WAIT, message)).await;
                 self.clock.applied(TimeMs(asked.as_ref().map_or(0, |answer| answer.now_ms)));
-                read_outcome(group, asked).inspect(|_| self.answered(node))
+                read_outcome(group, asked).inspect(|_| self.first.replace(first, node))
             }
         })
         .await
@@ -153,27 +164,11 @@ fn read_outcome(
     }
 }
 
-/// The node that answered last, then those of the same zone, then the others. Different gateways
-/// begin with different nodes, to spread the load.
-fn by_preference(here: NodeId, last: NodeId, nodes: &[NodeRow]) -> Vec<NodeId> {
-    let zone = nodes.iter().find(|row| row.id == here).map(|row| &row.zone);
-    let mut rows: Vec<&NodeRow> = nodes.iter().filter(|row| can_answer(row)).collect();
-    let offset = usize::try_from(here.0).unwrap_or(0).checked_rem(rows.len()).unwrap_or(0);
-    rows.rotate_left(offset);
-    let is_near = |row: &NodeRow| !row.zone.is_empty() && Some(&row.zone) == zone;
-    rows.sort_by_key(|row| (row.id != last, !is_near(row)));
-    rows.into_iter().map(|row| row.id).collect()
-}
-
-fn can_answer(row: &NodeRow) -> bool {
-    matches!(row.phase, NodePhase::Member | NodePhase::Changing) && row.role != NodeRole::Gateway
-}
-
 /// The catalog as seen through other nodes.
 #[derive(Debug)]
 pub struct RemoteCatalog {
     pub cluster: ClusterRow,
-    pub client: MemberClient,
+    pub client: Arc<MemberClient>,
     /// `command_level` keeps it up to date.
     pub kinds: Arc<AllowedCommands>,
 }
@@ -205,33 +200,6 @@ impl Catalog for RemoteCatalog {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn row(id: u64, role: NodeRole, phase: NodePhase, zone: &str) -> NodeRow {
-        let (id, zone) = (NodeId(id), zone.to_owned());
-        let (name, address, region) = (String::new(), String::new(), String::new());
-        NodeRow { id, name, incarnation: 1, address, role, phase, zone, region }
-    }
-
-    #[test]
-    fn those_with_rows_are_asked_the_nearest_first() {
-        let (voter, learner, gateway) = (NodeRole::Voter, NodeRole::Learner, NodeRole::Gateway);
-        let member = NodePhase::Member;
-        let nodes = vec![
-            row(1, voter, member, "a"),
-            row(2, voter, member, "b"),
-            row(3, voter, member, "c"),
-            row(4, learner, member, "b"),
-            row(5, voter, NodePhase::Joining, "b"),
-            row(6, voter, NodePhase::Removed, "b"),
-            row(7, gateway, member, "b"),
-            row(8, gateway, member, "b"),
-        ];
-        let ids = |ids: &[u64]| ids.iter().map(|id| NodeId(*id)).collect::<Vec<_>>();
-        assert_eq!(by_preference(NodeId(8), NodeId(0), &nodes), ids(&[2, 4, 1, 3]));
-        assert_eq!(by_preference(NodeId(7), NodeId(0), &nodes), ids(&[4, 2, 1, 3]));
-        assert_eq!(by_preference(NodeId(7), NodeId(3), &nodes), ids(&[3, 4, 2, 1]));
-        assert_eq!(by_preference(NodeId(7), NodeId(0), &[]), ids(&[]));
-    }
 
     #[test]
     fn a_call_that_may_have_been_heard_leaves_a_command_unknown_and_a_question_unanswered() {

@@ -15,6 +15,7 @@ use vaultaire_cluster::catalog::raft::RaftCatalog;
 use vaultaire_cluster::data_dir::identity::{DataDir, Identity};
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::gateway::catalog::MemberClient;
 use vaultaire_cluster::journal::TornTail;
 use vaultaire_cluster::machine::ThisMachine;
 use vaultaire_cluster::peer::about::NodeReporter;
@@ -81,8 +82,8 @@ pub struct Engine {
     pub incarnation: u64,
     pub brake: Arc<Brake>,
     pub cut: Option<TornTail>,
-    /// Whether the node is a gateway, which has no groups.
-    pub gateway: bool,
+    /// How a gateway, which has no groups, asks other nodes. `None` on those.
+    pub gateway: Option<Arc<MemberClient>>,
 }
 
 /// Identity and secrets of this node, read from its data directory before any group runs.
@@ -209,7 +210,7 @@ impl Engine {
             incarnation,
             brake,
             cut: report.journal.cut,
-            gateway: false,
+            gateway: None,
         })
     }
 }

@@ -48,12 +48,12 @@ pub async fn start(
     let pool = Arc::clone(&peer_state.pool);
     pool.learn(roster::load(data_dir.path())?, Vec::new());
     let clock = NodeClock::system();
-    let client = MemberClient::new(Arc::clone(&pool), Arc::clone(&clock));
+    let client = Arc::new(MemberClient::new(Arc::clone(&pool), Arc::clone(&clock)));
     let cluster = fetch_cluster(&client, &pool, data_dir.path(), local.cluster).await?;
     stopwatch.lap("the cluster's answer");
     let groups = Arc::new(Groups::none());
     let kinds = Arc::clone(groups.kinds());
-    let catalog = Arc::new(RemoteCatalog { cluster, client, kinds });
+    let catalog = Arc::new(RemoteCatalog { cluster, client: Arc::clone(&client), kinds });
     let proposer = Proposer::new(catalog, Arc::clone(&clock) as _);
     let incarnation = bootstrap::register(&proposer, local.node, settings).await?;
     roster::follow(&pool, proposer.catalog(), data_dir.path()).await?;
@@ -89,7 +89,7 @@ pub async fn start(
         incarnation,
         brake,
         cut: None,
-        gateway: true,
+        gateway: Some(client),
     })
 }
 

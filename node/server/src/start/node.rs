@@ -270,7 +270,7 @@ impl Node {
             groups: Arc::clone(&engine.groups),
             authority: engine.authority.clone(),
             node: engine.node,
-            gateway: engine.gateway,
+            gateway: engine.gateway.is_some(),
             node_name: settings.node_name.clone(),
             data_dir: self.data_dir.path().to_owned(),
             pool: Arc::clone(&engine.pool),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use vaultaire_cluster::gateway::roster;
+use vaultaire_cluster::gateway::{nearest, roster};
 use vaultaire_cluster::peer::command_level::{self, CommandLevelCheck};
 use vaultaire_cluster::peer::wall_clocks;
 use vaultaire_proto::GroupId;
@@ -146,10 +146,13 @@ pub fn spawn_all(
         }
         Err(error) => tracing::error!(%error, "this node sends nothing to webhooks"),
     }
-    if engine.gateway {
+    if let Some(client) = &engine.gateway {
         spawn! { workers, parts:
             "roster", roster::PAUSE, () => |(), WorkerParts { engine, data_dir, .. }| {
                 roster::step(&engine.pool, engine.proposer.catalog(), data_dir)
+            };
+            "nearest", nearest::PAUSE, Arc::clone(client) => |client, node| {
+                client.return_to_nearest(node.engine.proposer.catalog().cluster().shards)
             };
         }
     }
@@ -180,7 +183,7 @@ pub fn worker_context(
 impl WorkerParts {
     /// The leader of the control group raises the level of commands. A gateway has to ask for it.
     async fn agree_on_level(&self) {
-        if self.engine.gateway {
+        if self.engine.gateway.is_some() {
             self.support.follow().await;
         } else if (self.context.leads)(GroupId::CONTROL) {
             self.support.step().await;
