@@ -8,9 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use tempfile::TempDir;
-use tokio::net::TcpListener;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use vaultaire_proto::row::{BackendRow, BackendState, NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::state::{key, rows};
@@ -181,6 +184,25 @@ impl World {
         });
     }
 
+    /// Puts node 1 into another region, behind a proxy that counts the bytes of both directions.
+    async fn move_away(&self) -> watch::Receiver<usize> {
+        let row = self.pool(HERE, self.credentials(HERE)).row(THERE).unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, region) = (listener.local_addr().unwrap().to_string(), "far".to_owned());
+        self.row(key::node(THERE), NodeRow { address, region, ..row.clone() }).await;
+        let (count, counted) = watch::channel(0);
+        tokio::spawn(async move {
+            while let Ok((near, _)) = listener.accept().await {
+                let far = TcpStream::connect(&row.address).await.unwrap();
+                let ((from_near, to_near), (from_far, to_far)) =
+                    (near.into_split(), far.into_split());
+                tokio::spawn(pass_on(from_near, to_far, count.clone()));
+                tokio::spawn(pass_on(from_far, to_near, count.clone()));
+            }
+        });
+        counted
+    }
+
     fn lose(&mut self) {
         if let Some(there) = self.there.take() {
             there.shutdown_background();
@@ -195,6 +217,15 @@ impl World {
 
     fn seen(&self, id: BackendId) -> Arc<PeerBackend> {
         self.seen_by(HERE, self.credentials(HERE), id)
+    }
+}
+
+async fn pass_on(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, count: watch::Sender<usize>) {
+    let mut buffer = vec![0; 64 << 10];
+    while let Ok(length @ 1..) = from.read(&mut buffer).await
+        && to.write_all(&buffer[..length]).await.is_ok()
+    {
+        count.send_modify(|bytes| *bytes += length);
     }
 }
 
@@ -223,6 +254,40 @@ async fn large_chunks_are_split_and_arrive_whole() {
     assert_eq!(object.size_bytes, 5_000_000);
     let found = object.collect(u64::MAX).await.unwrap();
     assert_eq!(found, bytes[1_000_000..4_000_001]);
+}
+
+/// What a link of a gigabit a second holds at a round trip of 80 ms.
+const LONG_LINK_BYTES: usize = 10_000_000;
+
+/// Waits until a long link would be full of what nobody reads. The limit only ends a test that fails.
+async fn fills_a_long_link(mut counted: watch::Receiver<usize>) {
+    let full = counted.wait_for(|bytes| *bytes >= LONG_LINK_BYTES);
+    let is_full = timeout(Duration::from_secs(60), full).await.is_ok_and(|full| full.is_ok());
+    assert!(is_full, "only {} bytes are sent ahead", *counted.borrow());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_from_another_region_fills_a_long_link() {
+    let world = World::start().await;
+    let (backend, key) = (world.seen(BACKEND), some_key());
+    let body = one_chunk_stream(Bytes::from(vec![0; LONG_LINK_BYTES]));
+    backend.put(&key, &BlobAttributes::default(), None, body).await.unwrap();
+    let counted = world.move_away().await;
+    let _unread = backend.get(&key, None).await.unwrap();
+    fills_a_long_link(counted).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_to_another_region_fills_a_long_link() {
+    let slow = Faults { slow: 1000, slow_for: Duration::from_secs(3600), ..Faults::NONE };
+    let world = World::with_faults(slow).await;
+    let counted = world.move_away().await;
+    let (backend, key, attributes) = (world.seen(BACKEND), some_key(), BlobAttributes::default());
+    let body = one_chunk_stream(Bytes::from(vec![0; LONG_LINK_BYTES]));
+    tokio::select! {
+        ended = backend.put(&key, &attributes, None, body) => panic!("{ended:?}"),
+        () = fills_a_long_link(counted) => {}
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -187,7 +187,7 @@ pub async fn request_admission(
     let endpoint = Endpoint::from_shared(format!("https://{address}"))
         .and_then(|endpoint| endpoint.tls_config(tls))
         .map_err(|error| refused(error.to_string()))?;
-    let channel = pool::lazy(endpoint);
+    let channel = pool::lazy(endpoint, pool::Windows::NEAR);
     let mut request = Request::new(wire::JoinRequest {
         secret: token.secret.to_vec(),
         name: applicant.name,

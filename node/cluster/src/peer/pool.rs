@@ -31,9 +31,22 @@ const CONNECT_MAX: Duration = Duration::from_secs(2);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 const KEEP_ALIVE_MAX: Duration = Duration::from_secs(2);
 
-/// Flow-control windows: bytes sent but not read yet, for one stream and for one connection.
-pub const STREAM_WINDOW_BYTES: u32 = 2 << 20;
-pub const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
+/// Flow-control windows: bytes sent but not read yet. A stream carries at most one window in a round
+/// trip, and a reader that stalls keeps a whole one in memory.
+///
+/// They are fixed. hyper's adaptive window is the same for a stream and its connection, so that one
+/// slow client would stop all other transfers from a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Windows {
+    pub stream_bytes: u32,
+    pub connection_bytes: u32,
+}
+
+impl Windows {
+    pub const NEAR: Self = Self { stream_bytes: 2 << 20, connection_bytes: 8 << 20 };
+    /// Enough for a gigabit a second over a round trip of 80 ms.
+    pub const FAR: Self = Self { stream_bytes: 16 << 20, connection_bytes: 64 << 20 };
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConnectionPurpose {
@@ -60,6 +73,7 @@ struct GatewayRows {
 
 struct Link {
     address: String,
+    windows: Windows,
     channel: Channel,
 }
 
@@ -192,22 +206,33 @@ impl PeerPool {
         if row.address.is_empty() {
             return Err(unreachable("it has not said where it can be reached"));
         }
+        let windows = self.windows(&row, lane);
         // Once the node has registered its new address, the row counts again.
         let moved = self.moved.read().get(&node).filter(|(from, _)| *from == row.address).cloned();
         let address = moved.map_or(row.address, |(_, to)| to);
         let mut links = self.links.lock();
-        if let Some(link) = links.get(&(node, lane)).filter(|link| link.address == address) {
+        let fits = |link: &&Link| link.address == address && link.windows == windows;
+        if let Some(link) = links.get(&(node, lane)).filter(fits) {
             return Ok(link.channel.clone());
         }
-        let channel = self.dial(node, &address)?;
-        links.insert((node, lane), Link { address, channel: channel.clone() });
+        let channel = self.dial(node, &address, windows)?;
+        links.insert((node, lane), Link { address, windows, channel: channel.clone() });
         Ok(channel)
+    }
+
+    /// Only blobs from another region are worth the memory of large windows.
+    fn windows(&self, to: &NodeRow, lane: ConnectionPurpose) -> Windows {
+        let is_far = || self.row(self.node).is_some_and(|here| here.region != to.region);
+        match lane {
+            ConnectionPurpose::Bulk if is_far() => Windows::FAR,
+            ConnectionPurpose::Bulk | ConnectionPurpose::Control => Windows::NEAR,
+        }
     }
 
     /// Looks for a node at another address than that of its row, and remembers it if it is there.
     pub async fn find(&self, node: NodeId, address: SocketAddr, deadline: Duration) {
         let Some(row) = self.row(node) else { return };
-        let Ok(channel) = self.dial(node, &address.to_string()) else { return };
+        let Ok(channel) = self.dial(node, &address.to_string(), Windows::NEAR) else { return };
         let asked = self.request(node, Some(deadline), wire::DescribeRequest {});
         // Its certificate and the guard make sure that it is this node, also where it refuses this one.
         let is_it = match PeerClient::new(channel).describe(asked).await {
@@ -220,7 +245,7 @@ impl PeerPool {
         }
     }
 
-    fn dial(&self, node: NodeId, address: &str) -> Result<Channel, Unreachable> {
+    fn dial(&self, node: NodeId, address: &str, windows: Windows) -> Result<Channel, Unreachable> {
         let unreachable = |why: String| Unreachable { node, why };
         let missing = "this node has no [peer] section in its configuration";
         let credentials = self.credentials.as_ref();
@@ -232,7 +257,7 @@ impl PeerPool {
         let endpoint = Endpoint::from_shared(format!("https://{address}"))
             .and_then(|endpoint| endpoint.tls_config(tls))
             .map_err(|error| unreachable(format!("{address}: {error}")))?;
-        Ok(lazy(endpoint))
+        Ok(lazy(endpoint, windows))
     }
 
     /// A request with its deadline, and with the metadata that the other node's `Guard` checks.
@@ -256,7 +281,7 @@ impl PeerPool {
 /// A connection that is opened on first use. The timeout covers the TLS handshake too: tonic's own
 /// connector limits TCP alone, and a peer that accepts and then hangs would block every call for
 /// ever.
-pub fn lazy(endpoint: Endpoint) -> Channel {
+pub fn lazy(endpoint: Endpoint, windows: Windows) -> Channel {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
     connector.set_nodelay(true);
@@ -265,7 +290,7 @@ pub fn lazy(endpoint: Endpoint) -> Channel {
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE_MAX)
         .keep_alive_while_idle(true)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .initial_stream_window_size(windows.stream_bytes)
+        .initial_connection_window_size(windows.connection_bytes)
         .connect_with_connector_lazy(connector)
 }

@@ -29,6 +29,7 @@ use crate::peer::authority::Credentials;
 use crate::peer::calls::HeldLog;
 use crate::peer::guard::Guard;
 use crate::peer::join::JoinHandler;
+use crate::peer::pool::Windows;
 use crate::peer::{APPLIED, FROM, GROUP, LOG_END, MESSAGE_BYTES_MAX};
 use crate::raft::directory::Directory;
 use crate::raft::refusal::Refusal;
@@ -96,8 +97,10 @@ pub fn serve(listener: TcpListener, parts: PeerServices) -> BoxFuture<'static, R
             .max_concurrent_streams(STREAMS_MAX)
             .http2_keepalive_interval(Some(CALLER_SILENT_MAX))
             .http2_keepalive_timeout(Some(CALLER_SILENT_MAX))
-            .initial_stream_window_size(crate::peer::pool::STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(crate::peer::pool::CONNECTION_WINDOW_BYTES)
+            // Set before the caller is known. What is sent here is read at the pace of a disk, not
+            // of a client, so that they seldom fill.
+            .initial_stream_window_size(Windows::FAR.stream_bytes)
+            .initial_connection_window_size(Windows::FAR.connection_bytes)
             .add_service(InterceptedService::new(peer, move |request| guard.check(request)))
             .add_service(InterceptedService::new(blobs, move |request| same.check(request)))
             .add_service(JoinServer::new(host))
