@@ -60,6 +60,9 @@ pub struct Args {
     /// How many gateways there are besides. They serve clients and store nothing.
     #[arg(long, default_value_t = 1)]
     gateways: u32,
+    /// The round trip between any two nodes, for the whole run, as between regions. Faults come on top.
+    #[arg(long, default_value = "0ms", value_parser = humantime::parse_duration)]
+    round_trip: Duration,
     /// How many clients work at the same time; three of them share keys.
     #[arg(long, default_value_t = 21)]
     clients: u32,
@@ -134,6 +137,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         gateways: args.gateways,
         has_small_disk: sandbox::is_inside() && nemeses.contains(&Nemesis::DiskFull),
         has_tiers: nemeses.iter().any(|nemesis| nemesis.needs_tiers()),
+        round_trip: args.round_trip,
     };
     let mut cluster = Cluster::start(program, &dir, layout).await?;
     let ready = cluster.site.endpoints();

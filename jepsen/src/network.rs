@@ -6,12 +6,13 @@ pub mod detour;
 
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
 use self::addresses::{HARNESS, PEER_PORT, address};
-use self::detour::{DetourMode, Detours};
+use self::detour::{DetourMode, Detours, Route};
 use crate::error::Error;
 
 /// A fault of the link from one node to another.
@@ -31,11 +32,14 @@ pub enum Rule {
 pub struct Network {
     nodes: u32,
     detours: Detours,
+    /// The proxies of far nodes, and how long bytes take through them in each direction.
+    steady: Option<(Detours, Duration)>,
 }
 
 impl Network {
-    /// Creates the bridge and a namespace for each node. They end with the sandbox.
-    pub async fn create(nodes: u32) -> Result<Self, Error> {
+    /// Creates the bridge and a namespace for each node. They end with the sandbox. Unless
+    /// `round_trip` is zero, all links between nodes take that long.
+    pub async fn create(nodes: u32, round_trip: Duration) -> Result<Self, Error> {
         let mut script = format!(
             "ip link add nodes type bridge; ip addr add {HARNESS}/24 dev nodes; ip link set nodes up\n"
         );
@@ -48,7 +52,15 @@ impl Network {
             );
         }
         run("sh", &["-ec".into(), script], "").await?;
-        Ok(Self { nodes, detours: Detours::listen(nodes).await? })
+        let detours = Detours::listen(Route::Fault, nodes).await?;
+        let mut network = Self { nodes, detours, steady: None };
+        if !round_trip.is_zero() {
+            let (proxies, way) = (Detours::listen(Route::Steady, nodes).await?, round_trip / 2);
+            proxies.set_mode(DetourMode::Delayed(way));
+            network.steady = Some((proxies, way));
+            network.apply(&[], DetourMode::Closed).await?;
+        }
+        Ok(network)
     }
 
     /// A command that runs in a node's namespace.
@@ -60,10 +72,15 @@ impl Network {
 
     /// Replaces all faults of the links by these.
     pub async fn apply(&self, rules: &[Rule], mode: DetourMode) -> Result<(), Error> {
-        self.detours.set_mode(mode);
+        self.detours.set_mode(match (mode, &self.steady) {
+            (DetourMode::Delayed(delay), Some((_, way))) => DetourMode::Delayed(delay + *way),
+            _ => mode,
+        });
         for node in 0..self.nodes {
+            let is_far = |other: &u32| self.steady.is_some() && *other != node;
+            let far: Vec<u32> = (0..self.nodes).filter(is_far).collect();
             let arguments = [inside(node), "nft".into(), "--file".into(), "-".into()];
-            run("nsenter", &arguments, &ruleset(node, rules)).await?;
+            run("nsenter", &arguments, &ruleset(node, rules, &far)).await?;
         }
         Ok(())
     }
@@ -73,18 +90,35 @@ fn inside(node: u32) -> String {
     format!("--net=/run/netns/n{node}")
 }
 
-/// The packet filters in the namespace of one node.
-fn ruleset(node: u32, rules: &[Rule]) -> String {
+/// The packet filters in the namespace of one node. Its links to the `far` nodes lead through the
+/// harness, so that they are known by their ports there.
+fn ruleset(node: u32, rules: &[Rule], far: &[u32]) -> String {
     let (mut hears, mut says, mut goes) = (String::new(), String::new(), String::new());
-    let to_peer = |to: u32| format!("ip daddr {} tcp dport {PEER_PORT}", address(to));
+    let steady = |to: u32| detour::port(Route::Steady, node, to);
+    let dialed = |to: u32| format!("ip daddr {} tcp dport {PEER_PORT}", address(to));
+    let to_peer = |to: u32| match far.contains(&to) {
+        true => format!("ip daddr {HARNESS} tcp dport {}", steady(to)),
+        false => dialed(to),
+    };
+    let from_peer = |from: u32| match far.contains(&from) {
+        true => format!("ip saddr {HARNESS} tcp sport {}", steady(from)),
+        false => format!("ip saddr {}", address(from)),
+    };
+    let lost = |percent: u32| format!("numgen random mod 100 < {percent} drop");
     for rule in rules {
         match *rule {
             Rule::Drop { from, to } if to == node => {
-                hears += &format!("ip saddr {} drop\n", address(from));
+                hears += &format!("{} drop\n", from_peer(from))
             }
             Rule::Lose { from, to, percent } if to == node => {
-                let lost = format!("numgen random mod 100 < {percent} drop");
-                hears += &format!("ip saddr {} {lost}\n", address(from));
+                hears += &format!("{} {}\n", from_peer(from), lost(percent));
+            }
+            // A far node cannot tell whose calls the harness brings, so the caller loses them.
+            Rule::Drop { from, to } if from == node && far.contains(&to) => {
+                says += &format!("{} drop\n", to_peer(to));
+            }
+            Rule::Lose { from, to, percent } if from == node && far.contains(&to) => {
+                says += &format!("{} {}\n", to_peer(to), lost(percent));
             }
             Rule::Reset { from, to } if from == node => {
                 says += &format!("{} reject with tcp reset\n", to_peer(to));
@@ -93,10 +127,14 @@ fn ruleset(node: u32, rules: &[Rule]) -> String {
                 // Redirected packets have another destination by now, so this resets only old
                 // connections.
                 says += &format!("{} reject with tcp reset\n", to_peer(to));
-                goes += &format!("{} dnat to {HARNESS}:{}\n", to_peer(to), detour::port(from, to));
+                let port = detour::port(Route::Fault, from, to);
+                goes += &format!("{} dnat to {HARNESS}:{port}\n", dialed(to));
             }
             Rule::Drop { .. } | Rule::Lose { .. } | Rule::Reset { .. } | Rule::Detour { .. } => {}
         }
+    }
+    for to in far {
+        goes += &format!("{} dnat to {HARNESS}:{}\n", dialed(*to), steady(*to));
     }
     format!(
         "table ip faults {{}}\ndelete table ip faults\ntable ip faults {{\n\
@@ -138,7 +176,7 @@ mod tests {
             Rule::Reset { from: 1, to: 0 },
             Rule::Detour { from: 2, to: 0 },
         ];
-        let one = ruleset(1, &rules);
+        let one = ruleset(1, &rules, &[]);
         for wanted in [
             "ip saddr 10.77.0.10 drop",
             "ip saddr 10.77.0.12 numgen random mod 100 < 7 drop",
@@ -147,9 +185,19 @@ mod tests {
             assert!(one.contains(wanted), "{one}");
         }
         assert!(!one.contains("dnat"));
-        let two = ruleset(2, &rules);
+        let two = ruleset(2, &rules, &[]);
         assert!(two.contains("reject") && two.contains("dnat to 10.77.0.1:"), "{two}");
-        let zero = ruleset(0, &rules);
+        let zero = ruleset(0, &rules, &[]);
         assert!(!["drop", "reject", "dnat"].iter().any(|word| zero.contains(word)), "{zero}");
+    }
+
+    #[test]
+    fn links_of_far_nodes_are_cut_at_their_proxies() {
+        let rules = [Rule::Drop { from: 0, to: 1 }];
+        let (zero, one) = (ruleset(0, &rules, &[1]), ruleset(1, &rules, &[0]));
+        assert!(zero.contains("ip daddr 10.77.0.11 tcp dport 9003 dnat to 10.77.0.1:22001"));
+        assert!(zero.contains("ip daddr 10.77.0.1 tcp dport 22001 drop"), "its calls: {zero}");
+        assert!(one.contains("ip saddr 10.77.0.1 tcp sport 22032 drop"), "its answers: {one}");
+        assert_eq!((zero.matches("drop").count(), one.matches("drop").count()), (1, 1));
     }
 }

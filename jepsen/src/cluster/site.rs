@@ -26,6 +26,9 @@ const SECRET_KEY: &str = "a-secret-of-the-fault-harness";
 /// How long a command may take. A suspended node never answers.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
+/// How many round trips between nodes a command may take besides.
+const ROUND_TRIPS_MAX: u32 = 20;
+
 /// How long the commands may take that go through all bytes or rows, and how they begin.
 const LONG_ANSWER_MAX: Duration = Duration::from_secs(120);
 const LONG_COMMANDS: [&[&str]; 8] = [
@@ -65,6 +68,8 @@ pub struct Layout {
     pub has_small_disk: bool,
     /// Whether storage nodes have disks of [`COLD`] and [`ARCHIVE`] too.
     pub has_tiers: bool,
+    /// Between any two nodes, all the time. Zero: they are near.
+    pub round_trip: Duration,
 }
 
 /// Slots are numbered from 0: first the storage nodes, then the guest, which joins and leaves and
@@ -79,6 +84,7 @@ pub struct Site {
     pub storage_nodes: u32,
     has_small_disk: bool,
     has_tiers: bool,
+    round_trip: Duration,
     /// Held by a fault that takes away a vote until it has given the vote back.
     pub changes: Arc<Mutex<()>>,
 }
@@ -96,11 +102,14 @@ struct Slot {
 impl Site {
     /// Creates the slots of all nodes, with their configuration files.
     pub async fn new(program: Program, dir: &Path, layout: Layout) -> Result<Self, Error> {
-        let Layout { storage_nodes, gateways, has_small_disk, has_tiers } = layout;
+        let Layout { storage_nodes, gateways, has_small_disk, has_tiers, round_trip } = layout;
         let secret = dir.join("secret");
         std::fs::write(&secret, SECRET_KEY).map_err(Error::file("write", &secret))?;
         let network = match sandbox::is_inside() {
-            true => Some(Network::create(storage_nodes + 1 + gateways).await?),
+            true => Some(Network::create(storage_nodes + 1 + gateways, round_trip).await?),
+            false if !round_trip.is_zero() => {
+                return Err(Error::command("delaying links", "`--round-trip` needs namespaces"));
+            }
             false => None,
         };
         let mut site = Self {
@@ -111,6 +120,7 @@ impl Site {
             storage_nodes,
             has_small_disk,
             has_tiers,
+            round_trip,
             changes: Arc::default(),
         };
         for number in 0..=storage_nodes + gateways {
@@ -248,7 +258,7 @@ impl Site {
         command.arg(self.slots[index(number)].home.join("data"));
         let is_check = args.first() == Some(&"verify") || args == COMPARE;
         let what = format!("vaultaire {}", args.join(" "));
-        let printed = match self.output(command, &what, answer_max(args)).await {
+        let printed = match self.output(command, &what, self.answer_max(args)).await {
             Ok(printed) => printed,
             // These commands exit with an error when they find something, and print the findings.
             Err((printed, _)) if is_check && printed.first() == Some(&b'{') => printed,
@@ -276,7 +286,14 @@ impl Site {
         let mut command = self.vaultaire(number);
         command.args(args).arg("--config").arg(&self.slots[index(number)].config);
         let what = format!("vaultaire {}", args.join(" "));
-        self.output(command, &what, answer_max(args)).await.map(drop).map_err(|(_, error)| error)
+        self.output(command, &what, self.answer_max(args))
+            .await
+            .map(drop)
+            .map_err(|(_, error)| error)
+    }
+
+    fn answer_max(&self, args: &[&str]) -> Duration {
+        answer_max(args) + self.round_trip * ROUND_TRIPS_MAX
     }
 
     /// A file that no node uses.

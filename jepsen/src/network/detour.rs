@@ -12,8 +12,6 @@ use tokio::time::Instant;
 use super::addresses::{HARNESS, PEER_PORT, address};
 use crate::error::Error;
 
-const FIRST_PORT: u32 = 20_000;
-
 /// More nodes than any run has.
 const NODES_MAX: u32 = 32;
 
@@ -33,21 +31,34 @@ pub enum DetourMode {
     Silent { after: Duration },
 }
 
+/// Which of two sets of proxies a connection takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route {
+    /// That of a fault, whose connections end with it.
+    Fault,
+    /// That of far nodes, for a whole run.
+    Steady,
+}
+
 #[derive(Debug)]
 pub struct Detours {
     mode: watch::Sender<DetourMode>,
 }
 
 /// The port that accepts connections from one node to another.
-pub fn port(from: u32, to: u32) -> u32 {
-    FIRST_PORT + from * NODES_MAX + to
+pub fn port(route: Route, from: u32, to: u32) -> u32 {
+    let first = match route {
+        Route::Fault => 20_000,
+        Route::Steady => 22_000,
+    };
+    first + from * NODES_MAX + to
 }
 
 impl Detours {
-    pub async fn listen(nodes: u32) -> Result<Self, Error> {
+    pub async fn listen(route: Route, nodes: u32) -> Result<Self, Error> {
         let (mode, watched) = watch::channel(DetourMode::Closed);
         for (from, to) in (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to))) {
-            let listen_addr = format!("{HARNESS}:{}", port(from, to));
+            let listen_addr = format!("{HARNESS}:{}", port(route, from, to));
             let fail = |error| Error::command(format!("listening on {listen_addr}"), error);
             let listener = TcpListener::bind(&listen_addr).await.map_err(fail)?;
             tokio::spawn(accept(listener, to, watched.clone()));
@@ -80,6 +91,8 @@ async fn proxy(connection: TcpStream, to: u32, mode: DetourMode) {
         return;
     }
     let Ok(onward) = TcpStream::connect((address(to), PEER_PORT)).await else { return };
+    // Small messages would wait for acknowledgements, and take longer than the mode says.
+    let _ = (connection.set_nodelay(true), onward.set_nodelay(true));
     let ((near_read, near_write), (far_read, far_write)) =
         (connection.into_split(), onward.into_split());
     tokio::join!(forward(near_read, far_write, mode), forward(far_read, near_write, mode));
