@@ -87,8 +87,8 @@ fn reads_in_the_clusters_region_take_one_round_trip() {
         let shards = (1..=bootstrap::SHARDS).map(|shard| Query::Epochs { shard: GroupId(shard) });
         for query in shards.chain([Query::Nodes]) {
             // A read that comes while a confirmation is under way waits for that one first.
-            let mut fastest = Duration::MAX;
-            for _ in 0..10 {
+            let mut times = Vec::new();
+            for _ in 0..21 {
                 let began = Instant::now();
                 let read = || catalog.query(query.clone(), Consistency::Linearizable);
                 // As the two calls of a gateway for one request come: one just after the other.
@@ -99,10 +99,11 @@ fn reads_in_the_clusters_region_take_one_round_trip() {
                     read().await
                 };
                 tokio::try_join!(read(), second).unwrap();
-                fastest = fastest.min(began.elapsed());
+                times.push(began.elapsed());
                 sleep(OCEAN).await;
             }
-            assert!(fastest < OCEAN * 3 / 2, "{query:?} takes {fastest:?}");
+            times.sort();
+            assert!(times[times.len() / 2] < OCEAN * 3 / 2, "{query:?} takes {times:?}");
         }
     });
 }
