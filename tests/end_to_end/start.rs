@@ -41,6 +41,7 @@ async fn a_restart_keeps_credentials_bucket_and_objects() {
     write(&server.client(), &bucket, "kept", b"bytes").await;
     let status = server.stop();
     assert!(status.success(), "{status}: {}", server.log_tail());
+    assert!(!server.log_tail().contains("still in use"), "{}", server.log_tail());
     assert!(!server.data_dir().join("node.json").exists(), "the announcement is taken back");
     let server = server.restart();
     assert_eq!(server.ready("access_key"), access_key);

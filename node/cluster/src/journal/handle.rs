@@ -216,11 +216,6 @@ impl Journal {
         self.drive(Driver::idle);
     }
 
-    /// Writes what is queued and the mark of a clean close. Dropping the journal does the same.
-    pub fn close(mut self) {
-        self.shut();
-    }
-
     fn submit(
         &self,
         group: u16,
@@ -250,19 +245,14 @@ impl Journal {
             run(driver);
         }
     }
-
-    fn shut(&mut self) {
-        self.shared.start_closing();
-        if let Some(driver) = self.driver.take() {
-            driver.close(&self.shared);
-        }
-    }
 }
 
 impl Drop for Journal {
+    /// Writes what is queued and the mark of a clean close.
     fn drop(&mut self) {
-        if self.driver.is_some() {
-            self.shut();
+        if let Some(driver) = self.driver.take() {
+            self.shared.start_closing();
+            driver.close(&self.shared);
         }
     }
 }

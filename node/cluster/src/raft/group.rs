@@ -198,7 +198,7 @@ impl Groups {
         .await
     }
 
-    /// Refuses new commands, finishes queued ones, then stops Raft, tables and journal. Idempotent.
+    /// Refuses new commands, finishes queued ones, then stops Raft and tables. Idempotent.
     pub async fn shutdown(&self) -> Result<(), Error> {
         let Some(journal) = self.journal.lock().take() else { return Ok(()) };
         self.stop.cancel();
@@ -219,27 +219,21 @@ impl Groups {
             store.iter().for_each(|store| store.close());
             Ok(())
         });
-        result.and(closed.await).and(release(journal, &self.place).await)
+        let result = result.and(closed.await);
+        release(journal, self.groups.len()).await;
+        result
     }
 }
 
-/// Closes the journal once openraft's last task has dropped it.
-async fn release(mut journal: Arc<Journal>, place: &Executor) -> Result<(), Error> {
+/// Waits until openraft's last task has dropped the journal, so that it is closed when the groups are
+/// dropped. Each of them keeps it until then, to answer questions about its log.
+async fn release(journal: Arc<Journal>, groups: usize) {
     let deadline = Instant::now() + RELEASE_WAIT;
-    loop {
-        match Arc::try_unwrap(journal) {
-            Ok(journal) => {
-                return blocking(place, move || {
-                    journal.close();
-                    Ok(())
-                })
-                .await;
-            }
-            Err(shared) => journal = shared,
-        }
+    while Arc::strong_count(&journal) > groups + 1 {
         if Instant::now() >= deadline {
-            tracing::warn!("the journal is still in use; it is closed when its last user goes");
-            return Ok(());
+            return tracing::warn!(
+                "the journal is still in use; it is closed when its last user goes"
+            );
         }
         tokio::time::sleep(RELEASE_POLL).await;
     }

@@ -25,7 +25,7 @@ fn closed(write: impl FnOnce(&Journal)) -> Image {
     let disk = SimulatedDisk::new(1);
     let (journal, _) = open(&disk, WriterMode::Manual, SEGMENT_BYTES).unwrap();
     write(&journal);
-    journal.close();
+    drop(journal);
     disk.image()
 }
 

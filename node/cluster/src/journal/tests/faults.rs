@@ -142,6 +142,6 @@ fn a_change_that_contradicts_the_log_is_refused_and_changes_nothing() {
     assert_eq!(*outcomes.done.lock(), vec![(0, false); 9]);
     assert_eq!(group_contents(&journal, 0), before);
     assert!(outcomes.fatal.lock().is_empty());
-    journal.close();
+    drop(journal);
     assert_eq!(group_contents(&reopen(&disk), 0), before);
 }

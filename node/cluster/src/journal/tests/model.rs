@@ -237,7 +237,7 @@ impl SeedRun {
         let context = format!("seed {seed} life {life} power off after {power_off_after:?}");
         if clean {
             self.disk.set_faults(Faults::default());
-            journal.close();
+            drop(journal);
         }
         self.seen.acknowledged += outcomes.acknowledged() as u64;
         let done = outcomes.done.lock().clone();

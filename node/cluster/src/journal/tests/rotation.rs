@@ -33,7 +33,7 @@ fn a_straggling_group_moves_forward_and_keeps_its_vote() {
     assert!(stats.segments <= 7, "{stats:?}");
     let copied = group_contents(&journal, 7);
     assert_eq!(copied, before, "before a restart, from where it was copied to");
-    journal.close();
+    drop(journal);
     let journal = reopen(&disk);
     assert_eq!(group_contents(&journal, 7), before);
     assert_eq!(journal.state(7).committed, Some(at(1, 6)));
@@ -141,7 +141,7 @@ fn segments_may_become_larger_and_never_smaller() {
     journal.append(0, entries(1, 20..22, 20_000), must());
     journal.append(0, entries(1, 22..60, 1000), must());
     let before = group_contents(&journal, 0);
-    journal.close();
+    drop(journal);
     let journal = reopen(&disk);
     assert_eq!(group_contents(&journal, 0), before);
     journal.append(0, entries(1, 60..61, 20_000), must());

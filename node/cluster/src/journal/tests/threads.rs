@@ -64,7 +64,7 @@ fn concurrent_groups_share_syncs_and_all_comes_back() {
     assert_eq!(stats.records, u64::from(GROUPS) * CALLS);
     assert!(stats.segments > 2 && stats.bytes > stats.records * 1000, "{stats:?}");
     assert!(stats.syncs < stats.records, "calls do not share syncs: {stats:?}");
-    journal.close();
+    drop(journal);
     let (journal, report) = open_real(&path).unwrap();
     assert!(report.clean && report.cut.is_none(), "{report:?}");
     for group in 0..GROUPS {
@@ -104,7 +104,7 @@ fn one_journal_per_directory() {
     let (journal, _) = open_real(directory.path()).unwrap();
     let error = open_real(directory.path()).err().unwrap().to_string();
     assert!(error.contains("another process has this journal open"), "{error}");
-    journal.close();
+    drop(journal);
     open_real(directory.path()).unwrap();
 }
 
