@@ -106,6 +106,20 @@ groups:
         annotations:
           summary: "Webhook {{ $labels.webhook }} is {{ $value }} messages behind"
           action: "`vaultaire webhook list` shows since when, and the nodes' logs why."
+      - alert: VaultaireReplicationLags
+        expr: max by (cluster, job, namespace, service, bucket, remote) (vaultaire_replication_lag_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Region {{ $labels.remote }} is {{ $value | humanizeDuration }} behind with bucket {{ $labels.bucket }}"
+          action: "`vaultaire replication status` says why. What waits is sent by itself once that is mended, and exists only here until then."
+      - alert: VaultaireReplicationStuck
+        expr: sum by (cluster, job, namespace, service, bucket, remote) (vaultaire_replication_failed + vaultaire_replication_held) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} versions of bucket {{ $labels.bucket }} do not go to region {{ $labels.remote }}"
+          action: "`vaultaire replication status` says why. `vaultaire replication retry` sends refused versions again; if so much was meant to be deleted, `vaultaire replication release` lets held delete markers go."
       - alert: VaultaireQuotaNearlyUsed
         expr: vaultaire_quotas_nearly_used > 0
         labels: { severity: info }
