@@ -1,7 +1,11 @@
 //! `vaultaire key`: access keys and their users.
 
+use std::path::{Path, PathBuf};
+
 use clap::Subcommand;
 use serde_json::{Value, json};
+use vaultaire_cluster::data_dir::files;
+use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::{KEYS, USERS};
@@ -20,6 +24,12 @@ pub enum Command {
         /// The user.
         #[arg(long)]
         name: String,
+        /// An access key of your choice, such as one of another region; needs --secret-key-file.
+        #[arg(long, requires = "secret_key_file")]
+        access_key: Option<String>,
+        /// The file that holds the secret of --access-key.
+        #[arg(long, requires = "access_key")]
+        secret_key_file: Option<PathBuf>,
     },
     /// List access keys, without their secrets.
     List {
@@ -34,7 +44,12 @@ pub enum Command {
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let client = args.target.connect().await?;
     match args.command {
-        Command::Create { name } => create(client, output, &name).await,
+        Command::Create { name, access_key, secret_key_file } => {
+            match access_key.zip(secret_key_file) {
+                Some((access_key, file)) => add(client, output, &name, access_key, &file).await,
+                None => create(client, output, &name).await,
+            }
+        }
         Command::List { name } => list(client, output, name.as_deref()).await,
         Command::Delete { access_key } => delete(client, output, &access_key).await,
     }
@@ -58,6 +73,30 @@ async fn create(client: Client, output: Output, name: &str) -> Result<(), Error>
             key.access_key, created.secret_key
         )
     })
+}
+
+async fn add(
+    client: Client,
+    output: Output,
+    name: &str,
+    access_key: String,
+    secret_key_file: &Path,
+) -> Result<(), Error> {
+    let secret_key = read_secret(secret_key_file)?.expose().to_owned();
+    let request = admin::AddKeyRequest { user: format!("{USERS}{name}"), access_key, secret_key };
+    let key = client.call(request).await?.key.unwrap_or_default();
+    output.print(&to_json(&key), || format!("user        {name}\naccess key  {}", key.access_key))
+}
+
+/// The secret or passphrase in a file, without what editors put around it.
+pub fn read_secret(path: &Path) -> Result<Secret, Error> {
+    let fail = |why: &str| Error::Usage(format!("{}: {why}", path.display()));
+    let bytes = files::read(path)?.ok_or_else(|| fail("there is no such file"))?;
+    let text = String::from_utf8(bytes).map_err(|_| fail("it is no text in UTF-8"))?;
+    match text.trim_start_matches('\u{feff}').trim() {
+        "" => Err(fail("it is empty")),
+        secret => Ok(Secret::new(secret)),
+    }
 }
 
 async fn list(client: Client, output: Output, name: Option<&str>) -> Result<(), Error> {

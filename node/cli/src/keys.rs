@@ -81,7 +81,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
 }
 
-fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+/// Writes a new file for its owner alone, or to stdout.
+pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     if path == Path::new(STDOUT) {
         let mut stdout = std::io::stdout().lock();
         let written = stdout.write_all(bytes).and_then(|()| stdout.flush());

@@ -1,5 +1,7 @@
 //! `vaultaire user` and `vaultaire group`: what users may do beside the rules of buckets.
 
+mod transfer;
+
 use std::path::PathBuf;
 
 use clap::Subcommand;
@@ -33,6 +35,16 @@ pub enum UserCommand {
     Quota(quota::Args),
     /// Replace the groups that a user is in; none takes it out of all.
     Groups { name: String, groups: Vec<String> },
+    /// Write users, access keys, policies and quotas into a sealed file, for another region.
+    ///
+    /// It has the secrets of the keys, the groups, and the policies, CORS rules and quotas of
+    /// buckets. The users `remote@…`, which other regions send as, are left out.
+    Export(transfer::ExportArgs),
+    /// Add and replace what an export has, and name what only this cluster has.
+    ///
+    /// It removes nothing, and can be repeated. A bucket gets its rules if it exists here with an
+    /// owner of the same name.
+    Import(transfer::ImportArgs),
 }
 
 #[derive(Debug, Subcommand)]
@@ -54,6 +66,8 @@ pub async fn run_user(args: UserArgs, output: Output) -> Result<(), Error> {
     let client = args.target.connect().await?;
     match args.command {
         UserCommand::Quota(quota_args) => quota::run(quota_args, USERS, &args.target, output).await,
+        UserCommand::Export(export) => transfer::export(&client, &export, output).await,
+        UserCommand::Import(import) => transfer::import(&client, &import, output).await,
         UserCommand::Show { name } => {
             let request = admin::GetUserRulesRequest { user: format!("{USERS}{name}") };
             let rules = client.call(request).await?;

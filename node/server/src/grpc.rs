@@ -36,6 +36,9 @@ use crate::grpc::method::RawCodec;
 /// The service that health checks ask for.
 const CHECKED_SERVICE: &str = "vaultaire.admin.v1.AdminService";
 
+/// The largest request: an import of users.
+const REQUEST_BYTES_MAX: usize = 16 * 1024 * 1024;
+
 /// Serves until `ctx.stop` is cancelled and the calls in progress are answered.
 pub async fn serve(listener: TcpListener, ctx: AdminContext, token: Secret) -> Result<(), Error> {
     let (health, health_service) = tonic_health::server::health_reporter();
@@ -70,7 +73,10 @@ async fn answer(
         return status::unknown_method(path).into_http();
     };
     match bearer.check(request.headers()) {
-        Ok(()) => Grpc::new(RawCodec).server_streaming(Call { ctx, route }, request).await,
+        Ok(()) => {
+            let mut grpc = Grpc::new(RawCodec).max_decoding_message_size(REQUEST_BYTES_MAX);
+            grpc.server_streaming(Call { ctx, route }, request).await
+        }
         Err(refusal) => refusal.into_http(),
     }
 }

@@ -40,6 +40,7 @@ pub mod admin;
 pub mod grpc;
 pub mod workers;
 pub mod observe;
+pub mod passphrase;
 
 #[cfg(test)]
 mod world;

@@ -139,7 +139,7 @@ pub async fn read(catalog: &dyn Catalog, owner: &QuotaOwner) -> Result<(Quota, U
 }
 
 /// Replaces a quota. Returns once every shard has its share of it.
-async fn replace(ctx: &AdminContext, owner: &QuotaOwner, quota: Quota) -> Result<(), Error> {
+pub async fn replace(ctx: &AdminContext, owner: &QuotaOwner, quota: Quota) -> Result<(), Error> {
     let catalog = ctx.proposer.catalog();
     match owner {
         QuotaOwner::Bucket(bucket) => {

@@ -1,16 +1,23 @@
 //! Users and their access keys. A secret is returned only when it is created. `rules` limits them.
+//! `export` seals all of that for another cluster, where `import` carries out a `plan`.
 
 pub mod rules;
+pub mod export;
+pub mod plan;
+pub mod import;
+
+use std::ops::RangeInclusive;
 
 use ring::digest;
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
-use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
+use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{AccessKey, User};
 use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response, UserId};
 
 use crate::buckets::owner;
+use crate::config::settings::is_well_known;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
@@ -19,11 +26,16 @@ use crate::{admin, handlers};
 
 const PAGE_MAX: usize = 1000;
 
+/// The lengths of an access key and of a secret that somebody else has chosen.
+const ACCESS_KEY_LEN: RangeInclusive<usize> = 3..=128;
+const SECRET_LEN: RangeInclusive<usize> = 8..=128;
+
 handlers! {
     ListUsersRequest => list_users, reads;
     ListKeysRequest => list_keys, reads;
     CreateKeyRequest => generate_key,
         |request| Effect::on(&request.user).with_id(&request.request_id);
+    AddKeyRequest => add_key, |request| Effect::on(&request.user);
     DeleteKeyRequest => delete_key,
         |request| Effect::on(&request.name).with_id(&request.request_id);
 }
@@ -95,6 +107,52 @@ async fn generate_key(
     let key = to_proto(row, format!("{}{}", names::USERS, user.name));
     let secret_key = credentials.secret_key.expose().to_owned();
     Ok(admin::CreateKeyResponse { key: Some(key), secret_key })
+}
+
+async fn add_key(
+    ctx: &AdminContext,
+    request: admin::AddKeyRequest,
+) -> Result<admin::AddKeyResponse, Error> {
+    let admin::AddKeyRequest { user, access_key, secret_key } = request;
+    let name = names::user(&user)?;
+    let credentials = Credentials { access_key, secret_key: Secret::new(secret_key) };
+    check_chosen(&credentials)?;
+    let (catalog, access_key) = (ctx.proposer.catalog(), &credentials.access_key);
+    let known = queries::access_key(catalog, Consistency::Linearizable, access_key.clone()).await?;
+    let Some(row) = known else {
+        let id = ensure_user(&ctx.proposer, name).await?.id;
+        let row = create_key(&ctx.proposer, &ctx.sealer, id, &credentials).await?;
+        return Ok(admin::AddKeyResponse { key: Some(to_proto(row, user)) });
+    };
+    let holder = owner(ctx, row.user).await?;
+    if holder != user {
+        let holder = names::within(names::USERS, &holder)?;
+        return Err(Error::Unmet(format!("access key {access_key} belongs to {holder}")));
+    }
+    if ctx.sealer.unseal(access_key, &row.sealed_secret)? != credentials.secret_key {
+        return Err(Error::Unmet(format!(
+            "access key {access_key} has another secret; delete it first to give it this one"
+        )));
+    }
+    Ok(admin::AddKeyResponse { key: Some(to_proto(row, user)) })
+}
+
+/// Refuses a key that a signature cannot name, or that is easily guessed.
+fn check_chosen(credentials: &Credentials) -> Result<(), Error> {
+    let (access_key, secret) = (&credentials.access_key, credentials.secret_key.expose());
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let why = if !ACCESS_KEY_LEN.contains(&access_key.len()) || !access_key.bytes().all(plain) {
+        let (least, most) = ACCESS_KEY_LEN.into_inner();
+        format!("an access key may hold letters, digits and . _ - only, {least} to {most}")
+    } else if !SECRET_LEN.contains(&secret.len()) || secret.contains(char::is_control) {
+        let (least, most) = SECRET_LEN.into_inner();
+        format!("a secret is one line of {least} to {most} characters")
+    } else if is_well_known(credentials) {
+        format!("access key {access_key} with this secret is a well-known default; choose another")
+    } else {
+        return Ok(());
+    };
+    Err(Error::Usage(why))
 }
 
 async fn delete_key(

@@ -1,23 +1,12 @@
 //! The keys in a backup, sealed with a passphrase: whoever reads a backup without it learns the names
 //! of objects, and no secret.
 
-use std::num::NonZeroU32;
-use std::path::Path;
-
-use rand::RngExt;
-use ring::pbkdf2;
 use serde::{Deserialize, Serialize};
 use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
 
-/// As OWASP recommends it for PBKDF2 with SHA-256.
-const ITERATIONS: u32 = 600_000;
-
-/// Far more than any release writes: a damaged number must not keep a command busy for hours.
-const ITERATIONS_MAX: u32 = 100 * ITERATIONS;
-
-const PASSPHRASE_CHARS_MIN: usize = 12;
+use crate::passphrase::{self, Sealed, Unopened};
 
 /// What the keys are sealed for.
 const SUBJECT: &str = "backup";
@@ -48,51 +37,30 @@ impl ClusterKeys {
 
 /// The keys as a backup has them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SealedKeys {
-    salt: String,
-    iterations: u32,
-    sealed: String,
-}
+#[serde(transparent)]
+pub struct SealedKeys(Sealed);
 
 impl SealedKeys {
     /// Takes a while, on purpose: call it where blocking is allowed.
     pub fn seal(keys: &ClusterKeys, passphrase: &Secret) -> Result<Self, Error> {
-        let salt: [u8; 16] = rand::rng().random();
-        let text = serde_json::to_string(keys).map_err(|error| Error::engine("a backup", error))?;
-        let sealer = sealer(passphrase, &salt, ITERATIONS)?;
-        let sealed = sealer.seal(SUBJECT, &Secret::new(text));
-        let (salt, sealed) = (hex::encode(salt), hex::encode(sealed));
-        Ok(Self { salt, iterations: ITERATIONS, sealed })
+        Sealed::new(SUBJECT, keys, passphrase).map(Self)
     }
 
     pub fn open(&self, passphrase: &Secret) -> Result<ClusterKeys, Error> {
-        let damaged = || Error::Found("the backup's keys are damaged; use another one".to_owned());
-        let (salt, sealed) = (hex::decode(&self.salt), hex::decode(&self.sealed));
-        let (Ok(salt), Ok(sealed)) = (salt, sealed) else { return Err(damaged()) };
-        let sealer = sealer(passphrase, &salt, self.iterations)?;
-        let text = sealer
-            .unseal(SUBJECT, &sealed)
-            .map_err(|_| Error::Usage("the backup was made with another passphrase".to_owned()))?;
-        serde_json::from_str(text.expose()).map_err(|_| damaged())
+        self.0.open(SUBJECT, passphrase).map_err(|unopened| match unopened {
+            Unopened::Damaged => {
+                Error::Found("the backup's keys are damaged; use another one".to_owned())
+            }
+            Unopened::OtherPassphrase => {
+                Error::Usage("the backup was made with another passphrase".to_owned())
+            }
+        })
     }
-}
-
-fn sealer(passphrase: &Secret, salt: &[u8], iterations: u32) -> Result<Sealer, Error> {
-    let iterations = NonZeroU32::new(iterations.min(ITERATIONS_MAX)).unwrap_or(NonZeroU32::MIN);
-    let mut key = [0; 32];
-    let secret = passphrase.expose().as_bytes();
-    pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, iterations, salt, secret, &mut key);
-    Sealer::of_text(Path::new("the passphrase"), &hex::encode(key))
 }
 
 /// Refuses a passphrase that can be guessed.
 pub fn check(passphrase: &Secret) -> Result<(), Error> {
-    match passphrase.expose().chars().count() {
-        PASSPHRASE_CHARS_MIN.. => Ok(()),
-        _ => Err(Error::Usage(format!(
-            "a backup has the keys to everything: give it a passphrase of {PASSPHRASE_CHARS_MIN} characters or more"
-        ))),
-    }
+    passphrase::check(passphrase, "a backup has the keys to everything")
 }
 
 #[cfg(test)]

@@ -248,6 +248,10 @@ const WELL_KNOWN: [(&str, &str); 10] = [
     ("vaultaire", "vaultaire"),
 ];
 
+pub fn is_well_known(credentials: &Credentials) -> bool {
+    WELL_KNOWN.contains(&(credentials.access_key.as_str(), credentials.secret_key.expose()))
+}
+
 impl Settings {
     /// The file that opens all secrets and keys.
     pub fn secrets_path(&self) -> PathBuf {
@@ -256,12 +260,12 @@ impl Settings {
 
     /// Refuses settings with which a node would start and then fail or be unsafe.
     pub fn check(&self) -> Result<(), Error> {
-        if let Some(FirstUser { credentials, .. }) = &self.first.user {
-            let given = (credentials.access_key.as_str(), credentials.secret_key.expose());
-            if WELL_KNOWN.contains(&given) && !self.s3_addr.ip().is_loopback() {
-                let access_key = credentials.access_key.clone();
-                return Err(Error::DefaultCredentials { access_key, addr: self.s3_addr });
-            }
+        if let Some(FirstUser { credentials, .. }) = &self.first.user
+            && is_well_known(credentials)
+            && !self.s3_addr.ip().is_loopback()
+        {
+            let access_key = credentials.access_key.clone();
+            return Err(Error::DefaultCredentials { access_key, addr: self.s3_addr });
         }
         if let Some(name) = &self.first.bucket {
             BucketName::parse(name)

@@ -1,0 +1,124 @@
+//! `vaultaire user export` and `import`: the same users, keys and policies in another cluster. The nodes
+//! seal and open the file, so no secret of a user passes through here in the clear.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::admin::import_users_response::{Difference, Outcome};
+use vaultaire_server::users::export::{ExportFile, FILE_BYTES_MAX};
+
+use crate::client::Client;
+use crate::key::read_secret;
+use crate::keys::write_new;
+use crate::output::{Output, STDOUT, table, time};
+
+#[derive(Debug, clap::Args)]
+pub struct ExportArgs {
+    /// The new file, or `-` for stdout.
+    file: PathBuf,
+    /// A file with the passphrase that seals it.
+    #[arg(long)]
+    passphrase_file: PathBuf,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct ImportArgs {
+    /// What `vaultaire user export` wrote; `-` reads it from the standard input.
+    file: PathBuf,
+    /// A file with the passphrase that it was sealed with.
+    #[arg(long)]
+    passphrase_file: PathBuf,
+    /// Show what would change, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub async fn export(client: &Client, args: &ExportArgs, output: Output) -> Result<(), Error> {
+    let passphrase = read_secret(&args.passphrase_file)?.expose().to_owned();
+    let admin::ExportUsersResponse { file, users, keys, groups } =
+        client.call(admin::ExportUsersRequest { passphrase }).await?;
+    write_new(&args.file, &file)?;
+    if args.file == Path::new(STDOUT) {
+        return Ok(());
+    }
+    let value = json!({ "file": args.file, "users": users, "keys": keys, "groups": groups });
+    output.print(&value, || {
+        format!(
+            "{} has {users} user(s), {keys} access key(s) with their secrets, {groups} group(s), and the rules of buckets.\n`vaultaire user import` brings them into another cluster.",
+            args.file.display()
+        )
+    })
+}
+
+pub async fn import(client: &Client, args: &ImportArgs, output: Output) -> Result<(), Error> {
+    let request = admin::ImportUsersRequest {
+        file: read(&args.file)?,
+        passphrase: read_secret(&args.passphrase_file)?.expose().to_owned(),
+        validate_only: args.dry_run,
+    };
+    let answer = client.call(request).await?;
+    let to_json = |one: &Difference| {
+        let outcome = word(one.outcome()).replace(' ', "_");
+        json!({ "subject": one.subject, "outcome": outcome, "note": one.note })
+    };
+    let value = json!({
+        "cluster_id": answer.cluster_id,
+        "taken_at_ms": answer.taken_at_ms,
+        "dry_run": args.dry_run,
+        "differences": answer.differences.iter().map(to_json).collect::<Vec<_>>(),
+    });
+    output.print(&value, || text(&answer, args))
+}
+
+/// Reads an export. Any other file may have secrets in the clear, and is not sent to the node.
+fn read(path: &Path) -> Result<Vec<u8>, Error> {
+    let fail = |source| Error::file("read", path, source);
+    let source: Box<dyn Read> = match path == Path::new("-") {
+        true => Box::new(std::io::stdin()),
+        false => Box::new(std::fs::File::open(path).map_err(fail)?),
+    };
+    let mut bytes = Vec::new();
+    source.take(FILE_BYTES_MAX as u64).read_to_end(&mut bytes).map_err(fail)?;
+    ExportFile::parse(&bytes).map_err(|why| Error::Usage(format!("{}: {why}", path.display())))?;
+    Ok(bytes)
+}
+
+fn word(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Added => "added",
+        Outcome::Replaced => "replaced",
+        Outcome::LeftOut => "left out",
+        Outcome::OnlyHere => "only here",
+        Outcome::Unspecified => "differs",
+    }
+}
+
+fn text(answer: &admin::ImportUsersResponse, args: &ImportArgs) -> String {
+    let mut differences: Vec<&Difference> = answer.differences.iter().collect();
+    // What needs a decision comes last, where it is seen.
+    differences.sort_by_key(|one| one.outcome);
+    let count = |outcome| differences.iter().filter(|one| one.outcome() == outcome).count();
+    let taken = time(answer.taken_at_ms);
+    let mut paragraphs = vec![format!("export of cluster {}, made {taken}", answer.cluster_id)];
+    if !differences.is_empty() {
+        let rows = differences
+            .iter()
+            .map(|one| vec![word(one.outcome()).to_owned(), one.subject.clone(), one.note.clone()]);
+        paragraphs.push(table(&["OUTCOME", "WHAT", "NOTE"], rows));
+    }
+    paragraphs.push(match count(Outcome::Added) + count(Outcome::Replaced) {
+        0 => "nothing to change".to_owned(),
+        changes if args.dry_run => {
+            format!("{changes} change(s) would be made; nothing was changed")
+        }
+        changes => format!("{changes} change(s) were made"),
+    });
+    if count(Outcome::OnlyHere) > 0 {
+        let advice = "What is only here stays in force. If a key was revoked there, revoke it here too:\n  vaultaire access-key delete ACCESS_KEY";
+        paragraphs.push(advice.to_owned());
+    }
+    paragraphs.join("\n\n")
+}

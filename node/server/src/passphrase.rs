@@ -1,0 +1,77 @@
+//! Secrets that leave a cluster in a file, sealed with a passphrase: those of backups, and of exported
+//! users. Sealing and opening take a while, on purpose: call them where blocking is allowed.
+
+use std::num::NonZeroU32;
+use std::path::Path;
+
+use rand::RngExt;
+use ring::pbkdf2;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::error::Error;
+
+/// As OWASP recommends it for PBKDF2 with SHA-256.
+const ITERATIONS: u32 = 600_000;
+
+/// Far more than any release writes: a damaged number must not keep a command busy for hours.
+const ITERATIONS_MAX: u32 = 100 * ITERATIONS;
+
+const PASSPHRASE_CHARS_MIN: usize = 12;
+
+/// A sealed value, as a file has it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sealed {
+    salt: String,
+    iterations: u32,
+    sealed: String,
+}
+
+/// Why a sealed value was not opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unopened {
+    Damaged,
+    /// Or a digit was replaced by another, which cannot be told apart from that.
+    OtherPassphrase,
+}
+
+impl Sealed {
+    /// Seals a value for a subject: for another one it does not open.
+    pub fn new(subject: &str, value: &impl Serialize, passphrase: &Secret) -> Result<Self, Error> {
+        let salt: [u8; 16] = rand::rng().random();
+        let text = serde_json::to_string(value).map_err(|error| Error::engine("sealing", error))?;
+        let sealed = sealer(passphrase, &salt, ITERATIONS)?.seal(subject, &Secret::new(text));
+        let (salt, sealed) = (hex::encode(salt), hex::encode(sealed));
+        Ok(Self { salt, iterations: ITERATIONS, sealed })
+    }
+
+    pub fn open<T: DeserializeOwned>(
+        &self,
+        subject: &str,
+        passphrase: &Secret,
+    ) -> Result<T, Unopened> {
+        let (salt, sealed) = (hex::decode(&self.salt), hex::decode(&self.sealed));
+        let (Ok(salt), Ok(sealed)) = (salt, sealed) else { return Err(Unopened::Damaged) };
+        let sealer = sealer(passphrase, &salt, self.iterations).map_err(|_| Unopened::Damaged)?;
+        let text = sealer.unseal(subject, &sealed).map_err(|_| Unopened::OtherPassphrase)?;
+        serde_json::from_str(text.expose()).map_err(|_| Unopened::Damaged)
+    }
+}
+
+fn sealer(passphrase: &Secret, salt: &[u8], iterations: u32) -> Result<Sealer, Error> {
+    let iterations = NonZeroU32::new(iterations.min(ITERATIONS_MAX)).unwrap_or(NonZeroU32::MIN);
+    let mut key = [0; 32];
+    let secret = passphrase.expose().as_bytes();
+    pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, iterations, salt, secret, &mut key);
+    Sealer::of_text(Path::new("the passphrase"), &hex::encode(key))
+}
+
+/// Refuses a passphrase that can be guessed. `at_stake` says what the file has.
+pub fn check(passphrase: &Secret, at_stake: &str) -> Result<(), Error> {
+    match passphrase.expose().chars().count() {
+        PASSPHRASE_CHARS_MIN.. => Ok(()),
+        _ => Err(Error::Usage(format!(
+            "{at_stake}: give it a passphrase of {PASSPHRASE_CHARS_MIN} characters or more"
+        ))),
+    }
+}

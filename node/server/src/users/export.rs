@@ -1,0 +1,283 @@
+//! Who may do what in a cluster, as a file for another one: users with their keys, groups, and the rules
+//! of buckets. Everything goes by name, since the numbers of users differ between clusters.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::executor::Executor;
+use vaultaire_proto::catalog::queries::{self, PAGE};
+use vaultaire_proto::row::quota::Quota;
+use vaultaire_proto::row::{BucketPhase, CorsRule};
+use vaultaire_proto::{Catalog, Consistency, UserId};
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::Effect;
+use crate::passphrase::{self, Sealed, Unopened};
+use crate::{admin, handlers};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// The format of the file. Newer ones are refused.
+const FORMAT: u32 = 1;
+
+/// What the content is sealed for.
+const SUBJECT: &str = "users";
+
+/// A file travels in one message of the admin API.
+pub const FILE_BYTES_MAX: usize = 15 * 1024 * 1024;
+
+/// Bounds each list that is read. A file has no room for so many.
+const PAGES_MAX: usize = 1000;
+
+/// The names of the users that other regions send as. Each cluster has its own.
+const REMOTE_PREFIX: &str = "remote@";
+
+handlers! {
+    ExportUsersRequest => export, |_| Effect::on("all users");
+}
+
+/// An export as it lies on a disk.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ExportFile {
+    #[serde(rename = "vaultaire_users")]
+    format: u32,
+    #[serde(flatten)]
+    sealed: Sealed,
+}
+
+/// What is sealed in a file. It has secrets, and therefore no `Debug`.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Rights {
+    pub cluster_id: String,
+    pub taken_at_ms: u64,
+    /// The policy of each group.
+    pub groups: BTreeMap<String, String>,
+    pub users: BTreeMap<String, UserRights>,
+    /// By access key.
+    pub keys: BTreeMap<String, KeyRights>,
+    pub buckets: BTreeMap<String, BucketRights>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct UserRights {
+    pub policy: String,
+    /// Sorted, since their order means nothing.
+    pub groups: Vec<String>,
+    pub quota: Limits,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct KeyRights {
+    pub user: String,
+    pub secret_key: String,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct BucketRights {
+    pub owner: String,
+    pub policy: String,
+    pub cors: Vec<Cors>,
+    pub quota: Limits,
+    /// Whether its own public access block lets a policy make it public. That is for each cluster to say.
+    #[serde(skip)]
+    pub may_be_public: bool,
+}
+
+/// A [`Quota`] in the file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Limits {
+    pub size_bytes: Option<u64>,
+    pub objects: Option<u64>,
+}
+
+/// A [`CorsRule`] in the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cors {
+    id: String,
+    origins: Vec<String>,
+    methods: Vec<String>,
+    headers: Vec<String>,
+    exposed_headers: Vec<String>,
+    max_age_s: Option<u64>,
+}
+
+impl ExportFile {
+    /// Reads a file that an editor may have saved. The error says what else it is.
+    pub fn parse(bytes: &[u8]) -> Result<Self, String> {
+        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
+            return Err("it was saved as UTF-16: save it as UTF-8, or copy it unchanged".to_owned());
+        }
+        if bytes.starts_with(b"{\"vaultaire_backup\"") {
+            return Err("this is a backup, which `vaultaire cluster restore` reads".to_owned());
+        }
+        let value: serde_json::Value = serde_json::from_slice(bytes).unwrap_or_default();
+        match value.get("vaultaire_users").and_then(serde_json::Value::as_u64) {
+            Some(format) if format == u64::from(FORMAT) => {
+                serde_json::from_value(value).map_err(|_| "it is damaged".to_owned())
+            }
+            Some(format) => Err(format!("its format, {format}, needs a newer release")),
+            None if value.get("secrets_key").is_some() => {
+                Err("these are keys of objects, which `vaultaire encryption import` reads".into())
+            }
+            None => Err("this is no file of `vaultaire user export`, or it is cut".to_owned()),
+        }
+    }
+
+    pub async fn open(self, passphrase: Secret) -> Result<Rights, Error> {
+        let opened = Executor::Threads.run(move || self.sealed.open(SUBJECT, &passphrase));
+        let opened = opened.await.map_err(|error| Error::engine("an export of users", error))?;
+        opened.map_err(|unopened| {
+            Error::Usage(match unopened {
+                Unopened::Damaged => "the export is damaged; make another".to_owned(),
+                Unopened::OtherPassphrase => {
+                    "the export was made with another passphrase, or changed since".to_owned()
+                }
+            })
+        })
+    }
+}
+
+async fn export(
+    ctx: &AdminContext,
+    request: admin::ExportUsersRequest,
+) -> Result<admin::ExportUsersResponse, Error> {
+    let passphrase = Secret::new(request.passphrase);
+    passphrase::check(&passphrase, "an export has the secrets of all users")?;
+    let rights = Rights::of(ctx).await?.without_remotes();
+    let [users, keys, groups] =
+        [rights.users.len(), rights.keys.len(), rights.groups.len()].map(|count| count as u64);
+    let failed = |why: String| Error::engine("an export of users", why);
+    let sealed = Executor::Threads.run(move || Sealed::new(SUBJECT, &rights, &passphrase));
+    let sealed = sealed.await.map_err(|error| failed(error.to_string()))??;
+    let mut file = serde_json::to_vec_pretty(&ExportFile { format: FORMAT, sealed })
+        .map_err(|error| failed(error.to_string()))?;
+    file.push(b'\n');
+    if file.len() > FILE_BYTES_MAX {
+        return Err(Error::Unmet(format!(
+            "users and policies take {} bytes, and an export has room for {FILE_BYTES_MAX}",
+            file.len()
+        )));
+    }
+    Ok(admin::ExportUsersResponse { file, users, keys, groups })
+}
+
+impl Rights {
+    /// Those of this cluster. What is made meanwhile may be missing, but nothing refers to it.
+    pub async fn of(ctx: &AdminContext) -> Result<Self, Error> {
+        let catalog = ctx.proposer.catalog();
+        let groups = queries::user_groups(catalog, FRESH).await?.into_iter();
+        let mut rights = Self {
+            cluster_id: catalog.cluster().cluster.to_string(),
+            taken_at_ms: ctx.clock.own().0,
+            groups: groups.map(|group| (group.name, group.policy)).collect(),
+            ..Self::default()
+        };
+        let names = rights.read_users(catalog).await?;
+        rights.read_keys(ctx, &names).await?;
+        rights.read_buckets(catalog, &names).await?;
+        Ok(rights)
+    }
+
+    async fn read_users(&mut self, catalog: &dyn Catalog) -> Result<Names, Error> {
+        let (mut names, mut after) = (Names::new(), None);
+        for _ in 0..PAGES_MAX {
+            let page = queries::users(catalog, FRESH, after, PAGE).await?;
+            let Some(last) = page.last() else { return Ok(names) };
+            after = Some(last.id);
+            for user in page {
+                let (mut rules, groups) = queries::user_rules(catalog, FRESH, user.id).await?;
+                self.groups.extend(groups.into_iter().map(|group| (group.name, group.policy)));
+                rules.groups.sort();
+                let (policy, groups, quota) = (rules.policy, rules.groups, rules.quota.into());
+                self.users.insert(user.name.clone(), UserRights { policy, groups, quota });
+                names.insert(user.id, user.name);
+            }
+        }
+        Err(too_many("users"))
+    }
+
+    async fn read_keys(&mut self, ctx: &AdminContext, names: &Names) -> Result<(), Error> {
+        let mut after = None;
+        for _ in 0..PAGES_MAX {
+            let page =
+                queries::access_keys(ctx.proposer.catalog(), FRESH, None, after, PAGE).await?;
+            let Some(last) = page.last() else { return Ok(()) };
+            after = Some(last.access_key.clone());
+            for row in page {
+                let Some(user) = names.get(&row.user).cloned() else { continue };
+                let secret = ctx.sealer.unseal(&row.access_key, &row.sealed_secret)?;
+                let secret_key = secret.expose().to_owned();
+                self.keys.insert(row.access_key, KeyRights { user, secret_key });
+            }
+        }
+        Err(too_many("access keys"))
+    }
+
+    async fn read_buckets(&mut self, catalog: &dyn Catalog, names: &Names) -> Result<(), Error> {
+        let mut after = None;
+        for _ in 0..PAGES_MAX {
+            let page = queries::buckets(catalog, FRESH, after, String::new(), PAGE).await?;
+            let Some(last) = page.last() else { return Ok(()) };
+            after = Some(last.name.clone());
+            for row in page.into_iter().filter(|row| row.phase != BucketPhase::Deleted) {
+                let Some(owner) = names.get(&row.owner).cloned() else { continue };
+                let extras = queries::bucket_extras(catalog, FRESH, row.id).await?;
+                let rights = BucketRights {
+                    owner,
+                    policy: extras.policy,
+                    cors: extras.cors.into_iter().map(Cors::from).collect(),
+                    quota: extras.quota.into(),
+                    may_be_public: extras.public_access.is_some_and(|block| !block.block_policies),
+                };
+                self.buckets.insert(row.name.to_string(), rights);
+            }
+        }
+        Err(too_many("buckets"))
+    }
+
+    /// With the key of another region, a cluster could be written to in that region's name.
+    fn without_remotes(mut self) -> Self {
+        self.users.retain(|name, _| !is_remote(name));
+        self.keys.retain(|_, key| !is_remote(&key.user));
+        self
+    }
+}
+
+type Names = BTreeMap<UserId, String>;
+
+pub fn is_remote(user: &str) -> bool {
+    user.starts_with(REMOTE_PREFIX)
+}
+
+fn too_many(what: &str) -> Error {
+    Error::Unmet(format!("the cluster has more {what} than an export has room for"))
+}
+
+impl From<Quota> for Limits {
+    fn from(Quota { size_bytes, objects }: Quota) -> Self {
+        Self { size_bytes, objects }
+    }
+}
+
+impl From<Limits> for Quota {
+    fn from(Limits { size_bytes, objects }: Limits) -> Self {
+        Self { size_bytes, objects }
+    }
+}
+
+impl From<CorsRule> for Cors {
+    fn from(rule: CorsRule) -> Self {
+        let CorsRule { id, origins, methods, headers, exposed_headers, max_age_s } = rule;
+        Self { id, origins, methods, headers, exposed_headers, max_age_s }
+    }
+}
+
+impl From<Cors> for CorsRule {
+    fn from(rule: Cors) -> Self {
+        let Cors { id, origins, methods, headers, exposed_headers, max_age_s } = rule;
+        Self { id, origins, methods, headers, exposed_headers, max_age_s }
+    }
+}

@@ -1,0 +1,89 @@
+//! Brings an export of users into this cluster. `plan` decides; this carries it out, one command at a
+//! time. An import that is cut short is finished by the next one.
+
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::changes::UserRulesChange;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::settle::settle_bucket;
+use vaultaire_proto::{Consistency, Operation};
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::Effect;
+use crate::grpc::names;
+use crate::quotas::{self, QuotaOwner};
+use crate::users::export::{ExportFile, Rights};
+use crate::users::plan::{Plan, Step};
+use crate::users::{create_key, ensure_user};
+use crate::{admin, handlers};
+
+handlers! {
+    ImportUsersRequest => import, |request| Effect::on("all users").unless(request.validate_only);
+}
+
+async fn import(
+    ctx: &AdminContext,
+    request: admin::ImportUsersRequest,
+) -> Result<admin::ImportUsersResponse, Error> {
+    ctx.ensure_groups()?;
+    let file = ExportFile::parse(&request.file).map_err(Error::Usage)?;
+    let wanted = file.open(Secret::new(request.passphrase)).await?;
+    let Plan { steps, differences } = Plan::new(&wanted, &Rights::of(ctx).await?)?;
+    if !request.validate_only {
+        for (done, (subject, step)) in steps.into_iter().enumerate() {
+            carry_out(ctx, &subject, step).await.map_err(|error| {
+                Error::Unmet(format!(
+                    "the import ended at {subject}, after {done} change(s); the same command goes on from there: {error}"
+                ))
+            })?;
+            tracing::info!(subject, "imported");
+        }
+    }
+    let Rights { cluster_id, taken_at_ms, .. } = wanted;
+    Ok(admin::ImportUsersResponse { cluster_id, taken_at_ms, differences })
+}
+
+async fn carry_out(ctx: &AdminContext, subject: &str, step: Step) -> Result<(), Error> {
+    let user = async |name: &str| names::find_user(ctx, &format!("{}{name}", names::USERS)).await;
+    let change = |change| ctx.propose(subject, Operation::ChangeUserRules(change));
+    match step {
+        Step::Group { name, policy } => change(UserRulesChange::PutGroup { name, policy }).await,
+        Step::User { name } => ensure_user(&ctx.proposer, &name).await.map(drop),
+        Step::UserPolicy { name, policy } => {
+            change(UserRulesChange::UserPolicy { user: user(&name).await?, policy }).await
+        }
+        Step::UserGroups { name, groups } => {
+            change(UserRulesChange::UserGroups { user: user(&name).await?, groups }).await
+        }
+        Step::UserQuota { name, quota } => {
+            quotas::replace(ctx, &QuotaOwner::User(user(&name).await?), quota).await
+        }
+        Step::BucketPolicy { name, policy } => {
+            let bucket = bucket(ctx, &name).await?.id;
+            ctx.propose(subject, Operation::SetPolicy { bucket, policy }).await?;
+            let catalog = ctx.proposer.catalog();
+            let row = queries::bucket_by_id(catalog, Consistency::Linearizable, bucket).await?;
+            if let Some(row) = row {
+                settle_bucket(catalog, row).await?;
+            }
+            Ok(())
+        }
+        Step::BucketCors { name, rules } => {
+            let bucket = bucket(ctx, &name).await?.id;
+            ctx.propose(subject, Operation::SetCors { bucket, rules }).await
+        }
+        Step::BucketQuota { name, quota } => {
+            quotas::replace(ctx, &QuotaOwner::Bucket(bucket(ctx, &name).await?), quota).await
+        }
+        Step::Key { name, credentials } => {
+            create_key(&ctx.proposer, &ctx.sealer, user(&name).await?, &credentials).await.map(drop)
+        }
+    }
+}
+
+/// A bucket that can be changed: only a settled one can.
+async fn bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
+    let row = names::find_bucket(ctx, &format!("{}{name}", names::BUCKETS)).await?;
+    Ok(settle_bucket(ctx.proposer.catalog(), row).await?)
+}

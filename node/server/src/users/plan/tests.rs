@@ -1,0 +1,100 @@
+//! What an import decides, without a cluster.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use serde_json::json;
+
+use super::*;
+use crate::users::export::KeyRights;
+
+const READ: &str =
+    r#"{"Statement": {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}}"#;
+
+fn with_key(access_key: &str, user: &str, secret_key: &str) -> Rights {
+    let mut rights = Rights::default();
+    rights.users.insert(user.to_owned(), UserRights::default());
+    let key = KeyRights { user: user.to_owned(), secret_key: secret_key.to_owned() };
+    rights.keys.insert(access_key.to_owned(), key);
+    rights
+}
+
+fn with_bucket(owner: &str, principal: &Value) -> Rights {
+    let statement = json!({
+        "Effect": "Allow", "Action": "s3:GetObject", "Principal": principal, "Resource": "arn:aws:s3:::photos/*",
+    });
+    let policy = match principal {
+        Value::Null => String::new(),
+        _ => json!({ "Statement": [statement] }).to_string(),
+    };
+    let bucket = BucketRights { owner: owner.to_owned(), policy, ..BucketRights::default() };
+    Rights { buckets: [("photos".to_owned(), bucket)].into(), ..Rights::default() }
+}
+
+fn told(plan: &Plan) -> Vec<(&str, Outcome)> {
+    plan.differences.iter().map(|one| (one.subject.as_str(), one.outcome())).collect()
+}
+
+#[test]
+fn a_key_is_made_after_all_that_limits_its_user() {
+    let mut file = with_key("ANN", "ann", "a secret");
+    file.groups.insert("readers".to_owned(), READ.to_owned());
+    let groups = vec!["readers".to_owned()];
+    file.users.insert("ann".to_owned(), UserRights { groups, ..UserRights::default() });
+    file.buckets = with_bucket("bob", &json!({ "AWS": "arn:aws:iam::1:user/ann" })).buckets;
+    let plan = Plan::new(&file, &with_bucket("bob", &Value::Null)).unwrap();
+    let order: Vec<&str> = plan.steps.iter().map(|(subject, _)| subject.as_str()).collect();
+    let before_key = ["group readers", "user ann", "groups of user ann", "policy of bucket photos"];
+    assert_eq!(order, [&before_key[..], &["access key ANN"]].concat());
+}
+
+#[test]
+fn what_the_file_lacks_stays_and_is_named() {
+    let mut here = with_key("ANN", "ann", "a secret");
+    let quota = Limits { size_bytes: None, objects: Some(0) };
+    let groups = vec!["readers".to_owned()];
+    here.users.insert("ann".to_owned(), UserRights { policy: READ.to_owned(), groups, quota });
+    here.buckets = with_bucket("ann", &json!("*")).buckets;
+    let mut file = with_bucket("ann", &Value::Null);
+    file.users.insert("ann".to_owned(), UserRights::default());
+    let plan = Plan::new(&file, &here).unwrap();
+    assert!(plan.steps.is_empty(), "{plan:?}");
+    let subjects = [
+        "policy of user ann",
+        "groups of user ann",
+        "quota of user ann",
+        "policy of bucket photos",
+        "access key ANN",
+    ];
+    assert_eq!(told(&plan), subjects.map(|subject| (subject, Outcome::OnlyHere)));
+}
+
+#[test]
+fn a_policy_that_would_mean_something_else_here_is_left_out() {
+    let by_name = json!({ "AWS": "arn:aws:iam::123456789012:user/bob" });
+    for (owner, principal, why) in [
+        ("eve", by_name, "belongs to ann here"),
+        ("ann", json!({ "CanonicalUser": "17" }), "by number"),
+        ("ann", json!({ "AWS": ["arn:aws:iam::1:user/bob", "17"] }), "by number"),
+        ("ann", json!("*"), "public"),
+    ] {
+        let plan = Plan::new(&with_bucket(owner, &principal), &with_bucket("ann", &Value::Null));
+        let Plan { steps, differences } = plan.unwrap();
+        assert!(steps.is_empty(), "{principal}");
+        assert_eq!(differences[0].outcome(), Outcome::LeftOut);
+        assert!(differences[0].note.contains(why), "{differences:?}");
+    }
+    let mut open = with_bucket("ann", &Value::Null);
+    open.buckets.get_mut("photos").unwrap().may_be_public = true;
+    assert_eq!(Plan::new(&with_bucket("ann", &json!("*")), &open).unwrap().steps.len(), 1);
+}
+
+#[test]
+fn what_would_open_the_cluster_to_others_is_not_taken() {
+    let plan = Plan::new(&with_key("minioadmin", "ann", "minioadmin"), &Rights::default()).unwrap();
+    let left_out = ("access key minioadmin", Outcome::LeftOut);
+    assert_eq!(told(&plan), [("user ann", Outcome::Added), left_out]);
+    let mut newer = with_key("ANN", "ann", "a secret");
+    newer.users.get_mut("ann").unwrap().policy = READ.replace("Allow", "Audit");
+    let refusal = Plan::new(&newer, &Rights::default()).unwrap_err().to_string();
+    assert!(refusal.contains("cannot read policy of user ann"), "{refusal}");
+}
