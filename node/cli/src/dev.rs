@@ -4,6 +4,7 @@
 mod cluster;
 pub mod demo;
 mod node_files;
+mod regions;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -47,7 +48,7 @@ const RESTORE_SECONDS: u64 = 2;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Where the node keeps everything [default: $XDG_DATA_HOME/vaultaire/dev].
+    /// Where the node keeps everything [default: $XDG_DATA_HOME/vaultaire/dev, or dev-regions beside it].
     #[arg(long, env = "VAULTAIRE_DATA_DIR")]
     data_dir: Option<PathBuf>,
     /// Serve S3 over TLS with a certificate authority of the node's own.
@@ -71,6 +72,10 @@ pub struct Args {
     /// How many more nodes that serve S3 without a log, rows or disks.
     #[arg(long, default_value_t = 0)]
     gateways: u16,
+    /// Run 2 or 3 clusters of one node, eu, us and ap, which replicate the bucket to each other.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(2..=3))]
+    #[arg(conflicts_with_all = ["nodes", "learners", "gateways", "tls", "demo"])]
+    regions: Option<u16>,
     /// Simulate sixty days of traffic in two minutes, and watch objects move to cheaper tiers.
     #[arg(long, conflicts_with = "tls")]
     demo: bool,
@@ -79,6 +84,12 @@ pub struct Args {
     archives: bool,
     #[command(flatten)]
     overrides: Overrides,
+}
+
+impl Args {
+    fn is_cluster(&self) -> bool {
+        self.nodes != 1 || self.learners != 0 || self.gateways != 0
+    }
 }
 
 /// The content of the credentials file, which is created once.
@@ -110,6 +121,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let mut signals = Signals::listen()?;
     let path = match &args.data_dir {
         Some(path) => files::absolute(path)?,
+        // Most people have tried a single node before, which cannot become a region.
+        None if args.regions.is_some() => {
+            discovery::default_data_dir()?.with_file_name(regions::FOLDER)
+        }
         None => discovery::default_data_dir()?,
     };
     // Check everything before any file is created, so that a bad address or key leaves no trace.
@@ -121,21 +136,24 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     settings.first.user = credentials_from_args(&args)?.map(first_user);
     args.overrides.clone().apply(&mut settings)?;
     settings.check()?;
+    let s3_ip = settings.s3_addr.ip();
+    if args.regions.is_some() && !s3_ip.is_loopback() && !s3_ip.is_unspecified() {
+        let why = "--regions reach each other without TLS, so --s3-addr must include 127.0.0.1";
+        return Err(Error::Usage(why.to_owned()));
+    }
     let data_dir = DataDir::lock(&path)?;
     if args.demo && data_dir.identity()?.is_some() {
         return Err(demo::existing_node_error(&path));
     }
+    refuse_other_kind(&path, &data_dir, &args)?;
     let credentials = match &settings.first.user {
         Some(user) => user.credentials.clone(),
         None => credentials(&path)?,
     };
-    if args.nodes != 1 || args.learners != 0 || args.gateways != 0 {
-        if data_dir.identity()?.is_some() {
-            return Err(Error::Usage(format!(
-                "{} has a single node already; choose another directory with --data-dir",
-                path.display()
-            )));
-        }
+    if args.regions.is_some() {
+        return regions::run(&path, &args, &credentials, &mut signals, output).await;
+    }
+    if args.is_cluster() {
         return cluster::run(&path, &args, &credentials, &mut signals, output).await;
     }
     settings.first.user = Some(first_user(credentials.clone()));
@@ -167,6 +185,22 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         demo.abort();
     }
     stopped
+}
+
+/// A directory has a single node, a cluster or regions, and stays with that.
+fn refuse_other_kind(path: &Path, data_dir: &DataDir, args: &Args) -> Result<(), Error> {
+    let has_regions = args.regions.is_some();
+    let why = if (has_regions || args.is_cluster()) && data_dir.identity()?.is_some() {
+        "a single node already;"
+    } else if has_regions && cluster::is_in(path) {
+        "a cluster already;"
+    } else if !has_regions && regions::are_in(path) {
+        "regions; start them with --regions, or"
+    } else {
+        return Ok(());
+    };
+    let path = path.display();
+    Err(Error::Usage(format!("{path} has {why} choose another directory with --data-dir")))
 }
 
 fn first_user(credentials: Credentials) -> FirstUser {

@@ -3,6 +3,7 @@
 //! other: the first node founds it, and the others join. A start that is cut short at any step is
 //! continued by the next one, which deletes nothing.
 
+use std::collections::BTreeMap;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -12,6 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
 use vaultaire_cluster::data_dir::files::{self, Readers};
 use vaultaire_cluster::data_dir::identity::{self, DataDir};
@@ -49,8 +51,8 @@ const LEFTOVERS_MAX: Duration = Duration::from_secs(15);
 /// Exists from the first start of a cluster until all its nodes were ready once.
 const FORMING_FILE: &str = "forming";
 
-struct RunningNode {
-    member: Member,
+pub struct RunningNode {
+    pub member: Member,
     child: Child,
     ready: Value,
 }
@@ -80,6 +82,11 @@ struct NodeReady {
     pid: u64,
 }
 
+/// Whether a directory was started with `--nodes`.
+pub fn is_in(path: &Path) -> bool {
+    path.join("node-1.toml").exists()
+}
+
 /// Runs until a signal. The caller has locked the directory.
 pub async fn run(
     path: &Path,
@@ -95,6 +102,7 @@ pub async fn run(
         ));
     }
     let mut members = members(path, args)?;
+    let restarts = restarts()?;
     let stopped = || Error::Found("stopped by a signal before the nodes were ready".to_owned());
     tokio::select! {
         prepared = prepare(path, args, credentials, &members) => prepared?,
@@ -125,7 +133,7 @@ pub async fn run(
         };
         tokio::spawn(demo.run())
     });
-    watch(nodes, signals).await;
+    watch(nodes, signals, restarts).await;
     if let Some(demo) = demo {
         demo.abort();
     }
@@ -133,7 +141,7 @@ pub async fn run(
 }
 
 /// Writes the files that the nodes lack, once nothing is known to be in their way.
-async fn prepare(
+pub async fn prepare(
     path: &Path,
     args: &Args,
     credentials: &Credentials,
@@ -151,7 +159,7 @@ async fn prepare(
     for member in members {
         check_ports(member, args).await?;
     }
-    if is_new {
+    if is_new && args.regions.is_none() {
         files::write(&forming, b"", Readers::Everyone)?;
     }
     let secret = path.join(SECRET_FILE);
@@ -159,36 +167,68 @@ async fn prepare(
     members.iter().try_for_each(|member| configure(path, member, args, credentials))
 }
 
-/// Logs when a node ends, and stops all nodes at a signal.
-async fn watch(nodes: Vec<RunningNode>, signals: &mut Signals) {
-    let pids: Vec<u64> = nodes.iter().map(RunningNode::pid).collect();
-    let mut ends = JoinSet::new();
-    for RunningNode { member, mut child, .. } in nodes {
-        ends.spawn(async move { (member, child.wait().await) });
-    }
+/// Listens for the signal that has ended nodes started again. Until then it would end this process.
+pub fn restarts() -> Result<Signal, Error> {
+    signal(SignalKind::user_defined1()).map_err(|error| Error::engine("signals", error))
+}
+
+/// Logs when a node ends, starts it again when asked to, and stops all nodes at a signal.
+pub async fn watch(mut started: Vec<RunningNode>, signals: &mut Signals, mut restarts: Signal) {
+    let (mut pids, mut ends, mut ended) = (BTreeMap::new(), JoinSet::new(), Vec::new());
     loop {
+        for node in started.drain(..) {
+            pids.insert(node.member.number, node.pid());
+            let RunningNode { member, mut child, .. } = node;
+            ends.spawn(async move { (member, child.wait().await) });
+        }
         tokio::select! {
             () = signals.wait() => break,
-            ended = ends.join_next() => match ended {
+            // A request that comes before the end of a killed node is noticed waits for that.
+            _ = restarts.recv(), if !ended.is_empty() => tokio::select! {
+                () = signals.wait() => break,
+                again = start_again(&mut ended) => started = again,
+            },
+            end = ends.join_next() => match end {
                 None => return tracing::warn!("all nodes have ended"),
-                Some(Ok((member, Ok(status)))) => tracing::warn!(
-                    node = member.number, %status,
-                    "a node has ended; start it again with `vaultaire {}`", member.command().join(" ")
-                ),
+                Some(Ok((member, Ok(status)))) => {
+                    tracing::warn!(
+                        node = member.name(), %status,
+                        "a node has ended; start it again with `kill -USR1 {}`, or by itself with `vaultaire {}`",
+                        std::process::id(), member.command().join(" ")
+                    );
+                    pids.remove(&member.number);
+                    ended.push(member);
+                }
                 Some(Ok((member, Err(error)))) => {
-                    tracing::error!(node = member.number, %error, "a node cannot be waited for");
+                    tracing::error!(node = member.name(), %error, "a node cannot be waited for");
                 }
                 Some(Err(error)) => tracing::error!(%error, "a node is not watched any more"),
             },
         }
     }
     tracing::info!("stopping the nodes");
-    pids.into_iter().for_each(terminate);
+    pids.into_values().for_each(terminate);
     let all = async { while ends.join_next().await.is_some() {} };
     if tokio::time::timeout(STOP_MAX, all).await.is_err() {
         // Dropping the child processes kills them.
         tracing::warn!("some nodes did not stop in time and are killed");
     }
+}
+
+/// Starts nodes together, since each may need the others for a quorum. Those that fail stay in the list.
+async fn start_again(ended: &mut Vec<Member>) -> Vec<RunningNode> {
+    let mut started = Vec::new();
+    for outcome in futures::future::join_all(ended.iter().cloned().map(Member::start)).await {
+        match outcome {
+            Ok(node) => {
+                tracing::info!(node = node.member.name(), pid = node.pid(), "a node runs again");
+                ended.retain(|member| member.number != node.member.number);
+                started.push(node);
+            }
+            Err(error) => tracing::error!(%error, "a node was not started again"),
+        }
+    }
+    started
 }
 
 /// Fails only for a process that has ended, which `watch` has logged.
@@ -209,6 +249,7 @@ fn members(path: &Path, args: &Args) -> Result<Vec<Member>, Error> {
     }
     let member = |number: u16| Member {
         number,
+        region: None,
         role: match number {
             _ if number <= voters => NodeRole::Voter,
             _ if number <= with_rows => NodeRole::Learner,
@@ -242,7 +283,7 @@ async fn start_all(members: Vec<Member>) -> Result<Vec<RunningNode>, Error> {
     Ok(nodes)
 }
 
-async fn client(node: &RunningNode) -> Result<Client, Error> {
+pub async fn client(node: &RunningNode) -> Result<Client, Error> {
     Target::local(&node.member.data_dir).connect().await
 }
 
@@ -287,7 +328,7 @@ async fn wait_until_settled(node: &RunningNode) -> Result<(), Error> {
 }
 
 impl Member {
-    fn is_formed(&self) -> bool {
+    pub fn is_formed(&self) -> bool {
         self.data_dir.join("identity.json").exists()
     }
 
@@ -317,7 +358,7 @@ impl Member {
         cluster::join_cluster(settings, &address, &token, self.role).await.map(|_| ())
     }
 
-    async fn start(self) -> Result<RunningNode, Error> {
+    pub async fn start(self) -> Result<RunningNode, Error> {
         let log = std::fs::File::options()
             .create(true)
             .append(true)
@@ -329,6 +370,11 @@ impl Member {
             .arg("--json")
             .args(self.command())
             .args(["--ends-with-parent", &format!("--parent={}", std::process::id())])
+            // They were meant for `dev`, and would override the file of every node alike.
+            .env_remove("VAULTAIRE_DATA_DIR")
+            .env_remove("VAULTAIRE_S3_ADDR")
+            .env_remove("VAULTAIRE_ADMIN_ADDR")
+            .env_remove("VAULTAIRE_HTTP_ADDR")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log)
@@ -338,7 +384,7 @@ impl Member {
         let failed = || {
             Error::Found(format!(
                 "node {} did not become ready; its log, {}, ends with: {}",
-                self.number,
+                self.region.map_or_else(|| self.number.to_string(), str::to_owned),
                 self.log.display(),
                 last_line(&self.log)
             ))
@@ -368,11 +414,11 @@ fn last_line(log: &Path) -> String {
 }
 
 impl RunningNode {
-    fn text(&self, name: &str) -> &str {
+    pub fn text(&self, name: &str) -> &str {
         self.ready.get(name).and_then(Value::as_str).unwrap_or_default()
     }
 
-    fn pid(&self) -> u64 {
+    pub fn pid(&self) -> u64 {
         self.ready.get("pid").and_then(Value::as_u64).unwrap_or_default()
     }
 }

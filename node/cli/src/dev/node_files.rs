@@ -1,4 +1,5 @@
-//! The files of the nodes of `vaultaire dev --nodes N`, of which this writes the configuration.
+//! The files of the nodes of `vaultaire dev --nodes N` and `--regions N`, of which this writes the
+//! configuration.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -24,9 +25,11 @@ const PORT_ATTEMPTS_MAX: usize = 100;
 
 const PORT_STEP: u16 = 10;
 
-/// A node of the cluster, with its files.
+/// A node of the cluster, or the only one of a region, with its files.
+#[derive(Clone)]
 pub struct Member {
     pub number: u16,
+    pub region: Option<&'static str>,
     pub role: NodeRole,
     pub data_dir: PathBuf,
     pub config: PathBuf,
@@ -36,6 +39,10 @@ pub struct Member {
 }
 
 impl Member {
+    pub fn name(&self) -> String {
+        self.region.map_or_else(|| format!("node-{}", self.number), str::to_owned)
+    }
+
     /// The address of this node, given that of the first or its usual port.
     fn addr(&self, given: Option<SocketAddr>, port: u16) -> SocketAddr {
         let mut addr = given.unwrap_or(SocketAddr::from(([127, 0, 0, 1], port)));
@@ -75,38 +82,53 @@ pub fn configure(
     }
     let at = |given, port| member.addr(given, port);
     let overrides = &args.overrides;
-    let s3 = at(overrides.s3_addr, S3_PORT);
-    let peer = match s3.port() {
-        0 => free_port()?,
-        // No flag chooses this port, so one that is taken is replaced.
-        _ if TcpListener::bind(at(None, PEER_PORT)).is_err() => free_port()?,
-        _ => at(None, PEER_PORT),
+    let mut s3 = at(overrides.s3_addr, S3_PORT);
+    let (title, peer, bucket) = match member.region {
+        None => (
+            format!("Node {} of a cluster", member.number),
+            format!("[peer]\naddr = \"{}\"\n\n", peer_addr(member, s3)?),
+            format!("bucket = \"{}\"\n", args.bucket),
+        ),
+        // Its bucket is made later, with versions.
+        Some(region) => (format!("Region {region},"), String::new(), String::new()),
     };
+    if member.region.is_some() && s3.port() == 0 {
+        // The other regions remember it.
+        s3.set_port(free_port()?.port());
+    }
     let mut text = format!(
-        "# Node {number} of a cluster for development. Changes stay; where the file is missing it is made again.\n\
-         data_dir = {data_dir:?}\nnode_name = \"node-{number}\"\n\
+        "# {title} for development. Changes stay; where the file is missing it is made again.\n\
+         data_dir = {data_dir:?}\nnode_name = \"{name}\"\n\
          write_to = [\"{hot}\"]\n\n\
          [s3]\naddr = \"{s3}\"\nbase_domain = \"localhost\"\n\n[admin]\naddr = \"{admin}\"\n\n\
-         [http]\naddr = \"{http}\"\n\n[peer]\naddr = \"{peer}\"\n\n\
-         [first]\nuser = \"{USER}\"\naccess_key = \"{access_key}\"\nsecret_key_file = {secret:?}\nbucket = \"{bucket}\"\n",
-        number = member.number,
+         [http]\naddr = \"{http}\"\n\n{peer}\
+         [first]\nuser = \"{USER}\"\naccess_key = \"{access_key}\"\nsecret_key_file = {secret:?}\n{bucket}",
+        name = member.name(),
         data_dir = member.data_dir,
         hot = TIERS[0].0,
         admin = at(overrides.admin_addr, ADMIN_PORT),
         http = at(overrides.http_addr, HTTP_PORT),
         access_key = credentials.access_key,
         secret = path.join(SECRET_FILE),
-        bucket = args.bucket,
     );
     if member.role != NodeRole::Gateway {
-        text.push_str(&disk_sections(path, member.number, args.archives)?);
+        text.push_str(&disk_sections(path, &member.name(), args.archives)?);
     }
     files::write(&member.config, text.as_bytes(), Readers::Owner)
 }
 
+fn peer_addr(member: &Member, s3: SocketAddr) -> Result<SocketAddr, Error> {
+    let usual = member.addr(None, PEER_PORT);
+    // No flag chooses this port, so one that is taken is replaced.
+    match s3.port() == 0 || TcpListener::bind(usual).is_err() {
+        true => free_port(),
+        false => Ok(usual),
+    }
+}
+
 /// The sections of a node's disks. Creates the folder that they are in.
-fn disk_sections(path: &Path, number: u16, archives: bool) -> Result<String, Error> {
-    let folder = path.join(BACKENDS_FOLDER).join(format!("node-{number}"));
+fn disk_sections(path: &Path, node: &str, archives: bool) -> Result<String, Error> {
+    let folder = path.join(BACKENDS_FOLDER).join(node);
     files::create_private_dir(&path.join(BACKENDS_FOLDER))
         .and_then(|()| files::create_private_dir(&folder))
         .map_err(|source| Error::file("create", &folder, source))?;
