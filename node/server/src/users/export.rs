@@ -8,6 +8,7 @@ use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::executor::Executor;
 use vaultaire_proto::catalog::queries::{self, PAGE};
+use vaultaire_proto::region::USER_PREFIX;
 use vaultaire_proto::row::quota::Quota;
 use vaultaire_proto::row::{BucketPhase, CorsRule};
 use vaultaire_proto::{Catalog, Consistency, UserId};
@@ -30,9 +31,6 @@ pub const FILE_BYTES_MAX: usize = 15 * 1024 * 1024;
 
 /// Bounds each list that is read. A file has no room for so many.
 const PAGES_MAX: usize = 1000;
-
-/// The names of the users that other regions send as. Each cluster has its own.
-const REMOTE_PREFIX: &str = "remote@";
 
 handlers! {
     ExportUsersRequest => export, |_| Effect::on("all users");
@@ -248,8 +246,9 @@ impl Rights {
 
 type Names = BTreeMap<UserId, String>;
 
+/// Whether another region sends as this user. Each cluster has its own.
 pub fn is_remote(user: &str) -> bool {
-    user.starts_with(REMOTE_PREFIX)
+    user.starts_with(USER_PREFIX)
 }
 
 fn too_many(what: &str) -> Error {
