@@ -67,12 +67,19 @@ async fn a_killed_region_gets_what_it_missed_and_a_second_start_goes_on() {
     assert!(dev.0.stop().success());
 
     try_dev(&data_dir, &[]).refused(2, &["has regions"]);
-    let dev = Dev::start(&data_dir, "3");
+    let mut dev = Dev::start(&data_dir, "3");
     assert_eq!(dev.arrived(US, AP, "k").await, b"again");
     write(&dev.client(AP), "dev", "from-ap", "ap").await;
     write(&dev.client(EU), "dev", "from-eu", "eu").await;
     assert_eq!(dev.arrived(AP, EU, "from-ap").await, b"ap");
     assert_eq!(dev.arrived(EU, US, "from-eu").await, b"eu");
+    assert!(dev.0.stop().success());
+
+    for lost in ["eu", "backends/eu"] {
+        std::fs::remove_dir_all(data_dir.join(lost)).expect("a folder of the region");
+    }
+    let dev = Dev::start(&data_dir, "2");
+    assert_eq!(dev.arrived(US, EU, "from-eu").await, b"eu");
 }
 
 #[test]

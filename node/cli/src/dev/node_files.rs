@@ -126,12 +126,18 @@ fn peer_addr(member: &Member, s3: SocketAddr) -> Result<SocketAddr, Error> {
     }
 }
 
-/// The sections of a node's disks. Creates the folder that they are in.
-fn disk_sections(path: &Path, node: &str, archives: bool) -> Result<String, Error> {
+/// Creates the folder that a node's disks are in.
+pub fn create_disk_folder(path: &Path, node: &str) -> Result<PathBuf, Error> {
     let folder = path.join(BACKENDS_FOLDER).join(node);
     files::create_private_dir(&path.join(BACKENDS_FOLDER))
         .and_then(|()| files::create_private_dir(&folder))
         .map_err(|source| Error::file("create", &folder, source))?;
+    Ok(folder)
+}
+
+/// The sections of a node's disks. Creates the folder that they are in.
+fn disk_sections(path: &Path, node: &str, archives: bool) -> Result<String, Error> {
+    let folder = create_disk_folder(path, node)?;
     let section = |(name, _, disk): (&str, _, DiskConfig)| {
         let DiskConfig { path, acts_as, restore_seconds } = disk;
         let acts_as = acts_as.map_or_else(String::new, |class| {

@@ -17,7 +17,7 @@ use vaultaire_server::grpc::names::{BUCKETS, USERS};
 use vaultaire_server::start::notify;
 
 use super::cluster::{RunningNode, client, prepare, restarts, watch};
-use super::node_files::Member;
+use super::node_files::{Member, create_disk_folder};
 use super::{Args, USER, shell_quoted};
 use crate::output::{Output, table};
 use crate::run::Signals;
@@ -103,6 +103,7 @@ async fn start(
     // A region whose folders were deleted is founded anew, and knows nothing of the others.
     for member in members.iter().filter(|member| !member.is_formed()) {
         joined.remove(&member.name());
+        create_disk_folder(path, &member.name())?;
     }
     files::write_json(&file, &joined, Readers::Everyone)?;
     let regions = futures::future::try_join_all(members.into_iter().map(Member::start)).await?;
