@@ -12,7 +12,7 @@ use crate::html;
 #[derive(Clone, Debug, clap::Args)]
 pub struct Args {
     /// The history: its file, or the directory of the run.
-    history: PathBuf,
+    pub history: PathBuf,
     /// How many configurations the search may visit for one key before the key counts as undecided.
     #[arg(long, default_value_t = CONFIGURATIONS_MAX)]
     configurations: usize,

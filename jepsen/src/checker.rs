@@ -61,6 +61,12 @@ pub enum ViolationKind {
     Access,
     /// The server's metadata disagrees with the bytes on its disks.
     Catalog,
+    /// Regions differ in the end.
+    Diverged,
+    /// A version has a tag that it never got, or that was replaced.
+    Tags,
+    /// A region lacked a version that a mark said it had.
+    Mark,
     /// The server ended by itself, or did not come back.
     Server,
 }

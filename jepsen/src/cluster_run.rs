@@ -31,6 +31,7 @@ use crate::html;
 use crate::operation::Call;
 use crate::plant::{self, Damage};
 use crate::process::{self, Program, Ready};
+use crate::regions;
 use crate::revocation::{self, Users};
 use crate::s3::S3;
 use crate::sandbox;
@@ -81,6 +82,13 @@ pub struct Args {
     /// Inject no faults: a healthy cluster must be correct as well.
     #[arg(long, conflicts_with = "nemeses")]
     peace: bool,
+    /// Run so many regions instead: clusters of one node, which replicate a bucket to each other.
+    #[arg(long, value_parser = clap::value_parser!(u8).range(2..=3))]
+    #[arg(conflicts_with_all = ["nodes", "gateways", "workloads", "all", "rounds", "restarts"])]
+    clusters: Option<u8>,
+    /// How many operations the regions must acknowledge. If need be, they go on after `--time`.
+    #[arg(long, default_value_t = 0, requires = "clusters")]
+    operations: u32,
     /// The server to test [default: the one of this workspace, built first].
     #[arg(long, env = "VAULTAIRE_BINARY")]
     binary: Option<PathBuf>,
@@ -94,6 +102,21 @@ pub struct Args {
 }
 
 impl Args {
+    /// The settings of a run with several regions, if it is one.
+    pub fn regions(&self, binary: &Path) -> Result<Option<regions::Settings>, Error> {
+        let Some(regions) = self.clusters else { return Ok(None) };
+        Ok(Some(regions::Settings {
+            seed: self.seed.unwrap_or_else(|| rand::rng().random()),
+            regions,
+            clients: self.clients,
+            time: self.time,
+            operations: self.operations,
+            nemeses: (self.peace || !self.nemeses.is_empty()).then(|| self.nemeses.clone()),
+            program: Program { binary: binary.to_owned(), planted: self.planted.clone() },
+            dir: run_directory(self.dir.as_deref())?,
+        }))
+    }
+
     /// The damage to plant, if `--planted` names one.
     fn damage(&self) -> Option<Damage> {
         Damage::from_str(self.planted.as_deref()?, false).ok()
@@ -111,7 +134,8 @@ pub fn build_and_enter_sandbox(args: &Args) -> Result<PathBuf, Error> {
     let binary =
         args.binary.clone().map_or_else(|| process::build(args.mistake().is_some()), Ok)?;
     let binary = std::path::absolute(&binary).map_err(Error::file("find", &binary))?;
-    if !sandbox::is_inside() {
+    // Regions need none: their links are proxies on the loopback interface.
+    if !sandbox::is_inside() && args.clusters.is_none() {
         let why = sandbox::enter(&binary);
         eprintln!("no links and no disks are hurt, for want of namespaces: {why}");
     }

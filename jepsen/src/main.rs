@@ -16,6 +16,7 @@ mod network;
 mod operation;
 mod plant;
 mod process;
+mod regions;
 mod revocation;
 mod s3;
 mod sandbox;
@@ -77,13 +78,16 @@ fn main() -> ExitCode {
         Command::Run(_) | Command::Check(_) => Builder::new_multi_thread().enable_all().build(),
     };
     let outcome = match (runtime, command) {
-        (_, Command::Check(args)) => check::run(&args).and_then(judgement_output),
-        (Ok(runtime), Command::Run(args)) => binary
-            .and_then(|binary| runtime.block_on(cluster_run::run(&args, binary)))
-            .and_then(|judgement| match &args.planted {
-                Some(planted) => planted_output(&judgement, planted),
-                None => judgement_output(judgement),
+        (_, Command::Check(args)) => match regions::history::file(&args.history) {
+            Some(file) => regions::history::read(&file).and_then(|events| {
+                let report = regions::judge::judge(&events);
+                verdict_output(&report, &report.verdict, None)
             }),
+            None => check::run(&args).and_then(judgement_output),
+        },
+        (Ok(runtime), Command::Run(args)) => {
+            binary.and_then(|binary| runtime.block_on(run_output(&args, binary)))
+        }
         (Ok(runtime), Command::Simulate(args)) => {
             runtime.block_on(simulate::run(&args)).and_then(judgement_output)
         }
@@ -98,20 +102,38 @@ fn main() -> ExitCode {
     }
 }
 
+async fn run_output(args: &cluster_run::Args, binary: PathBuf) -> Result<CommandOutput, Error> {
+    let planted = args.planted.as_deref();
+    if let Some(settings) = args.regions(&binary)? {
+        let report = regions::run(&settings).await?;
+        return verdict_output(&report, &report.verdict, planted);
+    }
+    let judgement = cluster_run::run(args, binary).await?;
+    verdict_output(&judgement, &judgement.verdict, planted)
+}
+
 fn judgement_output(judgement: Judgement) -> Result<CommandOutput, Error> {
-    let output = CommandOutput::new(&judgement, judgement.verdict == Verdict::Pass)?;
-    Ok(match judgement.verdict {
-        Verdict::Unknown(_) => CommandOutput { code: ExitCode::from(UNKNOWN), ..output },
-        Verdict::Pass | Verdict::Fail => output,
-    })
+    verdict_output(&judgement, &judgement.verdict, None)
 }
 
 /// A run with a planted mistake succeeds if its verdict is a failure.
-fn planted_output(judgement: &Judgement, planted: &str) -> Result<CommandOutput, Error> {
-    let found = judgement.verdict == Verdict::Fail;
-    let output = CommandOutput::new(judgement, found)?;
-    let first = if found { "found" } else { "NOT found" };
-    Ok(CommandOutput { text: format!("{planted} was {first}: {}", output.text), ..output })
+fn verdict_output(
+    report: &(impl Serialize + ToString),
+    verdict: &Verdict,
+    planted: Option<&str>,
+) -> Result<CommandOutput, Error> {
+    if let Some(planted) = planted {
+        let found = *verdict == Verdict::Fail;
+        let output = CommandOutput::new(report, found)?;
+        let first = if found { "found" } else { "NOT found" };
+        let text = format!("{planted} was {first}: {}", output.text);
+        return Ok(CommandOutput { text, ..output });
+    }
+    let output = CommandOutput::new(report, *verdict == Verdict::Pass)?;
+    Ok(match verdict {
+        Verdict::Unknown(_) => CommandOutput { code: ExitCode::from(UNKNOWN), ..output },
+        Verdict::Pass | Verdict::Fail => output,
+    })
 }
 
 /// What a command prints, as text and as JSON, and its exit code.

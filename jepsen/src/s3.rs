@@ -364,7 +364,7 @@ fn missing_or<E: ProvideErrorMetadata + std::error::Error + 'static>(error: &Fai
 }
 
 /// Whether the connection was refused, so that nothing was sent.
-fn is_refused(error: &(dyn std::error::Error + 'static)) -> bool {
+pub fn is_refused(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut causes = std::iter::successors(Some(error), |error| error.source());
     causes.any(|cause| {
         let cause = cause.downcast_ref::<std::io::Error>();

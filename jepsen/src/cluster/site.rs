@@ -28,7 +28,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// How long the commands may take that go through all bytes or rows, and how they begin.
 const LONG_ANSWER_MAX: Duration = Duration::from_secs(120);
-const LONG_COMMANDS: [&[&str]; 8] = [
+const LONG_COMMANDS: [&[&str]; 9] = [
     &["verify"],
     &COMPARE,
     &["cluster", "restore"],
@@ -37,6 +37,7 @@ const LONG_COMMANDS: [&[&str]; 8] = [
     &["catalog"],
     &["transition"],
     &["evacuate"],
+    &["replication", "wait"],
 ];
 
 /// The command that compares the rows of all replicas.
@@ -57,7 +58,7 @@ const GC: &str =
 const REPAIR: &str = "[repair]\nscrub_every = \"5s\"\n";
 
 /// What a cluster consists of.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Layout {
     pub storage_nodes: u32,
     pub gateways: u32,
