@@ -156,6 +156,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
     let layout = Layout {
         storage_nodes: args.nodes,
         gateways: args.gateways,
+        is_scrubbed: true,
         has_small_disk: sandbox::is_inside() && nemeses.contains(&Nemesis::DiskFull),
         has_tiers: nemeses.iter().any(|nemesis| nemesis.needs_tiers()),
     };

@@ -62,6 +62,8 @@ const REPAIR: &str = "[repair]\nscrub_every = \"5s\"\n";
 pub struct Layout {
     pub storage_nodes: u32,
     pub gateways: u32,
+    /// Whether nodes read all their bytes every few seconds.
+    pub is_scrubbed: bool,
     /// Whether the last storage node has a small file system of its own.
     pub has_small_disk: bool,
     /// Whether storage nodes have disks of [`COLD`] and [`ARCHIVE`] too.
@@ -97,7 +99,7 @@ struct Slot {
 impl Site {
     /// Creates the slots of all nodes, with their configuration files.
     pub async fn new(program: Program, dir: &Path, layout: Layout) -> Result<Self, Error> {
-        let Layout { storage_nodes, gateways, has_small_disk, has_tiers } = layout;
+        let Layout { storage_nodes, gateways, has_small_disk, has_tiers, .. } = layout;
         let secret = dir.join("secret");
         std::fs::write(&secret, SECRET_KEY).map_err(Error::file("write", &secret))?;
         let network = match sandbox::is_inside() {
@@ -115,7 +117,8 @@ impl Site {
             changes: Arc::default(),
         };
         for number in 0..=storage_nodes + gateways {
-            site.slots.push(site.create_slot(number)?);
+            site.slots
+                .push(site.create_slot(number, if layout.is_scrubbed { REPAIR } else { "" })?);
         }
         if has_small_disk {
             site.resize(storage_nodes - 1, "mount -t tmpfs -o mode=700", SMALL_BYTES).await?;
@@ -326,7 +329,7 @@ impl Site {
         }
     }
 
-    fn create_slot(&self, number: u32) -> Result<Slot, Error> {
+    fn create_slot(&self, number: u32, repair: &str) -> Result<Slot, Error> {
         let name = Self::name(number);
         let home = self.dir.join(&name);
         std::fs::create_dir_all(&home).map_err(Error::file("create", &home))?;
@@ -345,7 +348,7 @@ impl Site {
         );
         toml += &format!(
             "[s3]\naddr = \"{s3}\"\n[admin]\naddr = \"127.0.0.1:0\"\n[http]\naddr = \"127.0.0.1:0\"\n\
-             [peer]\naddr = \"{peer}\"\n{GC}{REPAIR}\
+             [peer]\naddr = \"{peer}\"\n{GC}{repair}\
              [first]\naccess_key = \"{ACCESS_KEY}\"\nsecret_key_file = \"secret\"\nbucket = \"{PLAIN_BUCKET}\"\n"
         );
         // All files of a sole node are counted, and clients do not know those of the access log.

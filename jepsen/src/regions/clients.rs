@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::World;
-use super::history::{Event, Operation, Outcome, Request};
+use super::history::{Current, Event, Operation, Outcome, Request};
 use super::judge::ACKNOWLEDGED_MIN;
 use crate::cluster::site::index;
 use crate::workload::payload::{self, LARGE, TWO_PARTS};
@@ -41,8 +41,8 @@ struct Client<'a> {
     load: &'a Load,
     number: u32,
     rng: StdRng,
-    /// The key and version of the last object that it wrote.
-    written: Option<(String, String)>,
+    /// The key and version of the last object that it wrote or read, which it may tag.
+    known: Option<(String, String)>,
 }
 
 impl Load {
@@ -76,14 +76,16 @@ pub(super) async fn work(world: Arc<World>, number: u32) {
     let World { regions, history, load, .. } = &*world;
     let region = index(number) % regions.len();
     let rng = StdRng::seed_from_u64(load.seed.rotate_left(17) ^ u64::from(number));
-    let mut client = Client { load, number, rng, written: None };
+    let mut client = Client { load, number, rng, known: None };
     while !world.is_stopped() {
         let (key, request) = client.next();
         let began_ns = history.now_ns();
         let outcome = regions[region].store.execute(&key, &request).await;
         let span = history.since(began_ns);
-        if let (Some(_), Outcome::Written(version)) = (request.body(), &outcome) {
-            client.written = Some((key.clone(), version.clone()));
+        if let (Some(_), Outcome::Written(version))
+        | (_, Outcome::Read(Current::Object { version, .. })) = (request.body(), &outcome)
+        {
+            client.known = Some((key.clone(), version.clone()));
         }
         let mut pause_max_ms = UNANSWERED_PAUSE_MAX_MS;
         if outcome.is_acknowledged() {
@@ -91,7 +93,8 @@ pub(super) async fn work(world: Arc<World>, number: u32) {
             pause_max_ms = PAUSE_MAX_MS;
         }
         history.record(Event::Operation(Operation { region, span, key, request, outcome }));
-        tokio::time::sleep(Duration::from_millis(rand::rng().random_range(0..pause_max_ms))).await;
+        let pause = Duration::from_millis(client.rng.random_range(0..pause_max_ms));
+        tokio::time::sleep(pause).await;
     }
 }
 
@@ -99,7 +102,7 @@ impl Client<'_> {
     fn next(&mut self) -> (String, Request) {
         let (seed, number) = (self.load.seed, self.load.begun.fetch_add(1, Ordering::Relaxed) + 1);
         let upload = |number| Request::Upload(payload::uploaded(seed, number).0);
-        let request = match (self.rng.random_range(0..100), &self.written) {
+        let request = match (self.rng.random_range(0..100), &self.known) {
             _ if number % TWO_PARTS_EVERY == TWO_PARTS_FIRST => upload(number | TWO_PARTS),
             (0..10, Some((key, version))) => {
                 let tag = number.to_string();

@@ -152,9 +152,12 @@ fn refused(facts: &Facts<'_>, operation: &Operation) -> Option<Violation> {
             at_ns >= span.began_ns && (*status == 404 || code == "InvalidPart")
         }
         (Request::Tag { version, .. }, Some(_)) => {
-            let mut writes = facts.operations.iter().filter(|one| one.written() == Some(version));
-            *status == 404
-                && writes.any(|one| facts.may_be_undone(*region, one.span, span.ended_ns))
+            let is_certain = |shown: Sighting<'_>| {
+                (shown.region, shown.version) == (*region, version.as_str())
+                    && shown.span.ended_ns < span.began_ns
+                    && !facts.may_be_undone(*region, shown.span, span.ended_ns)
+            };
+            *status == 404 && !facts.sightings().any(is_certain)
         }
         _ => false,
     };

@@ -112,17 +112,22 @@ fn tags(facts: &Facts<'_>) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (region, Kept { listed, bytes, tag }) in all_kept(facts) {
         let taggings = taggings.get(listed.version.as_str()).map_or(&[][..], Vec::as_slice);
-        let last = taggings.iter().rev().find(|(one, _)| is_lasting(one));
-        // Only the client that wrote a version tags it, so one tagging follows the other.
-        let is_possible = |(one, given): &(&Operation, &String)| {
-            let is_before = last.is_some_and(|(last, _)| one.span.ended_ns < last.span.began_ns);
-            tag.as_ref() == Some(*given) && !(is_before && one.outcome.is_acknowledged())
+        let lasting = taggings.iter().map(|(one, _)| *one).filter(|one| is_lasting(one));
+        // Between regions, and after a request without an answer, either tag may be the later one.
+        let is_replaced = |one: &Operation| {
+            let follows = |next: &Operation| {
+                next.region == one.region && one.span.ended_ns < next.span.began_ns
+            };
+            is_lasting(one) && lasting.clone().any(follows)
         };
-        let is_right = taggings.iter().any(is_possible) || (tag.is_none() && last.is_none());
+        let is_right = match tag {
+            Some(tag) => taggings.iter().any(|(one, given)| *given == tag && !is_replaced(one)),
+            None => lasting.clone().next().is_none(),
+        };
         if bytes.is_ok() && !is_right {
-            let (region, version, last) = (name(region), &listed.version, last.map(|last| last.1));
-            let detail =
-                format!("{version} has the tag {tag:?} in {region}, and last got {last:?}");
+            let (region, version) = (name(region), &listed.version);
+            let given: Vec<_> = taggings.iter().map(|(_, given)| given).collect();
+            let detail = format!("{version} has the tag {tag:?} in {region}, and got {given:?}");
             violations.push(Violation::new(ViolationKind::Tags, &listed.key, detail));
         }
     }

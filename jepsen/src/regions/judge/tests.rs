@@ -217,6 +217,10 @@ fn a_version_has_its_last_tag_or_one_that_got_no_answer() {
     };
     assert_eq!([with(Some("b")), with(Some("c"))], [[], []]);
     assert_eq!([with(Some("a")), with(Some("d")), with(None)], [[Tags]; 3]);
+    let elsewhere = Request::Tag { version: "v1".to_owned(), tag: "d".to_owned() };
+    let crossed = tagged.call(1, elsewhere, Outcome::Tagged);
+    let former = |_, stack: &mut Stack| stack.versions[0].tag = Some("c".to_owned());
+    assert_eq!(crossed.ends_changed(&[1], former), []);
 }
 
 #[test]
