@@ -85,7 +85,7 @@ pub async fn run(settings: &Settings) -> Result<Report, Error> {
 async fn run_to_end(settings: &Settings) -> Result<Report, Error> {
     let Settings { seed, operations, dir, .. } = settings;
     eprintln!("seed {seed}, history in {}", dir.display());
-    let asked = faults::asked(settings.nemeses.as_deref())?;
+    let asked = faults::asked(settings.nemeses.as_deref(), settings.regions)?;
     let (mut nodes, mut regions) = (Vec::new(), Vec::new());
     for number in 0..usize::from(settings.regions) {
         let node = Node::found(settings.program.clone(), dir, number).await?;

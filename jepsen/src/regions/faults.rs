@@ -2,17 +2,17 @@
 //! in both groups every kind comes once before any comes twice.
 
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
-use super::World;
 use super::history::{Event, PutBack};
 use super::links::{Links, Way};
 use super::region::{Node, name};
+use super::{POLL, World};
 use crate::cluster::site::FakeClock;
 use crate::error::Error;
 use crate::faults::Nemesis;
@@ -21,6 +21,10 @@ const LINK_LASTS_MS: Range<u64> = 500..3_000;
 const SLOWER_MS: Range<u64> = 50..800;
 const DOWN_MS: Range<u64> = 100..1_500;
 const QUIET_MS: Range<u64> = 500..2_500;
+
+/// After the first round, no fault begins in this part of every half minute. Marks move only when regions
+/// have caught up, and must be checked then too.
+const CALM_S: Range<u64> = 18..30;
 
 /// How long a region works between a copy and its return to it.
 const FORGOTTEN_MS: Range<u64> = 1_500..4_000;
@@ -75,9 +79,12 @@ impl Fault {
     }
 }
 
-/// The faults that were named, or all.
-pub fn asked(nemeses: Option<&[Nemesis]>) -> Result<Vec<Fault>, Error> {
-    let Some(nemeses) = nemeses else { return Ok(FAULTS.map(|(_, fault)| fault).to_vec()) };
+/// The faults that were named, or all that fit so many regions.
+pub fn asked(nemeses: Option<&[Nemesis]>, regions: u8) -> Result<Vec<Fault>, Error> {
+    let Some(nemeses) = nemeses else {
+        let fits = |fault: &Fault| regions > 2 || *fault != Fault::Link(LinkFault::Bridge);
+        return Ok(FAULTS.into_iter().map(|(_, fault)| fault).filter(fits).collect());
+    };
     let fault = |asked: &Nemesis| {
         let found = FAULTS.iter().find(|(nemesis, _)| nemesis == asked);
         found.map(|(_, fault)| *fault).ok_or_else(|| {
@@ -141,11 +148,18 @@ struct Turns<F> {
     left: Vec<F>,
     /// From 1.
     round: u32,
+    began: Instant,
 }
 
 impl<F: Copy> Turns<F> {
     fn new(seed: u64, all: Vec<F>) -> Self {
-        Self { rng: StdRng::seed_from_u64(seed), all, left: Vec::new(), round: 0 }
+        Self {
+            rng: StdRng::seed_from_u64(seed),
+            all,
+            left: Vec::new(),
+            round: 0,
+            began: Instant::now(),
+        }
     }
 
     /// The next fault, after a quiet time.
@@ -161,6 +175,12 @@ impl<F: Copy> Turns<F> {
             return None;
         }
         sleep(draw(&mut self.rng, QUIET_MS)).await;
+        while self.round > 1
+            && CALM_S.contains(&(self.began.elapsed().as_secs() % CALM_S.end))
+            && !is_over()
+        {
+            sleep(POLL).await;
+        }
         (!is_over()).then_some(fault)
     }
 }

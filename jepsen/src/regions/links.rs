@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rand::RngExt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
@@ -23,6 +24,9 @@ const READ_BYTES: usize = 64 * 1024;
 /// How many reads may be in flight in each direction of a connection.
 const READS_IN_FLIGHT_MAX: usize = 256;
 
+/// Of so many reads on a way that resets, one breaks its connection.
+const RESET_ONE_IN: u32 = 10;
+
 /// What happens to the bytes from one region to another, be they calls or answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
@@ -31,7 +35,7 @@ pub enum Way {
     Slow(Duration),
     /// None arrives until the way is open again.
     Cut,
-    /// The connections of the first region's calls are closed, new ones too.
+    /// Some break their connection instead. So one request fails while those around it succeed.
     Reset,
 }
 
@@ -48,6 +52,10 @@ struct Ways {
     calls: watch::Receiver<Way>,
     answers: watch::Receiver<Way>,
 }
+
+/// A fault has ended a connection, both ways.
+#[derive(Debug)]
+struct Broken;
 
 /// All pairs of two different regions, in both orders.
 pub fn pairs(regions: usize) -> impl Iterator<Item = (usize, usize)> {
@@ -85,23 +93,16 @@ impl Links {
 /// Accepts connections until the run ends.
 async fn accept(listener: TcpListener, target: String, ways: Ways) {
     while let Ok((connection, _)) = listener.accept().await {
-        let (target, ways, mut calls) = (target.clone(), ways.clone(), ways.calls.clone());
-        tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                _ = calls.wait_for(|way| *way == Way::Reset) => {}
-                () = proxy(connection, &target, ways) => {}
-            }
-        });
+        tokio::spawn(proxy(connection, target.clone(), ways.clone()));
     }
 }
 
-async fn proxy(near: TcpStream, target: &str, ways: Ways) {
+async fn proxy(near: TcpStream, target: String, ways: Ways) {
     let Ok(far) = TcpStream::connect(target).await else { return };
     // Small messages would wait for acknowledgements, and take longer than the way says.
     let _ = (near.set_nodelay(true), far.set_nodelay(true));
     let ((near_read, near_write), (far_read, far_write)) = (near.into_split(), far.into_split());
-    tokio::join!(
+    let _: Result<_, Broken> = tokio::try_join!(
         carry(near_read, far_write, ways.calls),
         carry(far_read, near_write, ways.answers)
     );
@@ -111,7 +112,7 @@ async fn carry(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     mut way: watch::Receiver<Way>,
-) {
+) -> Result<(), Broken> {
     let (tx, mut rx) = mpsc::channel::<(Instant, Bytes)>(READS_IN_FLIGHT_MAX);
     let entered = way.clone();
     let read = async move {
@@ -119,26 +120,29 @@ async fn carry(
         while let Ok(count @ 1..) = from.read(&mut buffer).await {
             let delay = match *entered.borrow() {
                 Way::Slow(more) => DELAY + more,
+                Way::Reset if rand::rng().random_ratio(1, RESET_ONE_IN) => return Err(Broken),
                 Way::Open | Way::Cut | Way::Reset => DELAY,
             };
             let due = Instant::now() + delay;
             if tx.send((due, Bytes::copy_from_slice(&buffer[..count]))).await.is_err() {
-                return;
+                break;
             }
         }
+        Ok::<(), Broken>(())
     };
     let write = async move {
         while let Some((due, bytes)) = rx.recv().await {
             tokio::time::sleep_until(due).await;
             let is_open = way.wait_for(|way| *way != Way::Cut).await.is_ok();
             if !is_open || to.write_all(&bytes).await.is_err() {
-                return;
+                break;
             }
         }
         // Bytes written before the end of the stream must arrive before it.
         let _ = to.shutdown().await;
+        Ok::<(), Broken>(())
     };
-    tokio::join!(read, write);
+    tokio::try_join!(read, write).map(drop)
 }
 
 #[cfg(test)]
