@@ -25,6 +25,7 @@ mod locks;
 mod model;
 mod moved;
 mod pages;
+mod regions;
 mod requests;
 mod rules;
 mod script;
@@ -41,6 +42,7 @@ use crate::state::tests::script::Script;
 const SEQUENCES: u64 = 25_000;
 /// The fewest commands in a sequence.
 const STEPS_MIN: u64 = 50;
+const CLUSTER: ClusterId = ClusterId([1; 16]);
 
 /// A small generator (splitmix64) whose whole state is one number: a seed replays a run exactly.
 pub(super) struct Random(u64);
@@ -74,8 +76,12 @@ impl Random {
 
 /// The first command of every group.
 fn founding() -> Operation {
+    founding_of(CLUSTER)
+}
+
+fn founding_of(cluster: ClusterId) -> Operation {
     Operation::InitCluster(InitCluster {
-        cluster: ClusterId([1; 16]),
+        cluster,
         generation: 1,
         shards: 1,
         region: "r".into(),
@@ -94,12 +100,17 @@ fn run(seed: u64) {
 
 #[test]
 fn random_sequences_agree_with_the_model_on_two_replicas() {
+    run_seeds(SEQUENCES, run);
+}
+
+/// Runs so many seeds on all cores, unless the environment asks for others.
+fn run_seeds(sequences: u64, run: fn(u64)) {
     if let Ok(seed) = std::env::var("VAULTAIRE_SEED") {
         run(seed.parse().unwrap());
         return;
     }
     let sequences =
-        std::env::var("VAULTAIRE_SEQUENCES").map_or(SEQUENCES, |count| count.parse().unwrap());
+        std::env::var("VAULTAIRE_SEQUENCES").map_or(sequences, |count| count.parse().unwrap());
     let next = AtomicU64::new(0);
     let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     std::thread::scope(|scope| {

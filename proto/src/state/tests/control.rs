@@ -9,6 +9,7 @@ use crate::state::tests::founding;
 use crate::tables::MemTables;
 use crate::time::TimeMs;
 
+#[derive(Clone)]
 pub struct Control {
     pub tables: MemTables,
     pub now: u64,

@@ -5,13 +5,15 @@ use crate::command::{
     PutVersion, Target, VersionSelector,
 };
 use crate::etag::ETag;
-use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, NodeId, RequestId, UserId};
+use crate::id::{
+    BackendId, BlobKey, BucketId, ClusterId, EpochId, GroupId, NodeId, RequestId, UserId,
+};
 use crate::name::ObjectKey;
 use crate::object::{Attributes, Blob, Location};
 use crate::response::Response;
 use crate::row::{BackendState, BucketPhase, Settings, Versioning};
 use crate::state::apply_entry;
-use crate::state::tests::founding;
+use crate::state::tests::{CLUSTER, founding_of};
 use crate::tables::MemTables;
 use crate::time::TimeMs;
 
@@ -22,6 +24,7 @@ pub const BUCKET: BucketId = BucketId(1);
 pub const USER: UserId = UserId(1);
 
 /// An initialised shard with a backend, a bucket and an open epoch.
+#[derive(Clone)]
 pub struct Shard {
     pub tables: MemTables,
     pub epoch: EpochId,
@@ -33,6 +36,10 @@ pub struct Shard {
 
 impl Shard {
     pub fn new(versioning: Versioning) -> Self {
+        Self::of_cluster(CLUSTER, versioning)
+    }
+
+    pub fn of_cluster(cluster: ClusterId, versioning: Versioning) -> Self {
         let mut shard = Self {
             tables: MemTables::default(),
             epoch: EpochId(0),
@@ -41,7 +48,7 @@ impl Shard {
             index: 0,
             seq: 0,
         };
-        shard.done(founding());
+        shard.done(founding_of(cluster));
         shard.done(Operation::PutSettings(Settings { drain_ms: 0, dedupe_ms: 3_600_000 }));
         shard.backend(BACKEND, BackendState::Active);
         shard.configure(BucketPhase::Open, versioning);

@@ -1,0 +1,326 @@
+//! A region of one shard, and the commands that its sender and its receiver propose.
+
+use crate::catalog::{ListItem, ListVersions};
+use crate::command::replication::{
+    BeginReplica, Delivery, LinkChange, LinkNews, PutReplica, ReplicaBytes, ReplicasSent,
+};
+use crate::command::{CreateUpload, Expire, Expiring, Operation, PutPart, Target, VersionSelector};
+use crate::id::{BucketId, ClusterId, VersionId};
+use crate::name::BucketName;
+use crate::object::{Blob, Body, Version, VersionEntry};
+use crate::region::portable;
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::Versioning;
+use crate::row::lifecycle::LifecycleFilter;
+use crate::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Unsent};
+use crate::row::replication::{self, Mark, MarkNote, ReplicationRule, ShardReplication};
+use crate::state::query::merge::Listing;
+use crate::state::tests::control::Control;
+use crate::state::tests::shard::{BUCKET, SHARD, Shard, USER};
+use crate::state::{invariants, link, remote, unsent, version};
+use crate::time::TimeMs;
+
+pub const NAMES: [&str; 3] = ["eu", "us", "ap"];
+/// More rounds of transfers and notes than any test needs.
+const ROUNDS_MAX: usize = 20;
+
+#[derive(Clone)]
+pub struct Site {
+    pub name: &'static str,
+    pub shard: Shard,
+    pub control: Control,
+    /// The id that it tells others its bucket has.
+    pub bucket: BucketId,
+    cluster: ClusterId,
+}
+
+/// A row, with its version as the sender has read it.
+#[derive(Clone, Debug)]
+pub struct Parcel {
+    pub lane: Lane,
+    pub row: Unsent,
+    pub entry: VersionEntry,
+}
+
+impl Parcel {
+    pub fn arrived(&self) -> Delivery {
+        let Unsent { number, revision, .. } = self.row;
+        Delivery { lane: self.lane, number, revision, refusal: None }
+    }
+
+    pub fn refused(&self) -> Delivery {
+        Delivery { refusal: Some("no".to_owned()), ..self.arrived() }
+    }
+}
+
+/// A rule that sends all that can be sent, except what was there before.
+pub fn rule(remote: &str) -> ReplicationRule {
+    ReplicationRule {
+        id: remote.to_owned(),
+        is_enabled: true,
+        priority: 0,
+        filter: LifecycleFilter::default(),
+        remote: remote.to_owned(),
+        destination: BucketName::parse("photos").unwrap(),
+        storage_class: String::new(),
+        sends_markers: true,
+        sends_existing: false,
+        restores_archives: false,
+        sends_replica_changes: true,
+        xml: String::new(),
+    }
+}
+
+pub fn with_existing(remote: &str) -> ReplicationRule {
+    ReplicationRule { sends_existing: true, ..rule(remote) }
+}
+
+/// What clients and operators do.
+impl Site {
+    pub fn new(name: &'static str, versioning: Versioning) -> Self {
+        let cluster = ClusterId([name.as_bytes()[0]; 16]);
+        let shard = Shard::of_cluster(cluster, versioning);
+        Self { name, shard, control: Control::new(), bucket: BUCKET, cluster }
+    }
+
+    pub fn with_rules(name: &'static str, rules: Vec<ReplicationRule>) -> Self {
+        let mut site = Self::new(name, Versioning::Enabled);
+        site.set_rules(rules);
+        site
+    }
+
+    pub fn set_rules(&mut self, rules: Vec<ReplicationRule>) {
+        let replication = ShardReplication { generation: self.shard.generation, rules };
+        self.shard.done(Operation::ConfigureReplication { bucket: BUCKET, replication });
+    }
+
+    pub fn wait_ms(&mut self, ms: u64) {
+        self.shard.now = self.shard.now.plus_ms(ms);
+    }
+
+    pub fn put(&mut self, key: &str) -> VersionId {
+        let put = self.shard.put_of(key);
+        match self.shard.apply(Operation::PutVersion(put)) {
+            Response::Put(put) => put.version,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub fn hide(&mut self, key: &str) -> VersionId {
+        self.delete(key, None)
+    }
+
+    pub fn delete(&mut self, key: &str, version: Option<VersionSelector>) -> VersionId {
+        match self.shard.apply(self.shard.delete(key, version)) {
+            Response::Deleted(deleted) => deleted.version.unwrap(),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub fn tag(&mut self, key: &str, version: Option<VersionSelector>, value: &str) {
+        let (target, tags) = (self.shard.target(key), vec![("t".to_owned(), value.to_owned())]);
+        self.shard.done(Operation::SetTags { target, version, tags });
+    }
+
+    /// Returns the marker that was made, or the version that was removed.
+    pub fn expire(&mut self, key: &str, what: Expiring) -> Result<VersionId, Rejection> {
+        let (target, due) = (self.shard.target(key), TimeMs(0));
+        let expire = Expire { target, owner: USER, due, what, tags: Vec::new() };
+        match self.shard.apply(Operation::Expire(expire)) {
+            Response::Deleted(deleted) => Ok(deleted.version.unwrap()),
+            Response::Rejected(rejection) => Err(rejection),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Returns whether there is more to do.
+    pub fn change(&mut self, remote: &str, change: LinkChange) -> bool {
+        let link = rule(remote).link();
+        match self.shard.apply(Operation::ChangeLink { bucket: BUCKET, link, change }) {
+            Response::Pruned { more } => more,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+/// What they see.
+impl Site {
+    /// The versions of a key, as a list shows them: the newest first.
+    pub fn versions(&self, key: &str) -> Vec<VersionEntry> {
+        let (prefix, limit) = (key.to_owned(), 10_000);
+        let list = ListVersions { bucket: BUCKET, prefix, limit, ..ListVersions::default() };
+        let listed = list.page(&self.shard.tables).items.into_iter();
+        listed
+            .filter_map(|item| match item {
+                ListItem::Entry(listed) if listed.key.as_str() == key => Some(listed.entry),
+                _ => None,
+            })
+            .collect()
+    }
+
+    pub fn ids(&self, key: &str) -> Vec<VersionId> {
+        self.versions(key).iter().map(VersionEntry::id).collect()
+    }
+
+    pub fn head(&self, key: &str) -> Option<VersionId> {
+        version::head(&self.shard.tables, BUCKET, &self.shard.target(key).key).map(|head| head.id)
+    }
+
+    fn progress(&self, remote: &str) -> (Links, LinkProgress) {
+        let links = link::progress(&self.shard.tables, Some(BUCKET));
+        let progress = links.links.iter().find(|one| one.link.remote == remote).unwrap().clone();
+        (links, progress)
+    }
+
+    pub fn link(&self, remote: &str) -> Link {
+        self.progress(remote).1.link
+    }
+
+    /// The mark as the region that sends knows it.
+    pub fn mark(&self, remote: &str) -> Option<TimeMs> {
+        let (links, progress) = self.progress(remote);
+        links.mark(&progress)
+    }
+
+    /// The mark as the region that receives knows it.
+    pub fn mark_from(&self, sender: &str) -> Option<Mark> {
+        let notes = remote::notes(&self.control.tables);
+        let mut marks = replication::marks(&notes).into_iter();
+        marks
+            .find_map(|(name, mark)| (name == sender && mark.bucket == self.bucket).then_some(mark))
+    }
+
+    pub fn check(&self) {
+        assert_eq!(invariants::check(&self.shard.tables), Vec::<String>::new(), "{}", self.name);
+    }
+}
+
+/// What regions do with each other.
+impl Site {
+    pub fn parcels(&self, remote: &str, lane: Lane) -> Vec<Parcel> {
+        let tables = &self.shard.tables;
+        let parcel = |row: Unsent| {
+            let selector = VersionSelector::of(row.version, row.null);
+            let entry = match version::find(tables, BUCKET, &row.key, selector).unwrap() {
+                VersionEntry::Object(one) => VersionEntry::Object(version::with_parts(tables, one)),
+                marker => marker,
+            };
+            Parcel { lane, row, entry: portable(entry) }
+        };
+        let rows = unsent::page(tables, (BUCKET, rule(remote).link()), lane, 0, usize::MAX);
+        rows.into_iter().map(parcel).collect()
+    }
+
+    pub fn take(&mut self, parcel: &Parcel) -> Response {
+        self.take_into(BUCKET, parcel)
+    }
+
+    pub fn take_into(&mut self, bucket: BucketId, parcel: &Parcel) -> Response {
+        let target = Target { bucket, ..self.shard.target(parcel.row.key.as_str()) };
+        let bytes = match &parcel.entry {
+            VersionEntry::Object(version) if parcel.row.is_whole => self.store(&target, version),
+            _ => ReplicaBytes::Absent,
+        };
+        let (entry, is_new) = (parcel.entry.clone(), parcel.lane == Lane::New);
+        let put = PutReplica { target, entry, bytes, tier: None, is_new, digest: [0; 16] };
+        self.shard.apply(Operation::PutReplica(put))
+    }
+
+    fn store(&mut self, target: &Target, version: &Version) -> ReplicaBytes {
+        let Body::Parts(parts) = &version.body else {
+            return ReplicaBytes::Whole(self.shard.blob());
+        };
+        let attributes = version.attributes.clone();
+        let upload =
+            CreateUpload { target: target.clone(), owner: USER, attributes, checksum: None };
+        let begin = Operation::BeginReplica(BeginReplica { upload, version: version.id });
+        let Response::UploadCreated { upload } = self.shard.apply(begin) else {
+            panic!("no upload")
+        };
+        for part in parts {
+            let (target, number, md5) = (target.clone(), part.number, part.md5);
+            let blob = Blob { size_bytes: part.blob.size_bytes, ..self.shard.blob() };
+            let put = PutPart { target, upload, number, md5, checksum: None, blob, digest: md5 };
+            let put = self.shard.apply(Operation::PutPart(put));
+            assert!(matches!(put, Response::PartPut { .. }), "{put:?}");
+        }
+        ReplicaBytes::Uploaded { parts: parts.len() as u16 }
+    }
+
+    /// Takes a parcel that nothing is wrong with. New tags do not bring an unknown version.
+    pub fn accept(&mut self, parcel: &Parcel) -> Delivery {
+        match self.take(parcel) {
+            Response::Replicated { .. } => {}
+            Response::Rejected(Rejection::NoSuchVersion) if !parcel.row.is_whole => {}
+            other => panic!("{} answers {other:?} to {parcel:?}", self.name),
+        }
+        parcel.arrived()
+    }
+
+    /// Sends a note, and returns the command that records its answer.
+    pub fn exchange(&self, to: &mut Self, deliveries: Vec<Delivery>) -> Operation {
+        let (links, progress) = self.progress(to.name);
+        let (link, at) = (&progress.link, self.shard.now.max(links.clock));
+        let counts = !link.is_copying() && link.destination_id == Some(to.bucket);
+        let until = links.mark(&progress).filter(|_| counts);
+        let note = MarkNote {
+            sender: self.name.to_owned(),
+            cluster: self.cluster,
+            shard: SHARD,
+            shards: 1,
+            receipt: links.heard(to.name).map(|heard| heard.receipt).unwrap_or_default(),
+            sent_at: at,
+            noted_at: TimeMs(0),
+            marks: vec![Mark { bucket: to.bucket, until, except: link.except() }],
+        };
+        to.control.now += 1;
+        let Response::Noted { receipt } = to.control.run(Operation::NoteMarks(note)) else {
+            panic!("no receipt")
+        };
+        let heard = Some(Heard { cluster: to.cluster, receipt, at, is_mending: false });
+        let (remote, problem) = (to.name.to_owned(), String::new());
+        let news = LinkNews {
+            bucket: BUCKET,
+            link: link.id,
+            destination_id: to.bucket,
+            problem: String::new(),
+            deliveries,
+        };
+        let contact = Contact { remote, heard, problem, brake_percent: 0 };
+        Operation::ReplicasSent(ReplicasSent { contact, links: vec![news] })
+    }
+
+    pub fn note(&mut self, to: &mut Self, deliveries: Vec<Delivery>) {
+        let sent = self.exchange(to, deliveries);
+        self.shard.done(sent);
+    }
+
+    /// Sends until only what is parked or held waits, and tells the mark. Returns how many rows went.
+    pub fn send_all(&mut self, to: &mut Self) -> usize {
+        self.note(to, Vec::new());
+        let mut sent = 0;
+        for _ in 0..ROUNDS_MAX {
+            self.change(to.name, LinkChange::ContinuePass);
+            let parcels =
+                [Lane::New, Lane::Existing].map(|lane| self.parcels(to.name, lane)).concat();
+            let deliveries = parcels.iter().map(|parcel| to.accept(parcel)).collect();
+            self.wait_ms(1);
+            self.note(to, deliveries);
+            sent += parcels.len();
+            if parcels.is_empty() && !self.link(to.name).is_copying() {
+                self.check();
+                to.check();
+                return sent;
+            }
+        }
+        panic!("{} never ends sending to {}", self.name, to.name)
+    }
+
+    /// Goes back to a copy of its files. The time of its machines goes on.
+    pub fn put_back(&mut self, copy: &Self) {
+        let (now, control_now) = (self.shard.now, self.control.now);
+        *self = copy.clone();
+        (self.shard.now, self.control.now) = (now, control_now);
+    }
+}
