@@ -2,18 +2,33 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::hash::Hash;
 use std::time::{Duration, Instant};
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-use crate::action::Action;
 use crate::model::Protocol;
+use crate::regions::Regions;
 
 /// The longest counterexample to look for.
 const STEPS_MAX: usize = 40;
 
-#[derive(Debug, Default)]
-pub struct Outcome {
+/// What the checker asks of a model.
+pub trait Searched:
+    Model<State: Clone + Hash + PartialEq + Send + Sync, Action: Clone + PartialEq + fmt::Debug>
+    + Clone
+    + Send
+    + Sync
+    + 'static
+{
+}
+
+impl Searched for Protocol {}
+
+impl Searched for Regions {}
+
+#[derive(Debug)]
+pub struct Outcome<Action> {
     /// The number of distinct worlds, and of steps between them.
     pub worlds: usize,
     pub steps: usize,
@@ -38,12 +53,16 @@ pub enum SearchGoal<'a> {
 }
 
 /// Searches the worlds breadth-first.
-pub fn search(protocol: &Protocol, goal: SearchGoal<'_>, threads: usize) -> Outcome {
+pub fn search<M: Searched>(
+    protocol: &M,
+    goal: SearchGoal<'_>,
+    threads: usize,
+) -> Outcome<M::Action> {
     search_to(protocol, goal, threads, None)
 }
 
 /// The shortest steps that violate a property, or none within [`STEPS_MAX`].
-pub fn shortest(protocol: &Protocol, name: &'static str) -> Option<Vec<Action>> {
+pub fn shortest<M: Searched>(protocol: &M, name: &'static str) -> Option<Vec<M::Action>> {
     // After a discovery, the checker continues for a while and keeps the last one it finds. So the
     // depth is limited and raised step by step.
     (1..=STEPS_MAX).find_map(|steps| {
@@ -52,12 +71,12 @@ pub fn shortest(protocol: &Protocol, name: &'static str) -> Option<Vec<Action>> 
     })
 }
 
-fn search_to(
-    protocol: &Protocol,
+fn search_to<M: Searched>(
+    protocol: &M,
     goal: SearchGoal<'_>,
     threads: usize,
     steps_max: Option<usize>,
-) -> Outcome {
+) -> Outcome<M::Action> {
     let started = Instant::now();
     let finish = match goal {
         SearchGoal::Exhausted => HasDiscoveries::AnyFailures,
@@ -74,7 +93,9 @@ fn search_to(
         steps: checker.state_count(),
         depth: checker.max_depth(),
         took: started.elapsed(),
-        ..Outcome::default()
+        broken: BTreeMap::new(),
+        reached: BTreeMap::new(),
+        missed: BTreeSet::new(),
     };
     let mut found = checker.discoveries();
     for property in protocol.properties() {
@@ -95,7 +116,7 @@ fn search_to(
     outcome
 }
 
-impl fmt::Display for Outcome {
+impl<Action> fmt::Display for Outcome<Action> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { worlds, steps, depth, took, .. } = self;
         writeln!(f, "{worlds} worlds, {steps} steps, depth {depth}, {:.1} s", took.as_secs_f64())?;

@@ -42,7 +42,7 @@
 //! ```
 //!
 //! Not modelled: several versions of a key, multipart uploads, PUTs of several copies, lost
-//! backends.
+//! backends. The order of versions between regions has a model of its own, in `regions.rs`.
 
 mod action;
 mod bounds;
@@ -54,6 +54,7 @@ mod log;
 mod model;
 mod mover;
 mod properties;
+mod regions;
 mod shard;
 mod tamper;
 #[cfg(test)]
@@ -67,10 +68,11 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::bounds::{Bounds, FULL, SMALL, named};
-use crate::check::{SearchGoal, search, shortest};
+use crate::bounds::{FULL, SMALL, named};
+use crate::check::{SearchGoal, Searched, search, shortest};
 use crate::fault::mutants;
 use crate::model::Protocol;
+use crate::regions::Regions;
 
 #[derive(Debug, Parser)]
 struct Cli {
@@ -108,58 +110,85 @@ fn main() -> ExitCode {
 }
 
 fn check(out: &mut impl Write, sizes: &[String], threads: usize) -> std::io::Result<bool> {
-    let mut chosen: Vec<Bounds> = Vec::new();
-    for name in sizes {
-        let Some(bounds) = named(name) else {
-            writeln!(out, "there is no size {name}; `sizes` lists them")?;
-            return Ok(false);
-        };
-        chosen.push(bounds);
+    let mut names: Vec<&str> = sizes.iter().map(String::as_str).collect();
+    if let Some(name) =
+        names.iter().find(|name| named(name).is_none() && regions::named(name).is_none())
+    {
+        writeln!(out, "there is no size {name}; `sizes` lists them")?;
+        return Ok(false);
     }
-    if chosen.is_empty() {
-        chosen.extend(FULL);
+    if names.is_empty() {
+        names.extend(
+            FULL.iter().map(|bounds| bounds.name).chain(regions::FULL.map(|size| size.name)),
+        );
     }
     let mut good = true;
-    for bounds in chosen {
-        writeln!(out, "{}: {}", bounds.name, bounds.about)?;
-        let outcome = search(&Protocol::new(bounds, None), SearchGoal::Exhausted, threads);
-        write!(out, "{outcome}")?;
-        for (name, path) in &outcome.broken {
-            writeln!(out, "{name}:")?;
-            path.iter().try_for_each(|action| writeln!(out, "    {action:?}"))?;
+    for name in names {
+        if let Some(bounds) = named(name) {
+            writeln!(out, "{name}: {}", bounds.about)?;
+            good &= exhaust(out, &Protocol::new(bounds, None), threads)?;
+        } else if let Some(size) = regions::named(name) {
+            writeln!(out, "{name}: {}", size.about)?;
+            good &= exhaust(out, &Regions::new(size, None), threads)?;
         }
-        good &= outcome.broken.is_empty() && outcome.missed.is_empty();
     }
     Ok(good)
+}
+
+fn exhaust(out: &mut impl Write, model: &impl Searched, threads: usize) -> std::io::Result<bool> {
+    let outcome = search(model, SearchGoal::Exhausted, threads);
+    write!(out, "{outcome}")?;
+    for (name, path) in &outcome.broken {
+        writeln!(out, "{name}:")?;
+        path.iter().try_for_each(|action| writeln!(out, "    {action:?}"))?;
+    }
+    Ok(outcome.broken.is_empty() && outcome.missed.is_empty())
 }
 
 fn find_mutants(out: &mut impl Write, steps: bool, threads: usize) -> std::io::Result<bool> {
     let mut good = true;
     for mutant in mutants() {
+        write!(out, "{:?}: ", mutant.fault)?;
         let protocol = Protocol::new(mutant.bounds, Some(mutant.fault));
-        let outcome = search(&protocol, SearchGoal::Broken(mutant.found_by), threads);
-        write!(out, "{:?}: {outcome}", mutant.fault)?;
-        for name in mutant.found_by {
-            match outcome.broken.get(name) {
-                None => {
-                    good = false;
-                    writeln!(out, "  MISSED: {name}")?;
-                }
-                Some(_) if steps => {
-                    writeln!(out, "  {name}:")?;
-                    let path = shortest(&protocol, name).unwrap_or_default();
-                    path.iter().try_for_each(|action| writeln!(out, "    {action:?}"))?;
-                }
-                Some(_) => {}
-            }
-        }
+        good &= find(out, &protocol, mutant.found_by, steps, threads)?;
+    }
+    for (planted, found_by) in regions::MUTANTS {
+        write!(out, "{planted:?}: ")?;
+        let model = Regions::new(regions::SMALL[0], Some(planted));
+        good &= find(out, &model, &[found_by], steps, threads)?;
     }
     Ok(good)
+}
+
+fn find(
+    out: &mut impl Write,
+    model: &impl Searched,
+    found_by: &[&'static str],
+    steps: bool,
+    threads: usize,
+) -> std::io::Result<bool> {
+    let outcome = search(model, SearchGoal::Broken(found_by), threads);
+    write!(out, "{outcome}")?;
+    for name in found_by {
+        match outcome.broken.get(name) {
+            None => writeln!(out, "  MISSED: {name}")?,
+            Some(_) if steps => {
+                writeln!(out, "  {name}:")?;
+                let path = shortest(model, name).unwrap_or_default();
+                path.iter().try_for_each(|action| writeln!(out, "    {action:?}"))?;
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(found_by.iter().all(|name| outcome.broken.contains_key(name)))
 }
 
 fn list(out: &mut impl Write) -> std::io::Result<bool> {
     for bounds in SMALL.iter().chain(&FULL) {
         writeln!(out, "{}: {}", bounds.name, bounds.about)?;
+    }
+    for size in regions::SMALL.iter().chain(&regions::FULL) {
+        writeln!(out, "{}: {}", size.name, size.about)?;
     }
     Ok(true)
 }

@@ -176,7 +176,7 @@ fn append(tables: &mut MemTables, place: LogPosition, command: Command) -> Respo
     responses.pop().expect("every command has a response")
 }
 
-fn forget(tables: &mut MemTables, request: RequestId) {
+pub fn forget(tables: &mut MemTables, request: RequestId) {
     let row_key = key::answered(request);
     if let Some(row) = rows::get::<RememberedAnswer>(&*tables, &row_key) {
         tables.delete(&key::expiry(row.expires_at, &row_key));

@@ -8,6 +8,7 @@ use crate::check::{SearchGoal, search, shortest};
 use crate::fault::{Fault, mutants};
 use crate::model::Protocol;
 use crate::properties;
+use crate::regions::{self, Regions};
 
 /// In each size, no property is violated, and every interesting situation is reached.
 #[test]
@@ -59,5 +60,23 @@ fn what_the_log_remembers_is_what_apply_makes() {
             anew = fresh.next_state(&anew, *action).unwrap();
             assert_eq!(remembered, anew, "after {action:?}");
         }
+    }
+}
+
+#[test]
+fn small_regions_break_nothing() {
+    for size in regions::SMALL {
+        let outcome = search(&Regions::new(size, None), SearchGoal::Exhausted, 1);
+        assert!(outcome.broken.is_empty(), "{}: {outcome}{:#?}", size.name, outcome.broken);
+        assert!(outcome.missed.is_empty(), "{}: {outcome}", size.name);
+    }
+}
+
+#[test]
+fn what_is_planted_in_regions_is_found_by_the_right_property() {
+    for (planted, name) in regions::MUTANTS {
+        let model = Regions::new(regions::SMALL[0], Some(planted));
+        let outcome = search(&model, SearchGoal::Broken(&[name]), 1);
+        assert!(outcome.broken.contains_key(name), "{planted}: {outcome}");
     }
 }
