@@ -41,6 +41,9 @@ struct Arguments {
     /// What happens to whole machines and to stored data, instead of the other faults.
     #[arg(long)]
     disaster: Option<Disaster>,
+    /// Two clusters that replicate a bucket to each other, with the faults between regions.
+    #[arg(long, conflicts_with_all = ["disaster", "clients", "in_parts", "operators"])]
+    regions: bool,
     /// Write the trace of the first seed to this file.
     #[arg(long)]
     trace: Option<PathBuf>,
@@ -126,6 +129,7 @@ fn main() -> ExitCode {
         planted: arguments.planted,
         crash: None,
         disaster: arguments.disaster,
+        regions: arguments.regions,
         keep,
     };
     let began = Instant::now();

@@ -24,8 +24,8 @@
 //! (faults and changes), `client`, `upload`, `reads` and `content` (the clients), `history` and
 //! `linear` (their histories and the check), `audit` (the final checks), `node` (a process and its
 //! end), `gateway` and `workers` (its work besides consensus), `backup` (what outlives all nodes),
-//! `disaster` (what happens to whole machines and to stored data). The
-//! command `vaultaire-simulate` runs many seeds, a planted mistake, or one seed again with its trace.
+//! `disaster` (what happens to whole machines and to stored data), `regions` (two clusters that
+//! replicate). The command `vaultaire-simulate` runs many seeds, a planted mistake, or one seed again with its trace.
 
 pub mod audit;
 pub mod backup;
@@ -44,6 +44,7 @@ pub mod network;
 pub mod node;
 pub mod operator;
 pub mod reads;
+pub mod regions;
 pub mod rows;
 pub mod run;
 pub mod trace;

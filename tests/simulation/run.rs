@@ -19,6 +19,7 @@ use super::faults::{Chaos, Counts, keep};
 use super::history::Event;
 use super::node::{Node, Nodes, ProcessEnd};
 use super::operator;
+use super::regions;
 use super::trace::TraceMode;
 use super::votes;
 use super::world::{Backends, World};
@@ -36,6 +37,8 @@ pub struct Plan {
     pub crash: Option<Crash>,
     /// Comes instead of the random faults.
     pub disaster: Option<Disaster>,
+    /// Two clusters that replicate to each other, instead of one.
+    pub regions: bool,
     pub keep: TraceMode,
 }
 
@@ -57,6 +60,7 @@ impl Default for Plan {
             planted: None,
             crash: None,
             disaster: None,
+            regions: false,
             keep: TraceMode::Sum,
         }
     }
@@ -105,18 +109,25 @@ fn notice_panics() {
 }
 
 pub fn run(seed: u64, plan: Plan) -> Outcome {
+    if plan.regions {
+        return run_planted(plan, regions::simulate(seed, plan));
+    }
     let initial_cluster = match initial_cluster(plan.planted) {
         Ok(initial_cluster) => initial_cluster,
         Err(failures) => return Outcome { seed, failures, ..Outcome::default() },
     };
-    notice_panics();
-    planted::plant_here(plan.planted);
-    let mut outcome = super::runtime().block_on(async {
+    run_planted(plan, async {
         match plan.disaster {
             Some(disaster) => disaster::simulate(disaster, seed, plan, &initial_cluster).await,
             None => simulate(seed, plan, &initial_cluster).await,
         }
-    });
+    })
+}
+
+fn run_planted(plan: Plan, simulation: impl Future<Output = Outcome>) -> Outcome {
+    notice_panics();
+    planted::plant_here(plan.planted);
+    let mut outcome = super::runtime().block_on(simulation);
     planted::plant_here(None);
     PANICS.with_borrow(|panics| outcome.failures.extend(panics.iter().cloned()));
     outcome

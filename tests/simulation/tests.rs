@@ -309,3 +309,27 @@ fn disasters_cost_nothing_unless_a_mistake_is_planted() {
         assert_ne!(found, Some(false), "{disaster:?} does not find {planted:?}");
     }
 }
+
+const REGION_SEEDS: u64 = 40;
+
+#[test]
+fn two_regions_agree_and_their_marks_are_true() {
+    let plan = Plan { regions: true, ..Plan::default() };
+    let again = "cargo run -p vaultaire-tests --bin vaultaire-simulate -- --regions --seed";
+    if let Some(Outcome { seed, failures, .. }) = first_failure(1..1 + REGION_SEEDS, plan) {
+        panic!("{}\nagain with: {again} {seed} --trace FILE", failures.join("\n"));
+    }
+    assert_eq!(run(1, plan).sum, run(1, plan).sum, "a second run took another course");
+}
+
+#[test]
+fn what_is_planted_between_regions_is_found() {
+    for planted in [
+        PlantedFault::SentBeforeTaken,
+        PlantedFault::LastArrivalWins,
+        PlantedFault::MarkerRemovesVersion,
+    ] {
+        let plan = Plan { regions: true, planted: Some(planted), ..Plan::default() };
+        assert!(first_failure(1..1 + REGION_SEEDS, plan).is_some(), "no seed finds {planted}");
+    }
+}

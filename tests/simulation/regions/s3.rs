@@ -1,0 +1,82 @@
+//! Signed requests to an S3 front in this process.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use hyper::{Request, Response};
+use ring::{digest, hmac};
+use vaultaire_proto::TimeMs;
+use vaultaire_router::http_date;
+use vaultaire_router::service::S3Service;
+
+/// Of every key. The name of a user is its access key.
+pub const SECRET: &str = "the secret of all";
+
+const HOST: &str = "localhost";
+const PAYLOAD: &str = "UNSIGNED-PAYLOAD";
+const SIGNED: &str = "host;x-amz-content-sha256;x-amz-date";
+
+pub struct Call<'a> {
+    pub user: &'a str,
+    pub method: &'a str,
+    pub path: &'a str,
+    /// Sorted by name, each with its `=`, and nothing that needs to be encoded.
+    pub query: &'a str,
+    pub body: Bytes,
+}
+
+impl Call<'_> {
+    pub async fn send(self, service: &S3Service) -> Response<Bytes> {
+        let (time, authorization) = self.sign();
+        let request = Request::builder()
+            .method(self.method)
+            .uri(format!("{}?{}", self.path, self.query).trim_end_matches('?'))
+            .header("host", HOST)
+            .header("content-length", self.body.len())
+            .header("x-amz-content-sha256", PAYLOAD)
+            .header("x-amz-date", time)
+            .header("authorization", authorization)
+            .body(self.body.into());
+        let (head, body) = service.answer(request.expect("it is a request")).await.into_parts();
+        Response::from_parts(
+            head,
+            body.collect().await.expect("the backend never fails").to_bytes(),
+        )
+    }
+
+    /// Signatures are checked by the real time, which nothing else depends on.
+    fn sign(&self) -> (String, String) {
+        let Self { user, method, path, query, .. } = self;
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let time = http_date::iso8601(TimeMs(now.as_secs() * 1000))
+            .replace(['-', ':'], "")
+            .replace(".000", "");
+        let scope = format!("{}/us-east-1/s3/aws4_request", &time[..8]);
+        let headers = format!("host:{HOST}\nx-amz-content-sha256:{PAYLOAD}\nx-amz-date:{time}\n");
+        let request = format!("{method}\n{path}\n{query}\n{headers}\n{SIGNED}\n{PAYLOAD}");
+        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", sha256(request.as_bytes()));
+        let keyed = |key: Vec<u8>, text: &str| {
+            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), text.as_bytes()).as_ref().to_vec()
+        };
+        let key = scope.split('/').fold(format!("AWS4{SECRET}").into_bytes(), keyed);
+        let signature = hex::encode(keyed(key, &text));
+        let fields =
+            format!("Credential={user}/{scope}, SignedHeaders={SIGNED}, Signature={signature}");
+        (time, format!("AWS4-HMAC-SHA256 {fields}"))
+    }
+}
+
+pub fn sha256(bytes: &[u8]) -> String {
+    hex::encode(digest::digest(&digest::SHA256, bytes))
+}
+
+/// The text of the first element of a name.
+pub fn element(xml: &[u8], name: &str) -> Option<String> {
+    let (_, rest) = std::str::from_utf8(xml).ok()?.split_once(&format!("<{name}>"))?;
+    Some(rest.split_once('<')?.0.to_owned())
+}
+
+pub fn header<'a>(answer: &'a Response<Bytes>, name: &str) -> Option<&'a str> {
+    answer.headers().get(name)?.to_str().ok()
+}
