@@ -156,7 +156,7 @@ impl World {
     /// That breaks its connections, and takes some time.
     fn put_back(&mut self, number: usize) {
         let mut site = self.regions[number].site.clone();
-        site.shard.now = site.shard.now.max(dedupe::clock(&site.shard.tables).0).plus_ms(1);
+        site.shard.now = site.shard.now.max(dedupe::clock(&site.shard.tables).0).plus_ms(1000);
         site.put_back(&self.copies[number].site);
         self.regions[number] = Region { site, ..self.copies[number].clone() };
         for ((from, to), way) in &mut self.ways {
@@ -270,7 +270,7 @@ impl World {
             let (sender, receiver) = (&self.regions[from], &self.regions[to]);
             for (key, id) in sender.wrote.difference(&sender.removed) {
                 let has_had =
-                    receiver.site.ids(key).contains(id) || receiver.removed.contains(&(key, *id));
+                    receiver.site.ids(key).contains(id) || receiver.removed.contains(&(*key, *id));
                 assert!(
                     has_had,
                     "{id} of {} never reached {}",

@@ -9,7 +9,7 @@ use crate::command::{
 use crate::id::order::TIME_MAX;
 use crate::id::{BackendId, BucketId, VersionId};
 use crate::object::replication::ReplicationStatus;
-use crate::object::{Blob, INLINE_PARTS_MAX, Version, VersionEntry};
+use crate::object::{Blob, INLINE_PARTS_MAX, Version};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::Lane;
