@@ -23,6 +23,7 @@ use crate::limits;
 use crate::operation::Operation;
 use crate::query::Query;
 use crate::quota::SharingTurn;
+use crate::regions::mending::LostCopies;
 use crate::request_id::{self, FieldHasher};
 
 /// SDKs send the same value with every retry of a call.
@@ -52,6 +53,7 @@ pub struct Context {
     pub sharing: SharingTurn,
     /// Limits how many requests wait for archives.
     pub archive_readers: Semaphore,
+    pub lost_copies: LostCopies,
 }
 
 impl Context {
@@ -83,6 +85,7 @@ impl Context {
             xml_budget,
             sharing: SharingTurn::default(),
             archive_readers: Semaphore::new(limits::ARCHIVE_READERS_MAX),
+            lost_copies: LostCopies::default(),
         }
     }
 

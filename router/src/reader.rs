@@ -6,7 +6,7 @@ use http::header::{HeaderMap, HeaderName, HeaderValue};
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{BucketId, ObjectKey, TimeMs};
+use vaultaire_proto::{BucketId, CatalogError, ObjectKey, TimeMs};
 use vaultaire_storage::backend::ByteStream;
 
 use crate::body::outgoing;
@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::headers;
 use crate::lookup::{self, Manifest};
+use crate::regions::mending;
 
 #[derive(Clone, Debug)]
 pub struct ObjectReader(Arc<Context>);
@@ -32,6 +33,11 @@ pub struct OpenObject {
 impl ObjectReader {
     pub fn new(ctx: Arc<Context>) -> Self {
         Self(ctx)
+    }
+
+    /// Whether bytes are lost here that other regions count on.
+    pub async fn is_mending(&self) -> Result<bool, CatalogError> {
+        mending::is_mending(&self.0).await
     }
 
     /// Opens an object. Nothing in an archive is restored for that.

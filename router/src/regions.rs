@@ -2,6 +2,8 @@
 //! wait or are refused while clients move from one region to another. What other regions send is taken by
 //! `ops/replicate.rs`; the node sends to them.
 
+pub mod mending;
+
 use std::fmt::Debug;
 
 use async_trait::async_trait;
@@ -59,6 +61,10 @@ pub async fn describe_mark(
     let marks = replication::marks(&notes).into_iter().map(|(_, mark)| mark);
     let joined = marks.filter(|mark| mark.bucket == bucket.id).reduce(Mark::and);
     let Some(Mark { until: Some(until), except, .. }) = joined else { return Ok(()) };
+    // The senders may not have heard of a loss yet.
+    if mending::is_mending(ctx).await? {
+        return Ok(());
+    }
     let text = match except {
         0 => http_date::iso8601(until),
         _ => format!("{}; except={except}", http_date::iso8601(until)),

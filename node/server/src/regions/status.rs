@@ -48,12 +48,13 @@ async fn status(
     }
     let (links, now) = links(ctx, bucket).await?;
     let (notes, mut received) = (queries::mark_notes(catalog, STALE).await?, Vec::new());
+    let is_mending = ctx.reader.is_mending().await?;
     for (sender, mark) in replication::marks(&notes) {
         if bucket.is_none_or(|bucket| bucket == mark.bucket) {
             received.push(admin::ReceivedMark {
                 bucket: name_of(catalog, mark.bucket).await?,
                 sender: sender.to_owned(),
-                complete_until_ms: mark.until.map(|until| until.0),
+                complete_until_ms: mark.until.filter(|_| !is_mending).map(|until| until.0),
                 except: mark.except,
             });
         }

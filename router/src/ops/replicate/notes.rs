@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarMark, RegionAnswer};
+use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::link::{Link, Links};
 use vaultaire_proto::row::replication::{Mark, MarkNote, Receipt};
-use vaultaire_proto::row::{BackendState, Bucket};
 use vaultaire_proto::{
     BucketName, ClusterId, Consistency, GroupId, Operation, Response, TimeMs, settle,
 };
@@ -33,7 +33,7 @@ pub struct Sender<'a> {
 
 impl Sender<'_> {
     /// The links of a shard that lead to it.
-    fn links(self, all: &Links) -> impl Iterator<Item = &Link> + use<'_> {
+    pub fn links(self, all: &Links) -> impl Iterator<Item = &Link> + use<'_> {
         let cluster = self.cluster;
         let leads_there = move |link: &&Link| {
             all.heard(&link.remote).is_some_and(|heard| heard.cluster == cluster)
@@ -88,7 +88,7 @@ pub async fn note(
     check_is_another(ctx, sender)?;
     // The key of the request was read behind a barrier, so this node's rows are new enough.
     let (catalog, stale) = (&*ctx.catalog, Consistency::Stale);
-    let is_mending = is_mending(ctx).await?;
+    let is_mending = regions::mending::is_mending(ctx).await?;
     let (mut marks, mut buckets) = (Vec::new(), Vec::new());
     for FarMark { bucket, id, until, except } in far_marks {
         let found = queries::bucket(catalog, stale, bucket).await?.map(|bucket| bucket.id);
@@ -107,19 +107,6 @@ pub async fn note(
         }),
         _ => Err(unexpected("note of marks")),
     }
-}
-
-/// Whether a lost backend still holds copies. Some may have been the only ones, so no mark can be trusted.
-async fn is_mending(ctx: &Context) -> Result<bool, Error> {
-    let (catalog, stale) = (&*ctx.catalog, Consistency::Stale);
-    for backend in queries::backends(catalog, stale).await? {
-        if backend.state == BackendState::Lost
-            && queries::live_data_of(catalog, stale, backend.id).await?.0 > 0
-        {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// Waits until all that was written here so far, for a bucket of the sender, has arrived there.
