@@ -77,7 +77,8 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         }
         RegionRequest::List { of, after } => reads::list(&open(of).await?, after).await?,
         RegionRequest::Fetch { of, key, version, null, place } => {
-            return reads::fetch(&open(of).await?, &key, (version, null), place).await;
+            let wanted = reads::WantedBytes { key, version, null, place };
+            return reads::fetch(ctx, call, sender, of, &wanted).await;
         }
     };
     Ok(Reply::new(Body::from(answer.encode())))

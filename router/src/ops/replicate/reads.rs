@@ -3,17 +3,19 @@
 
 use std::sync::Arc;
 
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::object::{Attributes, Blob, Body, VersionEntry};
-use vaultaire_proto::region::{self, RegionAnswer};
-use vaultaire_proto::{Consistency, ObjectKey, VersionId};
+use vaultaire_proto::region::{self, FarBucket, RegionAnswer};
+use vaultaire_proto::{Consistency, GroupId, ObjectKey, VersionId};
 
 use super::destination::Destination;
+use super::notes::Sender;
+use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::lookup::{self, Manifest};
@@ -53,20 +55,65 @@ pub async fn list(
     Ok(RegionAnswer::Listed { page })
 }
 
+/// One blob of a version.
+#[derive(Debug)]
+pub struct WantedBytes {
+    pub key: ObjectKey,
+    pub version: VersionId,
+    pub null: bool,
+    pub place: u32,
+}
+
+/// A region that only receives knows no other name than its own bucket's. So the buckets that send to that one
+/// are searched too.
 pub async fn fetch(
-    of: &Destination<'_>,
-    key: &ObjectKey,
-    (id, null): (VersionId, bool),
-    place: u32,
+    ctx: &Arc<Context>,
+    call: &Call,
+    sender: Sender<'_>,
+    of: FarBucket,
+    wanted: &WantedBytes,
 ) -> Result<Reply, Error> {
+    let is_elsewhere = |answer: &Result<Reply, Error>| {
+        answer
+            .as_ref()
+            .is_err_and(|error| error.is(Code::InvalidBucketState) || error.is(Code::NoSuchVersion))
+    };
+    let answer = fetch_from(ctx, call, of.clone(), wanted).await;
+    if !is_elsewhere(&answer) {
+        return answer;
+    }
+    // All shards have the same links.
+    let links = queries::links(&*ctx.catalog, Consistency::Stale, GroupId(1), None).await?;
+    let sending = sender.links(&links).filter(|link| link.destination == of.name);
+    for bucket in sending.map(|link| link.bucket).collect::<Vec<_>>() {
+        let row = queries::bucket_by_id(&*ctx.catalog, Consistency::Stale, bucket).await?;
+        let Some(row) = row.filter(|row| row.name != of.name) else { continue };
+        let other = FarBucket { name: row.name, owner: of.owner.clone() };
+        let answer = fetch_from(ctx, call, other, wanted).await;
+        if !is_elsewhere(&answer) {
+            return answer;
+        }
+    }
+    answer
+}
+
+async fn fetch_from(
+    ctx: &Arc<Context>,
+    call: &Call,
+    of: FarBucket,
+    WantedBytes { key, version: id, null, place }: &WantedBytes,
+) -> Result<Reply, Error> {
+    let of = Destination::open(ctx, call, of).await?;
     of.allow(READ, key).await?;
-    let selector = Some(VersionSelector::of(id, null));
-    let version = lookup::version(of.ctx, &of.bucket, key, selector, Manifest::Include).await?;
+    let selector = Some(VersionSelector::of(*id, *null));
+    let version = lookup::version(ctx, &of.bucket, key, selector, Manifest::Include).await?;
     // What no rule has asked for stays in this region.
-    if version.id != id || version.replication.status == ReplicationStatus::Unasked {
+    if version.id != *id || version.replication.status == ReplicationStatus::Unasked {
         return Err(Error::new(Code::NoSuchVersion));
     }
-    let place = usize::try_from(place).unwrap_or(usize::MAX);
-    let bytes = ObjectReader::new(Arc::clone(of.ctx)).blob(of.bucket.id, key, &version, place)?;
+    let place = usize::try_from(*place).unwrap_or(usize::MAX);
+    let mut bytes = ObjectReader::new(Arc::clone(ctx)).blob(of.bucket.id, key, &version, place)?;
+    // Bytes that are lost here too are a refusal, and no broken connection.
+    let bytes = stream::iter(bytes.try_next().await?.map(Ok)).chain(bytes);
     Ok(Reply::new(s3s::Body::http_body_unsync(StreamBody::new(bytes.map_ok(Frame::data)))))
 }
