@@ -21,6 +21,7 @@ mod failing_stores;
 mod full_disk;
 mod garbage;
 mod gateways;
+mod healing;
 mod health;
 mod lifecycle;
 mod mounts;

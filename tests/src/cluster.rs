@@ -409,7 +409,7 @@ fn lock_kept_addresses() -> TcpListener {
 
 /// A free port. Peers must know it before the node listens, and it must still be free after a
 /// restart, so it is none that the system assigns. Each test process starts its search elsewhere.
-fn free_address() -> String {
+pub fn free_address() -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     for _ in 0..FREE_PORTS {
         let place =

@@ -214,6 +214,7 @@ fn settings(path: &Path, args: &Args) -> Settings {
         idle_timeout: IDLE_TIMEOUT,
         tls: if args.tls { Tls::Own } else { Tls::Off },
         repair: RepairSettings::default(),
+        replication_bytes_per_second: None,
         tiering: TieringSettings::default(),
         backup: None,
         access_log: Some(ACCESS_LOG_EVERY),

@@ -1,6 +1,6 @@
-//! Configuration. `file` is the TOML file, with sections in `access_log`, `gc`, `repair` and
-//! `tiering`; `settings` is the complete result, and `tls` makes the S3 port's TLS of it, with the
-//! operator's `certificate` or the node's own.
+//! Configuration. `file` is the TOML file, with sections in `access_log`, `gc`, `repair`,
+//! `replication` and `tiering`; `settings` is the complete result, and `tls` makes the S3 port's TLS of
+//! it, with the operator's `certificate` or the node's own.
 
 pub mod access_log;
 pub mod backup;
@@ -8,6 +8,7 @@ pub mod certificate;
 pub mod file;
 pub mod gc;
 pub mod repair;
+pub mod replication;
 pub mod settings;
 pub mod tiering;
 pub mod tls;

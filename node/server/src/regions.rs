@@ -2,7 +2,8 @@
 //!
 //! Operators set `remotes` and `rules`. `apply` then writes a row for each version that is to go, and the
 //! `sender` on each shard's leader runs a `shipment` for each remote: its `board` says which rows are next,
-//! and a `transfer` sends one. `homecoming` decides when clients may return after an absence.
+//! and a `transfer` sends one. `homecoming` decides when clients may return after an absence, and `holders`
+//! finds bytes there that are lost here.
 
 pub mod remotes;
 pub mod rules;
@@ -11,10 +12,12 @@ pub mod sender;
 pub mod shipment;
 pub mod board;
 pub mod transfer;
+pub mod pace;
 
 pub mod status;
 pub mod compare;
 pub mod homecoming;
+pub mod holders;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -97,6 +100,14 @@ pub async fn all(
         true => queries::remotes(catalog, Consistency::Stale).await,
         false => Ok(Vec::new()),
     }
+}
+
+/// Whether this cluster sends to another region, or has heard from one.
+pub async fn takes_part(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
+    let stale = Consistency::Stale;
+    Ok(queries::knows_regions(catalog, stale).await?
+        && !(queries::remotes(catalog, stale).await?.is_empty()
+            && queries::mark_notes(catalog, stale).await?.is_empty()))
 }
 
 /// The error for an unknown remote names those that exist.

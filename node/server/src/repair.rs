@@ -6,11 +6,13 @@
 //!
 //! R1: read a remaining copy and check it. R2: write it under a fresh key of this node's own epoch,
 //! and sync. R3: `PutCopy` makes it a copy, usually in place of another one. After a crash between
-//! R2 and R3 the sweep of the epoch deletes the new bytes. Surplus copies are dropped.
+//! R2 and R3 the sweep of the epoch deletes the new bytes. Surplus copies are dropped. Where no
+//! copy is good, R1 reads from another region.
 
 mod blob_repair;
 mod condition;
 mod damaged;
+mod fetch;
 pub mod scrub;
 
 #[cfg(test)]
@@ -31,9 +33,12 @@ use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{
     BackendId, BlobKey, Consistency, EpochId, GroupId, NodeId, Operation, TimeMs,
 };
+use vaultaire_router::encryption::ring::KeyRing;
 
+use crate::regions::RegionClients;
 use crate::repair::blob_repair::{BackendStates, BlobRepair, RepairOutcome};
 use crate::repair::damaged::DamagedCopyQueue;
+use crate::repair::fetch::Fetcher;
 use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
@@ -51,6 +56,8 @@ const REST_MAX: Duration = Duration::from_secs(300);
 #[derive(Debug)]
 pub struct Repairer {
     throttle: Arc<Throttle>,
+    /// `None`: other regions are not asked.
+    fetcher: Option<Fetcher>,
     walks: BTreeMap<(GroupId, Walk), WalkProgress>,
     /// The backends of each shard when it was looked at last.
     backends: BTreeMap<GroupId, BTreeMap<BackendId, BackendState>>,
@@ -93,6 +100,7 @@ impl Repairer {
     pub fn new(throttle: Arc<Throttle>) -> Self {
         Self {
             throttle,
+            fetcher: None,
             walks: BTreeMap::new(),
             backends: BTreeMap::new(),
             damaged: DamagedCopyQueue::default(),
@@ -100,9 +108,14 @@ impl Repairer {
         }
     }
 
+    /// Lets other regions give what has no good copy here.
+    pub fn with_regions(self, clients: Arc<RegionClients>, keys: Arc<KeyRing>) -> Self {
+        Self { fetcher: Some(Fetcher::new(clients, keys, Arc::clone(&self.throttle))), ..self }
+    }
+
     /// Repairs one page of every walk, and what was reported as damaged.
     pub async fn step(&mut self, context: &WorkerContext) {
-        self.damaged.step(context, &self.throttle).await;
+        self.damaged.step(context, &self.throttle, self.fetcher.as_ref()).await;
         let out = context.targets.out();
         // One that is back can take the copies that new objects lack.
         if !self.out.is_subset(&out) {
@@ -177,12 +190,12 @@ impl Repairer {
         let in_walk: Vec<_> =
             page.into_iter().take_while(|(location, _)| walk.covers(*location)).collect();
         let last = in_walk.last().map(|(location, _)| *location);
-        let throttle = &self.throttle;
+        let (throttle, fetcher) = (&self.throttle, self.fetcher.as_ref());
         let repairs = in_walk.into_iter().filter_map(|(copy, row)| {
             let leaves = states.leaving.contains(&copy.backend);
             match row.state {
                 BlobState::Live(owner) if leaves == (walk != Walk::Census) => {
-                    Some(BlobRepair { context, throttle, shard, copy, owner, states })
+                    Some(BlobRepair { context, throttle, fetcher, shard, copy, owner, states })
                 }
                 BlobState::Live(_) | BlobState::Garbage { .. } | BlobState::Spent => None,
             }

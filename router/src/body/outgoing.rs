@@ -430,7 +430,7 @@ fn report_damaged(ctx: &Context, copy: Location, blob: &Blob, error: &StorageErr
     let Location { backend, key } = copy;
     match blob.copies.len() {
         0 | 1 => {
-            tracing::error!(%backend, ?key, %error, "the only copy is damaged; restore the object from a backup, or put it again");
+            tracing::error!(%backend, ?key, %error, "the only copy is damaged; unless repair gets it from another region, restore the object from a backup, or put it again");
         }
         _ => {
             tracing::error!(%backend, ?key, %error, "a copy is damaged; it will be replaced from a good one");
@@ -466,7 +466,7 @@ fn report_missing(ctx: &Context, copies: Vec<Location>, now: &[Segment]) {
         let Location { backend, key } = copy;
         match named.blob.copies.len() {
             0 | 1 => {
-                tracing::error!(%backend, ?key, "the only copy is missing; restore the object from a backup, or put it again");
+                tracing::error!(%backend, ?key, "the only copy is missing; unless repair gets it from another region, restore the object from a backup, or put it again");
             }
             _ => {
                 tracing::error!(%backend, ?key, "a copy is missing; it will be replaced from a good one");

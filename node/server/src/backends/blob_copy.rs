@@ -11,7 +11,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::{BlobOwner, Bucket};
-use vaultaire_proto::{BackendId, ClusterId, GroupId};
+use vaultaire_proto::{BackendId, BackendKey, ClusterId, GroupId};
 use vaultaire_router::epochs::{Epochs, KeyLease};
 use vaultaire_storage::backend::{Backend, BlobAttributes, ByteStream};
 use vaultaire_storage::error::Error as StorageError;
@@ -31,7 +31,7 @@ pub struct CopySource<'source> {
     pub attributes: &'source BlobAttributes,
 }
 
-enum CopyError {
+pub enum CopyError {
     /// The existing copy cannot be read; another one may work.
     Source(StorageError),
     Other(Error),
@@ -117,24 +117,34 @@ impl CopySource<'_> {
         target: &Arc<dyn Backend>,
         lease: &KeyLease,
     ) -> Result<(), CopyError> {
-        let expected_bytes = self.blob.size_bytes;
         let bytes = self.open(from).await.map_err(CopyError::Source)?;
-        let captured: Arc<Mutex<Option<StorageError>>> = Arc::default();
-        let body = capture_error(bytes, Arc::clone(&captured));
         let to = lease.key.backend_key(self.cluster());
         let attributes = self.attributes_of(from).await;
-        match target.put(&to, &attributes, Some(expected_bytes), body).await {
-            Ok(stored) if stored.size_bytes == expected_bytes => Ok(()),
-            Ok(stored) => {
-                let reason = format!("{} bytes were stored of {expected_bytes}", stored.size_bytes);
-                let subject = format!("{to} on backend {}", target.name());
-                Err(CopyError::Other(StorageError::Corrupt { subject, reason }.into()))
-            }
-            Err(error) => match captured.lock().take() {
-                Some(source_error) => Err(CopyError::Source(source_error)),
-                None => Err(CopyError::Other(error.into())),
-            },
+        store(&**target, &to, &attributes, self.blob.size_bytes, bytes).await
+    }
+}
+
+/// Writes bytes that check themselves, and tells whose fault a failure is.
+pub async fn store(
+    target: &dyn Backend,
+    to: &BackendKey,
+    attributes: &BlobAttributes,
+    expected_bytes: u64,
+    bytes: ByteStream,
+) -> Result<(), CopyError> {
+    let captured: Arc<Mutex<Option<StorageError>>> = Arc::default();
+    let body = capture_error(bytes, Arc::clone(&captured));
+    match target.put(to, attributes, Some(expected_bytes), body).await {
+        Ok(stored) if stored.size_bytes == expected_bytes => Ok(()),
+        Ok(stored) => {
+            let reason = format!("{} bytes were stored of {expected_bytes}", stored.size_bytes);
+            let subject = format!("{to} on backend {}", target.name());
+            Err(CopyError::Other(StorageError::Corrupt { subject, reason }.into()))
         }
+        Err(error) => match captured.lock().take() {
+            Some(source_error) => Err(CopyError::Source(source_error)),
+            None => Err(CopyError::Other(error.into())),
+        },
     }
 }
 

@@ -1,7 +1,8 @@
-//! Blobs that have no copy outside a backend, and so would be lost with it.
+//! Blobs that have no copy outside a backend, and so would be lost with it unless another region has them.
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -20,6 +21,7 @@ use crate::grpc::context::AdminContext;
 use crate::grpc::handler::reads;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
+use crate::regions::holders::{Holders, Holding, SharedBlob};
 use crate::repair::first_location;
 use crate::{admin, handlers};
 
@@ -48,10 +50,10 @@ async fn list(
 ) -> Result<Answers<admin::Loss>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
     let backend = names::backend(&request.name, &rows)?.id;
-    let proposer = ctx.proposer.clone();
+    let (proposer, holders) = (ctx.proposer.clone(), Holders::new(Arc::clone(&ctx.regions)));
     Ok(streams::start(&ctx.stop, LOSSES_MAX, move |sender| async move {
         for shard in proposer.shards() {
-            stream_shard(&proposer, shard, backend, &sender).await?;
+            stream_shard(&proposer, &holders, shard, backend, &sender).await?;
         }
         Ok(())
     }))
@@ -59,17 +61,16 @@ async fn list(
 
 async fn stream_shard(
     proposer: &Proposer,
+    holders: &Holders,
     shard: GroupId,
     backend: BackendId,
     sender: &mpsc::Sender<Result<admin::Loss, Error>>,
 ) -> Result<(), Error> {
     let mut scan = SoleCopyScan::new(proposer, shard, backend).await?;
     while let Some(page) = scan.page().await? {
-        for (row, _) in page {
+        for loss in losses(proposer, holders, page).await? {
             // A failed send means that the caller has left.
-            if let Some(loss) = loss(proposer, row).await?
-                && sender.send(Ok(loss)).await.is_err()
-            {
+            if sender.send(Ok(loss)).await.is_err() {
                 return Ok(());
             }
         }
@@ -91,6 +92,10 @@ pub async fn answering(ctx: &AdminContext) -> BTreeSet<BackendId> {
 pub struct OnlyCopies {
     pub blobs: u64,
     examples: Vec<String>,
+    /// Further blobs, which other regions have.
+    in_regions: u64,
+    /// Why it is not known of some whether another region has them.
+    doubt: String,
     /// Backends that have other copies of them and cannot be reached.
     silent: Vec<String>,
 }
@@ -99,14 +104,20 @@ impl fmt::Display for OnlyCopies {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let examples = self.examples.join(", ");
         write!(out, "{} blob(s) (such as {examples}) have no other copy", self.blobs)?;
-        match self.silent.is_empty() {
-            true => Ok(()),
-            false => write!(out, " than on {}, which cannot be reached", self.silent.join(" and ")),
+        if !self.silent.is_empty() {
+            write!(out, " than on {}, which cannot be reached", self.silent.join(" and "))?;
+        }
+        if !self.doubt.is_empty() {
+            write!(out, " here ({})", self.doubt)?;
+        }
+        match self.in_regions {
+            0 => Ok(()),
+            blobs => write!(out, ", and {blobs} more will come back from other regions"),
         }
     }
 }
 
-/// Counts the blobs that are on these backends, and on no other that answers.
+/// Counts the blobs that are on these backends, and on no other that answers, nor in a region that does.
 pub async fn only_copies(
     ctx: &AdminContext,
     going: &[BackendId],
@@ -114,16 +125,18 @@ pub async fn only_copies(
 ) -> Result<OnlyCopies, Error> {
     let (proposer, mut only) = (&ctx.proposer, OnlyCopies::default());
     let rows = queries::backends(proposer.catalog(), FRESH).await?;
-    let mut elsewhere = BTreeSet::new();
+    let (mut elsewhere, holders) = (BTreeSet::new(), Holders::new(Arc::clone(&ctx.regions)));
     for backend in going {
         for shard in proposer.shards() {
             let mut scan = SoleCopyScan::new(proposer, shard, *backend).await?;
             scan.other_backends.retain(|id| answering.contains(id) && !going.contains(id));
             while let Some(page) = scan.page().await? {
-                for (row, blob) in page {
-                    elsewhere.extend(blob.copies.iter().map(|copy| copy.backend));
-                    only.count(proposer, row).await?;
-                }
+                let copies = page.iter().flat_map(|(_, blob)| &blob.copies);
+                elsewhere.extend(copies.map(|copy| copy.backend));
+                losses(proposer, &holders, page)
+                    .await?
+                    .into_iter()
+                    .for_each(|loss| only.count(loss));
             }
         }
     }
@@ -142,14 +155,18 @@ pub async fn only_copies(
 }
 
 impl OnlyCopies {
-    async fn count(&mut self, proposer: &Proposer, row: BlobRow) -> Result<(), Error> {
+    fn count(&mut self, loss: admin::Loss) {
+        if !loss.remote.is_empty() {
+            self.in_regions = self.in_regions.saturating_add(1);
+            return;
+        }
         self.blobs = self.blobs.saturating_add(1);
-        if self.examples.len() < EXAMPLES_MAX
-            && let Some(loss) = loss(proposer, row).await?
-        {
+        if self.examples.len() < EXAMPLES_MAX {
             self.examples.push(format!("{}/{}", loss.bucket, loss.object_key));
         }
-        Ok(())
+        if self.doubt.is_empty() {
+            self.doubt = loss.doubt;
+        }
     }
 }
 
@@ -201,6 +218,31 @@ impl<'node> SoleCopyScan<'node> {
     }
 }
 
+/// Says of each blob whose it is, and whether another region has it.
+async fn losses(
+    proposer: &Proposer,
+    holders: &Holders,
+    page: Vec<(BlobRow, Blob)>,
+) -> Result<Vec<admin::Loss>, Error> {
+    let lookups = page.into_iter().map(|(row, blob)| async move {
+        let shared = match (&row.state, blob.copies.first()) {
+            (BlobState::Live(owner), Some(copy)) => {
+                SharedBlob::of(proposer.catalog(), *copy, owner).await?
+            }
+            (BlobState::Live(_) | BlobState::Garbage { .. } | BlobState::Spent, _) => None,
+        };
+        let Some(loss) = loss(proposer, row).await? else { return Ok::<_, Error>(None) };
+        let Some(shared) = shared else { return Ok(Some(loss)) };
+        Ok(Some(match holders.find(&shared).await {
+            Holding::Has(remote) => admin::Loss { remote, ..loss },
+            Holding::Lacks => loss,
+            Holding::Unknown(doubt) => admin::Loss { doubt, ..loss },
+        }))
+    });
+    let found = stream::iter(lookups.collect::<Vec<_>>()).buffered(LOOKUPS_IN_FLIGHT);
+    Ok(found.try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
+}
+
 /// The object or part that a live blob belongs to.
 pub async fn loss(proposer: &Proposer, row: BlobRow) -> Result<Option<admin::Loss>, Error> {
     let BlobState::Live(owner) = row.state else { return Ok(None) };
@@ -219,5 +261,6 @@ pub async fn loss(proposer: &Proposer, row: BlobRow) -> Result<Option<admin::Los
         version_id,
         upload_id,
         size_bytes: row.size_bytes,
+        ..admin::Loss::default()
     }))
 }

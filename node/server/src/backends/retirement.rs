@@ -78,8 +78,8 @@ pub async fn ensure_allowed(
                 0 if row.state == BackendState::Draining => ensure_unneeded(ctx, row, &name).await,
                 0 => Ok(()),
                 _ if row.state == BackendState::Lost => refuse(format!(
-                    "had {blobs} blob(s) that have no copy elsewhere yet; `vaultaire backend losses {name}` lists those that \
-                     never will: delete or overwrite these objects, and it is removed by itself"
+                    "had {blobs} blob(s) that have no copy elsewhere yet; `vaultaire backend losses {name}` tells which \
+                     never will: delete or overwrite only these objects, and it is removed by itself"
                 )),
                 _ => refuse(format!(
                     "still holds {blobs} blob(s); wait until `vaultaire backend list` shows none"

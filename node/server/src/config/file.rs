@@ -21,6 +21,7 @@ use crate::config::access_log::AccessLogSection;
 use crate::config::backup::BackupSection;
 use crate::config::gc::{self, Gc};
 use crate::config::repair::RepairSection;
+use crate::config::replication::ReplicationSection;
 use crate::config::settings::{
     ADMIN_PORT, FirstStart, FirstUser, HTTP_PORT, NamedBackend, PEER_PORT, Peer, REGION, S3_PORT,
     SNAPSHOT_BYTES_PER_SECOND, SelfJoin, Settings, Takes, Tls,
@@ -71,6 +72,9 @@ pub struct Config {
     /// Copies that are missing or damaged.
     #[serde(default)]
     pub repair: RepairSection,
+    /// What goes to other regions.
+    #[serde(default)]
+    pub replication: ReplicationSection,
     /// Limits over all shards that this node leads.
     #[serde(default)]
     pub tiering: TieringSection,
@@ -371,6 +375,7 @@ impl Config {
             },
             garbage: self.gc.settle()?,
             repair: self.repair.settle()?,
+            replication_bytes_per_second: self.replication.settle()?,
             tiering: self.tiering.settle()?,
             access_log: self.access_log.settle()?,
             log_haste: None,

@@ -67,6 +67,8 @@ pub struct Settings {
     pub tls: Tls,
     pub garbage: GcSettings,
     pub repair: RepairSettings,
+    /// What this node sends to other regions. `None`: no limit.
+    pub replication_bytes_per_second: Option<u64>,
     pub tiering: TieringSettings,
     /// `None` if the cluster stores no backups by itself.
     pub backup: Option<BackupSettings>,

@@ -127,6 +127,10 @@ metrics! {
     repaired_copies: Counter = "repaired_copies",
         "Copies made in the place of others, on backends that are drained or lost";
     repaired_bytes: Counter = "repaired_bytes", "Bytes of the copies that repair has made";
+    fetched_blobs: Counter = "fetched_blobs",
+        "Blobs without a good copy that repair has fetched from other regions";
+    fetched_bytes: Counter = "fetched_bytes",
+        "Bytes of the blobs that repair has fetched from other regions";
     replaced_copies: Counter = "replaced_copies",
         "Damaged or missing copies that were replaced from a good one";
     scrubbed_copies: Counter = "scrubbed_copies",
@@ -275,6 +279,11 @@ impl Metrics {
     pub fn copy_moved(&self, bytes: u64) {
         self.repaired_copies.inc();
         self.repaired_bytes.inc_by(bytes);
+    }
+
+    pub fn blob_fetched(&self, bytes: u64) {
+        self.fetched_blobs.inc();
+        self.fetched_bytes.inc_by(bytes);
     }
 
     /// A good copy took the place of a damaged one.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::row::link::{LinkProgress, Links};
@@ -15,6 +16,7 @@ use vaultaire_proto::{BucketId, Consistency, GroupId, Operation};
 use vaultaire_router::reader::ObjectReader;
 
 use crate::observe::metrics::LinkGauges;
+use crate::regions::pace::UNLIMITED;
 use crate::regions::shipment::Shipment;
 use crate::regions::{self, RegionClients};
 use crate::workers::WorkerContext;
@@ -25,6 +27,7 @@ pub const PAUSE: Duration = Duration::from_millis(250);
 pub struct ReplicaSender {
     clients: Arc<RegionClients>,
     reader: ObjectReader,
+    limit: Arc<Throttle>,
     shipments: BTreeMap<(GroupId, String), RunningShipment>,
     /// How many replicas had crossed when this node looked last.
     crossed: BTreeMap<(GroupId, BucketId), u64>,
@@ -41,7 +44,13 @@ struct RunningShipment {
 
 impl ReplicaSender {
     pub fn new(clients: Arc<RegionClients>, reader: ObjectReader) -> Self {
-        Self { clients, reader, shipments: BTreeMap::new(), crossed: BTreeMap::new() }
+        let limit = Arc::new(Throttle::new(UNLIMITED));
+        Self { clients, reader, limit, shipments: BTreeMap::new(), crossed: BTreeMap::new() }
+    }
+
+    /// The bytes of all its shipments share the limit.
+    pub fn limited(self, limit: Arc<Throttle>) -> Self {
+        Self { limit, ..self }
     }
 
     pub async fn step(&mut self, context: &WorkerContext) {
@@ -90,7 +99,8 @@ impl ReplicaSender {
             }
             let region = self.clients.of(&remote)?;
             let shipment =
-                Shipment::new(context.clone(), self.reader.clone(), shard, &remote.name, region);
+                Shipment::new(context.clone(), self.reader.clone(), shard, &remote.name, region)
+                    .limited(Arc::clone(&self.limit));
             let task = if has_links {
                 tokio::spawn(shipment.run())
             } else {

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::{
     DELIVERIES_MAX, Delivery, LinkChange, LinkNews, ReplicasSent,
@@ -28,6 +29,7 @@ use vaultaire_storage::region::{Region, RegionError};
 
 use crate::regions::board::{Board, Job};
 use crate::regions::far_bucket;
+use crate::regions::pace::UNLIMITED;
 use crate::regions::transfer::Transfer;
 use crate::workers::WorkerContext;
 
@@ -62,6 +64,7 @@ pub struct Shipment {
     region: Arc<dyn Region>,
     boards: Mutex<BTreeMap<LinkName, (Board, Arc<Transfer>)>>,
     delivered: Notify,
+    limit: Arc<Throttle>,
 }
 
 impl Shipment {
@@ -73,7 +76,12 @@ impl Shipment {
         region: Arc<dyn Region>,
     ) -> Self {
         let (remote, boards, delivered) = (remote.to_owned(), Mutex::default(), Notify::new());
-        Self { context, reader, shard, remote, region, boards, delivered }
+        let limit = Arc::new(Throttle::new(UNLIMITED));
+        Self { context, reader, shard, remote, region, boards, delivered, limit }
+    }
+
+    pub fn limited(self, limit: Arc<Throttle>) -> Self {
+        Self { limit, ..self }
     }
 
     /// Runs until it is dropped. No bytes are read for a remote that takes no notes.
@@ -199,6 +207,7 @@ impl Shipment {
             sent_bytes: self.context.metrics.replicated_bytes(name, self.remote.clone()),
             proposer,
             reader: self.reader.clone(),
+            limit: Arc::clone(&self.limit),
             bucket: link.bucket,
             remote: self.remote.clone(),
             region: Arc::clone(&self.region),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::{StreamExt, TryStreamExt, stream};
 use prometheus_client::metrics::counter::Counter;
 use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::command::{Target, VersionSelector, shard_of};
@@ -19,6 +20,7 @@ use vaultaire_storage::error::Class;
 use vaultaire_storage::region::{Payload, Region, RegionError};
 
 use crate::regions::board::{Job, Outcome, Parcel};
+use crate::regions::pace::paced;
 
 /// Parts of one object that are on their way at a time, so that the line is busy while one is synced.
 const PARTS_AT_ONCE: usize = 4;
@@ -29,6 +31,7 @@ const RESTORED_DAYS: u32 = 3;
 pub struct Transfer {
     pub proposer: Proposer,
     pub reader: ObjectReader,
+    pub limit: Arc<Throttle>,
     pub bucket: BucketId,
     pub remote: String,
     pub region: Arc<dyn Region>,
@@ -179,7 +182,7 @@ impl Transfer {
         let stream = self.reader.blob(self.bucket, &replica.key, version, place);
         let stream = stream.map_err(|error| Outcome::Refused(error.message().to_owned()))?;
         let sent_bytes = self.sent_bytes.clone();
-        let counted = stream.inspect_ok(move |chunk| {
+        let counted = paced(stream, Arc::clone(&self.limit)).inspect_ok(move |chunk| {
             sent_bytes.inc_by(chunk.len() as u64);
         });
         Ok(Payload { size_bytes, stream: Box::pin(counted) })

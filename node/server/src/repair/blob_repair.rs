@@ -15,7 +15,9 @@ use vaultaire_router::epochs::KeyLease;
 use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
 
 use crate::backends::blob_copy::{self, CopySource};
+use crate::regions::holders::Holding;
 use crate::repair::condition::{CopyCondition, inspect};
+use crate::repair::fetch::Fetcher;
 use crate::workers::WorkerContext;
 
 /// Backends that must not keep copies, as the shard knows them.
@@ -31,6 +33,7 @@ pub struct BackendStates {
 pub struct BlobRepair<'step> {
     pub context: &'step WorkerContext,
     pub throttle: &'step Throttle,
+    pub fetcher: Option<&'step Fetcher>,
     pub shard: GroupId,
     pub copy: Location,
     pub owner: BlobOwner,
@@ -80,7 +83,7 @@ impl BlobRepair<'_> {
         let readable = |copy: &Location| !self.states.gone.contains(&copy.backend);
         let left: Vec<Location> = blob.copies.iter().copied().filter(readable).collect();
         if left.is_empty() {
-            return Ok(RepairOutcome::Unreadable);
+            return self.fetch_lost(&blob).await;
         }
         let bucket = queries::bucket_by_id(catalog, stale, self.owner.bucket()).await?;
         let copies = bucket.as_ref().and_then(|row| row.copies).unwrap_or_default();
@@ -93,10 +96,13 @@ impl BlobRepair<'_> {
         let left = Blob { copies: left, ..blob };
         let attributes = blob_copy::attributes(&self.owner, bucket.as_ref());
         let source = CopySource { context, throttle, shard, blob: &left, attributes: &attributes };
-        match source.copy(to).await? {
-            Some(lease) => self.commit(put, to, lease).await,
+        if let Some(lease) = source.copy(to).await? {
+            return self.commit(put, to, lease).await;
+        }
+        match self.fetch_damaged(&left, to).await? {
+            Holding::Has(lease) => self.commit(put, to, lease).await,
             // The remaining copies cannot be read at the moment, but their backends may come back.
-            None => Ok(RepairOutcome::Failed),
+            Holding::Lacks | Holding::Unknown(_) => Ok(RepairOutcome::Failed),
         }
     }
 

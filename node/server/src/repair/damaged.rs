@@ -1,7 +1,7 @@
 //! Replaces damaged copies. Reads, `vaultaire verify` and the scrub report them, on whichever node they
 //! run. Each report is checked against the rows and the bytes first. The new copy takes the place of
 //! the damaged one on the same backend, after a good one was read: where every node has a copy already,
-//! there is no other place for it. If no copy is good, all of them stay.
+//! there is no other place for it. If no copy is good and no other region has the bytes, all of them stay.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,8 +18,10 @@ use vaultaire_proto::row::BlobState;
 use vaultaire_proto::{BackendId, Consistency};
 
 use crate::backends::blob_copy::{self, CopySource};
+use crate::regions::holders::Holding;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::condition::{CopyCondition, inspect};
+use crate::repair::fetch::Fetcher;
 use crate::repair::{COPIES_IN_FLIGHT, PAGE, backend_states};
 use crate::workers::WorkerContext;
 
@@ -48,7 +50,12 @@ pub struct DamagedCopyQueue {
 
 impl DamagedCopyQueue {
     /// Looks after a page of the reported copies.
-    pub async fn step(&mut self, context: &WorkerContext, throttle: &Throttle) {
+    pub async fn step(
+        &mut self,
+        context: &WorkerContext,
+        throttle: &Throttle,
+        fetcher: Option<&Fetcher>,
+    ) {
         // Other reports wait where they are, and are bounded there.
         if self.waiting.len() < PAGE {
             let news = context.targets.damaged.take().into_iter();
@@ -62,7 +69,7 @@ impl DamagedCopyQueue {
         let page: Vec<_> =
             self.waiting.iter().take(PAGE).map(|(copy, attempts)| (*copy, *attempts)).collect();
         let replaced = page.into_iter().map(|(copy, attempts)| async move {
-            let outcome = replace(context, throttle, copy, attempts).await;
+            let outcome = replace(context, throttle, fetcher, copy, attempts).await;
             let outcome = outcome.unwrap_or_else(|error| {
                 // Nothing is known yet, and there may be thousands of them.
                 tracing::debug!(?copy, %error, "a copy that may be damaged is looked at again later");
@@ -110,6 +117,7 @@ impl DamagedCopyQueue {
 async fn replace(
     context: &WorkerContext,
     throttle: &Throttle,
+    fetcher: Option<&Fetcher>,
     copy: Location,
     attempts: u32,
 ) -> Result<RepairOutcome, Error> {
@@ -137,7 +145,7 @@ async fn replace(
     let Some(BlobState::Live(owner)) = row.map(|row| row.state) else {
         return Ok(RepairOutcome::Superseded);
     };
-    let repair = BlobRepair { context, throttle, shard, copy, owner, states: &states };
+    let repair = BlobRepair { context, throttle, fetcher, shard, copy, owner, states: &states };
     repair.replace(blob, &why).await
 }
 
@@ -148,11 +156,6 @@ impl BlobRepair<'_> {
         let is_left =
             |other: &Location| *other != copy && !self.states.gone.contains(&other.backend);
         let left: Vec<Location> = blob.copies.iter().copied().filter(is_left).collect();
-        if left.is_empty() {
-            tracing::error!(?copy, owner = ?self.owner, why,
-                "the only copy of these bytes is damaged; it stays, since a part of it may be of use");
-            return Ok(RepairOutcome::Unreadable);
-        }
         let bucket = queries::bucket_by_id(
             context.proposer.catalog(),
             Consistency::Stale,
@@ -162,12 +165,28 @@ impl BlobRepair<'_> {
         let put = PutCopy { blob: blob.clone(), beside: copy, replaces: true };
         let left = Blob { copies: left, ..blob };
         let source = CopySource { context, throttle, shard, blob: &left, attributes: &attributes };
-        match source.copy(copy.backend).await? {
-            Some(lease) => {
-                tracing::warn!(?copy, why, "a damaged copy is replaced by a good one");
+        if !left.copies.is_empty()
+            && let Some(lease) = source.copy(copy.backend).await?
+        {
+            tracing::warn!(?copy, why, "a damaged copy is replaced by a good one");
+            return self.commit(put, copy.backend, lease).await;
+        }
+        match self.fetch_damaged(&left, copy.backend).await? {
+            Holding::Has(lease) => {
+                tracing::warn!(?copy, why, "a damaged copy is replaced from another region");
                 self.commit(put, copy.backend, lease).await
             }
-            None => Ok(RepairOutcome::Failed),
+            Holding::Lacks if left.copies.is_empty() => {
+                tracing::error!(?copy, owner = ?self.owner, why,
+                    "the only copy of these bytes is damaged; it stays, since a part of it may be of use");
+                Ok(RepairOutcome::Unreadable)
+            }
+            Holding::Unknown(hindrance) if left.copies.is_empty() => {
+                tracing::error!(?copy, owner = ?self.owner, why, hindrance,
+                    "the only copy of these bytes is damaged; other regions are asked again later");
+                Ok(RepairOutcome::Failed)
+            }
+            Holding::Lacks | Holding::Unknown(_) => Ok(RepairOutcome::Failed),
         }
     }
 }

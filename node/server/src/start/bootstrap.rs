@@ -22,6 +22,7 @@ use vaultaire_storage::registry::Registry;
 use crate::backends::missing::MissingBackends;
 use crate::backends::moved_disks;
 use crate::config::settings::{FirstStart, GcSettings, NamedBackend, Settings, Takes};
+use crate::regions;
 use crate::users::{create_key, ensure_user};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -93,7 +94,8 @@ pub struct OpenedBackends {
 
 /// Creates a row for every configured backend, opens it, and announces it to all shards. A backend
 /// that was in use and cannot be reached now fails the start only if no other is open and no other
-/// node could have copies: the cluster needs this one's vote.
+/// node or region could have copies: the cluster needs this one's vote, and only a node that runs can give
+/// a disk up.
 pub async fn open_backends(
     proposer: &Proposer,
     support: &CommandLevelCheck,
@@ -111,7 +113,10 @@ pub async fn open_backends(
     }
     let nodes = queries::nodes(proposer.catalog(), FRESH).await?;
     let is_alone = nodes.iter().all(|row| row.id == node || row.phase == NodePhase::Removed);
-    if is_alone && opened.registry.all().is_empty() {
+    if is_alone
+        && opened.registry.all().is_empty()
+        && !regions::takes_part(proposer.catalog()).await?
+    {
         opened.absent.names().iter().try_for_each(|name| opened.absent.refuse(name))?;
     }
     Ok(opened)

@@ -10,6 +10,7 @@ use vaultaire_router::cors;
 
 use crate::config::certificate::RenewedCertificate;
 use crate::config::settings::Settings;
+use crate::regions::pace::UNLIMITED;
 use crate::tiers::mover::MoveLimits;
 
 #[derive(Debug)]
@@ -21,6 +22,8 @@ pub struct LiveSettings {
     pub defaults: Arc<SharedDefaults>,
     /// Limits the bytes that the repair worker copies.
     pub repair: Arc<Throttle>,
+    /// Limits the bytes that go to other regions.
+    pub replication: Arc<Throttle>,
     pub moves: Arc<MoveLimits>,
 }
 
@@ -31,6 +34,7 @@ impl LiveSettings {
             certificate,
             defaults: Arc::default(),
             repair: Arc::new(Throttle::new(settings.repair.bytes_per_second)),
+            replication: Arc::new(Throttle::new(replication_rate(settings))),
             moves: Arc::new(MoveLimits::new(&settings.tiering)),
         };
         live.defaults.set(defaults(settings));
@@ -41,6 +45,7 @@ impl LiveSettings {
     pub fn follow(&self, settings: &Settings) -> Vec<&'static str> {
         self.defaults.set(defaults(settings));
         self.repair.set_per_second(settings.repair.bytes_per_second);
+        self.replication.set_per_second(replication_rate(settings));
         self.moves.bytes.set_per_second(settings.tiering.bytes_per_second);
         self.moves.commands.set_per_second(settings.tiering.commands_per_second);
         let (new, old) = (settings, &self.started);
@@ -70,6 +75,10 @@ impl LiveSettings {
         ];
         unchanged.into_iter().filter(|(_, is_same)| !is_same).map(|(key, _)| key).collect()
     }
+}
+
+fn replication_rate(settings: &Settings) -> u64 {
+    settings.replication_bytes_per_second.unwrap_or(UNLIMITED)
 }
 
 fn defaults(settings: &Settings) -> Defaults {
@@ -105,7 +114,10 @@ mod tests {
         assert_eq!(live.repair.per_second(), 5);
         assert_eq!(live.moves.commands.per_second(), 500);
         assert_eq!(live.defaults.get().cors.len(), 1);
+        assert!(live.follow(&settle("[replication]\nbytes_per_second = \"6B\"")).is_empty());
+        assert_eq!(live.replication.per_second(), 6);
         assert!(live.follow(&settle("")).is_empty());
+        assert_eq!(live.replication.per_second(), UNLIMITED);
         assert!(live.defaults.get().cors.is_empty());
     }
 }

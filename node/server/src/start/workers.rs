@@ -127,7 +127,7 @@ pub fn spawn_all(
             => |collector, node| collector.step(&node.context);
         "sweep", sweep::pause(&settings.garbage), Sweeper::new(rate)
             => |sweeper, node| sweeper.step(&node.context);
-        "repair", repair::PAUSE, Repairer::new(Arc::clone(&live.repair))
+        "repair", repair::PAUSE, Repairer::new(Arc::clone(&live.repair)).with_regions(Arc::clone(&parts.regions), Arc::clone(&planner.objects.keys))
             => |repairer, node| repairer.step(&node.context);
         "scrub", scrub::PAUSE, Scrubber::new(settings.repair.scrub_every, data_dir)
             => |scrubber, node| scrubber.step(&node.context);
@@ -137,7 +137,7 @@ pub fn spawn_all(
             => |mover, node| mover.step(&node.context);
         "restores", restorer::PAUSE, Restorer::default()
             => |restorer, node| restorer.step(&node.context);
-        "replication", regions::sender::PAUSE, ReplicaSender::new(Arc::clone(&parts.regions), parts.reader.clone())
+        "replication", regions::sender::PAUSE, ReplicaSender::new(Arc::clone(&parts.regions), parts.reader.clone()).limited(Arc::clone(&live.replication))
             => |sender, node| sender.step(&node.context);
         "homecoming", homecoming::PAUSE, () => |(), node| node.ready.come_home();
     }

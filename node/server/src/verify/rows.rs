@@ -14,6 +14,8 @@ use vaultaire_proto::{Consistency, GroupId};
 
 use crate::admin::FindingKind;
 use crate::backends::labels::short_backend;
+use crate::regions;
+use crate::regions::holders::SharedBlob;
 use crate::verify::bytes::{CopyStatus, RecordedBlob, check_copy};
 use crate::verify::{Finding, Verifier};
 
@@ -122,6 +124,11 @@ impl Verifier {
         {
             return Ok(());
         }
+        let shared = SharedBlob::of(catalog, blob.location, &blob.owner).await?;
+        let detail = match shared.and_then(|shared| shared.prospect()) {
+            Some(prospect) if kind != FindingKind::Unreadable => format!("{detail}; {prospect}"),
+            Some(_) | None => detail,
+        };
         self.report_blob(kind, blob.location, Some(&blob.owner), detail).await
     }
 
@@ -133,6 +140,10 @@ impl Verifier {
         }
         let fresh = Consistency::Linearizable;
         let live = queries::live_data(self.proposer.catalog(), fresh).await?;
+        let advice = match regions::takes_part(self.proposer.catalog()).await? {
+            true => "; `vaultaire backend losses` tells which can come back from other regions",
+            false => "",
+        };
         for (id, Unchecked { copies, why }) in std::mem::take(&mut self.unchecked) {
             let copies = copies.min(live.get(&id).map_or(0, |(blobs, _)| *blobs));
             if copies == 0 {
@@ -143,7 +154,7 @@ impl Verifier {
                 kind: FindingKind::Unreadable,
                 backend: row.map_or_else(|| id.to_string(), |row| short_backend(row, rows)),
                 unchecked_copies: copies,
-                detail: format!("{copies} copies were not checked: {why}"),
+                detail: format!("{copies} copies were not checked: {why}{advice}"),
                 ..Finding::default()
             })
             .await?;

@@ -1,0 +1,324 @@
+//! Other regions as holders of bytes that are lost here: which may have a blob, whether they do, and its
+//! plain bytes. `repair/fetch.rs` makes a copy of those.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::guards::Encryption;
+use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::{Body, Location, Version};
+use vaultaire_proto::region::{FarBucket, RegionRequest};
+use vaultaire_proto::row::BlobOwner;
+use vaultaire_proto::row::replication::{self, Remote};
+use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey};
+use vaultaire_router::regions::mending;
+use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::region::{Region, RegionError};
+
+use crate::regions::{self, RegionClients, remotes};
+
+const STALE: Consistency = Consistency::Stale;
+/// No version has so many parts. A region that has the version refuses this place as `InvalidPartNumber`,
+/// which costs no bytes.
+const NO_PLACE: u32 = u32::MAX;
+/// How long a region may take until its answer begins. Other repairs wait meanwhile.
+const ANSWER_MAX: Duration = Duration::from_secs(15);
+/// How long a region is left alone that does not answer, doubled each time.
+const REST_MIN: Duration = Duration::from_secs(4);
+const REST_MAX: Duration = Duration::from_secs(120);
+/// The most things that rest. Others are tried with every pass.
+const RESTING_MAX: usize = 10_000;
+
+/// A blob of a version that other regions may have.
+#[derive(Debug)]
+pub struct SharedBlob {
+    pub key: ObjectKey,
+    pub version: Version,
+    /// The index of its part.
+    place: u32,
+    /// In the order in which they are asked.
+    pub sources: Vec<Source>,
+    /// A region that may have it and cannot be asked, and what to do about that.
+    pub unasked: Option<String>,
+}
+
+#[derive(Debug)]
+pub struct Source {
+    pub remote: Remote,
+    bucket: FarBucket,
+    /// Otherwise the bucket is only a guess, and need not exist.
+    is_of_rule: bool,
+}
+
+/// What a region says of a blob.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Holding<T> {
+    Has(T),
+    Lacks,
+    /// Why nobody can tell at the moment.
+    Unknown(String),
+}
+
+impl SharedBlob {
+    /// Asks no region. `None`: the blob of this copy has never been in another one.
+    pub async fn of(
+        catalog: &dyn Catalog,
+        copy: Location,
+        owner: &BlobOwner,
+    ) -> Result<Option<Self>, Error> {
+        let BlobOwner::Version { bucket, key, .. } = owner else { return Ok(None) };
+        let version = mending::shared_version(catalog, copy.key.shard, owner).await?;
+        let Some(version) = version.filter(may_have_crossed) else { return Ok(None) };
+        let place = match &version.body {
+            Body::Parts(parts) => parts.iter().position(|part| part.blob.copies.contains(&copy)),
+            Body::Whole(_) | Body::Manifest { .. } => Some(0),
+        };
+        let Some(place) = place.and_then(|place| u32::try_from(place).ok()) else {
+            return Ok(None);
+        };
+        let remotes = regions::all(catalog, STALE).await?;
+        let mut unasked = match version.replication.status == ReplicationStatus::Replica {
+            true => unknown_sender(catalog, *bucket, &remotes).await?,
+            false => None,
+        };
+        let mut sources = sources(catalog, *bucket, remotes).await?;
+        sources.retain(|source| source.is_of_rule || source.remote.foreign_region.is_none());
+        sources.retain(|source| {
+            let hindrance = hindrance(&source.remote);
+            let is_open = hindrance.is_none();
+            unasked = unasked.take().or(hindrance);
+            is_open
+        });
+        Ok(Some(Self { key: key.clone(), version, place, sources, unasked }))
+    }
+
+    /// Where its bytes may come from, for people. `None`: from nowhere.
+    pub fn prospect(&self) -> Option<String> {
+        let names: Vec<&str> = self.sources.iter().map(|one| one.remote.name.as_str()).collect();
+        match names.is_empty() {
+            true => self.unasked.clone(),
+            false => Some(format!(
+                "if no copy here is good, repair fetches it from {}",
+                names.join(" or ")
+            )),
+        }
+    }
+}
+
+fn may_have_crossed(version: &Version) -> bool {
+    let is_asked = match version.replication.status {
+        ReplicationStatus::Unasked | ReplicationStatus::Local => false,
+        // It may wait for one region and be in another, or wait with its tags only.
+        ReplicationStatus::Pending
+        | ReplicationStatus::Failed
+        | ReplicationStatus::Completed
+        | ReplicationStatus::Replica => true,
+    };
+    is_asked && !matches!(version.attributes.guards.encryption, Some(Encryption::Customer(_)))
+}
+
+/// The destinations of a bucket's rules, then its own name at every other remote. A region that sends here
+/// knows which of its buckets is meant by that.
+async fn sources(
+    catalog: &dyn Catalog,
+    bucket: BucketId,
+    remotes: Vec<Remote>,
+) -> Result<Vec<Source>, Error> {
+    let Some(row) = queries::bucket_by_id(catalog, STALE, bucket).await? else {
+        return Ok(Vec::new());
+    };
+    let own = regions::far_bucket(catalog, bucket, row.name).await?;
+    let rules = queries::bucket_extras(catalog, STALE, bucket).await?.replication.rules;
+    let mut sources = Vec::new();
+    for remote in remotes {
+        let to_there = rules.iter().filter(|rule| rule.remote == remote.name);
+        let mut names: BTreeMap<_, _> = to_there.map(|rule| (&rule.destination, true)).collect();
+        names.entry(&own.name).or_insert(false);
+        sources.extend(names.into_iter().map(|(name, is_of_rule)| {
+            let bucket = FarBucket { name: name.clone(), owner: own.owner.clone() };
+            Source { remote: remote.clone(), bucket, is_of_rule }
+        }));
+    }
+    sources.sort_by_key(|source| !source.is_of_rule);
+    Ok(sources)
+}
+
+/// A region that only sends here needs no remote here, until something has to come back.
+async fn unknown_sender(
+    catalog: &dyn Catalog,
+    bucket: BucketId,
+    remotes: &[Remote],
+) -> Result<Option<String>, Error> {
+    let notes = queries::mark_notes(catalog, STALE).await?;
+    let is_unknown = |sender: &str| remotes.iter().all(|remote| remote.name != sender);
+    let mut marks = replication::marks(&notes).into_iter();
+    let sender = marks.find(|(sender, mark)| mark.bucket == bucket && is_unknown(sender));
+    let sender = sender.map(|(sender, _)| sender).or(remotes.is_empty().then_some("its region"));
+    Ok(sender.map(|sender| {
+        format!("{sender} may have it, and is no remote here: after `vaultaire remote set` it is fetched")
+    }))
+}
+
+/// A cluster that is restored on trial has its remotes paused, and must not download all that they have.
+fn hindrance(Remote { name, is_paused, foreign_region, .. }: &Remote) -> Option<String> {
+    match (foreign_region, is_paused) {
+        (Some(_), _) => Some(format!("{name} may have it: copy it back with any S3 client")),
+        (None, true) => Some(format!(
+            "{name} may have it, and is paused: after `vaultaire remote resume {name}` it is fetched"
+        )),
+        (None, false) => None,
+    }
+}
+
+/// Things that have failed, and are left alone for longer each time.
+#[derive(Debug)]
+pub struct Rests<K> {
+    pause_max: Duration,
+    /// Until when, for how long, and why.
+    resting: Mutex<BTreeMap<K, (Instant, Duration, String)>>,
+}
+
+impl<K: Ord> Rests<K> {
+    pub fn new(pause_max: Duration) -> Self {
+        Self { pause_max, resting: Mutex::default() }
+    }
+
+    /// Why it rests, if it does.
+    pub fn why(&self, name: &K) -> Option<String> {
+        let resting = self.resting.lock();
+        resting.get(name).filter(|(until, ..)| *until > Instant::now()).map(|(.., why)| why.clone())
+    }
+
+    /// Returns whether a rest begins. Attempts that ran side by side count as one.
+    pub fn failed(&self, name: K, why: &str) -> bool {
+        let (mut resting, now) = (self.resting.lock(), Instant::now());
+        resting.retain(|_, (until, ..)| *until + self.pause_max > now);
+        let pause = match resting.get(&name) {
+            Some((until, ..)) if *until > now => return false,
+            Some((_, pause, _)) => (*pause * 2).min(self.pause_max),
+            None if resting.len() >= RESTING_MAX => return false,
+            None => REST_MIN,
+        };
+        resting.insert(name, (now + pause, pause, why.to_owned()));
+        true
+    }
+
+    pub fn succeeded(&self, name: &K) {
+        self.resting.lock().remove(name);
+    }
+}
+
+/// Asks regions for blobs.
+#[derive(Debug)]
+pub struct Holders {
+    clients: Arc<RegionClients>,
+    silent: Rests<String>,
+}
+
+impl Holders {
+    pub fn new(clients: Arc<RegionClients>) -> Self {
+        Self { clients, silent: Rests::new(REST_MAX) }
+    }
+
+    /// The name of a remote that has the version. Its bytes are not read.
+    pub async fn find(&self, blob: &SharedBlob) -> Holding<String> {
+        let mut doubt = blob.unasked.clone();
+        for source in &blob.sources {
+            match self.ask(blob, source, NO_PLACE).await {
+                Holding::Has(_) => return Holding::Has(source.remote.name.clone()),
+                Holding::Lacks => {}
+                Holding::Unknown(why) => doubt = Some(why),
+            }
+        }
+        doubt.map_or(Holding::Lacks, Holding::Unknown)
+    }
+
+    /// The plain bytes, which the caller must check.
+    pub async fn open(&self, blob: &SharedBlob, source: &Source) -> Holding<ByteStream> {
+        match self.ask(blob, source, blob.place).await {
+            Holding::Has(Some(bytes)) => Holding::Has(bytes),
+            Holding::Has(None) | Holding::Lacks => Holding::Lacks,
+            Holding::Unknown(why) => Holding::Unknown(why),
+        }
+    }
+
+    /// `Has(None)`: the version is there, and has no such place.
+    async fn ask(
+        &self,
+        blob: &SharedBlob,
+        source: &Source,
+        place: u32,
+    ) -> Holding<Option<ByteStream>> {
+        let name = &source.remote.name;
+        if let Some(why) = self.silent.why(name) {
+            return Holding::Unknown(why);
+        }
+        let region = match self.clients.of(&source.remote) {
+            Ok(region) => region,
+            Err(error) => return Holding::Unknown(error.to_string()),
+        };
+        let (of, key, Version { id, null, .. }) =
+            (source.bucket.clone(), blob.key.clone(), &blob.version);
+        let request = RegionRequest::Fetch { of, key, version: *id, null: *null, place };
+        let late = |_| RegionError::Unreachable("it does not answer in time".to_owned());
+        let error = match timeout(ANSWER_MAX, region.fetch(request)).await.map_err(late) {
+            Ok(Ok(bytes)) => {
+                self.silent.succeeded(name);
+                return Holding::Has(Some(bytes));
+            }
+            Ok(Err(error)) | Err(error) => error,
+        };
+        let code = match &error {
+            RegionError::Refused { code, .. } => code.as_str(),
+            RegionError::Unreachable(_)
+            | RegionError::OlderRelease
+            | RegionError::Garbled(_)
+            | RegionError::Unreadable(_) => "",
+        };
+        match code {
+            "InvalidPartNumber" => Holding::Has(None),
+            "NoSuchVersion" => Holding::Lacks,
+            "InvalidBucketState" if !source.is_of_rule => Holding::Lacks,
+            _ => {
+                self.rest_if_silent(name, &*region).await;
+                Holding::Unknown(format!("{name} may have it, but {error}"))
+            }
+        }
+    }
+
+    /// One blob that a region cannot give must not keep the others waiting, so a greeting decides.
+    async fn rest_if_silent(&self, name: &str, region: &dyn Region) {
+        let Err(error) = remotes::ask(region, RegionRequest::Greet).await else { return };
+        if self.silent.failed(name.to_owned(), &format!("{name} may have it, but {error}")) {
+            tracing::warn!(remote = name, %error, "bytes that are lost here wait for a remote");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn what_fails_again_rests_longer_until_it_succeeds() {
+        let rests = Rests::new(3 * REST_MIN);
+        for pause in [1, 2, 3, 3].map(|times| REST_MIN * times) {
+            assert!(rests.failed("us", "it is down"));
+            assert!(!rests.failed("us", "the same outage"));
+            tokio::time::advance(pause - Duration::from_millis(1)).await;
+            assert_eq!(rests.why(&"us").as_deref(), Some("it is down"));
+            assert_eq!(rests.why(&"eu"), None);
+            tokio::time::advance(Duration::from_millis(1)).await;
+            assert_eq!(rests.why(&"us"), None);
+        }
+        rests.succeeded(&"us");
+        rests.failed("us", "it is down again");
+        tokio::time::advance(REST_MIN).await;
+        assert_eq!(rests.why(&"us"), None);
+    }
+}

@@ -1,0 +1,239 @@
+//! Other regions as the last source of a repair: R1 for a blob that has no good copy here. They send the plain
+//! bytes. Those of an encrypted blob are sealed again with its own key and salt, which gives the very bytes that
+//! its row describes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::PutCopy;
+use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::row::CopyPolicy;
+use vaultaire_proto::{BackendId, Consistency};
+use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::epochs::KeyLease;
+use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
+use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::pipeline::seal::{self, MasterKey};
+use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
+
+use crate::backends::blob_copy::{self, CopyError};
+use crate::regions::RegionClients;
+use crate::regions::holders::{Holders, Holding, Rests, SharedBlob};
+use crate::regions::pace::paced;
+use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
+use crate::repair::condition::{CopyCondition, inspect};
+
+const STALE: Consistency = Consistency::Stale;
+/// Bytes that are damaged over there too show that only at their end, and each attempt is paid for.
+const BROKEN_REST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+#[derive(Debug)]
+pub struct Fetcher {
+    holders: Holders,
+    keys: Arc<KeyRing>,
+    throttle: Arc<Throttle>,
+    /// Copies whose bytes have not arrived whole from a remote.
+    broken: Rests<(Location, String)>,
+}
+
+impl Fetcher {
+    pub fn new(clients: Arc<RegionClients>, keys: Arc<KeyRing>, throttle: Arc<Throttle>) -> Self {
+        Self { holders: Holders::new(clients), keys, throttle, broken: Rests::new(BROKEN_REST_MAX) }
+    }
+}
+
+impl BlobRepair<'_> {
+    /// Replaces this copy, which was on a lost backend like all others of its blob.
+    pub async fn fetch_lost(&self, blob: &Blob) -> Result<RepairOutcome, Error> {
+        let Some((fetcher, shared)) = self.shared().await? else {
+            return Ok(RepairOutcome::Unreadable);
+        };
+        let Some(to) = self.place_for(blob, &shared).await? else {
+            return Ok(RepairOutcome::Unreadable);
+        };
+        let put = PutCopy { blob: blob.clone(), beside: self.copy, replaces: true };
+        Ok(match self.fetch(fetcher, &shared, blob, to).await? {
+            Holding::Has(lease) => self.commit(put, to, lease).await?,
+            Holding::Lacks | Holding::Unknown(_) => RepairOutcome::Unreadable,
+        })
+    }
+
+    /// Writes a copy from another region, if all that are `left` here are damaged. One whose node is only away
+    /// is waited for.
+    pub async fn fetch_damaged(
+        &self,
+        left: &Blob,
+        to: BackendId,
+    ) -> Result<Holding<KeyLease>, Error> {
+        let Some((fetcher, shared)) = self.shared().await? else { return Ok(Holding::Lacks) };
+        for copy in &left.copies {
+            match inspect(self.context, self.throttle, left, *copy).await {
+                CopyCondition::Damaged(_) | CopyCondition::Unreadable(_) => {}
+                CopyCondition::Good => return Ok(Holding::Unknown("a copy is good".to_owned())),
+                CopyCondition::Unknown(why) => return Ok(Holding::Unknown(why)),
+            }
+        }
+        self.fetch(fetcher, &shared, left, to).await
+    }
+
+    /// `None`: there is no region to ask.
+    async fn shared(&self) -> Result<Option<(&Fetcher, SharedBlob)>, Error> {
+        let Some(fetcher) = self.fetcher else { return Ok(None) };
+        let shared =
+            SharedBlob::of(self.context.proposer.catalog(), self.copy, &self.owner).await?;
+        Ok(shared.filter(|shared| !shared.sources.is_empty()).map(|shared| (fetcher, shared)))
+    }
+
+    /// A backend of the lost one's tier, or else one for new objects. What its row calls archived waits for
+    /// an archive.
+    async fn place_for(
+        &self,
+        blob: &Blob,
+        shared: &SharedBlob,
+    ) -> Result<Option<BackendId>, Error> {
+        let (catalog, targets) = (self.context.proposer.catalog(), &self.context.targets);
+        let (registry, one) =
+            (&self.context.registry, CopyPolicy { count: 1, ..CopyPolicy::default() });
+        let rows = queries::backends(catalog, STALE).await?;
+        let lost = rows.iter().find(|row| row.id == self.copy.backend);
+        let in_tier =
+            lost.and_then(|row| targets.choose_in_tier(registry, &row.name, &[], one).ok());
+        let in_tier = in_tier.and_then(|chosen| chosen.first().copied());
+        if in_tier.is_some() || shared.version.archived.is_some() {
+            return Ok(in_tier);
+        }
+        let held = HeldCopies { kept: &[], leaving: &[], lost: blob.copies.len() };
+        Ok(match targets.upkeep(registry, held, one) {
+            UpkeepStep::Add(to) => Some(to),
+            UpkeepStep::Keep | UpkeepStep::Move(..) | UpkeepStep::Drop(_) | UpkeepStep::Wait => {
+                None
+            }
+        })
+    }
+
+    /// R1 and R2, from the first region that gives the right bytes.
+    async fn fetch(
+        &self,
+        fetcher: &Fetcher,
+        shared: &SharedBlob,
+        blob: &Blob,
+        to: BackendId,
+    ) -> Result<Holding<KeyLease>, Error> {
+        let master = match &blob.sealing {
+            Some(sealing) => Some(fetcher.keys.get(sealing.ring_key).await?),
+            None => None,
+        };
+        let mut doubt = None;
+        for source in &shared.sources {
+            let (remote, attempt) = (&source.remote.name, (self.copy, source.remote.name.clone()));
+            let opened = match fetcher.broken.why(&attempt) {
+                Some(why) => Holding::Unknown(why),
+                None => fetcher.holders.open(shared, source).await,
+            };
+            let plain = match opened {
+                Holding::Has(plain) => paced(plain, Arc::clone(&fetcher.throttle)),
+                Holding::Lacks => continue,
+                Holding::Unknown(why) => {
+                    doubt = Some(why);
+                    continue;
+                }
+            };
+            match self.write(blob, master.as_ref(), plain, to).await {
+                Ok(lease) => {
+                    fetcher.broken.succeeded(&attempt);
+                    self.context.metrics.blob_fetched(blob.content_bytes());
+                    return Ok(Holding::Has(lease));
+                }
+                Err(CopyError::Source(error)) => {
+                    tracing::warn!(copy = ?self.copy, remote, %error, "a remote has not given the right bytes");
+                    fetcher.broken.failed(attempt, &error.to_string());
+                    doubt = Some(error.to_string());
+                }
+                Err(CopyError::Other(error)) => return Err(error),
+            }
+        }
+        Ok(doubt.map_or(Holding::Lacks, Holding::Unknown))
+    }
+
+    async fn write(
+        &self,
+        blob: &Blob,
+        master: Option<&MasterKey>,
+        plain: ByteStream,
+        to: BackendId,
+    ) -> Result<KeyLease, CopyError> {
+        let context = self.context;
+        let prepared = async {
+            let bucket =
+                queries::bucket_by_id(context.proposer.catalog(), STALE, self.owner.bucket());
+            let attributes = blob_copy::attributes(&self.owner, bucket.await?.as_ref());
+            let lease = blob_copy::reserve_key(&context.epochs, self.shard).await?;
+            Ok::<_, Error>((attributes, lease, context.registry.get(to)?))
+        };
+        let (mut attributes, lease, target) = prepared.await.map_err(CopyError::Other)?;
+        // A blob's key has one nonce for its names, and the first copy has used that for another text.
+        attributes.sealed_name = blob.sealing.as_ref().map(|_| Vec::new());
+        let key = lease.key.backend_key(context.proposer.catalog().cluster().cluster);
+        let bytes = as_stored(blob, master, plain);
+        blob_copy::store(&*target, &key, &attributes, blob.size_bytes, bytes).await?;
+        Ok(lease)
+    }
+}
+
+/// The bytes that a backend gets. With other plain bytes than the recorded ones, the stream ends in an error
+/// before the last frame is sealed.
+fn as_stored(blob: &Blob, master: Option<&MasterKey>, plain: ByteStream) -> ByteStream {
+    let expected = |size_bytes, crc64nvme| ExpectedBlob {
+        crc64nvme,
+        size_bytes,
+        subject: "what has arrived".to_owned(),
+    };
+    let plain = verified(plain, expected(blob.content_bytes(), blob.content_crc64nvme()));
+    match master.zip(blob.sealing.as_ref()) {
+        None => plain,
+        Some((master, sealing)) => {
+            let (sealed, _) = seal::sealed(plain, master, &sealing.salt);
+            verified(sealed, expected(blob.size_bytes, blob.crc64nvme))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use bytes::Bytes;
+    use futures::StreamExt;
+    use vaultaire_proto::object::Sealing;
+    use vaultaire_storage::backend::{collect, one_chunk_stream};
+    use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
+
+    use super::*;
+
+    fn crc(bytes: &[u8]) -> u64 {
+        let mut digests = Digests::new(Algorithms { crc64nvme: true, ..Algorithms::default() });
+        digests.update(bytes);
+        digests.finish().crc64nvme.unwrap()
+    }
+
+    #[tokio::test]
+    async fn only_the_recorded_bytes_are_sealed_again() {
+        let (master, salt) = (MasterKey::new(1, [3; 32]), [5; 32]);
+        let plain = Bytes::from(vec![7; 40_000]);
+        let (first, _) = seal::sealed(one_chunk_stream(plain.clone()), &master, &salt);
+        let first = collect(first).await.unwrap();
+        let sealing = Sealing { size_bytes: 40_000, crc64nvme: crc(&plain), ring_key: 1, salt };
+        let (size_bytes, crc64nvme) = (first.len() as u64, crc(&first));
+        let blob = Blob { size_bytes, crc64nvme, copies: Vec::new(), sealing: Some(sealing) };
+        let stored =
+            |master: &MasterKey, plain| as_stored(&blob, Some(master), one_chunk_stream(plain));
+        assert_eq!(collect(stored(&master, plain.clone())).await.unwrap(), first);
+        let other = Bytes::from(vec![8; 40_000]);
+        assert!(stored(&master, other).next().await.unwrap().is_err(), "nothing was sealed");
+        assert!(collect(stored(&master, plain.slice(1..))).await.is_err());
+        assert!(collect(stored(&MasterKey::new(1, [4; 32]), plain)).await.is_err());
+    }
+}
