@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! day         the input of a plan
-//! terms       the copies of a bucket and the speed of its restores -> its own prices
+//! terms       copies, the speed of restores and egress -> the prices of one bucket
 //! placed      recorded moves -> the tier of an object, and its costs so far
 //! proposals   an object and its forecast -> a move; all moves -> those that the budgets cover
 //! risk        what a move can lose
@@ -101,6 +101,7 @@ pub fn plan(day: &Day<'_>, progress: &Progress) -> Result<Planned, Error> {
         forecaster: forecaster.as_ref().filter(|_| day.now_s >= decides_s),
         buckets: names.map(|name| day.buckets.get(name)).collect(),
         books: &books,
+        egress_byte: terms::client_byte(day.book),
         rules: if day.compare { Some(Rules::new(day, &books, window)?) } else { None },
         progress,
     };
@@ -127,6 +128,8 @@ struct Task<'a> {
     buckets: Vec<Option<&'a BucketRules>>,
     /// The prices for the terms of each of these buckets.
     books: &'a BTreeMap<&'a Terms, Book>,
+    /// What sending a byte to a client costs.
+    egress_byte: ExactAmount,
     /// None: no comparison was asked for.
     rules: Option<Rules<'a>>,
     progress: &'a Progress,
@@ -250,7 +253,7 @@ impl<'a> Task<'a> {
     }
 
     fn prices<'b>(&'b self, rules: &BucketRules, cards: &'b [ObjectPrices]) -> Prices<'b> {
-        Prices { book: self.book(rules), ticks: self.ticks, cards, egress_byte: ExactAmount::ZERO }
+        Prices { book: self.book(rules), ticks: self.ticks, cards, egress_byte: self.egress_byte }
     }
 
     /// Charges all versions of an object, with its moves and without any, and counts it in its

@@ -336,16 +336,14 @@ impl Search<'_> {
     /// The cost of reading the object for a move, and the path's last decision before that move.
     fn leave(&mut self, path: &TierPath) -> (ExactAmount, Option<usize>) {
         let (card, now_s) = (self.card(path.tier), self.now_s);
-        if card.restore.is_none() {
-            return (card.retrieval(self.life.size_bytes), path.last);
-        }
-        if path.readable_until_s > now_s {
-            return (ExactAmount::ZERO, path.last);
+        let read = card.retrieval(self.life.size_bytes);
+        if card.restore.is_none() || path.readable_until_s > now_s {
+            return (read, path.last);
         }
         let restored = restore_cost(self.prices, self.life, path.tier, now_s);
         match (path.readable_until_s > 0).then(|| self.renewal_cost(path, now_s)) {
-            Some(renewed) if renewed < restored => (renewed, self.renew(path, now_s + DAY_S)),
-            _ => (restored, path.last),
+            Some(renewed) if renewed < restored => (renewed + read, self.renew(path, now_s + DAY_S)),
+            _ => (restored + read, path.last),
         }
     }
 

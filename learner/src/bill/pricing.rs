@@ -226,14 +226,12 @@ impl TierState {
         self.advance_to(prices, step.at_s, meter);
         let left = &prices.cards[self.tier];
         self.charge_early_delete(prices, meter);
-        match &left.restore {
-            _ if !self.mover.reads(prices.book, self.tier, step.tier) => {}
-            Some(_) if self.readable_until_s > step.at_s => {}
-            Some(_) => self.charge_restore(prices, meter),
-            None => {
-                let read = left.retrieval(self.size_bytes);
-                meter.charge_once(ChargeKind::Retrieval, self.tier, step.at_s, read);
+        if self.mover.reads(prices.book, self.tier, step.tier) {
+            if self.readable_until_s <= step.at_s {
+                self.charge_restore(prices, meter);
             }
+            let read = left.retrieval(self.size_bytes);
+            meter.charge_once(ChargeKind::Retrieval, self.tier, step.at_s, read);
         }
         let entered = &prices.cards[step.tier];
         meter.charge_once(ChargeKind::Transitions, step.tier, step.at_s, entered.transition);

@@ -6,6 +6,7 @@ use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::bill::pricing::TierStep;
 use crate::live::risk::retrieved;
+use crate::live::terms::client_byte;
 
 /// In nano-dollars.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,13 +30,14 @@ pub fn quotes(book: &Book, size_bytes: u64, entered: Option<TierStep>, now_s: u6
     let nanos = |amount| {
         book.rounded(amount).and_then(|amount| i64::try_from(amount.0).ok()).unwrap_or(i64::MAX)
     };
+    let sent = client_byte(book).times(i128::from(size_bytes));
     let quotes = cards.iter().enumerate().map(|(tier, card)| Quote {
         month: nanos((card.storage() + card.monitoring).times(i128::from(MONTH_TICKS))),
         moving: match entered {
             Some(entered) if entered.tier != tier => nanos(leaving + card.transition),
             Some(_) | None => 0,
         },
-        read: nanos(card.get + retrieved(card, size_bytes)),
+        read: nanos(card.get + retrieved(card, size_bytes) + sent),
     });
     quotes.collect()
 }

@@ -1,15 +1,22 @@
 //! What makes a tier cost more for one bucket than for another: how many copies its objects have
-//! there, and how fast they are restored. A price book has the prices of one copy.
+//! there, how fast they are restored, and whether its bytes pay for leaving it. A price book has the
+//! prices of one copy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::exact::ExactAmount;
 use vaultaire_proto::prices::{Book, Tier};
 
 /// What is said wherever sizes and amounts of a cluster are shown.
 pub const COPIES_COUNTED: &str =
     "Every copy counts: an object with two copies in a tier is stored and paid for twice there.";
+
+/// The destinations in a book's egress that a cluster's plans know. No book that comes along has them:
+/// only the operator knows where nodes and clients are.
+pub const TO_NODES: &str = "nodes";
+pub const TO_CLIENTS: &str = "clients";
 
 /// The default is what a book says: one copy, restored at the book's speed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -19,6 +26,8 @@ pub struct Terms {
     pub copies: BTreeMap<String, u32>,
     /// As S3 calls it. An archive that lacks this speed restores at that of the book.
     pub speed: Option<String>,
+    /// The tiers that are no disks of nodes. Each read and each move sends their bytes to a node.
+    pub stores: BTreeSet<String>,
 }
 
 impl Terms {
@@ -28,8 +37,11 @@ impl Terms {
 
     /// The book by which an object of the bucket is priced with all its copies.
     pub fn applied_to(&self, book: &Book) -> Book {
-        let mut book = book.clone();
+        let (mut book, to_nodes) = (book.clone(), egress(book, TO_NODES).unwrap_or_default());
         for tier in &mut book.tiers {
+            if self.stores.contains(&tier.name) {
+                tier.retrieval.0 = tier.retrieval.0.saturating_add(to_nodes.0);
+            }
             multiply(tier, self.copies_in(&tier.name));
             let is_wanted = |name: &str| Some(common_name(name)) == self.speed.as_deref();
             if let Some(place) = tier.speeds.iter().position(|speed| is_wanted(&speed.name)) {
@@ -40,6 +52,16 @@ impl Terms {
         }
         book
     }
+}
+
+/// What sending a gigabyte to a destination costs, if the book says.
+pub fn egress(book: &Book, to: &str) -> Option<NanoUsd> {
+    book.egress.iter().find(|(name, _)| name == to).map(|(_, price)| *price)
+}
+
+/// What sending one byte to a client costs, from whatever tier.
+pub fn client_byte(book: &Book) -> ExactAmount {
+    book.for_bytes(egress(book, TO_CLIENTS).unwrap_or_default(), 1)
 }
 
 /// Azure has a name of its own for the fastest restore.

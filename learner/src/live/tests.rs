@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use rand_distr::StandardNormal;
+use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
@@ -22,7 +23,7 @@ use crate::live::day::{BucketRules, Day};
 use crate::live::proposals::{Proposal, affordable};
 use crate::live::quote::quotes;
 use crate::live::savings::Savings;
-use crate::live::terms::Terms;
+use crate::live::terms::{TO_CLIENTS, TO_NODES, Terms};
 use crate::logs::access::Operation;
 use crate::logs::{Log, Renewal, csv};
 use crate::model::features::COUNT;
@@ -485,7 +486,7 @@ fn restores_cost_what_the_speed_of_their_bucket_does() {
 fn every_copy_is_stored_and_written_and_one_is_read() {
     let of = |count| {
         let copies = ["STANDARD", "GLACIER_IR"].map(|tier| (tier.to_owned(), count));
-        Terms { copies: copies.into(), speed: None }
+        Terms { copies: copies.into(), ..Terms::default() }
     };
     let savings = paid_by_terms("GLACIER_IR", [Terms::default(), of(2), of(3)]);
     let stored = savings.tiers.iter().map(|tier| (tier.stored_bytes() >> 30, tier.month));
@@ -514,4 +515,50 @@ fn leaving_a_tier_is_quoted_with_the_rest_of_its_minimum_stay() {
     let back = |days| quotes(&book, 1 << 30, entered, START_S + days * DAY_S)[book.hot].moving;
     // The 90 days end with March, and a month there costs $0.004.
     assert_eq!((back(59) - back(90), back(200)), (4_000_000, back(90)));
+}
+
+/// The built-in book, in which a gigabyte for one more destination costs $0.09.
+fn with_egress(to: &str) -> Book {
+    let mut book = books::builtin();
+    book.egress.push((to.to_owned(), NanoUsd(90_000_000)));
+    book
+}
+
+/// Every tier but the hot one is a store.
+fn in_stores(book: &Book) -> BucketRules {
+    let stores = book.tiers.iter().skip(1).map(|tier| tier.name.clone()).collect();
+    BucketRules { terms: Terms { stores, ..Terms::default() }, ..watched(book) }
+}
+
+#[test]
+fn reads_pay_for_egress_to_clients_and_what_leaves_a_store_for_that_to_nodes() {
+    let lines = [(0, "PUT"), (1, "GET"), (40, "GET")]
+        .map(|(day, verb)| format!("{},a,k,{verb},1073741824,\n", START_S + day * DAY_S));
+    let log = read_text(&format!("{}\n{}", csv::HEADER, lines.concat()));
+    for tier in ["GLACIER_IR", "DEEP_ARCHIVE"] {
+        let costs = |book: Book| {
+            let steps = [(2, book.tier(tier).unwrap()), (50, book.hot)];
+            let steps = steps.map(|(day, tier)| TierStep { at_s: START_S + day * DAY_S, tier });
+            let (placed, buckets) = ([(0, steps.to_vec())].into(), rules(&log, &in_stores(&book)));
+            let day = day((&log, &book), &buckets, &placed, START_S + 60 * DAY_S);
+            let bucket = &planned(&day).savings.buckets["a"];
+            (bucket.all_hot, bucket.paid)
+        };
+        let ((all_hot, paid), twice) = (costs(books::builtin()), 180_000_000);
+        assert_eq!(costs(with_egress(TO_CLIENTS)), (all_hot + twice, paid + twice), "both reads");
+        assert_eq!(costs(with_egress(TO_NODES)), (all_hot, paid + twice), "a read, the way back");
+    }
+}
+
+#[test]
+fn egress_from_stores_keeps_objects_out_of_them_only_if_the_book_has_it() {
+    let (log, placed) = (read_text(&made_up()), BTreeMap::new());
+    let proposed = |book: &Book, of_buckets: BucketRules| {
+        planned(&day((&log, book), &rules(&log, &of_buckets), &placed, END_S)).proposals
+    };
+    let (free, dear) = (books::builtin(), with_egress(TO_NODES));
+    let on_disks = proposed(&dear, watched(&dear));
+    assert_eq!(proposed(&free, in_stores(&free)), on_disks);
+    let fewer = proposed(&dear, in_stores(&dear));
+    assert!(fewer.len() < on_disks.len(), "{} of {}", fewer.len(), on_disks.len());
 }

@@ -142,10 +142,10 @@ impl<'a> LowerBounds<'a> {
         });
         let entered = entered.min();
         for tier in self.allowed.iter().copied() {
-            let left = match &cards[tier].restore {
-                Some(restore) => self.or_renewed(restore.retrieval, tier, gap, at_s),
-                None => cards[tier].retrieval(self.life.size_bytes),
-            };
+            let restored = cards[tier].restore.map_or(ExactAmount::ZERO, |restore| {
+                self.or_renewed(restore.retrieval, tier, gap, at_s)
+            });
+            let left = restored + cards[tier].retrieval(self.life.size_bytes);
             by_tier[tier] =
                 entered.map_or(by_tier[tier], |entered| by_tier[tier].min(entered + left));
         }

@@ -143,12 +143,9 @@ pub fn half_days(seconds: u64) -> i64 {
     i64::try_from(seconds / HALF_DAY_S).unwrap_or(i64::MAX)
 }
 
-/// Reading the whole object once. What was restored can be read for nothing.
+/// Reading the whole object once, without the restore.
 fn exit(card: &ObjectPrices, day: Day<'_>) -> ExactAmount {
-    match card.restore {
-        Some(_) => ExactAmount::ZERO,
-        None => card.retrieval(day.size_bytes),
-    }
+    card.retrieval(day.size_bytes)
 }
 
 /// The requests of a day with reads, and what they send.

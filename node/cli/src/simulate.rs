@@ -25,6 +25,7 @@ use vaultaire_learner::bill::simulate::{self, Options, Outcome};
 use vaultaire_learner::error::Error as LearnerError;
 use vaultaire_learner::guard;
 use vaultaire_learner::lifecycle::file::LifecycleFile;
+use vaultaire_learner::live::terms;
 use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, inventory};
 use vaultaire_learner::model::network::Ensemble;
@@ -102,6 +103,8 @@ fn book(args: &Args, input: Option<&LogInput>) -> Result<Book, Error> {
 
 fn options(args: &Args, book: &Book) -> Result<Options, Error> {
     let present = args.lifecycle.as_deref().map(|path| LifecycleFile::read(path, book));
+    // As in the cluster's ledger.
+    let to_clients = terms::egress(book, terms::TO_CLIENTS).filter(|_| args.cluster);
     Ok(Options {
         charge_from_s: args.charge_from,
         policies: args.policies.clone(),
@@ -112,7 +115,7 @@ fn options(args: &Args, book: &Book) -> Result<Options, Error> {
         budget: args.risk,
         bills: args.bill.clone(),
         invocation: args.invocation(),
-        egress: egress(book, args.egress_to.as_deref())?,
+        egress: egress(book, args.egress_to.as_deref())?.or(to_clients),
         seed: args.seed,
         model: args.model.as_deref().map(load_model).transpose()?,
         threads: thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),

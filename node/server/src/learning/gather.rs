@@ -64,14 +64,17 @@ pub fn hot_tier(objects: &InternalBucket) -> String {
     tiers.find(|tier| objects.targets.takes_new_objects(tier)).unwrap_or_default()
 }
 
-/// Reads how many copies the objects of a bucket have in each tier, and how fast they are restored.
+/// Reads how many copies the objects of a bucket have in each tier, how fast they are restored, and which
+/// tiers are no disks.
 pub async fn terms(objects: &InternalBucket, bucket: &Bucket) -> Result<Terms, Error> {
     let catalog = objects.proposer.catalog();
     let backends = queries::backends(catalog, FRESH).await?;
     let archive = queries::bucket_extras(catalog, FRESH, bucket.id).await?.archive;
+    let stores = backends.iter().filter(|row| row.node.is_none() && !row.state.is_gone());
     Ok(Terms {
         copies: book::copies(&backends, bucket.copies.unwrap_or_default()),
         speed: Some(archive.unwrap_or_default().speed.name().to_owned()),
+        stores: stores.map(|row| row.name.clone()).collect(),
     })
 }
 
