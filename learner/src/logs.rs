@@ -128,6 +128,8 @@ pub struct Log {
     pub classes: StorageClasses,
     /// By object, oldest first. Only a cluster records them.
     pub renewals: BTreeMap<u32, Vec<Renewal>>,
+    /// When the first copy of an object came from another region, long after it was written there.
+    pub arrivals: BTreeMap<u32, u64>,
     pub requests: OtherRequests,
     /// Objects from before the log of which it tells nothing but their deletion, not even a size.
     pub vanished: Vec<u32>,

@@ -342,7 +342,9 @@ impl Search<'_> {
         }
         let restored = restore_cost(self.prices, self.life, path.tier, now_s);
         match (path.readable_until_s > 0).then(|| self.renewal_cost(path, now_s)) {
-            Some(renewed) if renewed < restored => (renewed + read, self.renew(path, now_s + DAY_S)),
+            Some(renewed) if renewed < restored => {
+                (renewed + read, self.renew(path, now_s + DAY_S))
+            }
             _ => (restored + read, path.last),
         }
     }

@@ -8,6 +8,20 @@ use vaultaire_proto::{BucketName, ObjectKey, TimeMs};
 /// Receives accesses to objects. It must return at once.
 pub trait AccessLog: Send + Sync + Debug {
     fn note(&self, access: Access<'_>);
+
+    fn note_arrival(&self, arrival: Arrival<'_>);
+}
+
+/// An object has come from another region, and is the current one. That is no access.
+#[derive(Clone, Copy, Debug)]
+pub struct Arrival<'arrival> {
+    pub at: TimeMs,
+    pub bucket: &'arrival BucketName,
+    pub key: &'arrival ObjectKey,
+    /// Whether it was written earlier, so that the log has no PUT of it.
+    pub is_first_copy: bool,
+    /// None: it lies where new objects do.
+    pub tier: Option<&'arrival str>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -61,6 +61,7 @@ impl LifeStart {
             // The planner does not ask for it.
             created_s: self.from_s,
             seen_s: self.from_s,
+            arrived_s: 0,
             is_new: self.is_new,
             present: self.present,
             idle_since_s: self.idle_since_s,

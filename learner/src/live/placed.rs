@@ -73,7 +73,10 @@ pub fn charge(
     (window, meter): (Window, &mut impl Meter),
 ) -> ExactAmount {
     let put = life.is_new.then_some(TierStep { at_s: life.from_s, tier: prices.book.hot });
-    let steps = put.into_iter().chain(moves.iter().copied()).collect();
+    let mut steps: Vec<TierStep> = put.into_iter().chain(moves.iter().copied()).collect();
+    // Steps are recorded by key, and several versions of one may arrive from another region.
+    steps.dedup_by_key(|step| step.tier);
+    let window = life.charged(window);
     let itinerary = Itinerary { steps, renewals: renewals.to_vec() };
     pricing::charge_moves(Mover::Worker, prices, life, &itinerary, &mut Billed { window, meter })
 }

@@ -12,7 +12,7 @@ use rand_distr::StandardNormal;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::books;
-use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use super::{Planned, compared, plan};
 use crate::bill::decisions::{Decision, DecisionKind, RecordingOptions, TierMove};
@@ -25,10 +25,11 @@ use crate::live::quote::quotes;
 use crate::live::savings::Savings;
 use crate::live::terms::{TO_CLIENTS, TO_NODES, Terms};
 use crate::logs::access::Operation;
-use crate::logs::{Log, Renewal, csv};
+use crate::logs::{Log, Renewal, csv, files};
 use crate::model::features::COUNT;
 use crate::model::grid::STEP_S;
 use crate::model::network::{Ensemble, Network};
+use crate::objects::history;
 use crate::planner::record::Record;
 use crate::policies::learned;
 use crate::progress::Progress;
@@ -561,4 +562,42 @@ fn egress_from_stores_keeps_objects_out_of_them_only_if_the_book_has_it() {
     assert_eq!(proposed(&free, in_stores(&free)), on_disks);
     let fewer = proposed(&dear, in_stores(&dear));
     assert!(fewer.len() < on_disks.len(), "{} of {}", fewer.len(), on_disks.len());
+}
+
+/// A gigabyte was written in another region on day 10. On day 40 two of its versions arrive in a tier.
+#[test]
+fn a_first_copy_costs_and_saves_from_its_arrival_on_and_keeps_its_age() {
+    let folder = tempfile::tempdir().unwrap();
+    let (accesses, inventory) = (folder.path().join("log.csv"), folder.path().join("listed.csv"));
+    let lines = [0, 58].map(|day| format!("{},other,k,PUT,1,\n", START_S + day * DAY_S));
+    std::fs::write(&accesses, format!("{}\n{}", csv::HEADER, lines.concat())).unwrap();
+    let (written_s, arrived_s) = (START_S + 10 * DAY_S, START_S + 40 * DAY_S);
+    let Date { year, month, day: of_month } = Date::of_day(written_s / DAY_S);
+    let listed = format!("a,k,1073741824,{year}-{month:02}-{of_month:02}T00:00:00Z");
+    std::fs::write(&inventory, format!("Bucket,Key,Size,LastModifiedDate\n{listed}\n")).unwrap();
+    let log = files::read(&accesses, Some(&inventory), |_| {}).unwrap();
+    let log = Log { arrivals: [(1, arrived_s + 1)].into(), ..log };
+    let (book, now_s) = (books::builtin(), START_S + 60 * DAY_S);
+
+    let of_copy = log.accesses.to_vec().split_off(2);
+    let life = history::lives(&log, now_s, &of_copy).unwrap().remove(0);
+    assert_eq!((life.is_new, life.idle_since_s, life.seen_s), (false, written_s, arrived_s));
+
+    let tier = book.tier("GLACIER_IR").unwrap();
+    let placed = [(1, [1, 2].map(|later| TierStep { at_s: arrived_s + later, tier }).to_vec())];
+    let (placed, buckets) = (placed.into(), rules(&log, &watched(&book)));
+    let day = Day { compare: true, ..day((&log, &book), &buckets, &placed, now_s) };
+    let savings = planned(&day).savings;
+    let cards = book.cards(1 << 30);
+    let rent = |tier: usize, from_s, to_s| cards[tier].storage().times(book.ticks(from_s, to_s));
+    let moved_s = arrived_s + 1;
+    let paid = rent(book.hot, arrived_s, moved_s) + rent(tier, moved_s, now_s);
+    let expected = [rent(book.hot, arrived_s, now_s), paid + cards[tier].transition];
+    let found = [savings.buckets["a"].all_hot, savings.buckets["a"].paid];
+    for (found, expected) in found.into_iter().zip(expected) {
+        // Each day is rounded by itself.
+        assert!(book.rounded(expected).unwrap().0.abs_diff(found.into()) <= 20, "{savings:?}");
+    }
+    let all_hot = savings.buckets.values().map(|bucket| bucket.all_hot).sum::<i64>();
+    assert!(savings.rules["stay"].abs_diff(all_hot) <= 20, "{savings:?}");
 }

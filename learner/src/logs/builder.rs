@@ -284,6 +284,7 @@ impl LogBuilder {
             unlogged,
             classes,
             renewals,
+            arrivals: BTreeMap::new(),
             requests,
             vanished,
             first_s,

@@ -183,7 +183,7 @@ impl<'a> Sampler<'a> {
         for life in lives {
             let ends_s = (life.until_s < self.window.until_s).then_some(life.until_s);
             let days: Vec<ReadDay> = ReadDay::of(&life.reads).collect();
-            let points = points::of(life).into_iter();
+            let points = points::of(life).into_iter().filter(|point| point.at_s >= life.arrived_s);
             let points = points.map(|point| Moment { at_s: point.at_s, reads: point.reads });
             let created = life.is_new.then_some(Moment { at_s: life.from_s, reads: 0 });
             let moments: Vec<Moment> = created.into_iter().chain(points).collect();

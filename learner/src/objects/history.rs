@@ -79,6 +79,8 @@ pub struct Life {
     pub created_s: u64,
     /// When the log first shows it. It may have existed before.
     pub seen_s: u64,
+    /// Before this time it was only in another region: it has cost nothing, and nobody could read it.
+    pub arrived_s: u64,
     pub is_new: bool,
     /// The tier that it is in today, whatever policies would do with it. An object from before starts
     /// there. None: the hot one, or nothing tells it.
@@ -103,6 +105,7 @@ impl Life {
             from_s,
             created_s: from_s,
             seen_s: from_s,
+            arrived_s: 0,
             is_new,
             present: None,
             idle_since_s,
@@ -118,8 +121,25 @@ impl Life {
         Self { until_s: at_s, has_ended: true, ..self }
     }
 
+    /// The part of a window in which it can have cost something.
+    pub fn charged(&self, window: Window) -> Window {
+        Window { from_s: window.from_s.max(self.arrived_s), ..window }
+    }
+
+    /// It keeps its age, and is known from its arrival on. That counts from the second before, so that its
+    /// step into a tier is charged.
+    fn arrive(&mut self, at_s: u64) {
+        let known_s = self.reads.first().map_or(self.until_s, |read| read.at_s);
+        let arrived_s = at_s.min(known_s).saturating_sub(1);
+        if arrived_s > self.from_s {
+            (self.arrived_s, self.is_new) = (arrived_s, false);
+            self.seen_s = self.seen_s.max(arrived_s);
+        }
+    }
+
     /// The part within a window. None: the version had ended before.
     pub fn within(&self, window: Window) -> Option<Self> {
+        let window = self.charged(window);
         if self.until_s < window.from_s {
             return None;
         }
@@ -180,6 +200,12 @@ pub fn lives(log: &Log, until_s: u64, accesses: &[Access]) -> Result<Vec<Life>, 
         }
     }
     lives.extend(open);
+    let unwritten = accesses.first().filter(|first| first.operation != Operation::Put);
+    if let Some(at_s) = unwritten.and_then(|first| log.arrivals.get(&first.object))
+        && let Some(first) = lives.first_mut()
+    {
+        first.arrive(*at_s);
+    }
     Ok(lives)
 }
 
@@ -216,6 +242,7 @@ fn existing(log: &Log, access: &Access, (from_s, until_s): (u64, u64)) -> Result
         from_s,
         created_s: from_s,
         seen_s: access.at_s(),
+        arrived_s: 0,
         is_new: false,
         present: None,
         idle_since_s: from_s,

@@ -133,7 +133,7 @@ impl LogInput {
             drop(log);
             log = read()?;
         }
-        self.moves.add_renewals_to(&mut log);
+        self.moves.add_to(&mut log);
         // A cluster pays for its objects until now, however long ago the last access was.
         log.last_s = log.last_s.max(self.cluster.as_ref().map_or(0, |cluster| cluster.now_s));
         Ok(log)

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use vaultaire_learner::logs::Renewal;
 use vaultaire_proto::TimeMs;
-use vaultaire_router::accesses::{Access, AccessKind, AccessLog};
+use vaultaire_router::accesses::{Access, AccessKind, AccessLog, Arrival};
 
 use crate::accesses::clock::LogClock;
 
@@ -73,7 +73,10 @@ impl AccessLogBuffer {
 
     /// Whether a buffer is so full that the lines should be stored early.
     pub fn is_half_full(&self) -> bool {
-        self.buffers.iter().any(|buffer| buffer.lock().len() > BUFFER_BYTES_MAX / 2)
+        self.buffers
+            .iter()
+            .chain([&self.moves])
+            .any(|buffer| buffer.lock().len() > BUFFER_BYTES_MAX / 2)
     }
 }
 
@@ -89,6 +92,16 @@ impl AccessLog for AccessLogBuffer {
             return;
         }
         write_line(&mut lines, Access { at: self.clock.of(access.at), ..access });
+    }
+
+    fn note_arrival(&self, Arrival { at, bucket, key, is_first_copy, tier }: Arrival<'_>) {
+        let (bucket, key) = (bucket.as_str(), key.as_str());
+        if is_first_copy {
+            self.add_move(&serde_json::json!([self.clock.of(at).0 / 1000, bucket, key]));
+        }
+        if let Some(tier) = tier {
+            self.moved(at, bucket, key, tier);
+        }
     }
 }
 

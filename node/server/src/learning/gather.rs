@@ -60,8 +60,7 @@ pub async fn cluster_book(objects: &InternalBucket) -> Result<Book, Error> {
 
 /// The tier that takes new objects. Empty: none does.
 pub fn hot_tier(objects: &InternalBucket) -> String {
-    let mut tiers = objects.targets.tiers().into_iter();
-    tiers.find(|tier| objects.targets.takes_new_objects(tier)).unwrap_or_default()
+    objects.targets.hot_tier().unwrap_or_default()
 }
 
 /// Reads how many copies the objects of a bucket have in each tier, how fast they are restored, and which
@@ -162,7 +161,7 @@ async fn read_inputs(
         let known = by_name(&stock, &names);
         let mut recorded = read_moves(&moves)?;
         recorded.complete((&stock, &names), &book.hot_tier().name, clock);
-        recorded.add_renewals_to(&mut log);
+        recorded.add_to(&mut log);
         let placed = tier_steps(&log, &book, &recorded);
         let (mut gone, mut sent) = (BTreeSet::new(), BTreeMap::new());
         for number in (0_u32..).take(log.names.objects.len()) {

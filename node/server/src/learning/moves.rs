@@ -16,31 +16,38 @@ pub struct RecordedMoves {
     /// The second, and the new tier.
     steps: HashMap<(String, String), Vec<(u64, String)>>,
     renewals: HashMap<(String, String), Vec<Renewal>>,
+    /// When the first copy came from another region.
+    arrivals: HashMap<(String, String), u64>,
 }
 
 impl RecordedMoves {
     /// Adds lines of JSON, each with the second, bucket and key. Then comes the tier of a move, or the
-    /// second at which a restored copy expires. Other lines are passed over.
+    /// second at which a restored copy expires, or nothing if a first copy has arrived. Other lines are passed over.
     pub fn add_lines(&mut self, text: &str) {
         for line in text.lines() {
             if let Ok((at_s, bucket, key, tier)) = serde_json::from_str(line) {
                 self.steps.entry((bucket, key)).or_default().push((at_s, tier));
             } else if let Ok((at_s, bucket, key, until_s)) = serde_json::from_str(line) {
                 self.renewals.entry((bucket, key)).or_default().push(Renewal { at_s, until_s });
+            } else if let Ok((at_s, bucket, key)) = serde_json::from_str(line) {
+                let first_s = self.arrivals.entry((bucket, key)).or_insert(at_s);
+                *first_s = at_s.min(*first_s);
             }
         }
     }
 
-    /// Tells a log of the restores of its objects.
-    pub fn add_renewals_to(&self, log: &mut Log) {
-        for object in
-            (0_u32..).take(log.names.objects.len()).take_while(|_| !self.renewals.is_empty())
-        {
+    /// Tells a log of the restores and the arrivals of its objects.
+    pub fn add_to(&self, log: &mut Log) {
+        if self.renewals.is_empty() && self.arrivals.is_empty() {
+            return;
+        }
+        for object in (0_u32..).take(log.names.objects.len()) {
             let name = (log.names.bucket(object).to_owned(), log.names.key(object).to_owned());
             if let Some(mut renewals) = self.renewals.get(&name).cloned() {
                 renewals.sort_unstable();
                 log.renewals.insert(object, renewals);
             }
+            log.arrivals.extend(self.arrivals.get(&name).map(|at_s| (object, *at_s)));
         }
     }
 
@@ -105,6 +112,9 @@ impl RecordedMoves {
                 writeln!(out, "{}", serde_json::json!([at_s, bucket, key, until_s]))?;
             }
         }
+        for ((bucket, key), at_s) in &self.arrivals {
+            writeln!(out, "{}", serde_json::json!([at_s, bucket, key]))?;
+        }
         Ok(())
     }
 }
@@ -146,5 +156,18 @@ mod tests {
             moves.write(&mut written).unwrap();
             assert_eq!(String::from_utf8_lossy(&written), line);
         }
+    }
+
+    #[test]
+    fn a_log_learns_when_the_first_version_of_a_key_arrived() {
+        let (mut moves, mut written) = (RecordedMoves::default(), Vec::new());
+        moves.add_lines("[9,\"photos\",\"k\"]\n[7,\"photos\",\"k\"]\n[8,\"photos\",\"k\"]\n");
+        moves.write(&mut written).unwrap();
+        assert_eq!(String::from_utf8_lossy(&written), "[7,\"photos\",\"k\"]\n");
+        let mut log = Log::default();
+        log.names.buckets.push("photos".to_owned());
+        log.names.objects.extend(["other", "k"].map(|key| (0, key.to_owned())));
+        moves.add_to(&mut log);
+        assert_eq!(log.arrivals, [(1, 7)].into());
     }
 }
