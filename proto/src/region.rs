@@ -101,6 +101,8 @@ pub enum RegionAnswer {
         now: TimeMs,
         sends_back: bool,
         had_versions: bool,
+        /// One for each class that `Inspect` has named.
+        prices: Vec<TierPrice>,
     },
     /// One for each offered version.
     Verdicts {
@@ -128,6 +130,18 @@ pub struct FarBucket {
     pub name: BucketName,
     /// The name that its owner must have, so that no tenant reaches another one's bucket.
     pub owner: String,
+}
+
+/// What a replica costs in a tier of the region that is asked, with all its copies, in nano-dollars.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TierPrice {
+    pub tier: String,
+    /// None: the tier has no price, and the other numbers mean nothing.
+    pub gibibyte_month: Option<u64>,
+    /// What each object and each part costs besides its bytes.
+    pub object_month: u64,
+    pub billed_bytes_min: u64,
+    pub put: u64,
 }
 
 /// A version on its way.

@@ -94,6 +94,12 @@ fn storage_class(headers: &HeaderMap) -> Result<String, Error> {
     }
 }
 
+/// A class as objects keep it, if it is one of S3's. The letter case does not matter.
+pub fn known_class(name: &str) -> Option<&'static str> {
+    let class = CLASSES.iter().find(|class| class.eq_ignore_ascii_case(name))?;
+    Some(if *class == "STANDARD" { "" } else { class })
+}
+
 /// The characters that S3 does not escape when it URL-encodes keys in listings.
 const PLAIN: AsciiSet =
     NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'*').remove(b'/');

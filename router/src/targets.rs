@@ -120,6 +120,41 @@ impl BackendSelector {
         candidates.iter().any(|one| Some(one.pool) == pool && one.takes == Accepts::NewObjects)
     }
 
+    /// The tier that new objects go to while it is well.
+    pub fn hot_tier(&self) -> Option<String> {
+        self.tiers().into_iter().find(|tier| self.takes_new_objects(tier))
+    }
+
+    /// Chooses the backends for a new blob that begins in a tier. As for any new one, a majority of its
+    /// copies will do while nodes are away.
+    pub fn choose_new_in_tier(
+        &self,
+        registry: &Registry,
+        tier: &str,
+        copies: CopyPolicy,
+        size_bytes: u64,
+    ) -> Result<Vec<BackendId>, TierError> {
+        let has_room = |id: &BackendId| self.health(registry, *id, size_bytes) == Health::Well;
+        match self.choose_in_tier(registry, tier, &[], copies) {
+            Ok(chosen) if chosen.iter().all(has_room) => return Ok(chosen),
+            Ok(_) | Err(TierError::Away { .. }) => {}
+            Err(unfit) => return Err(unfit),
+        }
+        let pool = self.pools.read().iter().position(|name| name == tier);
+        let mut members = self.candidates.read().clone();
+        members.retain(|one| Some(one.pool) == pool && one.takes != Accepts::Nothing);
+        members.iter_mut().for_each(|one| one.takes = Accepts::NewObjects);
+        // The choice above has taken the turn.
+        let seed = self.turn.load(Ordering::Relaxed);
+        let chosen =
+            place::choose(&members, copies, |id| self.health(registry, id, size_bytes), seed);
+        chosen.map_err(|short| TierError::Away {
+            tier: tier.to_owned(),
+            wanted: short.wanted,
+            answering: short.found,
+        })
+    }
+
     /// Chooses the backends for a blob that moves to a tier.
     pub fn choose_in_tier(
         &self,
@@ -486,6 +521,31 @@ mod tests {
         assert!(!targets.welcome_back(&registry).await, "nobody is away");
         targets.set_away(BTreeSet::new());
         assert_eq!(choose(all), Some(BTreeSet::from([one, two, three])));
+    }
+
+    #[test]
+    fn a_blob_begins_in_its_tier_with_a_majority_or_not_at_all() {
+        let (targets, registry, _) = three_nodes();
+        let mut all = targets.candidates.read().clone();
+        for hot in all.clone() {
+            let backend = BackendId(hot.backend.0 + 3);
+            registry.insert(Arc::new(Memory::new(backend, backend.to_string()))).unwrap();
+            all.push(Candidate { backend, pool: 1, takes: Accepts::Copies, ..hot });
+        }
+        targets.replace(all);
+        targets.name_pools(vec!["hot".to_owned(), "cold".to_owned()]);
+        let choose = |size_bytes| {
+            let copies = CopyPolicy { count: 3, ..CopyPolicy::default() };
+            let chosen = targets.choose_new_in_tier(&registry, "cold", copies, size_bytes);
+            chosen.map(|ids| ids.iter().map(|id| id.0).collect::<BTreeSet<_>>()).ok()
+        };
+        let space = Space { free_bytes: 2 * LOW_BYTES, total_bytes: 100 * LOW_BYTES };
+        targets.measured(BackendId(4), Some(space));
+        assert_eq!((choose(1), choose(3 * LOW_BYTES)), (Some([4, 5, 6].into()), None));
+        targets.set_away([BackendId(6)].into());
+        assert_eq!(choose(1), Some([4, 5].into()));
+        targets.set_away([5, 6].map(BackendId).into());
+        assert_eq!(choose(1), None, "the hot tier does not stand in");
     }
 
     #[tokio::test(start_paused = true)]

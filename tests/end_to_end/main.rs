@@ -36,6 +36,7 @@ mod refusals;
 mod reloading;
 mod released;
 mod repair;
+mod replica_costs;
 mod restorations;
 mod returning;
 mod savings;

@@ -1,5 +1,7 @@
 //! `vaultaire bucket replicate`: the rule by which a bucket is copied to another region.
 
+mod cost;
+
 use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
@@ -32,7 +34,7 @@ pub struct Args {
     /// Objects that are deleted here stay visible there.
     #[arg(long)]
     no_deletions: bool,
-    /// Check whether it can be done, and change nothing.
+    /// Check whether it can be done, say what it would cost, and change nothing.
     #[arg(long)]
     dry_run: bool,
     /// Send nothing more. What has arrived stays there.
@@ -65,12 +67,15 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
         with_archives: args.with_archives,
         validate_only: *dry_run,
     };
-    let admin::ReplicateBucketResponse { objects, size_bytes } = client.call(request).await?;
-    let value = json!({ "bucket": name, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run });
+    let admin::ReplicateBucketResponse { objects, size_bytes, cost } = client.call(request).await?;
+    let value = json!({ "bucket": name, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run, "cost": cost.as_ref().map(cost::json) });
     output.print(&value, || {
         let held = format!("{objects} object(s), {}", bytes(size_bytes));
         match (dry_run, existing, objects) {
-            (true, ..) => format!("this can be done; {name} holds {held}\nnothing was changed"),
+            (true, ..) => {
+                let cost = cost.map(|cost| cost::text(&cost, to) + "\n").unwrap_or_default();
+                format!("this can be done; {name} holds {held}\n{cost}nothing was changed")
+            }
             (false, true, _) => format!("{name} replicates to {to}, with what it holds: {held}; `vaultaire replication status` tells how far"),
             (false, false, 0) => format!("{name} replicates to {to}"),
             (false, false, _) => format!("{name} replicates to {to} from now on; --existing also sends what it holds: {held}"),

@@ -6,6 +6,7 @@
 
 pub mod remotes;
 pub mod rules;
+pub mod cost;
 
 pub mod sender;
 pub mod shipment;

@@ -8,7 +8,7 @@ use crate::id::VersionId;
 use crate::name::ObjectKey;
 use crate::object::replication::ReplicationState;
 use crate::region::{
-    FarBucket, FarMark, RegionAnswer, RegionCall, RegionRequest, Replica, Verdict,
+    FarBucket, FarMark, RegionAnswer, RegionCall, RegionRequest, Replica, TierPrice, Verdict,
 };
 use crate::row::link::{
     Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Unsent, UnsentPlace,
@@ -117,12 +117,14 @@ choice!(
     },
     renamed {
         Greeting in Greeting {
-            cluster: cluster, now: now_ms, sends_back: sends_back, had_versions: had_versions
+            cluster: cluster, now: now_ms, sends_back: sends_back, had_versions: had_versions,
+            prices: prices
         },
     },
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(FarBucket, "bucket of a region", { name, owner });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new });
+record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
 record!(Verdict, "verdict", { is_wanted, refusal });
 record!(FarMark, "mark of a region", { bucket, id, except }, renamed { until: until_ms });

@@ -164,31 +164,45 @@ fn size(call: &Call) -> Result<Option<u64>, Error> {
     }
 }
 
-/// The backends that get the copies of a new blob of this size, zero if nobody knows it yet. If there are
-/// too few, a node may be back that still counts as away.
+/// The backends that get the copies of a new blob of this size, zero if nobody knows it yet.
 pub async fn backends(
     ctx: &Context,
     bucket: &Bucket,
     size_bytes: u64,
 ) -> Result<Vec<Arc<dyn Backend>>, Error> {
-    let chosen = choose_backends(ctx, bucket, size_bytes);
+    backends_in(ctx, (bucket, None), size_bytes).await
+}
+
+/// A bucket, and a tier if the blob is not to lie where new objects do.
+type Place<'a> = (&'a Bucket, Option<&'a str>);
+
+/// If there are too few, a node may be back that still counts as away.
+async fn backends_in(
+    ctx: &Context,
+    place: Place<'_>,
+    size_bytes: u64,
+) -> Result<Vec<Arc<dyn Backend>>, Error> {
+    let mut chosen = choose_backends(ctx, place, size_bytes);
     if chosen.is_err() && ctx.settings.targets.welcome_back(&ctx.registry).await {
-        return choose_backends(ctx, bucket, size_bytes);
+        chosen = choose_backends(ctx, place, size_bytes);
     }
-    chosen
+    let open = chosen?.into_iter().map(|id| ctx.registry.get(id));
+    Ok(open.collect::<Result<_, StorageError>>()?)
 }
 
 fn choose_backends(
     ctx: &Context,
-    bucket: &Bucket,
+    (bucket, tier): Place<'_>,
     size_bytes: u64,
-) -> Result<Vec<Arc<dyn Backend>>, Error> {
+) -> Result<Vec<BackendId>, Error> {
     let copies = bucket.copies.unwrap_or_default();
+    if let Some(tier) = tier {
+        let chosen =
+            ctx.settings.targets.choose_new_in_tier(&ctx.registry, tier, copies, size_bytes);
+        return chosen.map_err(|unfit| Error::slow_down(unfit.to_string()));
+    }
     match ctx.settings.targets.choose(&ctx.registry, copies, size_bytes) {
-        Ok(chosen) => {
-            let open = chosen.into_iter().map(|id| ctx.registry.get(id));
-            Ok(open.collect::<Result<_, StorageError>>()?)
-        }
+        Ok(chosen) => Ok(chosen),
         Err(short) => {
             tracing::error!(%short, "no place for new objects");
             Err(Error::slow_down(match ctx.settings.targets.refusal() {
@@ -209,25 +223,44 @@ pub async fn write(
     ctx: &Context,
     object: (&Bucket, &ObjectKey),
     attributes: &BlobAttributes,
+    source: BlobSource,
+) -> Result<UncommittedBlob, Error> {
+    write_in(ctx, object, None, attributes, source).await
+}
+
+/// Like [`write`], in a tier. None: where new objects lie.
+pub async fn write_in(
+    ctx: &Context,
+    object: (&Bucket, &ObjectKey),
+    tier: Option<&str>,
+    attributes: &BlobAttributes,
     mut source: BlobSource,
 ) -> Result<UncommittedBlob, Error> {
     let again = source.remember();
-    let failed = match try_write(ctx, object, attributes, source).await? {
+    let failed = match try_write(ctx, object, tier, attributes, source).await? {
         Ok(written) => return Ok(written),
         Err(failed) => failed,
     };
     match again.source() {
-        Some(source) => try_write(ctx, object, attributes, source).await?,
+        Some(source) => try_write(ctx, object, tier, attributes, source).await?,
         None => Err(failed),
     }
 }
 
 /// Whether a disk that has just failed is passed over now, since others can take its place.
-fn is_replaceable(ctx: &Context, bucket: &Bucket, size_bytes: u64, failed: BackendId) -> bool {
-    let copies = bucket.copies.unwrap_or_default();
-    let chosen = ctx.settings.targets.choose(&ctx.registry, copies, size_bytes);
+fn is_replaceable(
+    ctx: &Context,
+    (bucket, tier): Place<'_>,
+    size_bytes: u64,
+    failed: BackendId,
+) -> bool {
+    let (targets, copies) = (&ctx.settings.targets, bucket.copies.unwrap_or_default());
+    let chosen = match tier {
+        Some(tier) => targets.choose_new_in_tier(&ctx.registry, tier, copies, size_bytes).ok(),
+        None => targets.choose(&ctx.registry, copies, size_bytes).ok(),
+    };
     let is_disk = ctx.registry.get(failed).is_ok_and(|backend| backend.kind().is_of_node());
-    is_disk && chosen.is_ok_and(|chosen| !chosen.contains(&failed))
+    is_disk && chosen.is_some_and(|chosen| !chosen.contains(&failed))
 }
 
 /// The inner error is worth another attempt: one of the chosen backends failed or stopped taking writes, and
@@ -235,10 +268,11 @@ fn is_replaceable(ctx: &Context, bucket: &Bucket, size_bytes: u64, failed: Backe
 async fn try_write(
     ctx: &Context,
     (bucket, key): (&Bucket, &ObjectKey),
+    tier: Option<&str>,
     attributes: &BlobAttributes,
     source: BlobSource,
 ) -> Result<Result<UncommittedBlob, Error>, Error> {
-    let backends = backends(ctx, bucket, source.size_bytes.unwrap_or_default()).await?;
+    let backends = backends_in(ctx, (bucket, tier), source.size_bytes.unwrap_or_default()).await?;
     let lease = ctx.epochs.allocate(ctx.shard(bucket, key)).await?;
     let key = lease.key.backend_key(ctx.catalog.cluster().cluster);
     let algorithm = source.announced.algorithm().unwrap_or(source.default_algorithm);
@@ -287,7 +321,7 @@ async fn try_write(
             let verdict = verdict.lock().take();
             if let (Some(backend), None) = (backend, &verdict) {
                 targets.note(backend, &error);
-                if is_replaceable(ctx, bucket, size_bytes.unwrap_or_default(), backend)
+                if is_replaceable(ctx, (bucket, tier), size_bytes.unwrap_or_default(), backend)
                     || targets.welcome_back(&ctx.registry).await
                 {
                     return Ok(Err(error.into()));

@@ -7,6 +7,7 @@
 pub mod destination;
 pub mod notes;
 pub mod reads;
+pub mod tiers;
 pub mod versions;
 
 use std::sync::Arc;
@@ -49,12 +50,12 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let (call, sender) = (&call, Sender { name, cluster: from });
     let open = async |bucket| Destination::open(ctx, call, bucket).await;
     let answer: RegionAnswer = match request {
-        RegionRequest::Greet => notes::greet(ctx, sender, None).await?,
+        RegionRequest::Greet => notes::greet(ctx, sender, None, Vec::new()).await?,
         RegionRequest::Inspect { to, storage_classes, needs_lock } => {
             notes::check_is_another(ctx, sender)?;
             let destination = open(to).await?;
-            destination.inspect(&storage_classes, needs_lock).await?;
-            notes::greet(ctx, sender, Some(&destination.bucket)).await?
+            let prices = destination.inspect(&storage_classes, needs_lock).await?;
+            notes::greet(ctx, sender, Some(&destination.bucket), prices).await?
         }
         RegionRequest::Offer { to, replicas } => {
             versions::offer(&open(to).await?, replicas).await?

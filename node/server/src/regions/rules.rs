@@ -25,7 +25,7 @@ use vaultaire_storage::region::RegionError;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::grpc::names;
-use crate::regions::{self, RegionClients, remotes, status};
+use crate::regions::{self, RegionClients, cost, remotes, status};
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -148,6 +148,11 @@ async fn replicate(
         answer.size_bytes += row.map_or(0, |row| row.size_bytes);
     }
     if request.validate_only {
+        let was_linked = former.rules.iter().any(|rule| rule.link() == link);
+        let rules = new.rules.into_iter().filter(|rule| rule.is_enabled && rule.link() == link);
+        let planned =
+            cost::Planned { rules: rules.collect(), has_pass: request.existing, was_linked };
+        answer.cost = Some(cost::estimate(ctx, &bucket, planned).await?);
         return Ok(answer);
     }
     if new != former {
@@ -163,7 +168,7 @@ async fn replicate(
 }
 
 /// Two buckets with such rules for each other have the same current objects.
-fn new_rule(remote: String, destination: BucketName) -> ReplicationRule {
+pub fn new_rule(remote: String, destination: BucketName) -> ReplicationRule {
     ReplicationRule {
         id: format!("{remote}/{destination}"),
         is_enabled: true,

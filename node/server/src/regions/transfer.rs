@@ -23,7 +23,7 @@ use crate::regions::board::{Job, Outcome, Parcel};
 /// Parts of one object that are on their way at a time, so that the line is busy while one is synced.
 const PARTS_AT_ONCE: usize = 4;
 /// A restored copy outlasts a weekend in which the other region is down.
-const RESTORED_DAYS: u32 = 3;
+pub const RESTORED_DAYS: u32 = 3;
 
 #[derive(Debug)]
 pub struct Transfer {

@@ -277,6 +277,7 @@ fn answers() -> Vec<(&'static str, RegionAnswer)> {
                 now: NOW,
                 sends_back: true,
                 had_versions: true,
+                prices: Vec::new(),
             },
         ),
         ("verdicts", RegionAnswer::Verdicts { verdicts }),

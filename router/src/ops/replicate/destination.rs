@@ -2,15 +2,17 @@
 //! and tier are this cluster's own. What keeps all versions out is `InvalidBucketState`, by which the sender
 //! tells it from the refusal of one.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::guards::Encryption;
-use vaultaire_proto::region::FarBucket;
+use vaultaire_proto::region::{FarBucket, TierPrice};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::{Consistency, ObjectKey};
 
+use super::tiers;
 use crate::access::{self, Wanted, rules};
 use crate::call::{Call, Context};
 use crate::encryption::{self, NewEncryption};
@@ -25,7 +27,7 @@ pub struct Destination<'a> {
     pub bucket: Bucket,
 }
 
-fn unfit(message: impl Into<String>) -> Error {
+pub fn unfit(message: impl Into<String>) -> Error {
     Error::with(Code::InvalidBucketState, message.into())
 }
 
@@ -54,15 +56,20 @@ impl<'a> Destination<'a> {
         }
     }
 
-    /// Checks what new rules would need.
-    pub async fn inspect(&self, storage_classes: &[String], needs_lock: bool) -> Result<(), Error> {
+    /// Checks what new rules would need, and tells what each of their classes costs.
+    pub async fn inspect(
+        &self,
+        storage_classes: &[String],
+        needs_lock: bool,
+    ) -> Result<Vec<TierPrice>, Error> {
         if needs_lock {
             self.check_locks()?;
         }
-        for class in storage_classes {
-            self.tier(class).await?;
+        let mut prices = BTreeMap::new();
+        for class in storage_classes.iter().collect::<BTreeSet<_>>() {
+            prices.insert(class, tiers::price(self, class).await?);
         }
-        Ok(())
+        Ok(storage_classes.iter().filter_map(|class| prices.get(class).cloned()).collect())
     }
 
     fn check_locks(&self) -> Result<(), Error> {
@@ -102,10 +109,10 @@ impl<'a> Destination<'a> {
         if is_archive && rules::extras(ctx, self.bucket.id).await?.archive.is_none() {
             let name = &self.bucket.name;
             return Err(unfit(format!(
-                "The tier {tier} is an archive; allow that there with `vaultaire bucket archive {name}`."
+                "The tier {tier} is an archive; allow that there with `vaultaire bucket archive {name} --allow`."
             )));
         }
-        Ok(Some(tier).filter(|tier| !ctx.settings.targets.takes_new_objects(tier)))
+        Ok(Some(tier).filter(|tier| ctx.settings.targets.hot_tier().as_ref() != Some(tier)))
     }
 
     /// What was encrypted there is encrypted here too.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::{FarMark, RegionAnswer};
+use vaultaire_proto::region::{FarMark, RegionAnswer, TierPrice};
 use vaultaire_proto::row::link::{Link, Links};
 use vaultaire_proto::row::replication::{Mark, MarkNote, Receipt};
 use vaultaire_proto::row::{BackendState, Bucket};
@@ -60,6 +60,7 @@ pub async fn greet(
     ctx: &Context,
     sender: Sender<'_>,
     bucket: Option<&Bucket>,
+    prices: Vec<TierPrice>,
 ) -> Result<RegionAnswer, Error> {
     let (catalog, bucket) = (&*ctx.catalog, bucket.map(|bucket| bucket.id));
     // All shards have the same links.
@@ -74,6 +75,7 @@ pub async fn greet(
         now: ctx.clock.now(),
         sends_back,
         had_versions,
+        prices,
     })
 }
 

@@ -18,7 +18,8 @@ use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::pipeline::seal::MasterKey;
 
 use super::destination::Destination;
-use crate::accesses::AccessKind;
+use super::tiers;
+use crate::accesses::{AccessKind, Arrival};
 use crate::body::store::{self, BlobSource, UncommittedBlob};
 use crate::checksum::AnnouncedChecksum;
 use crate::commit::{self, ObjectCommand};
@@ -26,7 +27,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::ops::put_object::{describe_copy, forget_closed};
 use crate::request_id::{self, FieldHasher};
-use crate::{access, encryption, limits, lookup, object_lock};
+use crate::{access, attributes, encryption, limits, lookup, object_lock};
 
 const OBJECT: &[&str] = &["s3:ReplicateObject"];
 const MARKER: &[&str] = &["s3:ReplicateDelete"];
@@ -89,8 +90,8 @@ pub async fn put(
     let Body::Whole(described) = &version.body else { return Err(malformed()) };
     let encryption = to.encryption(version.attributes.guards.encryption.as_ref()).await?;
     let (sealing_key, kind) = encryption.map(|new| (new.key, new.kind)).unzip();
-    let written =
-        store(to, (&replica.key, &version.attributes), described, payload, sealing_key).await?;
+    let (object, class) = ((&replica.key, &version.attributes), &replica.storage_class);
+    let written = store(to, object, class, described, payload, sealing_key).await?;
     version.attributes.guards.encryption = kind;
     let committed = commit(
         to,
@@ -110,6 +111,9 @@ pub async fn begin(to: &Destination<'_>, replica: Replica) -> Result<RegionAnswe
     let Version { id, owner, mut attributes, body, .. } = new_version(to, &replica).await?;
     let encryption = to.encryption(attributes.guards.encryption.as_ref()).await?;
     attributes.guards.encryption = encryption.map(|new| new.kind);
+    // The upload tells its parts where to go, so its class must mean a tier.
+    to.tier(&replica.storage_class).await?;
+    attributes.storage_class.clone_from(&replica.storage_class);
     let command = command(to, &replica.key, OBJECT, request_id::fresh());
     let begun = commit::on_object(to.ctx, command, |target| {
         let upload = CreateUpload { target, owner, attributes: attributes.clone(), checksum: None };
@@ -129,7 +133,8 @@ pub async fn put_part(
     let (ctx, id) = (to.ctx, upload_id(to, key, version));
     let upload = lookup::upload(ctx, &to.bucket, key, id).await?;
     let sealing_key = encryption::of_part(ctx, to.call, &upload).await?;
-    let written = store(to, (key, &upload.attributes), &part.blob, payload, sealing_key).await?;
+    let (object, class) = ((key, &upload.attributes), &upload.attributes.storage_class);
+    let written = store(to, object, class, &part.blob, payload, sealing_key).await?;
     let command = command(to, key, OBJECT, request_id::fresh()).adding(part.blob.size_bytes);
     let committed = commit::on_object(ctx, command, |target| {
         let Part { number, md5, checksum, .. } = part.clone();
@@ -140,7 +145,14 @@ pub async fn put_part(
     Ok(RegionAnswer::Done)
 }
 
-pub async fn complete(to: &Destination<'_>, replica: Replica) -> Result<RegionAnswer, Error> {
+pub async fn complete(to: &Destination<'_>, mut replica: Replica) -> Result<RegionAnswer, Error> {
+    // The rule may have changed since the parts went to their tier, which may be an archive.
+    let id = upload_id(to, &replica.key, replica.entry.id());
+    let class =
+        lookup::upload(to.ctx, &to.bucket, &replica.key, id).await?.attributes.storage_class;
+    if !class.is_empty() {
+        replica.storage_class = class;
+    }
     let version = new_version(to, &replica).await?;
     let Body::Parts(described) = &version.body else { return Err(malformed()) };
     let parts = u16::try_from(described.len()).map_err(|_| malformed())?;
@@ -167,6 +179,9 @@ fn actions(entry: &VersionEntry) -> &'static [&'static str] {
 async fn new_version(to: &Destination<'_>, replica: &Replica) -> Result<Version, Error> {
     to.allow(actions(&replica.entry), &replica.key).await?;
     let mut version = to.adopt(replica.entry.clone())?.object().ok_or_else(malformed)?;
+    if let Some(class) = attributes::known_class(&replica.storage_class) {
+        class.clone_into(&mut version.attributes.storage_class);
+    }
     let default = to.bucket.rules.lock.and_then(|lock| lock.retention);
     let retention = &mut version.attributes.guards.retention;
     *retention =
@@ -200,9 +215,11 @@ async fn arrived(
     Ok(described.iter().filter(is_stored).map(|part| part.number.into()).collect())
 }
 
+/// Writes bytes straight to the tier of a class, so that the move which `apply` begins has nothing to copy.
 async fn store(
     to: &Destination<'_>,
     (key, attributes): (&ObjectKey, &Attributes),
+    class: &str,
     described: &Blob,
     payload: ByteStream,
     sealing_key: Option<MasterKey>,
@@ -211,7 +228,8 @@ async fn store(
     let announced = AnnouncedChecksum::Value(algorithm, described.crc64nvme.to_be_bytes().to_vec());
     let source = BlobSource { announced, ..BlobSource::of_stored(payload, size_bytes, algorithm) };
     let copy = describe_copy(&to.bucket, key, attributes, Some(size_bytes));
-    store::write(to.ctx, (&to.bucket, key), &copy, source.sealed_with(sealing_key)).await
+    let (tier, source) = (to.tier(class).await?, source.sealed_with(sealing_key));
+    store::write_in(to.ctx, (&to.bucket, key), tier.as_deref(), &copy, source).await
 }
 
 fn command<'a>(
@@ -258,9 +276,25 @@ async fn commit(
             digest,
         })
     });
-    // The first copy of an old object is no sign that anybody uses it.
-    if matches!(committed.await?, Response::Replicated { is_newest: true, .. }) && replica.is_new {
-        to.ctx.log_access(&to.bucket.name, &replica.key, access);
+    if matches!(committed.await?, Response::Replicated { is_newest: true, .. }) {
+        log_arrival(to, replica, access, tier.as_deref());
+    }
+    if let Some(tier) = tier.filter(|_| bytes != ReplicaBytes::Absent)
+        && let Err(error) = tiers::note_archive(to, (&replica.key, entry.selector()), &tier).await
+    {
+        tracing::debug!(%error, "it is left to the mover to note that a replica is archived");
     }
     Ok(())
+}
+
+/// The first copy of an old object is no sign that anybody uses it.
+fn log_arrival(to: &Destination<'_>, replica: &Replica, access: AccessKind, tier: Option<&str>) {
+    let (ctx, bucket, key) = (to.ctx, &to.bucket.name, &replica.key);
+    if replica.is_new {
+        ctx.log_access(bucket, key, access);
+    }
+    if let Some(log) = ctx.settings.accesses.as_ref().filter(|_| access != AccessKind::Delete) {
+        let (at, is_first_copy) = (ctx.clock.now(), !replica.is_new);
+        log.note_arrival(Arrival { at, bucket, key, is_first_copy, tier });
+    }
 }

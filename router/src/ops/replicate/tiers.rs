@@ -1,0 +1,89 @@
+//! The tier that replicas are written to: what it costs, and what an archive needs besides their bytes.
+
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::{MoveBlobs, VersionSelector};
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::prices::{Book, Tier};
+use vaultaire_proto::region::TierPrice;
+use vaultaire_proto::{Consistency, ObjectKey, Operation};
+
+use super::destination::{Destination, unfit};
+use crate::error::Error;
+use crate::lookup::{self, Manifest};
+use crate::place::tier::TierError;
+use crate::{commit, request_id};
+
+/// What replicas of a class cost here. Fails if its tier cannot keep them as safely as new objects.
+pub async fn price(to: &Destination<'_>, class: &str) -> Result<TierPrice, Error> {
+    let (ctx, named) = (to.ctx, to.tier(class).await?);
+    let targets = &ctx.settings.targets;
+    let tier = named.clone().or_else(|| targets.hot_tier()).unwrap_or_default();
+    let policy = to.bucket.copies.unwrap_or_default();
+    let copies = match targets.choose_in_tier(&ctx.registry, &tier, &[], policy) {
+        Ok(chosen) => chosen.len(),
+        Err(TierError::Away { wanted, .. }) => wanted,
+        Err(why) if named.is_some() => return Err(unfit(format!("At the destination, {why}."))),
+        Err(_) => return Ok(TierPrice { tier, ..TierPrice::default() }),
+    };
+    let (text, rows) = queries::tiers(&*ctx.catalog, Consistency::Stale).await?;
+    let known = Book::parse(&text).ok().and_then(|book| {
+        let row = rows.iter().find(|row| row.name == tier)?;
+        of_copies(&book, book.tiers.get(book.tier(&row.price)?)?, copies)
+    });
+    Ok(TierPrice { tier, ..known.unwrap_or_default() })
+}
+
+fn of_copies(book: &Book, tier: &Tier, copies: usize) -> Option<TierPrice> {
+    let copies = i128::try_from(copies).ok()?;
+    let all = |amount| book.rounded(amount).and_then(|one: NanoUsd| one.0.checked_mul(copies));
+    let all = |amount| all(amount).and_then(|all| u64::try_from(all).ok());
+    let monitoring = tier.native.as_ref().map(|native| native.monitoring).unwrap_or_default();
+    let beside = book.for_bytes(tier.storage, tier.overhead_bytes)
+        + book.for_bytes(book.hot_tier().storage, tier.overhead_hot_bytes)
+        + book.once(monitoring);
+    Some(TierPrice {
+        tier: String::new(),
+        gibibyte_month: Some(all(book.for_bytes(tier.storage, 1 << 30))?),
+        object_month: all(beside)?,
+        billed_bytes_min: tier.billed_bytes_min,
+        put: all(book.once(tier.requests.put))?,
+    })
+}
+
+/// Notes that a replica needs a restore, if its bytes went to an archive. The mover would do so too, but not
+/// while moves are paused, and until then it could neither be read nor restored.
+pub async fn note_archive(
+    to: &Destination<'_>,
+    (key, version): (&ObjectKey, VersionSelector),
+    tier: &str,
+) -> Result<(), Error> {
+    let (ctx, (_, rows)) = (to.ctx, queries::tiers(&*to.ctx.catalog, Consistency::Stale).await?);
+    let class = rows.iter().find(|row| row.name == tier).and_then(|row| row.archive_class());
+    let Some(class) = class else { return Ok(()) };
+    let version = lookup::version(ctx, &to.bucket, key, Some(version), Manifest::LeaveOut).await?;
+    // A version that was here before has kept its former bytes.
+    let sent = version.tiered.filter(|sent| sent.tier == tier && version.archived.is_none());
+    let Some(sent) = sent else { return Ok(()) };
+    let moved = MoveBlobs { transition: sent.transition, blobs: Vec::new(), finished: false };
+    let operation = Operation::MoveBlobs { moved, archive: Some(class.to_owned()) };
+    // It is rejected if the mover was first.
+    commit::commit(ctx, ctx.shard(&to.bucket, key), request_id::fresh(), operation).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::prices::books;
+
+    use super::*;
+
+    #[test]
+    fn every_copy_counts_with_what_an_archive_keeps_beside_it() {
+        let book = books::builtin();
+        let price = |name, copies| of_copies(&book, &book.tiers[book.tier(name).unwrap()], copies);
+        let cold = price("GLACIER_IR", 2).unwrap();
+        assert_eq!((cold.gibibyte_month, cold.put), (Some(8_000_000), 40_000));
+        assert_eq!((cold.billed_bytes_min, cold.object_month), (128 << 10, 0));
+        // 32 KiB at $0.00099, and 8 KiB at $0.023.
+        assert_eq!(price("DEEP_ARCHIVE", 1).unwrap().object_month, 206);
+    }
+}
