@@ -1,12 +1,15 @@
 //! Another region, as one that sends to it sees it. `vaultaire_proto::region` has what can be asked.
 
 pub mod client;
+pub mod foreign;
+mod connection;
 
 use std::fmt::Debug;
 
 use async_trait::async_trait;
 use vaultaire_proto::region::{RegionAnswer, RegionRequest};
 
+use self::foreign::ForeignStore;
 use crate::backend::ByteStream;
 use crate::error::Error;
 
@@ -21,6 +24,11 @@ pub trait Region: Send + Sync + Debug {
 
     /// Sends a request that is answered with bytes.
     async fn fetch(&self, request: RegionRequest) -> Result<ByteStream, RegionError>;
+
+    /// The remote, if it is a plain S3 service. Versions go there by its own requests, and none comes back.
+    fn foreign(&self) -> Option<&ForeignStore> {
+        None
+    }
 }
 
 /// The bytes of an object or of one part.

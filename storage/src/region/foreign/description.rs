@@ -1,0 +1,210 @@
+//! The headers with which a version is written to a foreign store, and what HEAD tells of an object there.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use chrono::{DateTime, SecondsFormat};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use vaultaire_proto::object::guards::{Retention, RetentionMode};
+use vaultaire_proto::object::{Version, VersionEntry};
+use vaultaire_proto::{ETag, TimeMs, VersionId};
+
+use super::{escaped, refused};
+use crate::region::RegionError;
+
+/// Names in the metadata of an object there: the id and the `Last-Modified` that it has here.
+const ID: &str = "vaultaire-version";
+const MODIFIED: &str = "vaultaire-modified";
+
+const LOCK_MODE: &str = "x-amz-object-lock-mode";
+const LOCK_UNTIL: &str = "x-amz-object-lock-retain-until-date";
+const LEGAL_HOLD: &str = "x-amz-object-lock-legal-hold";
+
+/// The current object of a key there.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FarObject {
+    /// Without quotes.
+    pub etag: String,
+    /// The store's own id.
+    pub version: Option<String>,
+    pub modified: TimeMs,
+    /// The id and the time of the version that it is a copy of. None: somebody else has written it.
+    pub origin: Option<(VersionId, TimeMs)>,
+    pub retention: Option<Retention>,
+    pub legal_hold: bool,
+}
+
+/// What a key has there, beside a version or a delete marker here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// Something older, or nothing.
+    Behind,
+    Same,
+    /// A later version from here or from another region, or the object that this one was copied from.
+    Ahead,
+    /// Somebody else has written the key since.
+    Overwritten,
+    /// This very version, by its id: the store is this cluster, or one of its regions.
+    Itself,
+}
+
+impl FarObject {
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+        let metadata = |name: &str| text(&format!("x-amz-meta-{name}"));
+        let modified =
+            text("last-modified").and_then(|date| DateTime::parse_from_rfc2822(date).ok());
+        let mode = match text(LOCK_MODE) {
+            Some("COMPLIANCE") => RetentionMode::Compliance,
+            _ => RetentionMode::Governance,
+        };
+        Self {
+            etag: text("etag").unwrap_or_default().trim_matches('"').to_owned(),
+            version: text("x-amz-version-id").map(str::to_owned),
+            modified: modified.and_then(time_of).unwrap_or_default(),
+            origin: metadata(ID)
+                .and_then(|id| VersionId::parse(id).ok())
+                .zip(metadata(MODIFIED).and_then(parse_time)),
+            retention: text(LOCK_UNTIL).and_then(parse_time).map(|until| Retention { mode, until }),
+            legal_hold: text(LEGAL_HOLD) == Some("ON"),
+        }
+    }
+}
+
+impl Standing {
+    pub fn of(far: Option<&FarObject>, entry: &VersionEntry) -> Self {
+        let (far, version) = match (far, entry) {
+            (None, VersionEntry::Object(_)) => return Self::Behind,
+            (None, VersionEntry::DeleteMarker(_)) => return Self::Same,
+            (Some(far), VersionEntry::Object(version)) => (far, Some(version)),
+            (Some(far), VersionEntry::DeleteMarker(_)) => (far, None),
+        };
+        let metadata = version.iter().flat_map(|version| &version.attributes.user_metadata);
+        let mut copied_from = metadata.filter(|(name, _)| name == ID).map(|(_, id)| id);
+        let (own, modified) = (entry.id(), entry.modified());
+        match far.origin {
+            Some(origin) if origin == (own, modified) => Self::Same,
+            // An id without a time may be of a cluster that was here before.
+            Some((id, time)) if id > own && (id.time().is_some() || time >= modified) => {
+                Self::Ahead
+            }
+            // Otherwise two clusters that are stores for each other would send it back and forth for ever.
+            _ if copied_from.any(|id| Some(id) == far.version.as_ref()) => Self::Ahead,
+            _ if far.version == Some(own.to_string())
+                && far.modified.0 / 1000 == modified.0 / 1000 =>
+            {
+                Self::Itself
+            }
+            None if far.modified > modified => {
+                match version.is_some_and(|version| ETag::parse(&far.etag) == Ok(version.etag)) {
+                    true => Self::Ahead,
+                    false => Self::Overwritten,
+                }
+            }
+            Some(_) | None => Self::Behind,
+        }
+    }
+}
+
+/// The headers of the request that makes a copy of a version. Its access control list stays here.
+pub fn headers(
+    version: &Version,
+    storage_class: &str,
+    now: TimeMs,
+) -> Result<HeaderMap, RegionError> {
+    let (attributes, mut headers) = (&version.attributes, HeaderMap::new());
+    let (content, guards) = (&attributes.headers, &attributes.guards);
+    let tag = |(key, value): &(String, String)| format!("{}={}", escaped(key), escaped(value));
+    let retention = guards.retention.filter(|retention| retention.until > now);
+    for (name, value) in [
+        ("content-type", content.content_type.clone()),
+        ("content-encoding", content.content_encoding.clone()),
+        ("content-language", content.content_language.clone()),
+        ("content-disposition", content.content_disposition.clone()),
+        ("cache-control", content.cache_control.clone()),
+        ("expires", content.expires.clone()),
+        ("x-amz-website-redirect-location", content.website_redirect.clone()),
+        ("x-amz-tagging", Some(attributes.tags.iter().map(tag).collect::<Vec<_>>().join("&"))),
+        ("x-amz-storage-class", Some(storage_class.to_owned())),
+        ("x-amz-server-side-encryption", guards.encryption.as_ref().map(|_| "AES256".to_owned())),
+        (LOCK_MODE, retention.map(|retention| mode_text(retention.mode).to_owned())),
+        (LOCK_UNTIL, retention.map(|retention| time_text(retention.until))),
+        (LEGAL_HOLD, guards.legal_hold.then(|| "ON".to_owned())),
+    ] {
+        if let Some(value) = value.filter(|value| !value.is_empty()) {
+            set(&mut headers, name, &value)?;
+        }
+    }
+    // These come last: an object that was copied back from a store has those of its former life.
+    let origin = [
+        (ID.to_owned(), version.id.to_string()),
+        (MODIFIED.to_owned(), time_text(version.modified)),
+    ];
+    for (name, value) in attributes.user_metadata.iter().chain(&origin) {
+        // As S3 shows such a value, here too (RFC 2047).
+        let word = (!value.is_ascii()).then(|| format!("=?UTF-8?B?{}?=", BASE64.encode(value)));
+        set(&mut headers, &format!("x-amz-meta-{name}"), word.as_ref().unwrap_or(value))?;
+    }
+    Ok(headers)
+}
+
+pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), RegionError> {
+    let header =
+        HeaderName::try_from(name).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
+    let (name, value) = header
+        .ok_or_else(|| refused("InvalidArgument", format!("{name} cannot be sent as a header")))?;
+    headers.insert(name, value);
+    Ok(())
+}
+
+pub(super) fn mode_text(mode: RetentionMode) -> &'static str {
+    match mode {
+        RetentionMode::Governance => "GOVERNANCE",
+        RetentionMode::Compliance => "COMPLIANCE",
+    }
+}
+
+pub(super) fn time_text(time: TimeMs) -> String {
+    let time = i64::try_from(time.0).ok().and_then(DateTime::from_timestamp_millis);
+    time.unwrap_or_default().to_rfc3339_opts(SecondsFormat::Millis, true)
+}
+
+fn parse_time(text: &str) -> Option<TimeMs> {
+    time_of(DateTime::parse_from_rfc3339(text).ok()?)
+}
+
+fn time_of(time: DateTime<chrono::FixedOffset>) -> Option<TimeMs> {
+    u64::try_from(time.timestamp_millis()).ok().map(TimeMs)
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::UserId;
+    use vaultaire_proto::object::DeleteMarker;
+    use vaultaire_proto::object::replication::ReplicationStatus;
+
+    use super::*;
+
+    #[test]
+    fn a_marker_hides_only_what_is_older() {
+        let id = |index| VersionId { generation: 1, index, sub: 0 };
+        let timed = VersionId::from_bytes([0xc0; 16]);
+        let (owner, replication) = (UserId(1), ReplicationStatus::Pending);
+        let marker =
+            DeleteMarker { id: id(5), null: false, owner, modified: TimeMs(5000), replication };
+        let marker = VersionEntry::DeleteMarker(marker);
+        assert_eq!(Standing::of(None, &marker), Standing::Same);
+        for (origin, arrived, standing) in [
+            (Some((id(4), TimeMs(4000))), 9000, Standing::Behind),
+            (Some((id(6), TimeMs(6000))), 9000, Standing::Ahead),
+            // Its clock was behind, and the id decides.
+            (Some((timed, TimeMs(1000))), 9000, Standing::Ahead),
+            // A former cluster had got further in its log.
+            (Some((id(6), TimeMs(1000))), 2000, Standing::Behind),
+            (None, 4000, Standing::Behind),
+            (None, 9000, Standing::Overwritten),
+        ] {
+            let far = FarObject { origin, modified: TimeMs(arrived), ..FarObject::default() };
+            assert_eq!(Standing::of(Some(&far), &marker), standing, "{far:?}");
+        }
+    }
+}
