@@ -50,12 +50,15 @@ pub struct SetArgs {
     /// With --admin: the file with the node's bearer token, which other commands call --token-file.
     #[arg(long, value_name = "FILE", env = "VAULTAIRE_TOKEN_FILE")]
     admin_token_file: Option<PathBuf>,
-    /// Instead of a token: a key of a user `remote@NAME` there.
+    /// Instead of a token: a key of a user `remote@NAME` there, or one of a plain S3 service.
     #[arg(long, requires = "secret_key_file")]
     access_key: Option<String>,
     /// A file with the secret of that key.
     #[arg(long, requires = "access_key")]
     secret_key_file: Option<PathBuf>,
+    /// It is a plain S3 service (AWS, Ceph, MinIO) in this region, and gets the newest version of each key.
+    #[arg(long, value_name = "REGION", requires = "access_key")]
+    s3_region: Option<String>,
     /// Certificates to trust for it, as PEM [default: that in the token, or else those of the system].
     #[arg(long)]
     ca_file: Option<PathBuf>,
@@ -120,7 +123,9 @@ fn parse_token(text: &str) -> Option<Token> {
 }
 
 async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error> {
-    let SetArgs { name, url, token_file, access_key, secret_key_file, ca_file, .. } = args;
+    let SetArgs { name, url, token_file, access_key, secret_key_file, ca_file, s3_region, .. } =
+        args;
+    let is_foreign = s3_region.is_some();
     let Token { access_key, secret_key, authority } = match (access_key.zip(secret_key_file), token_file) {
         (Some((access_key, path)), _) => Token { access_key, secret_key: read_text(&path)?, ..Token::default() },
         (None, Some(path)) => parse_token(&read_text(&path)?).ok_or_else(|| {
@@ -129,20 +134,27 @@ async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error>
         (None, None) => Token::default(),
     };
     let authority = ca_file.as_deref().map_or(Ok(authority), read_text)?;
-    let request =
-        admin::PutRemoteRequest { name: name.clone(), url, access_key, secret_key, authority };
+    let request = admin::PutRemoteRequest {
+        name: name.clone(),
+        url,
+        access_key,
+        secret_key,
+        authority,
+        s3_region,
+    };
     let admin::PutRemoteResponse { round_trip_ms, takes_replicas, clock_ahead_ms, is_paused } =
         client.call(request).await?;
     let value = json!({
         "name": name,
         "round_trip_ms": round_trip_ms,
         "takes_replicas": takes_replicas,
-        "clock_ahead_ms": takes_replicas.then_some(clock_ahead_ms),
+        "clock_ahead_ms": (takes_replicas && !is_foreign).then_some(clock_ahead_ms),
         "is_paused": is_paused,
     });
     output.print(&value, || {
         let side = if clock_ahead_ms < 0 { "behind" } else { "ahead" };
         let state = match takes_replicas {
+            true if is_foreign => "a plain S3 service: it gets the newest version of each key".to_owned(),
             true => format!("takes replicas, clock {} ms {side}", clock_ahead_ms.abs()),
             false => "but runs an older release: its key is not checked, and versions wait until it was upgraded".to_owned(),
         };
@@ -153,12 +165,13 @@ async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error>
 
 async fn list(client: Client, output: Output) -> Result<(), Error> {
     let remotes = client.call(admin::ListRemotesRequest {}).await?.remotes;
-    let to_json = |remote: &admin::Remote| json!({ "name": remote.name, "url": remote.url, "access_key": remote.access_key, "is_paused": remote.is_paused });
-    let row = |admin::Remote { name, url, access_key, is_paused }| {
-        vec![name, url, access_key, if is_paused { "paused" } else { "active" }.to_owned()]
+    let to_json = |remote: &admin::Remote| json!({ "name": remote.name, "url": remote.url, "access_key": remote.access_key, "is_paused": remote.is_paused, "s3_region": remote.s3_region });
+    let row = |admin::Remote { name, url, access_key, is_paused, s3_region }| {
+        let kind = s3_region.map_or("Vaultaire".to_owned(), |region| format!("S3 in {region}"));
+        vec![name, kind, url, access_key, if is_paused { "paused" } else { "active" }.to_owned()]
     };
     output.print(&json!({ "remotes": remotes.iter().map(to_json).collect::<Vec<_>>() }), || {
-        table(&["REMOTE", "URL", "ACCESS KEY", "STATE"], remotes.iter().cloned().map(row))
+        table(&["REMOTE", "KIND", "URL", "ACCESS KEY", "STATE"], remotes.iter().cloned().map(row))
     })
 }
 

@@ -6,11 +6,13 @@
 
 pub mod remotes;
 pub mod rules;
+pub mod foreign;
 
 pub mod sender;
 pub mod shipment;
 pub mod board;
 pub mod transfer;
+pub mod newest;
 
 pub mod status;
 pub mod compare;
@@ -30,6 +32,7 @@ use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::{BucketId, BucketName, Catalog, CatalogError, Consistency, Rejection};
 use vaultaire_storage::region::Region;
 use vaultaire_storage::region::client::RegionClient;
+use vaultaire_storage::region::foreign::ForeignStore;
 
 /// Makes the client for a remote.
 pub type Connect = Box<dyn Fn(&Remote) -> Result<Arc<dyn Region>, Error> + Send + Sync>;
@@ -60,10 +63,17 @@ impl RegionClients {
         let cluster = catalog.cluster().cluster;
         let connect = move |remote: &Remote| {
             let secret = sealer.unseal_remote_secret(&remote.name, &remote.sealed_secret)?;
-            let client = RegionClient::new(cluster, remote, secret.expose());
             let unfit =
                 |error| Error::Usage(format!("remote {} cannot be used: {error}", remote.name));
-            Ok(Arc::new(client.map_err(unfit)?) as _)
+            let region: Arc<dyn Region> = match &remote.foreign_region {
+                Some(region) => {
+                    Arc::new(ForeignStore::new(remote, region, secret.expose()).map_err(unfit)?)
+                }
+                None => {
+                    Arc::new(RegionClient::new(cluster, remote, secret.expose()).map_err(unfit)?)
+                }
+            };
+            Ok(region)
         };
         Self::new(catalog, Box::new(connect))
     }

@@ -1,6 +1,8 @@
 //! Compares the versions of a bucket with those of its destinations. Both lists come in the same order, so
 //! they are read once, side by side. The bytes are not read: `verify` does that in each region.
 
+mod foreign;
+
 use std::cmp::{Ordering, Reverse};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -98,6 +100,9 @@ struct Comparison<'a> {
 
 impl Comparison<'_> {
     async fn run(&self, progress: &Progress) -> Result<(), Error> {
+        if let Some(store) = self.region.foreign() {
+            return self.run_foreign(store, progress).await;
+        }
         let (mut here, mut there) = (Side::default(), Side::default());
         loop {
             tokio::try_join!(self.read_here(&mut here), self.read_there(&mut there))?;

@@ -22,7 +22,7 @@ use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::regions::Regions;
 use vaultaire_storage::region::{Region, RegionError};
 
-use crate::regions::{self, RegionClients, remotes, rules};
+use crate::regions::{self, RegionClients, foreign, remotes, rules};
 
 pub const PAUSE: Duration = Duration::from_millis(500);
 /// How far another region may be behind when clients return.
@@ -112,7 +112,8 @@ impl Homecoming {
     }
 
     async fn look(&self, old_notes: Option<Vec<MarkNote>>) -> Result<Phase, Error> {
-        let remotes = regions::all(&*self.catalog, Consistency::Linearizable).await?;
+        let mut remotes = regions::all(&*self.catalog, Consistency::Linearizable).await?;
+        remotes.retain(|remote| remote.foreign_region.is_none());
         if remotes.is_empty() {
             return Ok(Phase::Home);
         }
@@ -160,6 +161,7 @@ fn has_caught_up(sender: ClusterId, notes: &[MarkNote], old_notes: &[MarkNote]) 
 #[async_trait]
 impl Regions for Homecoming {
     async fn check_rules(&self, bucket: &Bucket, rules: &[ReplicationRule]) -> Result<(), S3Error> {
+        foreign::check_rules_of_client(&*self.catalog, bucket, rules).await?;
         rules::check(&*self.catalog, &self.clients, bucket, rules).await
     }
 

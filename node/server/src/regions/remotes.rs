@@ -111,7 +111,8 @@ async fn put(
     ctx: &AdminContext,
     request: admin::PutRemoteRequest,
 ) -> Result<admin::PutRemoteResponse, Error> {
-    let admin::PutRemoteRequest { name, url, access_key, secret_key, authority } = request;
+    let admin::PutRemoteRequest { name, url, access_key, secret_key, authority, s3_region } =
+        request;
     check_name(&name)?;
     let others = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     if others.iter().filter(|other| other.name != name).count() >= REMOTES_MAX {
@@ -133,8 +134,9 @@ async fn put(
         sealed_secret,
         authority,
         is_paused,
-        foreign_region: None,
+        foreign_region: s3_region,
     };
+    regions::foreign::check_remote(&remote, &others)?;
     let answer = greet(ctx, &remote).await?;
     ctx.propose(&format!("remote {}", remote.name), Operation::PutRemote(remote)).await?;
     Ok(answer)
@@ -175,7 +177,8 @@ async fn list(
     _: admin::ListRemotesRequest,
 ) -> Result<admin::ListRemotesResponse, Error> {
     let rows = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
-    let shown = |Remote { name, url, access_key, is_paused, .. }| admin::Remote {
+    let shown = |Remote { name, url, access_key, is_paused, foreign_region, .. }| admin::Remote {
+        s3_region: foreign_region,
         name,
         url,
         access_key,

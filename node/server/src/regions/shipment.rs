@@ -29,6 +29,7 @@ use vaultaire_storage::region::{Region, RegionError};
 use crate::regions::board::{Board, Job};
 use crate::regions::far_bucket;
 use crate::regions::transfer::Transfer;
+use crate::regions::transfer::foreign::WriteOrder;
 use crate::workers::WorkerContext;
 
 const JOBS_MAX: usize = 32;
@@ -195,6 +196,7 @@ impl Shipment {
             queries::bucket_by_id(proposer.catalog(), Consistency::Stale, link.bucket).await?;
         let name = bucket.map(|bucket| bucket.name.to_string()).unwrap_or_default();
         Ok(Transfer {
+            order: WriteOrder::new(&self.context, self.shard, link),
             to: far_bucket(proposer.catalog(), link.bucket, link.destination.clone()).await?,
             sent_bytes: self.context.metrics.replicated_bytes(name, self.remote.clone()),
             proposer,

@@ -1,6 +1,8 @@
 //! Sends versions of one link. Every step can be repeated, and the sender keeps nothing between them: the
 //! destination knows a version by its id, and which of its parts have arrived.
 
+pub mod foreign;
+
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -27,6 +29,7 @@ const RESTORED_DAYS: u32 = 3;
 
 #[derive(Debug)]
 pub struct Transfer {
+    pub order: foreign::WriteOrder,
     pub proposer: Proposer,
     pub reader: ObjectReader,
     pub bucket: BucketId,
@@ -45,6 +48,9 @@ impl From<CatalogError> for Outcome {
 impl Transfer {
     /// Returns an outcome for each row of the job.
     pub async fn run(&self, job: Job) -> Vec<(Parcel, Outcome)> {
+        if let Some(store) = self.region.foreign() {
+            return self.run_foreign(store, job).await;
+        }
         let (outcomes, parcels) = match job {
             Job::Offer(parcels) => (self.offer(&parcels).await, parcels),
             Job::Send(parcel) => {

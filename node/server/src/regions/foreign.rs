@@ -1,0 +1,70 @@
+//! Who may send to an S3 service of another maker. It cannot tell whose bucket a destination is, and the
+//! remote's key may reach those of all tenants, so only operators choose. `transfer/foreign.rs` sends.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::lifecycle::LifecycleFilter;
+use vaultaire_proto::row::replication::{Remote, ReplicationRule};
+use vaultaire_proto::{Catalog, Consistency};
+use vaultaire_router::error::Error as S3Error;
+use vaultaire_router::error::code::Code;
+
+use crate::regions;
+
+const FRESH: Consistency = Consistency::Linearizable;
+const REGION_LEN_MAX: usize = 64;
+
+/// Refuses the rules of a client that lead to a foreign store, unless the bucket has them already: S3 replaces
+/// all rules at once, so whoever changes others sends these back.
+pub async fn check_rules_of_client(
+    catalog: &dyn Catalog,
+    bucket: &Bucket,
+    rules: &[ReplicationRule],
+) -> Result<(), S3Error> {
+    let remotes = regions::all(catalog, FRESH).await?;
+    let is_foreign = |name: &str| {
+        remotes.iter().any(|remote| remote.name == name && remote.foreign_region.is_some())
+    };
+    let former = queries::bucket_extras(catalog, FRESH, bucket.id).await?.replication.rules;
+    let former: Vec<_> = former.iter().map(as_s3_shows).collect();
+    let new =
+        rules.iter().find(|rule| is_foreign(&rule.remote) && !former.contains(&as_s3_shows(rule)));
+    let Some(ReplicationRule { remote, destination, .. }) = new else { return Ok(()) };
+    let message = format!(
+        "{remote} is a plain S3 service, so only an operator can set or change rules for it: `vaultaire bucket replicate {} --to {remote} --as {destination}`. Nothing was changed.",
+        bucket.name
+    );
+    Err(S3Error::with(Code::AccessDenied, message))
+}
+
+/// A rule without what differs after GetBucketReplication and PutBucketReplication.
+fn as_s3_shows(rule: &ReplicationRule) -> ReplicationRule {
+    let prefix = rule.filter.prefix.clone().filter(|prefix| !prefix.is_empty());
+    let filter = LifecycleFilter { prefix, ..rule.filter.clone() };
+    ReplicationRule { filter, restores_archives: false, xml: String::new(), ..rule.clone() }
+}
+
+/// The rules of tenants for a region must not come to lead to a store.
+pub fn check_remote(remote: &Remote, others: &[Remote]) -> Result<(), Error> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let is_name = |region: &&String| {
+        (1..=REGION_LEN_MAX).contains(&region.len()) && region.bytes().all(is_plain)
+    };
+    if let Some(region) = remote.foreign_region.as_ref().filter(|region| !is_name(region)) {
+        return Err(Error::Usage(format!(
+            "{region:?} is not the name of a region, such as eu-central-1"
+        )));
+    }
+    let name = &remote.name;
+    let former = others.iter().find(|other| other.name == *name);
+    match (former.map(|former| former.foreign_region.is_some()), remote.foreign_region.is_some()) {
+        (Some(true), false) => Err(Error::Unmet(format!(
+            "{name} is a plain S3 service; add --s3-region, or delete the remote first"
+        ))),
+        (Some(false), true) => Err(Error::Unmet(format!(
+            "{name} is a region of Vaultaire; choose another name, or delete the remote first"
+        ))),
+        _ => Ok(()),
+    }
+}
