@@ -18,6 +18,7 @@ mod encryption;
 mod evacuation;
 mod exporting;
 mod failing_stores;
+mod foreign;
 mod full_disk;
 mod garbage;
 mod gateways;
