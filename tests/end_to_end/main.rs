@@ -19,6 +19,7 @@ mod encryption;
 mod evacuation;
 mod exporting;
 mod failing_stores;
+mod foreign;
 mod full_disk;
 mod garbage;
 mod gateways;
