@@ -292,7 +292,8 @@ impl Region {
     fn marked(&self) -> impl Iterator<Item = (usize, VersionId)> {
         let own = self.site.versions.iter().filter(|entry| self.wrote.contains(&entry.id()));
         own.flat_map(|entry| {
-            let passed = self.site.marks.iter().filter(move |(_, until)| entry.modified() <= *until);
+            let passed =
+                self.site.marks.iter().filter(move |(_, until)| entry.modified() <= *until);
             passed.map(move |(to, _)| (*to, entry.id()))
         })
     }

@@ -41,8 +41,8 @@ record!(SharedBucket, "shared bucket", { had_versions, crossed }, renamed { late
 record!(Receipt, "receipt", { history, round }, absent Some(Self::default()));
 record!(Mark, "mark", { bucket, except }, renamed { until: until_ms });
 record!(
-    MarkNote, "note of marks", { sender, cluster, shard, shards, receipt, marks },
-    renamed { sent_at: sent_at_ms, noted_at: noted_at_ms }
+    MarkNote, "note of marks", { sender, cluster, shard, shards, receipt, marks, shown },
+    renamed { sent_at: sent_at_ms, noted_at: noted_at_ms, put_back_at: put_back_at_ms }
 );
 
 record!(
@@ -66,7 +66,7 @@ record!(
 record!(UnsentPlace, "place of an unsent version", { link, lane, number });
 record!(UnsentPlaces, "places of an unsent version", {}, renamed { 0: places });
 record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent });
-record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms });
+record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms, put_back_at: put_back_at_ms });
 record!(LinkProgress, "progress of a link", { link }, renamed { oldest: oldest_ms });
 record!(Links, "links", { contacts, links }, renamed { clock: clock_ms });
 tuple! {

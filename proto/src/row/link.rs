@@ -168,6 +168,8 @@ pub struct Heard {
     pub at: TimeMs,
     /// Whether it has lost a backend, and not yet replaced all that was there.
     pub is_mending: bool,
+    /// When its own notes last showed that it was put back. 0: never.
+    pub put_back_at: TimeMs,
 }
 
 /// Links of a shard, from one view of its rows.

@@ -109,6 +109,16 @@ pub struct MarkNote {
     /// By this cluster's clock.
     pub noted_at: TimeMs,
     pub marks: Vec<Mark>,
+    /// The last receipt of this history that the sender has shown. Only `apply` sets this and the next.
+    pub shown: Option<Receipt>,
+    /// When it last showed an earlier one than before, by this cluster's clock. 0: never.
+    pub put_back_at: TimeMs,
+}
+
+/// When a region last turned out to have lost what it had sent here. 0: never.
+pub fn put_back_at(notes: &[MarkNote], sender: ClusterId) -> TimeMs {
+    let of_sender = notes.iter().filter(|note| note.cluster == sender);
+    of_sender.map(|note| note.put_back_at).max().unwrap_or_default()
 }
 
 /// Counts the notes that a region has taken. Its sender shows the last one with the next note. A region

@@ -87,7 +87,9 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
     let former = rows::get::<Contact>(context.tables, &row_key).and_then(|contact| contact.heard);
     let mut heard = sent.contact.heard.or(former);
     if let (Some(new), Some(former)) = (&mut heard, former) {
-        match new.receipt.history == former.receipt.history {
+        let has_lost_own = new.put_back_at > former.put_back_at;
+        new.put_back_at = new.put_back_at.max(former.put_back_at);
+        match new.receipt.history == former.receipt.history && !has_lost_own {
             // The news of a former leader may come late.
             true if new.receipt.round < former.receipt.round => *new = former,
             true => {}

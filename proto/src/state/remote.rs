@@ -8,6 +8,7 @@ use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::rows;
 use crate::tables::Reader;
+use crate::time::TimeMs;
 
 pub fn all(reader: &dyn Reader) -> Vec<Remote> {
     rows::all(reader, &key::all(Prefix::Remote))
@@ -66,21 +67,40 @@ pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> Outcome 
         return Err(Rejection::Malformed);
     }
     let row_key = key::mark_note(&note.sender, note.shard);
-    let row = match rows::get::<MarkNote>(context.tables, &row_key) {
-        Some(row) if row.receipt.history != note.receipt.history => row,
+    let former = rows::get::<MarkNote>(context.tables, &row_key);
+    let put_back_at = match &former {
+        Some(row) if is_put_back(row, note) => context.now.max(row.put_back_at.plus_ms(1)),
+        Some(row) => row.put_back_at,
+        None => TimeMs(0),
+    };
+    let note = MarkNote { noted_at: context.now, shown: None, put_back_at, ..note.clone() };
+    let row = match former {
+        Some(row) if row.receipt.history != note.receipt.history => MarkNote {
+            shown: row.shown.filter(|_| put_back_at == row.put_back_at),
+            put_back_at,
+            ..row
+        },
         Some(row) if row.receipt.round >= note.receipt.round => {
             let receipt = Receipt { round: row.receipt.round.saturating_add(1), ..row.receipt };
-            MarkNote { receipt, noted_at: context.now, ..note.clone() }
+            MarkNote { receipt, shown: Some(note.receipt), ..note }
         }
         Some(_) | None => {
             // A log that was put back comes to the same position again, but not at the same time.
             let name = context.writer().id_after(None).to_bytes();
             let receipt = Receipt { history: xxhash_rust::xxh3::xxh3_64(&name).max(1), round: 0 };
-            let mut row = MarkNote { receipt, noted_at: context.now, ..note.clone() };
+            let mut row = MarkNote { receipt, ..note };
             row.marks.iter_mut().for_each(|mark| mark.until = None);
             row
         }
     };
     rows::put(context.tables, row_key, &row);
     Ok(Response::Noted { receipt: row.receipt })
+}
+
+/// Whether a sender has forgotten a receipt that it had committed. It may then lack versions that it wrote and
+/// sent here, although it has all that it took. A note that is merely late was sent before the last one.
+fn is_put_back(row: &MarkNote, note: &MarkNote) -> bool {
+    let is_forgotten =
+        |shown: Receipt| shown.history != note.receipt.history || shown.round > note.receipt.round;
+    note.sent_at > row.sent_at && row.shown.is_some_and(is_forgotten)
 }

@@ -329,8 +329,13 @@ fn rule(to: usize) -> ReplicationRule {
 /// The remote was heard after all else, so only the rows hold the mark back.
 fn sent(to: usize, deliveries: Vec<Delivery>) -> Operation {
     let receipt = Receipt { history: 1, round: 0 };
-    let heard =
-        Some(Heard { cluster: cluster(to), receipt, at: TimeMs(u64::MAX), is_mending: false });
+    let heard = Some(Heard {
+        cluster: cluster(to),
+        receipt,
+        at: TimeMs(u64::MAX),
+        is_mending: false,
+        put_back_at: TimeMs(0),
+    });
     let contact = Contact { remote: to.to_string(), heard, ..Contact::default() };
     let (link, problem) = (rule(to).link(), String::new());
     let news = LinkNews { bucket: BUCKET, link, destination_id: BUCKET, problem, deliveries };

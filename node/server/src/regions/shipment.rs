@@ -3,7 +3,8 @@
 //! A row is removed only after a note that follows its transfer. The remote counts notes, so if it ever
 //! loses what it had acknowledged, it has lost that note too, and the next one finds that out. Only a
 //! remote that is put back between a transfer and its note, to a copy made since the note before, and so
-//! quickly that no note fails, would go unnoticed.
+//! quickly that no note fails, would go unnoticed. A sender that is put back shows an older receipt than
+//! before, and gets its own versions back, unless its copy is from the time of its last two notes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -22,6 +23,7 @@ use vaultaire_proto::command::replication::{
 };
 use vaultaire_proto::region::{FarMark, OFFERED_MAX, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links};
+use vaultaire_proto::row::replication;
 use vaultaire_proto::state::pass::AHEAD_MAX;
 use vaultaire_proto::{BucketId, Consistency, GroupId, LinkId, Operation};
 use vaultaire_router::reader::ObjectReader;
@@ -89,8 +91,8 @@ impl Shipment {
     pub async fn run(self) {
         let mut rest = REST_MIN;
         loop {
-            let error = match self.note().await {
-                Ok(_) => {
+            let error = match self.make_contact().await {
+                Ok(()) => {
                     rest = REST_MIN;
                     let Err(error) = tokio::try_join!(
                         self.send_rows(),
@@ -108,6 +110,21 @@ impl Shipment {
             sleep(rest).await;
             rest = (rest * 2).min(REST_MAX);
         }
+    }
+
+    /// The second note shows the receipt of the first. So before any version leaves, the remote knows of a
+    /// commit here that a copy from before would lack.
+    async fn make_contact(&self) -> Result<(), Error> {
+        // A new leader must not show an older receipt than the former one did.
+        queries::links(
+            self.context.proposer.catalog(),
+            Consistency::Linearizable,
+            self.shard,
+            None,
+        )
+        .await?;
+        self.note().await?;
+        self.note().await.map(drop)
     }
 
     /// Tells the remote that no link is left, so that it shows no mark that never moves again.
@@ -348,8 +365,12 @@ impl Shipment {
             Ok(RegionAnswer::Noted { cluster, receipt, is_mending, buckets })
                 if buckets.len() == links.links.len() =>
             {
+                let notes =
+                    queries::mark_notes(self.context.proposer.catalog(), Consistency::Stale)
+                        .await?;
+                let put_back_at = replication::put_back_at(&notes, cluster);
                 return Ok((
-                    Heard { cluster, receipt, at, is_mending },
+                    Heard { cluster, receipt, at, is_mending, put_back_at },
                     buckets.into_iter().map(BucketId).collect(),
                 ));
             }

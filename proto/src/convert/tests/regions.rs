@@ -28,6 +28,7 @@ use crate::row::replication::{
 };
 use crate::row::rules::BucketRules;
 use crate::row::{BucketExtras, BucketPhase, ShardBucket, Versioning};
+use crate::time::TimeMs;
 
 const CLUSTER: ClusterId = ClusterId([0xc2; 16]);
 const LINK: LinkId = LinkId(0x0123_4567_89ab_cdef);
@@ -96,6 +97,8 @@ fn control_commands() -> Vec<(&'static str, Operation)> {
         sent_at: NOW,
         noted_at: NOW,
         marks: vec![Mark { bucket: BUCKET, until: Some(NOW), except: 3 }],
+        shown: None,
+        put_back_at: TimeMs(0),
     };
     let change = |change| Operation::ChangeBucket { bucket: BUCKET, change };
     vec![
@@ -127,7 +130,13 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         attributes: attributes(),
         checksum: None,
     };
-    let heard = Some(Heard { cluster: CLUSTER, receipt: RECEIPT, at: NOW, is_mending: true });
+    let heard = Some(Heard {
+        cluster: CLUSTER,
+        receipt: RECEIPT,
+        at: NOW,
+        is_mending: true,
+        put_back_at: TimeMs(0),
+    });
     let contact = Contact { remote: us(), heard, problem: "cut".to_owned(), brake_percent: 10 };
     let deliveries = vec![Delivery {
         lane: Lane::Existing,

@@ -99,7 +99,18 @@ pub async fn note(
         marks.extend(found.map(|bucket| Mark { bucket, until, except }));
     }
     let (sender, cluster, noted_at) = (sender.name.to_owned(), sender.cluster, TimeMs(0));
-    let note = MarkNote { sender, cluster, shard, shards, receipt, sent_at, noted_at, marks };
+    let note = MarkNote {
+        sender,
+        cluster,
+        shard,
+        shards,
+        receipt,
+        sent_at,
+        noted_at,
+        marks,
+        shown: None,
+        put_back_at: TimeMs(0),
+    };
     match commit::control(ctx, request_id::fresh(), Operation::NoteMarks(note)).await? {
         Response::Noted { receipt } => Ok(RegionAnswer::Noted {
             cluster: catalog.cluster().cluster,

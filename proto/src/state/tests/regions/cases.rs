@@ -385,6 +385,25 @@ fn a_region_that_was_put_back_is_refilled_with_its_own_versions_too() {
 }
 
 #[test]
+fn a_region_that_has_only_sent_since_its_copy_gets_its_own_versions_back() {
+    let (mut eu, mut us) = eu_and_us();
+    let copy = us.clone();
+    let own = us.put(K);
+    us.send_all(&mut eu);
+    us.note(&mut eu, Vec::new());
+    us.put_back(&copy);
+    us.wait_ms(MINUTE_MS);
+    us.note(&mut eu, Vec::new());
+    eu.note(&mut us, Vec::new());
+    assert!(eu.link("us").is_refilling());
+    eu.send_all(&mut us);
+    assert_eq!(us.ids(K), [own]);
+    us.note(&mut eu, Vec::new());
+    eu.note(&mut us, Vec::new());
+    assert!(!eu.link("us").is_refilling(), "one loss is mended once");
+}
+
+#[test]
 fn a_region_that_was_put_back_gives_no_id_twice() {
     for names in BOTH_ORDERS {
         let (mut ahead, mut behind) = pair(names);

@@ -273,12 +273,17 @@ impl Site {
             sent_at: at,
             noted_at: TimeMs(0),
             marks: vec![Mark { bucket: to.bucket, until, except: link.except() }],
+            shown: None,
+            put_back_at: TimeMs(0),
         };
         to.control.now += 1;
         let Response::Noted { receipt } = to.control.run(Operation::NoteMarks(note)) else {
             panic!("no receipt")
         };
-        let heard = Some(Heard { cluster: to.cluster, receipt, at, is_mending: false });
+        let put_back_at =
+            replication::put_back_at(&remote::notes(&self.control.tables), to.cluster);
+        let heard =
+            Some(Heard { cluster: to.cluster, receipt, at, is_mending: false, put_back_at });
         let (remote, problem) = (to.name.to_owned(), String::new());
         let news = LinkNews {
             bucket: BUCKET,
