@@ -13,8 +13,8 @@ from harness import MIB, ODD_KEYS, check, payload
 PART_BYTES = 8 * MIB
 # Keys that a URL would not keep as they are.
 PATH_KEYS = ["a/../b", "b", "./c", "..", "//", "d//", "folder/", " lead and trail ", "back\\slash", "new\nline"]
-# More than the 1,000 markers that the brake lets go in any hour.
-DELETED, DELETED_FULL = 1200, 10_000
+# The brake lets 1,000 markers go in any hour, and a third more since keys are not spread evenly over shards.
+DELETED, DELETED_FULL = 1500, 10_000
 
 
 def tags_of(region, key, bucket=BUCKET, **request):
