@@ -110,7 +110,7 @@ enum Command {
     Encryption(keys::Args),
     /// The same as `encryption`.
     Keys(keys::Args),
-    /// Limit users by policies and groups.
+    /// Limit users by policies and groups; carry them to another cluster.
     User(user::UserArgs),
     /// Give groups of users a policy.
     Group(user::GroupArgs),
