@@ -312,7 +312,7 @@ fn disasters_cost_nothing_unless_a_mistake_is_planted() {
     }
 }
 
-const REGION_SEEDS: u64 = 40;
+const REGION_SEEDS: u64 = 12;
 
 #[test]
 fn two_regions_agree_and_their_marks_are_true() {

@@ -246,7 +246,8 @@ impl Life {
 pub async fn send(world: Arc<World>, from: usize, life: Arc<Life>, dice: Dice) {
     loop {
         let far = Arc::new(Far { world: Arc::clone(&world), from });
-        let clients = RegionClients::new(life.rows.clone(), Box::new(move |_| Ok(far.clone() as _)));
+        let clients =
+            RegionClients::new(life.rows.clone(), Box::new(move |_| Ok(far.clone() as _)));
         let mut sender = ReplicaSender::new(Arc::new(clients), life.service.reader());
         loop {
             sender.step(&life.context).await;

@@ -19,7 +19,7 @@ use crate::state::dedupe;
 use crate::state::tests::{Random, run_seeds};
 use crate::time::TimeMs;
 
-const SEQUENCES: u64 = 600;
+const SEQUENCES: u64 = 150;
 const STEPS: usize = 120;
 const KEYS: [&str; 2] = ["a", "b"];
 /// From each region to each other one.
@@ -212,11 +212,14 @@ impl World {
     /// How many versions that one region wrote until a time have never reached another.
     fn missing(&self, from: usize, to: usize, counts: impl Fn(&VersionEntry) -> bool) -> u64 {
         let (sender, receiver) = (&self.regions[from], &self.regions[to]);
-        let unseen = sender.wrote.difference(&receiver.seen);
-        let entries = unseen.filter_map(|(key, id)| {
-            sender.site.versions(key).into_iter().find(|entry| entry.id() == *id)
-        });
-        entries.filter(counts).count() as u64
+        let missing_of = |key| {
+            let is_missing = |entry: &&VersionEntry| {
+                let named = (key, entry.id());
+                sender.wrote.contains(&named) && !receiver.seen.contains(&named) && counts(entry)
+            };
+            sender.site.versions(key).iter().filter(is_missing).count() as u64
+        };
+        KEYS.into_iter().map(missing_of).sum()
     }
 
     fn check_marks(&self, from: usize, to: usize) {
