@@ -31,7 +31,7 @@ const ROUND_TRIPS_MAX: u32 = 20;
 
 /// How long the commands may take that go through all bytes or rows, and how they begin.
 const LONG_ANSWER_MAX: Duration = Duration::from_secs(120);
-const LONG_COMMANDS: [&[&str]; 8] = [
+const LONG_COMMANDS: [&[&str]; 9] = [
     &["verify"],
     &COMPARE,
     &["cluster", "restore"],
@@ -40,6 +40,7 @@ const LONG_COMMANDS: [&[&str]; 8] = [
     &["catalog"],
     &["transition"],
     &["evacuate"],
+    &["replication", "wait"],
 ];
 
 /// The command that compares the rows of all replicas.
@@ -60,10 +61,12 @@ const GC: &str =
 const REPAIR: &str = "[repair]\nscrub_every = \"5s\"\n";
 
 /// What a cluster consists of.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Layout {
     pub storage_nodes: u32,
     pub gateways: u32,
+    /// Whether nodes read all their bytes every few seconds.
+    pub is_scrubbed: bool,
     /// Whether the last storage node has a small file system of its own.
     pub has_small_disk: bool,
     /// Whether storage nodes have disks of [`COLD`] and [`ARCHIVE`] too.
@@ -102,7 +105,7 @@ struct Slot {
 impl Site {
     /// Creates the slots of all nodes, with their configuration files.
     pub async fn new(program: Program, dir: &Path, layout: Layout) -> Result<Self, Error> {
-        let Layout { storage_nodes, gateways, has_small_disk, has_tiers, round_trip } = layout;
+        let Layout { storage_nodes, gateways, has_small_disk, has_tiers, round_trip, .. } = layout;
         let secret = dir.join("secret");
         std::fs::write(&secret, SECRET_KEY).map_err(Error::file("write", &secret))?;
         let network = match sandbox::is_inside() {
@@ -124,7 +127,8 @@ impl Site {
             changes: Arc::default(),
         };
         for number in 0..=storage_nodes + gateways {
-            site.slots.push(site.create_slot(number)?);
+            site.slots
+                .push(site.create_slot(number, if layout.is_scrubbed { REPAIR } else { "" })?);
         }
         if has_small_disk {
             site.resize(storage_nodes - 1, "mount -t tmpfs -o mode=700", SMALL_BYTES).await?;
@@ -342,7 +346,7 @@ impl Site {
         }
     }
 
-    fn create_slot(&self, number: u32) -> Result<Slot, Error> {
+    fn create_slot(&self, number: u32, repair: &str) -> Result<Slot, Error> {
         let name = Self::name(number);
         let home = self.dir.join(&name);
         std::fs::create_dir_all(&home).map_err(Error::file("create", &home))?;
@@ -361,7 +365,7 @@ impl Site {
         );
         toml += &format!(
             "[s3]\naddr = \"{s3}\"\n[admin]\naddr = \"127.0.0.1:0\"\n[http]\naddr = \"127.0.0.1:0\"\n\
-             [peer]\naddr = \"{peer}\"\n{GC}{REPAIR}\
+             [peer]\naddr = \"{peer}\"\n{GC}{repair}\
              [first]\naccess_key = \"{ACCESS_KEY}\"\nsecret_key_file = \"secret\"\nbucket = \"{PLAIN_BUCKET}\"\n"
         );
         // All files of a sole node are counted, and clients do not know those of the access log.

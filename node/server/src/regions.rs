@@ -2,19 +2,25 @@
 //!
 //! Operators set `remotes` and `rules`. `apply` then writes a row for each version that is to go, and the
 //! `sender` on each shard's leader runs a `shipment` for each remote: its `board` says which rows are next,
-//! and a `transfer` sends one. `homecoming` decides when clients may return after an absence.
+//! and a `transfer` sends one. `homecoming` decides when clients may return after an absence, and `holders`
+//! finds bytes there that are lost here.
 
 pub mod remotes;
 pub mod rules;
+pub mod cost;
+pub mod foreign;
 
 pub mod sender;
 pub mod shipment;
 pub mod board;
 pub mod transfer;
+pub mod pace;
+pub mod newest;
 
 pub mod status;
 pub mod compare;
 pub mod homecoming;
+pub mod holders;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -30,6 +36,7 @@ use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::{BucketId, BucketName, Catalog, CatalogError, Consistency, Rejection};
 use vaultaire_storage::region::Region;
 use vaultaire_storage::region::client::RegionClient;
+use vaultaire_storage::region::foreign::ForeignStore;
 
 /// Makes the client for a remote.
 pub type Connect = Box<dyn Fn(&Remote) -> Result<Arc<dyn Region>, Error> + Send + Sync>;
@@ -60,10 +67,17 @@ impl RegionClients {
         let cluster = catalog.cluster().cluster;
         let connect = move |remote: &Remote| {
             let secret = sealer.unseal_remote_secret(&remote.name, &remote.sealed_secret)?;
-            let client = RegionClient::new(cluster, remote, secret.expose());
             let unfit =
                 |error| Error::Usage(format!("remote {} cannot be used: {error}", remote.name));
-            Ok(Arc::new(client.map_err(unfit)?) as _)
+            let region: Arc<dyn Region> = match &remote.foreign_region {
+                Some(region) => {
+                    Arc::new(ForeignStore::new(remote, region, secret.expose()).map_err(unfit)?)
+                }
+                None => {
+                    Arc::new(RegionClient::new(cluster, remote, secret.expose()).map_err(unfit)?)
+                }
+            };
+            Ok(region)
         };
         Self::new(catalog, Box::new(connect))
     }
@@ -97,6 +111,14 @@ pub async fn all(
         true => queries::remotes(catalog, Consistency::Stale).await,
         false => Ok(Vec::new()),
     }
+}
+
+/// Whether this cluster sends to another region, or has heard from one.
+pub async fn takes_part(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
+    let stale = Consistency::Stale;
+    Ok(queries::knows_regions(catalog, stale).await?
+        && !(queries::remotes(catalog, stale).await?.is_empty()
+            && queries::mark_notes(catalog, stale).await?.is_empty()))
 }
 
 /// The error for an unknown remote names those that exist.

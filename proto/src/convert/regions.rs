@@ -8,7 +8,7 @@ use crate::id::VersionId;
 use crate::name::ObjectKey;
 use crate::object::replication::ReplicationState;
 use crate::region::{
-    FarBucket, FarMark, RegionAnswer, RegionCall, RegionRequest, Replica, Verdict,
+    FarBucket, FarMark, RegionAnswer, RegionCall, RegionRequest, Replica, TierPrice, Verdict,
 };
 use crate::row::link::{
     Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Unsent, UnsentPlace,
@@ -41,8 +41,8 @@ record!(SharedBucket, "shared bucket", { had_versions, crossed }, renamed { late
 record!(Receipt, "receipt", { history, round }, absent Some(Self::default()));
 record!(Mark, "mark", { bucket, except }, renamed { until: until_ms });
 record!(
-    MarkNote, "note of marks", { sender, cluster, shard, shards, receipt, marks },
-    renamed { sent_at: sent_at_ms, noted_at: noted_at_ms }
+    MarkNote, "note of marks", { sender, cluster, shard, shards, receipt, marks, shown },
+    renamed { sent_at: sent_at_ms, noted_at: noted_at_ms, put_back_at: put_back_at_ms }
 );
 
 record!(
@@ -66,7 +66,7 @@ record!(
 record!(UnsentPlace, "place of an unsent version", { link, lane, number });
 record!(UnsentPlaces, "places of an unsent version", {}, renamed { 0: places });
 record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent });
-record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms });
+record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms, put_back_at: put_back_at_ms });
 record!(LinkProgress, "progress of a link", { link }, renamed { oldest: oldest_ms });
 record!(Links, "links", { contacts, links }, renamed { clock: clock_ms });
 tuple! {
@@ -117,12 +117,14 @@ choice!(
     },
     renamed {
         Greeting in Greeting {
-            cluster: cluster, now: now_ms, sends_back: sends_back, had_versions: had_versions
+            cluster: cluster, now: now_ms, sends_back: sends_back, had_versions: had_versions,
+            prices: prices
         },
     },
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(FarBucket, "bucket of a region", { name, owner });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new });
+record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
 record!(Verdict, "verdict", { is_wanted, refusal });
 record!(FarMark, "mark of a region", { bucket, id, except }, renamed { until: until_ms });

@@ -60,18 +60,20 @@ pub async fn cluster_book(objects: &InternalBucket) -> Result<Book, Error> {
 
 /// The tier that takes new objects. Empty: none does.
 pub fn hot_tier(objects: &InternalBucket) -> String {
-    let mut tiers = objects.targets.tiers().into_iter();
-    tiers.find(|tier| objects.targets.takes_new_objects(tier)).unwrap_or_default()
+    objects.targets.hot_tier().unwrap_or_default()
 }
 
-/// Reads how many copies the objects of a bucket have in each tier, and how fast they are restored.
+/// Reads how many copies the objects of a bucket have in each tier, how fast they are restored, and which
+/// tiers are no disks.
 pub async fn terms(objects: &InternalBucket, bucket: &Bucket) -> Result<Terms, Error> {
     let catalog = objects.proposer.catalog();
     let backends = queries::backends(catalog, FRESH).await?;
     let archive = queries::bucket_extras(catalog, FRESH, bucket.id).await?.archive;
+    let stores = backends.iter().filter(|row| row.node.is_none() && !row.state.is_gone());
     Ok(Terms {
         copies: book::copies(&backends, bucket.copies.unwrap_or_default()),
         speed: Some(archive.unwrap_or_default().speed.name().to_owned()),
+        stores: stores.map(|row| row.name.clone()).collect(),
     })
 }
 
@@ -159,7 +161,7 @@ async fn read_inputs(
         let known = by_name(&stock, &names);
         let mut recorded = read_moves(&moves)?;
         recorded.complete((&stock, &names), &book.hot_tier().name, clock);
-        recorded.add_renewals_to(&mut log);
+        recorded.add_to(&mut log);
         let placed = tier_steps(&log, &book, &recorded);
         let (mut gone, mut sent) = (BTreeSet::new(), BTreeMap::new());
         for number in (0_u32..).take(log.names.objects.len()) {

@@ -3,7 +3,8 @@
 //! A row is removed only after a note that follows its transfer. The remote counts notes, so if it ever
 //! loses what it had acknowledged, it has lost that note too, and the next one finds that out. Only a
 //! remote that is put back between a transfer and its note, to a copy made since the note before, and so
-//! quickly that no note fails, would go unnoticed.
+//! quickly that no note fails, would go unnoticed. A sender that is put back shows an older receipt than
+//! before, and gets its own versions back, unless its copy is from the time of its last two notes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -15,12 +16,14 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::{
     DELIVERIES_MAX, Delivery, LinkChange, LinkNews, ReplicasSent,
 };
 use vaultaire_proto::region::{FarMark, OFFERED_MAX, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links};
+use vaultaire_proto::row::replication;
 use vaultaire_proto::state::pass::AHEAD_MAX;
 use vaultaire_proto::{BucketId, Consistency, GroupId, LinkId, Operation};
 use vaultaire_router::reader::ObjectReader;
@@ -28,7 +31,9 @@ use vaultaire_storage::region::{Region, RegionError};
 
 use crate::regions::board::{Board, Job};
 use crate::regions::far_bucket;
+use crate::regions::pace::UNLIMITED;
 use crate::regions::transfer::Transfer;
+use crate::regions::transfer::foreign::WriteOrder;
 use crate::workers::WorkerContext;
 
 const JOBS_MAX: usize = 32;
@@ -62,6 +67,7 @@ pub struct Shipment {
     region: Arc<dyn Region>,
     boards: Mutex<BTreeMap<LinkName, (Board, Arc<Transfer>)>>,
     delivered: Notify,
+    limit: Arc<Throttle>,
 }
 
 impl Shipment {
@@ -73,15 +79,20 @@ impl Shipment {
         region: Arc<dyn Region>,
     ) -> Self {
         let (remote, boards, delivered) = (remote.to_owned(), Mutex::default(), Notify::new());
-        Self { context, reader, shard, remote, region, boards, delivered }
+        let limit = Arc::new(Throttle::new(UNLIMITED));
+        Self { context, reader, shard, remote, region, boards, delivered, limit }
+    }
+
+    pub fn limited(self, limit: Arc<Throttle>) -> Self {
+        Self { limit, ..self }
     }
 
     /// Runs until it is dropped. No bytes are read for a remote that takes no notes.
     pub async fn run(self) {
         let mut rest = REST_MIN;
         loop {
-            let error = match self.note().await {
-                Ok(_) => {
+            let error = match self.make_contact().await {
+                Ok(()) => {
                     rest = REST_MIN;
                     let Err(error) = tokio::try_join!(
                         self.send_rows(),
@@ -99,6 +110,21 @@ impl Shipment {
             sleep(rest).await;
             rest = (rest * 2).min(REST_MAX);
         }
+    }
+
+    /// The second note shows the receipt of the first. So before any version leaves, the remote knows of a
+    /// commit here that a copy from before would lack.
+    async fn make_contact(&self) -> Result<(), Error> {
+        // A new leader must not show an older receipt than the former one did.
+        queries::links(
+            self.context.proposer.catalog(),
+            Consistency::Linearizable,
+            self.shard,
+            None,
+        )
+        .await?;
+        self.note().await?;
+        self.note().await.map(drop)
     }
 
     /// Tells the remote that no link is left, so that it shows no mark that never moves again.
@@ -195,10 +221,12 @@ impl Shipment {
             queries::bucket_by_id(proposer.catalog(), Consistency::Stale, link.bucket).await?;
         let name = bucket.map(|bucket| bucket.name.to_string()).unwrap_or_default();
         Ok(Transfer {
+            order: WriteOrder::new(&self.context, self.shard, link),
             to: far_bucket(proposer.catalog(), link.bucket, link.destination.clone()).await?,
             sent_bytes: self.context.metrics.replicated_bytes(name, self.remote.clone()),
             proposer,
             reader: self.reader.clone(),
+            limit: Arc::clone(&self.limit),
             bucket: link.bucket,
             remote: self.remote.clone(),
             region: Arc::clone(&self.region),
@@ -337,8 +365,12 @@ impl Shipment {
             Ok(RegionAnswer::Noted { cluster, receipt, is_mending, buckets })
                 if buckets.len() == links.links.len() =>
             {
+                let notes =
+                    queries::mark_notes(self.context.proposer.catalog(), Consistency::Stale)
+                        .await?;
+                let put_back_at = replication::put_back_at(&notes, cluster);
                 return Ok((
-                    Heard { cluster, receipt, at, is_mending },
+                    Heard { cluster, receipt, at, is_mending, put_back_at },
                     buckets.into_iter().map(BucketId).collect(),
                 ));
             }
