@@ -17,9 +17,11 @@ const PAGE: usize = 250;
 /// A pass pauses while so many of its versions wait.
 pub const AHEAD_MAX: u64 = 10_000;
 
-/// Starts at the first key. A refill that has not ended stays one.
+/// Starts at the first key. A refill that has not ended stays one, also if its last versions are parked.
 pub(crate) fn begin(link: &mut Link) {
-    link.pass = Some(Pass { is_refill: link.is_refilling(), ..Pass::default() });
+    let was_refill = link.pass.as_ref().is_some_and(|pass| pass.is_refill);
+    let is_refill = was_refill && (link.is_copying() || link.parked.count > 0);
+    link.pass = Some(Pass { is_refill, ..Pass::default() });
 }
 
 /// Withdraws the mark until the destination has been offered everything once more.

@@ -442,6 +442,25 @@ fn the_mark_stays_withdrawn_while_a_version_of_a_refill_waits_with_new_ones() {
 }
 
 #[test]
+fn a_parked_version_of_a_refill_withdraws_the_mark_again_despite_a_later_pass() {
+    let (mut eu, mut us) = eu_and_us();
+    let copy = us.clone();
+    eu.put(K);
+    let written = Some(eu.shard.now);
+    eu.send_all(&mut us);
+    us.put_back(&copy);
+    eu.note(&mut us, Vec::new());
+    eu.change("us", LinkChange::ContinuePass);
+    let refused = eu.parcels("us", Lane::Existing)[0].refused();
+    eu.note(&mut us, vec![refused]);
+    eu.change("us", LinkChange::BeginPass);
+    eu.change("us", LinkChange::Retry);
+    assert!(eu.mark("us") < written, "{:?}", eu.link("us"));
+    eu.send_all(&mut us);
+    assert!(us.head(K).is_some() && eu.mark("us") >= written);
+}
+
+#[test]
 fn a_bucket_that_was_made_again_is_refilled() {
     let (mut eu, mut us) = eu_and_us();
     let id = eu.put(K);
