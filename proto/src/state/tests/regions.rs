@@ -215,7 +215,9 @@ impl World {
         let missing_of = |key| {
             let is_missing = |entry: &&VersionEntry| {
                 let named = (key, entry.id());
-                sender.wrote.contains(&named) && !receiver.seen.contains(&named) && counts(entry)
+                // What it has removed may come back from the third region, as a replica.
+                let is_owed = sender.wrote.contains(&named) && !sender.removed.contains(&named);
+                is_owed && !receiver.seen.contains(&named) && counts(entry)
             };
             sender.site.versions(key).iter().filter(is_missing).count() as u64
         };
