@@ -223,6 +223,7 @@ impl ForeignStore {
             now,
             sends_back: false,
             had_versions: false,
+            prices: Vec::new(),
         }
     }
 }
