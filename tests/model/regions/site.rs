@@ -92,8 +92,11 @@ type Applied = (Arc<Site>, Option<VersionId>);
 #[derive(Debug)]
 pub struct Log {
     planted: Option<PlantedFault>,
-    known: Mutex<HashMap<(Arc<Site>, Change, u64), Applied>>,
+    known: Mutex<HashMap<Appended, Applied>>,
 }
+
+/// A shard, a change of it, and the time in milliseconds.
+type Appended = (Arc<Site>, Change, u64);
 
 impl Log {
     pub fn new(planted: Option<PlantedFault>) -> Self {
