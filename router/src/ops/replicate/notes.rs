@@ -31,12 +31,12 @@ pub struct Sender<'a> {
     pub cluster: ClusterId,
 }
 
-impl Sender<'_> {
-    /// The links of a shard that lead to it.
-    pub fn links(self, all: &Links) -> impl Iterator<Item = &Link> + use<'_> {
-        let cluster = self.cluster;
-        let leads_there = move |link: &&Link| {
-            all.heard(&link.remote).is_some_and(|heard| heard.cluster == cluster)
+impl<'a> Sender<'a> {
+    /// The links of a shard that lead to it. Until a remote has answered a note, only its name tells.
+    pub fn links(self, all: &'a Links) -> impl Iterator<Item = &'a Link> {
+        let leads_there = move |link: &&Link| match all.heard(&link.remote) {
+            Some(heard) => heard.cluster == self.cluster,
+            None => link.remote == self.name,
         };
         all.links
             .iter()
