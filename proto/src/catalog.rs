@@ -15,7 +15,7 @@ use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::events::{Outbox, PendingEvent, Webhook};
-use crate::row::link::{Lane, Links, Unsent};
+use crate::row::link::{Lane, Links, Taken, Unsent};
 use crate::row::replication::{MarkNote, Remote};
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{
@@ -192,6 +192,8 @@ pub enum Query {
     Links { shard: GroupId, bucket: Option<BucketId> },
     /// What waits in a lane of a link, from a number on.
     Unsent { shard: GroupId, bucket: BucketId, link: LinkId, lane: Lane, from: u64, limit: usize },
+    /// The last row that was taken from each source in other regions.
+    Taken { shard: GroupId },
 }
 
 /// Where a scan over all versions of a shard continues.
@@ -345,6 +347,7 @@ pub enum Answer {
     MarkNotes(Vec<MarkNote>),
     Links(Links),
     Unsent(Vec<Unsent>),
+    Taken(Vec<Taken>),
 }
 
 /// Which groups answer a query.
@@ -401,6 +404,7 @@ impl Query {
             | Self::PendingEvents { shard, .. }
             | Self::Links { shard, .. }
             | Self::Unsent { shard, .. }
+            | Self::Taken { shard }
             | Self::BlobOf { shard, .. } => *shard,
             Self::List(list) => return QueryScope::Objects(list.clone()),
             Self::ListVersions(list) => return QueryScope::Versions(list.clone()),

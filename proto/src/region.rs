@@ -7,6 +7,7 @@ use crate::name::{BucketName, ObjectKey};
 use crate::object::guards::{Encryption, Guards, KeyProof};
 use crate::object::replication::ReplicationState;
 use crate::object::{Attributes, Blob, Body, DeleteMarker, Part, Version, VersionEntry};
+use crate::row::link::Taken;
 use crate::row::replication::Receipt;
 use crate::time::TimeMs;
 
@@ -64,14 +65,7 @@ pub enum RegionRequest {
         to: FarBucket,
         replica: Replica,
     },
-    /// Tells how far one shard has got.
-    Note {
-        shard: GroupId,
-        shards: u16,
-        receipt: Receipt,
-        sent_at: TimeMs,
-        marks: Vec<FarMark>,
-    },
+    Note(FarNote),
     /// Answers once all that was written so far for the caller's bucket of this name has arrived there.
     CatchUp {
         destination: BucketName,
@@ -118,6 +112,7 @@ pub enum RegionAnswer {
         receipt: Receipt,
         is_mending: bool,
         buckets: Vec<u64>,
+        taken: Vec<Taken>,
     },
     Listed {
         page: ListPage<ListedVersion>,
@@ -155,6 +150,8 @@ pub struct Replica {
     pub storage_class: String,
     /// Whether it was just written, and not found by a pass.
     pub is_new: bool,
+    /// Names the shard's link whose row has that number.
+    pub source: u64,
 }
 
 /// What has become of an offered version.
@@ -164,6 +161,20 @@ pub struct Verdict {
     pub is_wanted: bool,
     /// Why this one is not taken.
     pub refusal: Option<String>,
+}
+
+/// Tells how far one shard has got.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FarNote {
+    pub shard: GroupId,
+    pub shards: u16,
+    pub receipt: Receipt,
+    pub sent_at: TimeMs,
+    pub marks: Vec<FarMark>,
+    /// When the shard last found that it had lost what it had sent. 0: never.
+    pub lost_at: TimeMs,
+    /// Those of which it asks what was taken last.
+    pub sources: Vec<u64>,
 }
 
 /// A mark, for a bucket as its sender knows it.

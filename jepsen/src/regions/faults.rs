@@ -29,9 +29,6 @@ const CALM_S: Range<u64> = 18..30;
 /// How long a region works between a copy and its return to it.
 const FORGOTTEN_MS: Range<u64> = 1_500..4_000;
 
-/// Every fault of a link has ended long before.
-const NOTES_MAX: Duration = Duration::from_secs(120);
-
 /// How long it is down before that, so that auditors read the last marks that it has given.
 const LAST_MARKS: Duration = Duration::from_secs(1);
 
@@ -227,10 +224,6 @@ async fn hurt_node(
         NodeFault::PutBack => {
             let copied_ns = history.now_ns();
             node.copy().await?;
-            // Regions promise to mend a copy that is older than their last two notes, and each wait takes one.
-            for _ in 0..2 {
-                world.regions[region].wait_until_sent(NOTES_MAX).await?;
-            }
             sleep(draw(rng, FORGOTTEN_MS)).await;
             history.record_trouble(node.kill().await);
             tokio::join!(node.put_back(), sleep(LAST_MARKS)).0?;

@@ -12,7 +12,7 @@ use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, 
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
-use crate::row::link::{Lane, Links, Unsent};
+use crate::row::link::{Lane, Links, Taken, Unsent};
 use crate::row::replication::{MarkNote, Remote};
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{
@@ -142,6 +142,8 @@ typed_queries! {
     unsent(shard: GroupId, link: (BucketId, LinkId), lane: Lane, from: u64, limit: usize)
         -> Unsent(Vec<Unsent>)
         = Query::Unsent { shard, bucket: link.0, link: link.1, lane, from, limit };
+    /// The last row that a shard has taken from each source in other regions.
+    taken(shard: GroupId) -> Taken(Vec<Taken>) = Query::Taken { shard };
     /// The tiering of a bucket as a shard knows it, and what moves have risked there.
     shard_tiering(shard: GroupId, bucket: BucketId) -> ShardTiering(Option<ShardTiering>)
         = Query::ShardTiering { shard, bucket };

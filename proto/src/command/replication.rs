@@ -4,7 +4,7 @@ use crate::command::{CreateUpload, Target};
 use crate::id::{BucketId, GroupId, LinkId, UploadId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::{Blob, VersionEntry};
-use crate::row::link::{Contact, Lane};
+use crate::row::link::{Contact, Lane, Taken};
 
 /// The most deliveries in one command.
 pub const DELIVERIES_MAX: usize = 1000;
@@ -21,6 +21,8 @@ pub struct PutReplica {
     /// Whether it was just written, and not found by a pass.
     pub is_new: bool,
     pub digest: [u8; 16],
+    /// The row that it was sent for.
+    pub taken: Option<Taken>,
 }
 
 /// Where the bytes of a replica are.
@@ -69,6 +71,8 @@ pub struct LinkNews {
     pub destination_id: BucketId,
     pub problem: String,
     pub deliveries: Vec<Delivery>,
+    /// What the remote's shards have taken last. A shipment asks for it before it sends anything.
+    pub taken: Vec<Taken>,
 }
 
 /// What has become of one row.

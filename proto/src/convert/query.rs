@@ -59,6 +59,7 @@ choice!(
         Outboxes { shard },
         PendingEvents { shard, webhook, limit },
         Links { shard, bucket },
+        Taken { shard },
         Unsent { shard, bucket, link, lane, from, limit },
     },
     renamed {
@@ -104,6 +105,7 @@ choice!(
         Remotes in OfRemotes { rows },
         MarkNotes in OfMarkNotes { rows },
         Unsent in OfUnsent { rows },
+        Taken in OfTaken { rows },
     },
     records {
         SweepView { epoch, kept, garbage },

@@ -8,11 +8,12 @@ use crate::id::VersionId;
 use crate::name::ObjectKey;
 use crate::object::replication::ReplicationState;
 use crate::region::{
-    FarBucket, FarMark, RegionAnswer, RegionCall, RegionRequest, Replica, TierPrice, Verdict,
+    FarBucket, FarMark, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica, TierPrice,
+    Verdict,
 };
 use crate::row::link::{
-    Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Unsent, UnsentPlace,
-    UnsentPlaces,
+    Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Taken, Unsent,
+    UnsentPlace, UnsentPlaces,
 };
 use crate::row::replication::{
     Mark, MarkNote, Receipt, Remote, Replication, ReplicationRule, ShardReplication, SharedBucket,
@@ -41,8 +42,8 @@ record!(SharedBucket, "shared bucket", { had_versions, crossed }, renamed { late
 record!(Receipt, "receipt", { history, round }, absent Some(Self::default()));
 record!(Mark, "mark", { bucket, except }, renamed { until: until_ms });
 record!(
-    MarkNote, "note of marks", { sender, cluster, shard, shards, receipt, marks, shown },
-    renamed { sent_at: sent_at_ms, noted_at: noted_at_ms, put_back_at: put_back_at_ms }
+    MarkNote, "note of marks", { sender, cluster, shard, shards, receipt, marks },
+    renamed { sent_at: sent_at_ms, noted_at: noted_at_ms, lost_at: lost_at_ms, put_back_at: put_back_at_ms }
 );
 
 record!(
@@ -65,7 +66,8 @@ record!(
 );
 record!(UnsentPlace, "place of an unsent version", { link, lane, number });
 record!(UnsentPlaces, "places of an unsent version", {}, renamed { 0: places });
-record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent });
+record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent }, renamed { lost_at: lost_at_ms });
+record!(Taken, "taken row", { source, number, version });
 record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms, put_back_at: put_back_at_ms });
 record!(LinkProgress, "progress of a link", { link }, renamed { oldest: oldest_ms });
 record!(Links, "links", { contacts, links }, renamed { clock: clock_ms });
@@ -73,7 +75,7 @@ tuple! {
     (ObjectKey: key, VersionId: version) => wire::VersionOfKey, "version of a key";
 }
 
-record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest });
+record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest, taken });
 choice!(
     ReplicaBytes => BytesOneof in put_replica, "bytes of a replica",
     units [Absent],
@@ -83,13 +85,14 @@ choice!(
 embedded!(ReplicaBytes);
 record!(BeginReplica, "start of a replica", { upload, version });
 record!(ReplicasSent, "sent replicas", { contact, links });
-record!(LinkNews, "news of a link", { bucket, link, destination_id, problem, deliveries });
+record!(LinkNews, "news of a link", { bucket, link, destination_id, problem, deliveries, taken });
 record!(Delivery, "delivery", { lane, number, revision, refusal });
 
 record!(RegionCall, "call of a region", { from, request });
 choice!(
     RegionRequest => RequestOneof in region_call, "request of a region",
     units [Greet],
+    messages [Note],
     records {
         Inspect { to, storage_classes, needs_lock },
         Offer { to, replicas },
@@ -101,9 +104,6 @@ choice!(
         List { of, after },
         Fetch { of, key, version, null, place },
     },
-    renamed {
-        Note in Note { shard: shard, shards: shards, receipt: receipt, sent_at: sent_at_ms, marks: marks },
-    },
 );
 embedded!(RegionRequest);
 choice!(
@@ -112,7 +112,7 @@ choice!(
     records {
         Verdicts { verdicts },
         Begun { parts },
-        Noted { cluster, receipt, is_mending, buckets },
+        Noted { cluster, receipt, is_mending, buckets, taken },
         Listed { page },
     },
     renamed {
@@ -124,7 +124,11 @@ choice!(
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(FarBucket, "bucket of a region", { name, owner });
-record!(Replica, "replica", { key, entry, number, storage_class, is_new });
+record!(Replica, "replica", { key, entry, number, storage_class, is_new, source });
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
 record!(Verdict, "verdict", { is_wanted, refusal });
+record!(
+    FarNote => region_call::Note, "note of a region", { shard, shards, receipt, marks, sources },
+    renamed { sent_at: sent_at_ms, lost_at: lost_at_ms }
+);
 record!(FarMark, "mark of a region", { bucket, id, except }, renamed { until: until_ms });

@@ -1,7 +1,7 @@
 //! What a shard has still to send to other regions. A link leads from one bucket to one bucket of a
 //! remote. Nothing here has a limit or is given up: each waiting version is a row.
 
-use crate::id::{BucketId, ClusterId, LinkId, VersionId};
+use crate::id::{BucketId, ClusterId, GroupId, LinkId, VersionId};
 use crate::name::{BucketName, ObjectKey};
 use crate::row::replication::Receipt;
 use crate::time::TimeMs;
@@ -76,6 +76,12 @@ pub struct MarkerBrake {
 }
 
 impl Link {
+    /// The name by which the destination knows the rows of one shard.
+    pub fn source(&self, cluster: ClusterId, shard: GroupId) -> u64 {
+        let numbers = [shard.0.into(), self.bucket.0, self.id.0].map(u64::to_be_bytes);
+        xxhash_rust::xxh3::xxh3_64(&[&cluster.0[..], numbers.as_flattened()].concat())
+    }
+
     pub fn backlog(&self, lane: Lane) -> Backlog {
         match lane {
             Lane::New => self.new,
@@ -136,6 +142,16 @@ pub struct Unsent {
     pub refusal: String,
 }
 
+/// The row with the highest number that a shard has taken from one source. A sender that never had this row
+/// was put back, and has lost versions that it wrote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Taken {
+    /// See [`Link::source`].
+    pub source: u64,
+    pub number: u64,
+    pub version: VersionId,
+}
+
 /// Where the rows of one version are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UnsentPlaces(pub Vec<UnsentPlace>);
@@ -157,6 +173,8 @@ pub struct Contact {
     pub problem: String,
     /// `gc.brake_percent` of the node that sends.
     pub brake_percent: u32,
+    /// When it last turned out to have rows that this shard has forgotten. 0: never. Only `apply` sets it.
+    pub lost_at: TimeMs,
 }
 
 /// The answer to a note.

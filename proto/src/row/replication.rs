@@ -109,9 +109,9 @@ pub struct MarkNote {
     /// By this cluster's clock.
     pub noted_at: TimeMs,
     pub marks: Vec<Mark>,
-    /// The last receipt of this history that the sender has shown. Only `apply` sets this and the next.
-    pub shown: Option<Receipt>,
-    /// When it last showed an earlier one than before, by this cluster's clock. 0: never.
+    /// As the sender's `Contact` has it.
+    pub lost_at: TimeMs,
+    /// When that last changed, by this cluster's clock. 0: never. Only `apply` sets it.
     pub put_back_at: TimeMs,
 }
 

@@ -112,6 +112,8 @@ pub enum Prefix {
     UnsentPlaces = 0x3d,
     /// (bucket, key) -> the id of a removed version whose time has not passed yet.
     RemovedAhead = 0x3e,
+    /// (bucket, source) -> the last row that was taken from a link of another region.
+    Taken = 0x3f,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -240,6 +242,10 @@ pub fn shard_replication(bucket: BucketId) -> Vec<u8> {
 
 pub fn link(bucket: BucketId, link: LinkId) -> Vec<u8> {
     joined(Prefix::Link, &[&bucket.0.to_be_bytes(), &link.0.to_be_bytes()])
+}
+
+pub fn taken(bucket: BucketId, source: u64) -> Vec<u8> {
+    joined(Prefix::Taken, &[&bucket.0.to_be_bytes(), &source.to_be_bytes()])
 }
 
 pub fn contact(remote: &str) -> Vec<u8> {

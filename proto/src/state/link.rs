@@ -6,7 +6,8 @@ use crate::id::{BucketId, LinkId};
 use crate::object::replication::ReplicationStatus;
 use crate::response::Response;
 use crate::row::link::{
-    Backlog, Contact, LANES, Lane, Link, LinkProgress, Links, MarkerBrake, Unsent, UnsentPlace,
+    Backlog, Contact, LANES, Lane, Link, LinkProgress, Links, MarkerBrake, Taken, Unsent,
+    UnsentPlace,
 };
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::{BucketPhase, ShardBucket};
@@ -78,13 +79,17 @@ pub(crate) fn forget_bucket(context: &mut Context<'_>, bucket: BucketId) {
     for link in of_bucket(context.tables, Some(bucket)) {
         context.tables.delete(&key::link(bucket, link.id));
     }
+    for taken in rows::all::<Taken>(context.tables, &key::rows_of_bucket(Prefix::Taken, bucket)) {
+        context.tables.delete(&key::taken(bucket, taken.source));
+    }
     context.tables.delete(&key::shard_replication(bucket));
 }
 
 /// Records the answer to a note, and what had arrived before it.
 pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
     let row_key = key::contact(&sent.contact.remote);
-    let former = rows::get::<Contact>(context.tables, &row_key).and_then(|contact| contact.heard);
+    let Contact { heard: former, mut lost_at, .. } =
+        rows::get(context.tables, &row_key).unwrap_or_default();
     let mut heard = sent.contact.heard.or(former);
     if let (Some(new), Some(former)) = (&mut heard, former) {
         let has_lost_own = new.put_back_at > former.put_back_at;
@@ -96,7 +101,6 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
             false => refill_all(context, &sent.contact.remote),
         }
     }
-    rows::put(context.tables, row_key, &Contact { heard, ..sent.contact.clone() });
     for news in &sent.links {
         unsent::with_link(context, news.bucket, news.link, |context, link| {
             let former = link.destination_id.replace(news.destination_id);
@@ -105,9 +109,27 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
             }
             link.problem.clone_from(&news.problem);
             news.deliveries.iter().for_each(|delivery| deliver(context, link, delivery));
+            let last = news.taken.iter().max_by_key(|taken| taken.number);
+            if let Some(last) = last.filter(|last| is_forgotten(context.tables, link, last)) {
+                lost_at = context.now.max(lost_at.plus_ms(1));
+                // Otherwise the next contact would find the same loss again.
+                link.next = link.next.max(last.number.saturating_add(1));
+            }
         });
     }
+    rows::put(context.tables, row_key, &Contact { heard, lost_at, ..sent.contact.clone() });
     Response::Done
+}
+
+/// Whether a link never had a row that its destination has taken. All that was written since the shard was put
+/// back still waits, so that number is either not given yet or another version's.
+fn is_forgotten(reader: &dyn Reader, link: &Link, taken: &Taken) -> bool {
+    let row = |lane| {
+        let place = UnsentPlace { link: link.id, lane, number: taken.number };
+        rows::get::<Unsent>(reader, &key::unsent(link.bucket, place))
+    };
+    taken.number >= link.next
+        || LANES.into_iter().find_map(row).is_some_and(|row| row.version != taken.version)
 }
 
 fn refill_all(context: &mut Context<'_>, remote: &str) {

@@ -110,6 +110,7 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::Unsent { bucket, link, lane, from, limit, .. } => {
             Answer::Unsent(unsent::page(reader, (*bucket, *link), *lane, *from, *limit))
         }
+        Query::Taken { .. } => Answer::Taken(rows::all(reader, &key::all(Prefix::Taken))),
         Query::BlobOf { copy, .. } => Answer::BlobOf(copy::blob_of(reader, *copy)),
     }
 }

@@ -68,21 +68,22 @@ pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> Outcome 
     }
     let row_key = key::mark_note(&note.sender, note.shard);
     let former = rows::get::<MarkNote>(context.tables, &row_key);
-    let put_back_at = match &former {
-        Some(row) if is_put_back(row, note) => context.now.max(row.put_back_at.plus_ms(1)),
-        Some(row) => row.put_back_at,
-        None => TimeMs(0),
+    let (lost_at, put_back_at) = match &former {
+        // The sender lacks versions that it wrote and sent here, although it may have all that it took.
+        Some(row) if ![TimeMs(0), row.lost_at].contains(&note.lost_at) => {
+            (note.lost_at, context.now.max(row.put_back_at.plus_ms(1)))
+        }
+        Some(row) => (row.lost_at, row.put_back_at),
+        None => (note.lost_at, TimeMs(0)),
     };
-    let note = MarkNote { noted_at: context.now, shown: None, put_back_at, ..note.clone() };
+    let note = MarkNote { noted_at: context.now, lost_at, put_back_at, ..note.clone() };
     let row = match former {
-        Some(row) if row.receipt.history != note.receipt.history => MarkNote {
-            shown: row.shown.filter(|_| put_back_at == row.put_back_at),
-            put_back_at,
-            ..row
-        },
+        Some(row) if row.receipt.history != note.receipt.history => {
+            MarkNote { lost_at, put_back_at, ..row }
+        }
         Some(row) if row.receipt.round >= note.receipt.round => {
             let receipt = Receipt { round: row.receipt.round.saturating_add(1), ..row.receipt };
-            MarkNote { receipt, shown: Some(note.receipt), ..note }
+            MarkNote { receipt, ..note }
         }
         Some(_) | None => {
             // A log that was put back comes to the same position again, but not at the same time.
@@ -95,12 +96,4 @@ pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> Outcome 
     };
     rows::put(context.tables, row_key, &row);
     Ok(Response::Noted { receipt: row.receipt })
-}
-
-/// Whether a sender has forgotten a receipt that it had committed. It may then lack versions that it wrote and
-/// sent here, although it has all that it took. A note that is merely late was sent before the last one.
-fn is_put_back(row: &MarkNote, note: &MarkNote) -> bool {
-    let is_forgotten =
-        |shown: Receipt| shown.history != note.receipt.history || shown.round > note.receipt.round;
-    note.sent_at > row.sent_at && row.shown.is_some_and(is_forgotten)
 }

@@ -9,11 +9,12 @@ use crate::object::{Body, Part, Version, VersionEntry};
 use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
+use crate::row::link::Taken;
 use crate::row::{BlobOwner, ShardBucket, Upload, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, order, quota, rows, transition, unsent, upload, version};
+use crate::state::{blob, key, order, quota, rows, transition, unsent, upload, version};
 
 pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> Outcome {
     let bucket = versioned(context, &put.target)?;
@@ -30,6 +31,13 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> Outcome {
         }
         None => add(context, put, &bucket)?,
     };
+    if let Some(taken) = put.taken {
+        let row_key = key::taken(put.target.bucket, taken.source);
+        if rows::get::<Taken>(context.tables, &row_key).is_none_or(|row| row.number <= taken.number)
+        {
+            rows::put(context.tables, row_key, &taken);
+        }
+    }
     Ok(Response::Replicated { index: context.version_id().index, is_newest })
 }
 

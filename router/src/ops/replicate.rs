@@ -70,9 +70,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         RegionRequest::Complete { to, replica } => {
             versions::complete(&open(to).await?, replica).await?
         }
-        RegionRequest::Note { shard, shards, receipt, sent_at, marks } => {
-            notes::note(ctx, sender, (shard, shards), receipt, sent_at, marks).await?
-        }
+        RegionRequest::Note(note) => notes::note(ctx, sender, note).await?,
         RegionRequest::CatchUp { destination } => {
             notes::catch_up(ctx, sender, &destination).await?
         }

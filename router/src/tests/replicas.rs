@@ -6,7 +6,11 @@ use vaultaire_proto::command::level::REGIONS_LEVEL;
 use vaultaire_proto::convert::Stored;
 use vaultaire_proto::id::order::Writer;
 use vaultaire_proto::object::{Version, VersionEntry};
-use vaultaire_proto::region::{self, FarBucket, RegionCall, RegionRequest, Replica};
+use vaultaire_proto::region::{
+    self, FarBucket, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica,
+};
+use vaultaire_proto::row::link::Taken;
+use vaultaire_proto::row::replication::Receipt;
 use vaultaire_proto::{
     BucketName, Clock, ClusterId, Consistency, GroupId, ObjectKey, Operation, Response, TimeMs,
     UserId,
@@ -16,6 +20,7 @@ use crate::test_support::sign::{self, Keys};
 use crate::test_support::world::{self, RealClock, TestRequest, World};
 
 const SENDER: ClusterId = ClusterId([7; 16]);
+const SOURCE: u64 = 0x50;
 const VERSIONED: &str =
     "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 const REPLICATE: &str = r#"{"Statement": [{"Effect": "Allow", "Action": "s3:Replicate*", "Resource": "arn:aws:s3:::*/*"}]}"#;
@@ -47,10 +52,14 @@ impl Receiver {
     fn put_for(&self, owner: &str, version: &Version, bytes: &str) -> TestRequest<'_> {
         let to = FarBucket { name: photos(), owner: owner.to_owned() };
         let entry = VersionEntry::Object(version.clone());
+        let storage_class = String::new();
         let replica =
-            Replica { key: key(), entry, number: 1, storage_class: String::new(), is_new: true };
-        let message =
-            RegionCall { from: SENDER, request: RegionRequest::Put { to, replica } }.encode();
+            Replica { key: key(), entry, number: 1, storage_class, is_new: true, source: SOURCE };
+        self.ask(RegionRequest::Put { to, replica }, bytes)
+    }
+
+    fn ask(&self, request: RegionRequest, bytes: &str) -> TestRequest<'_> {
+        let message = RegionCall { from: SENDER, request }.encode();
         let length = u32::try_from(message.len()).unwrap().to_be_bytes();
         let body = [&length[..], &message, bytes.as_bytes()].concat();
         self.world
@@ -104,6 +113,28 @@ async fn a_replica_keeps_its_id_and_a_late_one_sorts_in_below() {
         (read.header("x-amz-replication-status"), read.header("x-amz-meta-by")),
         ("REPLICA", "ann")
     );
+}
+
+#[tokio::test]
+async fn a_sender_is_told_what_was_taken_last_from_the_sources_that_it_names() {
+    let us = Receiver::new().await;
+    let version = written("new", TimeMs(1000)).await;
+    us.put(&version, "new").await.expect(200);
+    let last = Taken { source: SOURCE, number: 1, version: version.id };
+    for (source, expected) in [(SOURCE, vec![last]), (SOURCE + 1, Vec::new())] {
+        let note = FarNote {
+            shard: GroupId(1),
+            shards: 1,
+            receipt: Receipt::default(),
+            sent_at: TimeMs(2000),
+            marks: Vec::new(),
+            lost_at: TimeMs(0),
+            sources: vec![source],
+        };
+        let answer = us.ask(RegionRequest::Note(note), "").await.expect(200);
+        let answer = RegionAnswer::decode(answer.bytes()).unwrap();
+        assert!(matches!(answer, RegionAnswer::Noted { taken, .. } if taken == expected));
+    }
 }
 
 #[tokio::test]

@@ -244,8 +244,8 @@ impl Region for ForeignStore {
                 }
                 Ok(self.greeting())
             }
-            RegionRequest::Note { marks, .. } => {
-                let ids = stream::iter(marks).map(|mark| self.bucket_id(mark));
+            RegionRequest::Note(note) => {
+                let ids = stream::iter(note.marks).map(|mark| self.bucket_id(mark));
                 let buckets = ids.buffered(LOOKS_AT_ONCE).try_collect().await?;
                 let history = u64::from_be_bytes(digest(self.identity.0)).max(1);
                 let receipt = Receipt { history, round: 0 };
@@ -254,6 +254,7 @@ impl Region for ForeignStore {
                     receipt,
                     is_mending: false,
                     buckets,
+                    taken: Vec::new(),
                 })
             }
             RegionRequest::Offer { .. }

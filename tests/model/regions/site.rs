@@ -260,6 +260,7 @@ impl Site {
                     tier: None,
                     is_new: true,
                     digest,
+                    taken: None,
                 })
             }
             &Change::Sent { to, number, revision } => {
@@ -341,6 +342,13 @@ fn sent(to: usize, deliveries: Vec<Delivery>) -> Operation {
     });
     let contact = Contact { remote: to.to_string(), heard, ..Contact::default() };
     let (link, problem) = (rule(to).link(), String::new());
-    let news = LinkNews { bucket: BUCKET, link, destination_id: BUCKET, problem, deliveries };
+    let news = LinkNews {
+        bucket: BUCKET,
+        link,
+        destination_id: BUCKET,
+        problem,
+        deliveries,
+        taken: Vec::new(),
+    };
     Operation::ReplicasSent(ReplicasSent { contact, links: vec![news] })
 }

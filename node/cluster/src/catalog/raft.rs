@@ -189,6 +189,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::MarkNotes
         | Query::Links { .. }
         | Query::Unsent { .. }
+        | Query::Taken { .. }
         | Query::Backends
         | Query::Nodes
         | Query::Tiers

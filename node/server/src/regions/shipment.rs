@@ -3,8 +3,10 @@
 //! A row is removed only after a note that follows its transfer. The remote counts notes, so if it ever
 //! loses what it had acknowledged, it has lost that note too, and the next one finds that out. Only a
 //! remote that is put back between a transfer and its note, to a copy made since the note before, and so
-//! quickly that no note fails, would go unnoticed. A sender that is put back shows an older receipt than
-//! before, and gets its own versions back, unless its copy is from the time of its last two notes.
+//! quickly that no note fails, would go unnoticed.
+//!
+//! The first note asks what the remote has taken last. A shard that never had that row was put back. It says
+//! so in its notes, and gets its own versions back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -21,8 +23,8 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::{
     DELIVERIES_MAX, Delivery, LinkChange, LinkNews, ReplicasSent,
 };
-use vaultaire_proto::region::{FarMark, OFFERED_MAX, RegionAnswer, RegionRequest};
-use vaultaire_proto::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links};
+use vaultaire_proto::region::{FarMark, FarNote, OFFERED_MAX, RegionAnswer, RegionRequest};
+use vaultaire_proto::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Taken};
 use vaultaire_proto::row::replication;
 use vaultaire_proto::state::pass::AHEAD_MAX;
 use vaultaire_proto::{BucketId, Consistency, GroupId, LinkId, Operation};
@@ -58,6 +60,14 @@ const REST_MIN: Duration = Duration::from_millis(500);
 const REST_MAX: Duration = Duration::from_secs(4);
 
 type LinkName = (BucketId, LinkId);
+
+/// Why a note is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    /// It also asks what the remote has taken last.
+    Contact,
+    Progress,
+}
 
 pub struct Shipment {
     context: WorkerContext,
@@ -112,8 +122,7 @@ impl Shipment {
         }
     }
 
-    /// The second note shows the receipt of the first. So before any version leaves, the remote knows of a
-    /// commit here that a copy from before would lack.
+    /// Nothing leaves before it is known whether the shard was put back: new rows would hide the lost ones.
     async fn make_contact(&self) -> Result<(), Error> {
         // A new leader must not show an older receipt than the former one did.
         queries::links(
@@ -123,13 +132,12 @@ impl Shipment {
             None,
         )
         .await?;
-        self.note().await?;
-        self.note().await.map(drop)
+        self.note(Occasion::Contact).await.map(drop)
     }
 
     /// Tells the remote that no link is left, so that it shows no mark that never moves again.
     pub async fn take_leave(self) {
-        if let Err(error) = self.note().await {
+        if let Err(error) = self.note(Occasion::Progress).await {
             tracing::debug!(shard = %self.shard, remote = self.remote, %error, "a remote keeps the last marks");
         }
     }
@@ -228,9 +236,14 @@ impl Shipment {
             reader: self.reader.clone(),
             limit: Arc::clone(&self.limit),
             bucket: link.bucket,
+            source: self.source(link),
             remote: self.remote.clone(),
             region: Arc::clone(&self.region),
         })
+    }
+
+    fn source(&self, link: &Link) -> u64 {
+        link.source(self.context.proposer.catalog().cluster().cluster, self.shard)
     }
 
     fn with_board<T>(&self, name: LinkName, change: impl FnOnce(&mut Board) -> T) -> Option<T> {
@@ -290,16 +303,20 @@ impl Shipment {
                     () = sleep_until(began + NOTE_IDLE) => {}
                 }
             }
-            has_news = self.note().await?;
+            has_news = self.note(Occasion::Progress).await?;
         }
     }
 
     /// Tells the remote the marks, and the shard the answer and what had arrived before. Returns whether that
     /// may have moved a mark.
-    async fn note(&self) -> Result<bool, Error> {
+    async fn note(&self, occasion: Occasion) -> Result<bool, Error> {
         let mut deliveries = self.take_deliveries();
         let links = self.links().await?;
-        let (heard, buckets) = self.exchange(&links).await?;
+        let (heard, buckets, taken) = self.exchange(&links, occasion).await?;
+        let mut taken_from = BTreeMap::<u64, Vec<Taken>>::new();
+        for row in taken {
+            taken_from.entry(row.source).or_default().push(row);
+        }
         let mut news = Vec::new();
         for (LinkProgress { link, .. }, destination_id) in links.links.iter().zip(buckets) {
             let name = (link.bucket, link.id);
@@ -309,7 +326,9 @@ impl Shipment {
                 _ => self.with_board(name, |board| board.problem.clone()).unwrap_or_default(),
             };
             let deliveries = deliveries.remove(&name).unwrap_or_default();
+            let taken = taken_from.remove(&self.source(link)).unwrap_or_default();
             if !deliveries.is_empty()
+                || !taken.is_empty()
                 || problem != link.problem
                 || Some(destination_id) != link.destination_id
             {
@@ -319,6 +338,7 @@ impl Shipment {
                     destination_id,
                     problem,
                     deliveries,
+                    taken,
                 });
             }
         }
@@ -345,8 +365,12 @@ impl Shipment {
         taken.collect()
     }
 
-    /// Returns the answer to a note, with the id of each link's destination.
-    async fn exchange(&self, links: &Links) -> Result<(Heard, Vec<BucketId>), Error> {
+    /// Returns the answer to a note, with the id of each link's destination and what was taken.
+    async fn exchange(
+        &self,
+        links: &Links,
+        occasion: Occasion,
+    ) -> Result<(Heard, Vec<BucketId>, Vec<Taken>), Error> {
         let mark = |progress: &LinkProgress| FarMark {
             bucket: progress.link.destination.clone(),
             id: progress.link.destination_id,
@@ -354,15 +378,18 @@ impl Shipment {
             except: progress.link.except(),
         };
         let at = self.context.proposer.clock().now().max(links.clock);
-        let note = RegionRequest::Note {
+        let asked = links.links.iter().filter(|_| occasion == Occasion::Contact);
+        let note = FarNote {
             shard: self.shard,
             shards: self.context.proposer.catalog().cluster().shards,
             receipt: links.heard(&self.remote).map(|heard| heard.receipt).unwrap_or_default(),
             sent_at: at,
             marks: links.links.iter().map(mark).collect(),
+            lost_at: links.contact(&self.remote).map(|contact| contact.lost_at).unwrap_or_default(),
+            sources: asked.map(|progress| self.source(&progress.link)).collect(),
         };
-        let error = match self.ask_twice(note).await {
-            Ok(RegionAnswer::Noted { cluster, receipt, is_mending, buckets })
+        let error = match self.ask_twice(RegionRequest::Note(note)).await {
+            Ok(RegionAnswer::Noted { cluster, receipt, is_mending, buckets, taken })
                 if buckets.len() == links.links.len() =>
             {
                 let notes =
@@ -372,6 +399,7 @@ impl Shipment {
                 return Ok((
                     Heard { cluster, receipt, at, is_mending, put_back_at },
                     buckets.into_iter().map(BucketId).collect(),
+                    taken,
                 ));
             }
             Ok(other) => RegionError::unexpected(&other),
@@ -413,8 +441,8 @@ impl Shipment {
         links: Vec<LinkNews>,
     ) -> Result<(), Error> {
         let (remote, brake_percent) = (self.remote.clone(), self.context.garbage.brake_percent);
-        let sent =
-            ReplicasSent { contact: Contact { remote, heard, problem, brake_percent }, links };
+        let contact = Contact { remote, heard, problem, brake_percent, ..Contact::default() };
+        let sent = ReplicasSent { contact, links };
         self.context
             .proposer
             .commit_accepted(&self.remote, self.shard, Operation::ReplicasSent(sent))

@@ -36,6 +36,7 @@ pub struct Transfer {
     pub reader: ObjectReader,
     pub limit: Arc<Throttle>,
     pub bucket: BucketId,
+    pub source: u64,
     pub remote: String,
     pub region: Arc<dyn Region>,
     pub to: FarBucket,
@@ -87,7 +88,7 @@ impl Transfer {
         for (place, parcel) in parcels.iter().enumerate() {
             if let Some(entry) = self.find(&parcel.row, false).await? {
                 places.push(place);
-                replicas.push(replica(parcel, entry));
+                replicas.push(self.replica(parcel, entry));
             }
         }
         let verdicts =
@@ -126,7 +127,7 @@ impl Transfer {
             self.restore(&parcel.row).await?;
             return Ok(Outcome::Refused("it is being restored from its archive".to_owned()));
         }
-        let replica = replica(parcel, VersionEntry::Object(version.clone()));
+        let replica = self.replica(parcel, VersionEntry::Object(version.clone()));
         match &replica.entry {
             VersionEntry::Object(Version { body: Body::Parts(parts), .. }) => {
                 self.send_parts(&replica, &version, parts).await?;
@@ -260,14 +261,15 @@ impl Transfer {
         };
         kind(format!("{} {error}", self.remote))
     }
-}
 
-fn replica(Parcel { lane, row }: &Parcel, entry: VersionEntry) -> Replica {
-    Replica {
-        key: row.key.clone(),
-        entry: region::portable(entry),
-        number: row.number,
-        storage_class: row.storage_class.clone(),
-        is_new: *lane == Lane::New,
+    fn replica(&self, Parcel { lane, row }: &Parcel, entry: VersionEntry) -> Replica {
+        Replica {
+            key: row.key.clone(),
+            entry: region::portable(entry),
+            number: row.number,
+            storage_class: row.storage_class.clone(),
+            is_new: *lane == Lane::New,
+            source: self.source,
+        }
     }
 }

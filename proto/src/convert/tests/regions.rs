@@ -16,12 +16,13 @@ use crate::id::{BucketId, ClusterId, GroupId, LinkId};
 use crate::object::replication::{ReplicationState, ReplicationStatus};
 use crate::object::{Version, VersionEntry};
 use crate::region::{
-    self, FarBucket, FarMark, RegionAnswer, RegionCall, RegionRequest, Replica, Verdict,
+    self, FarBucket, FarMark, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica, Verdict,
 };
 use crate::response::Response;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::row::link::{
-    Backlog, Contact, Heard, Lane, Link, MarkerBrake, Pass, Unsent, UnsentPlace, UnsentPlaces,
+    Backlog, Contact, Heard, Lane, Link, MarkerBrake, Pass, Taken, Unsent, UnsentPlace,
+    UnsentPlaces,
 };
 use crate::row::replication::{
     Mark, MarkNote, Receipt, Remote, Replication, ReplicationRule, ShardReplication, SharedBucket,
@@ -97,7 +98,7 @@ fn control_commands() -> Vec<(&'static str, Operation)> {
         sent_at: NOW,
         noted_at: NOW,
         marks: vec![Mark { bucket: BUCKET, until: Some(NOW), except: 3 }],
-        shown: None,
+        lost_at: TimeMs(0),
         put_back_at: TimeMs(0),
     };
     let change = |change| Operation::ChangeBucket { bucket: BUCKET, change };
@@ -122,6 +123,7 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
             tier,
             is_new: true,
             digest: [0xd1; 16],
+            taken: None,
         })
     };
     let upload = CreateUpload {
@@ -137,7 +139,13 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         is_mending: true,
         put_back_at: TimeMs(0),
     });
-    let contact = Contact { remote: us(), heard, problem: "cut".to_owned(), brake_percent: 10 };
+    let contact = Contact {
+        remote: us(),
+        heard,
+        problem: "cut".to_owned(),
+        brake_percent: 10,
+        lost_at: TimeMs(0),
+    };
     let deliveries = vec![Delivery {
         lane: Lane::Existing,
         number: 9,
@@ -150,6 +158,7 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         destination_id: BucketId(5),
         problem: "full".to_owned(),
         deliveries,
+        taken: Vec::new(),
     };
     let replication = ShardReplication { generation: 4, rules: replication().rules };
     vec![
@@ -224,6 +233,11 @@ fn rows(golden: &mut Golden) {
         refusal: "no".to_owned(),
     };
     golden.check("unsent", &unsent);
+    golden.check("taken", &Taken { source: 0x50, number: 9, version: version_id() });
+    golden.check(
+        "contact.after_a_loss",
+        &Contact { remote: us(), lost_at: NOW, ..Contact::default() },
+    );
     golden.check(
         "unsent_places",
         &UnsentPlaces(vec![UnsentPlace { link: LINK, lane: Lane::Held, number: 9 }]),
@@ -234,7 +248,7 @@ fn requests() -> Vec<(&'static str, RegionRequest)> {
     let far = || FarBucket { name: bucket_name(), owner: "alice".to_owned() };
     let replica = || {
         let (entry, storage_class) = (region::portable(replica_entry()), "cold".to_owned());
-        Replica { key: key(), entry, number: 9, storage_class, is_new: true }
+        Replica { key: key(), entry, number: 9, storage_class, is_new: true, source: 0 }
     };
     let marks =
         vec![FarMark { bucket: bucket_name(), id: Some(BUCKET), until: Some(NOW), except: 3 }];
@@ -256,13 +270,15 @@ fn requests() -> Vec<(&'static str, RegionRequest)> {
         ("complete", RegionRequest::Complete { to: far(), replica: replica() }),
         (
             "note",
-            RegionRequest::Note {
+            RegionRequest::Note(FarNote {
                 shard: GroupId(2),
                 shards: 4,
                 receipt: RECEIPT,
                 sent_at: NOW,
                 marks,
-            },
+                lost_at: TimeMs(0),
+                sources: Vec::new(),
+            }),
         ),
         ("catch_up", RegionRequest::CatchUp { destination: bucket_name() }),
         ("list", RegionRequest::List { of: far(), after: Some((key(), version)) }),
@@ -298,6 +314,7 @@ fn answers() -> Vec<(&'static str, RegionAnswer)> {
                 receipt: RECEIPT,
                 is_mending: true,
                 buckets: vec![5, 0],
+                taken: Vec::new(),
             },
         ),
         (

@@ -179,7 +179,7 @@ impl World {
             sender.site.shard.done(late);
         }
         if std::mem::take(&mut way.is_unaware) {
-            sender.site.note(&mut receiver.site, Vec::new());
+            sender.site.make_contact(&mut receiver.site);
         }
     }
 

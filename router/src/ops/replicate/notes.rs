@@ -1,13 +1,14 @@
 //! What regions tell each other of how far they have got.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::{FarMark, RegionAnswer, TierPrice};
+use vaultaire_proto::region::{FarMark, FarNote, RegionAnswer, TierPrice};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::link::{Link, Links};
-use vaultaire_proto::row::replication::{Mark, MarkNote, Receipt};
+use vaultaire_proto::row::link::{Link, Links, Taken};
+use vaultaire_proto::row::replication::{Mark, MarkNote};
 use vaultaire_proto::{
     BucketName, ClusterId, Consistency, GroupId, Operation, Response, TimeMs, settle,
 };
@@ -82,10 +83,7 @@ pub async fn greet(
 pub async fn note(
     ctx: &Context,
     sender: Sender<'_>,
-    (shard, shards): (GroupId, u16),
-    receipt: Receipt,
-    sent_at: TimeMs,
-    far_marks: Vec<FarMark>,
+    FarNote { shard, shards, receipt, sent_at, marks: far_marks, lost_at, sources }: FarNote,
 ) -> Result<RegionAnswer, Error> {
     check_is_another(ctx, sender)?;
     // The key of the request was read behind a barrier, so this node's rows are new enough.
@@ -108,7 +106,7 @@ pub async fn note(
         sent_at,
         noted_at,
         marks,
-        shown: None,
+        lost_at,
         put_back_at: TimeMs(0),
     };
     match commit::control(ctx, request_id::fresh(), Operation::NoteMarks(note)).await? {
@@ -117,9 +115,21 @@ pub async fn note(
             receipt,
             is_mending,
             buckets,
+            taken: taken(ctx, sources.into_iter().collect()).await?,
         }),
         _ => Err(unexpected("note of marks")),
     }
+}
+
+/// What each shard has taken last from these sources.
+async fn taken(ctx: &Context, sources: BTreeSet<u64>) -> Result<Vec<Taken>, Error> {
+    if sources.is_empty() {
+        return Ok(Vec::new());
+    }
+    let asked =
+        settle::shards(&*ctx.catalog).map(|shard| queries::taken(&*ctx.catalog, FRESH, shard));
+    let all = futures::future::try_join_all(asked).await?.into_iter().flatten();
+    Ok(all.filter(|taken| sources.contains(&taken.source)).collect())
 }
 
 /// Waits until all that was written here so far, for a bucket of the sender, has arrived there.

@@ -11,6 +11,7 @@ use vaultaire_proto::object::{
     Attributes, Blob, Body, ChecksumAlgorithm, Part, Version, VersionEntry,
 };
 use vaultaire_proto::region::{OFFERED_MAX, RegionAnswer, Replica, Verdict};
+use vaultaire_proto::row::link::Taken;
 use vaultaire_proto::{
     Consistency, ObjectKey, Operation, RequestId, Response, UploadId, VersionId, catalog::queries,
 };
@@ -263,6 +264,7 @@ async fn commit(
         }
     };
     let tier = to.tier(&replica.storage_class).await?;
+    let taken = Taken { source: replica.source, number: replica.number, version: entry.id() };
     let command =
         command(to, &replica.key, actions(&entry), RequestId(digest)).adding(entry.size_bytes());
     let committed = commit::on_object(to.ctx, command, |target| {
@@ -274,6 +276,7 @@ async fn commit(
             tier,
             is_new: replica.is_new,
             digest,
+            taken: Some(taken),
         })
     });
     if matches!(committed.await?, Response::Replicated { is_newest: true, .. }) {

@@ -28,7 +28,7 @@ use vaultaire_storage::region::foreign::objects::{Condition, FarKey};
 use vaultaire_storage::region::foreign::{ForeignStore, UNFIT};
 use vaultaire_storage::region::{Payload, RegionError};
 
-use super::{PARTS_AT_ONCE, Transfer, replica};
+use super::{PARTS_AT_ONCE, Transfer};
 use crate::regions::board::{Job, Outcome, Parcel};
 use crate::regions::newest::Search;
 use crate::workers::{Leads, WorkerContext};
@@ -360,7 +360,7 @@ impl Errand<'_> {
         }
         let headers =
             description::headers(version, &row.storage_class, transfer.proposer.clock().now())?;
-        let replica = replica(self.parcel, entry.clone());
+        let replica = transfer.replica(self.parcel, entry.clone());
         let Body::Parts(parts) = &version.body else {
             if version.size_bytes == 0 {
                 self.confirm_lead().await?;

@@ -384,23 +384,43 @@ fn a_region_that_was_put_back_is_refilled_with_its_own_versions_too() {
     assert!(us.mark_from("eu").unwrap().until >= Some(us.versions(K)[0].modified()));
 }
 
+/// No note follows the transfer. Writes after the return may have taken the number of the lost row.
 #[test]
 fn a_region_that_has_only_sent_since_its_copy_gets_its_own_versions_back() {
-    let (mut eu, mut us) = eu_and_us();
-    let copy = us.clone();
-    let own = us.put(K);
-    us.send_all(&mut eu);
-    us.note(&mut eu, Vec::new());
-    us.put_back(&copy);
-    us.wait_ms(MINUTE_MS);
-    us.note(&mut eu, Vec::new());
-    eu.note(&mut us, Vec::new());
-    assert!(eu.link("us").is_refilling());
-    eu.send_all(&mut us);
-    assert_eq!(us.ids(K), [own]);
-    us.note(&mut eu, Vec::new());
-    eu.note(&mut us, Vec::new());
-    assert!(!eu.link("us").is_refilling(), "one loss is mended once");
+    for later_writes in 0..4 {
+        let (mut eu, mut us) = eu_and_us();
+        let copy = us.clone();
+        let own = [us.put(K), us.put(K)];
+        us.parcels("eu", Lane::New).iter().rev().for_each(|parcel| _ = eu.accept(parcel));
+        us.put_back(&copy);
+        us.wait_ms(MINUTE_MS);
+        (0..later_writes).for_each(|_| _ = us.put("later"));
+        us.send_all(&mut eu);
+        eu.note(&mut us, Vec::new());
+        assert!(eu.link("us").is_refilling(), "{later_writes}");
+        eu.send_all(&mut us);
+        assert_eq!(us.ids(K), [own[1], own[0]]);
+        us.send_all(&mut eu);
+        eu.note(&mut us, Vec::new());
+        assert!(!eu.link("us").is_refilling(), "one loss is mended once");
+    }
+}
+
+/// A refill would bring back what was removed.
+#[test]
+fn a_region_that_was_only_cut_off_is_not_refilled() {
+    for removes in [false, true] {
+        let (mut eu, mut us) = eu_and_us();
+        let id = us.put(K);
+        eu.accept(&us.parcels("eu", Lane::New)[0]);
+        if removes {
+            us.delete(K, Some(VersionSelector::Id(id)));
+        }
+        us.put(K);
+        us.send_all(&mut eu);
+        eu.note(&mut us, Vec::new());
+        assert!(!eu.link("us").is_refilling());
+    }
 }
 
 #[test]

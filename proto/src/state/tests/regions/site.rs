@@ -13,12 +13,12 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Versioning;
 use crate::row::lifecycle::LifecycleFilter;
-use crate::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Unsent};
+use crate::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Taken, Unsent};
 use crate::row::replication::{self, Mark, MarkNote, ReplicationRule, ShardReplication};
 use crate::state::query::merge::Listing;
 use crate::state::tests::control::Control;
 use crate::state::tests::shard::{BUCKET, SHARD, Shard, USER};
-use crate::state::{invariants, link, remote, unsent, version};
+use crate::state::{invariants, key, link, remote, rows, unsent, version};
 use crate::time::TimeMs;
 
 pub const NAMES: [&str; 3] = ["eu", "us", "ap"];
@@ -41,6 +41,7 @@ pub struct Parcel {
     pub lane: Lane,
     pub row: Unsent,
     pub entry: VersionEntry,
+    source: u64,
 }
 
 impl Parcel {
@@ -199,14 +200,14 @@ impl Site {
 /// What regions do with each other.
 impl Site {
     pub fn parcels(&self, remote: &str, lane: Lane) -> Vec<Parcel> {
-        let tables = &self.shard.tables;
+        let (tables, source) = (&self.shard.tables, self.link(remote).source(self.cluster, SHARD));
         let parcel = |row: Unsent| {
             let selector = VersionSelector::of(row.version, row.null);
             let entry = match version::find(tables, BUCKET, &row.key, selector).unwrap() {
                 VersionEntry::Object(one) => VersionEntry::Object(version::with_parts(tables, one)),
                 marker => marker,
             };
-            Parcel { lane, row, entry: portable(entry) }
+            Parcel { lane, row, entry: portable(entry), source }
         };
         let rows = unsent::page(tables, (BUCKET, rule(remote).link()), lane, 0, usize::MAX);
         rows.into_iter().map(parcel).collect()
@@ -223,7 +224,9 @@ impl Site {
             _ => ReplicaBytes::Absent,
         };
         let (entry, is_new) = (parcel.entry.clone(), parcel.lane == Lane::New);
-        let put = PutReplica { target, entry, bytes, tier: None, is_new, digest: [0; 16] };
+        let taken =
+            Some(Taken { source: parcel.source, number: parcel.row.number, version: entry.id() });
+        let put = PutReplica { target, entry, bytes, tier: None, is_new, digest: [0; 16], taken };
         self.shard.apply(Operation::PutReplica(put))
     }
 
@@ -273,7 +276,7 @@ impl Site {
             sent_at: at,
             noted_at: TimeMs(0),
             marks: vec![Mark { bucket: to.bucket, until, except: link.except() }],
-            shown: None,
+            lost_at: links.contact(to.name).map(|contact| contact.lost_at).unwrap_or_default(),
             put_back_at: TimeMs(0),
         };
         to.control.now += 1;
@@ -291,8 +294,9 @@ impl Site {
             destination_id: to.bucket,
             problem: String::new(),
             deliveries,
+            taken: Vec::new(),
         };
-        let contact = Contact { remote, heard, problem, brake_percent: 0 };
+        let contact = Contact { remote, heard, problem, ..Contact::default() };
         Operation::ReplicasSent(ReplicasSent { contact, links: vec![news] })
     }
 
@@ -301,9 +305,19 @@ impl Site {
         self.shard.done(sent);
     }
 
+    /// The first note of a shipment, which asks what was taken last.
+    pub fn make_contact(&mut self, to: &mut Self) {
+        let row_key = key::taken(BUCKET, self.link(to.name).source(self.cluster, SHARD));
+        let Operation::ReplicasSent(mut sent) = self.exchange(to, Vec::new()) else {
+            panic!("no news")
+        };
+        sent.links[0].taken.extend(rows::get::<Taken>(&to.shard.tables, &row_key));
+        self.shard.done(Operation::ReplicasSent(sent));
+    }
+
     /// Sends until only what is parked or held waits, and tells the mark. Returns how many rows went.
     pub fn send_all(&mut self, to: &mut Self) -> usize {
-        self.note(to, Vec::new());
+        self.make_contact(to);
         let mut sent = 0;
         for _ in 0..ROUNDS_MAX {
             self.change(to.name, LinkChange::ContinuePass);
