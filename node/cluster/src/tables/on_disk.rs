@@ -18,6 +18,7 @@ use vaultaire_proto::GroupId;
 use vaultaire_proto::tables::TableRow;
 
 use super::engine::{Change, Engine, GroupRows, NewRows};
+use super::gaps::{GappedRows, SLOW_STEP};
 use super::meta::{META_KEY, Meta};
 use super::view::{Snapshot, SnapshotRows, View};
 use super::{pointer, stop_process, tail};
@@ -90,7 +91,7 @@ impl Engine for OnDisk {
             group,
             database: database.clone(),
             directory: directory.to_owned(),
-            keyspace: ArcSwap::from_pointee(keyspace),
+            current: ArcSwap::from_pointee(GappedKeyspace::new(database, keyspace)),
             install: Mutex::new(install),
         });
         self.groups.write().insert(group, Arc::clone(&rows));
@@ -98,22 +99,26 @@ impl Engine for OnDisk {
     }
 
     fn write(&self, batch: Vec<Change>) {
-        let mut rows = self.database.batch();
+        let (mut rows, mut writing) = (self.database.batch(), Vec::new());
         for (group, writes) in batch {
-            let Some(keyspace) = self.groups.read().get(&group).map(|current| current.keyspace())
+            let Some(current) = self.groups.read().get(&group).map(|rows| rows.current.load_full())
             else {
                 stop_process("write applied rows", &"of a group that was never opened");
             };
+            let GappedKeyspace { keyspace, gapped } = &*current;
+            let written = writes.iter().filter(|(_, value)| value.is_some());
+            writing.push(gapped.begin_write(written.map(|(key, _)| key.as_slice())));
             for (key, value) in writes {
                 match value {
-                    Some(value) => rows.insert(&keyspace, key, value.as_ref()),
-                    None => rows.remove(&keyspace, key),
+                    Some(value) => rows.insert(keyspace, key, value.as_ref()),
+                    None => rows.remove(keyspace, key),
                 }
             }
         }
         if let Err(error) = rows.commit() {
             stop_process("write applied rows", &error);
         }
+        drop(writing);
     }
 
     fn persist(&self) {
@@ -125,16 +130,27 @@ struct CurrentKeyspace {
     group: GroupId,
     database: Database,
     directory: PathBuf,
-    keyspace: ArcSwap<Keyspace>,
+    current: ArcSwap<GappedKeyspace>,
     /// The number of the keyspace. It is locked while a snapshot is being installed.
     install: Mutex<u64>,
 }
 
-impl CurrentKeyspace {
-    fn keyspace(&self) -> Keyspace {
-        Keyspace::clone(&self.keyspace.load())
-    }
+struct GappedKeyspace {
+    keyspace: Keyspace,
+    gapped: Arc<GappedRows>,
+}
 
+impl GappedKeyspace {
+    fn new(database: &Database, keyspace: Keyspace) -> Self {
+        let (database, own) = (database.clone(), keyspace.clone());
+        let newest = move || -> Arc<dyn Snapshot> {
+            Arc::new(KeyspaceSnapshot { keyspace: own.clone(), snapshot: database.snapshot() })
+        };
+        Self { keyspace, gapped: GappedRows::new(Box::new(newest), SLOW_STEP) }
+    }
+}
+
+impl CurrentKeyspace {
     /// Its files go with the last reader. If this fails, the next start removes them.
     fn remove(&self, keyspace: Keyspace) {
         if let Err(error) = self.database.delete_keyspace(keyspace) {
@@ -146,8 +162,7 @@ impl CurrentKeyspace {
 impl GroupRows for CurrentKeyspace {
     /// Looks up the keyspace first, so that the view has all or nothing of a concurrent install.
     fn view(&self) -> View {
-        let keyspace = self.keyspace();
-        View::new(Arc::new(KeyspaceSnapshot { keyspace, snapshot: self.database.snapshot() }))
+        View::new(self.current.load().gapped.snapshot())
     }
 
     fn install(&self, meta: &Meta, rows: NewRows<'_>) -> Result<(), Error> {
@@ -161,8 +176,8 @@ impl GroupRows for CurrentKeyspace {
         persist(&self.database);
         pointer::write(&self.directory, self.group, next)?;
         *install = next;
-        let old = self.keyspace.swap(Arc::new(keyspace));
-        self.remove(Keyspace::clone(&old));
+        let old = self.current.swap(Arc::new(GappedKeyspace::new(&self.database, keyspace)));
+        self.remove(old.keyspace.clone());
         Ok(())
     }
 }
