@@ -10,7 +10,7 @@ use vaultaire_server::grpc::names::BUCKETS;
 use crate::client::{NodeArgs, Target, refused};
 use crate::output::{Output, bare, bytes, line, time};
 use crate::transition;
-use crate::verify::{BAR, finding_to_json, place, show};
+use crate::verify::{Progress, finding_to_json, place};
 
 pub type Args = NodeArgs<Command>;
 
@@ -165,7 +165,7 @@ impl Found {
         };
         let client = target.connect().await?;
         let mut stream = client.call(request).await?;
-        let bar = output.bar(BAR, 0);
+        let mut shown = Progress::new(output);
         let mut found = Self::default();
         while let Some(response) = stream.message().await.map_err(refused)? {
             match response.event {
@@ -173,7 +173,7 @@ impl Found {
                     let is_new = found.count(&finding);
                     match output {
                         _ if !is_new => {}
-                        Output::People => bar.suspend(|| line(&text(&finding)))?,
+                        Output::People => shown.line(&text(&finding))?,
                         Output::Programs if found.listed.len() < FINDINGS_MAX => {
                             found.listed.push(finding_to_json(&finding));
                         }
@@ -182,10 +182,10 @@ impl Found {
                 }
                 Some(Event::Summary(summary)) => {
                     found.unread_bytes = summary.unread_bytes;
-                    bar.finish_and_clear();
+                    shown.finish();
                     return Ok(found);
                 }
-                Some(Event::Progress(progress)) => show(&bar, &progress),
+                Some(Event::Progress(progress)) => shown.show(&progress),
                 None => {}
             }
         }

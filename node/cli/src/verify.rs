@@ -1,7 +1,9 @@
-//! `vaultaire verify`: whether the catalog agrees with the bytes. It shows progress on a terminal,
+//! `vaultaire verify`: whether the catalog agrees with the bytes. It shows progress,
 //! then the findings and a summary, and ends with exit code 1 if anything is wrong.
 
 mod price;
+
+use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
@@ -16,7 +18,9 @@ use crate::output::{Output, bare, bytes, line, print_note};
 /// How many findings are listed; all are counted.
 const FINDINGS_MAX: usize = 1000;
 
-pub const BAR: &str = "{msg} {wide_bar} {pos}/{len} blobs, {per_sec}, {eta} left";
+const LINE_EVERY: Duration = Duration::from_secs(10);
+
+const BAR: &str = "{msg} {wide_bar} {pos}/{len} blobs, {per_sec}, {eta} left";
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -53,12 +57,12 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         ..admin::VerifyRequest::default()
     };
     let mut stream = client.call(request).await?;
-    let bar = output.bar(BAR, 0);
+    let mut shown = Progress::new(output);
     let mut findings = Vec::new();
     let mut summary = None;
     while let Some(response) = stream.message().await.map_err(refused)? {
         match response.event {
-            Some(Event::Progress(progress)) => show(&bar, &progress),
+            Some(Event::Progress(progress)) => shown.show(&progress),
             Some(Event::Finding(finding)) if findings.len() < FINDINGS_MAX => {
                 findings.push(finding)
             }
@@ -66,7 +70,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             Some(Event::Summary(last)) => summary = Some(last),
         }
     }
-    bar.finish_and_clear();
+    shown.finish();
     let Some(summary) = summary else {
         return Err(Error::Admin("the check ended before its summary; run it again".to_owned()));
     };
@@ -84,14 +88,49 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
 }
 
-pub fn show(bar: &ProgressBar, progress: &admin::VerifyProgress) {
-    match progress.phase() {
-        admin::VerifyPhase::Catalog => bar.set_message("rows"),
-        admin::VerifyPhase::Backends => bar.set_message("keys"),
-        admin::VerifyPhase::Unspecified => {}
+/// A bar on a terminal, and a line now and then in a log.
+pub struct Progress {
+    bar: ProgressBar,
+    /// None: programs read the output, or the bar is seen.
+    line_at: Option<Instant>,
+    phase: admin::VerifyPhase,
+}
+
+impl Progress {
+    pub fn new(output: Output) -> Self {
+        let is_logged = output == Output::People && !output.is_watched();
+        let line_at = is_logged.then(|| Instant::now() + LINE_EVERY);
+        Self { bar: output.bar(BAR, 0), line_at, phase: admin::VerifyPhase::Unspecified }
     }
-    bar.set_length(progress.total_objects.max(progress.blobs));
-    bar.set_position(progress.blobs);
+
+    pub fn show(&mut self, progress: &admin::VerifyProgress) {
+        let (step, done) = match progress.phase() {
+            admin::VerifyPhase::Catalog => ("1/3 bytes", progress.blobs),
+            admin::VerifyPhase::Versions => ("2/3 versions", progress.named_copies),
+            admin::VerifyPhase::Backends => ("3/3 keys", progress.listed_keys),
+            admin::VerifyPhase::Unspecified => return,
+        };
+        if std::mem::replace(&mut self.phase, progress.phase()) != progress.phase() {
+            self.bar.reset();
+            self.bar.set_message(step);
+        }
+        let total = progress.total_objects.max(done);
+        self.bar.set_length(total);
+        self.bar.set_position(done);
+        if self.line_at.is_some_and(|at| at <= Instant::now()) {
+            self.line_at = Some(Instant::now() + LINE_EVERY);
+            print_note(&format!("{step}: {done} of {total} blobs"));
+        }
+    }
+
+    /// Prints a line above the bar.
+    pub fn line(&self, text: &str) -> Result<(), Error> {
+        self.bar.suspend(|| line(text))
+    }
+
+    pub fn finish(self) {
+        self.bar.finish_and_clear();
+    }
 }
 
 fn text(summary: &admin::VerifySummary) -> String {
@@ -106,7 +145,7 @@ orphans {}, dangling {}, wrong checksums {}, wrong sizes {}, unreadable {}, inco
         summary.objects,
         summary.blobs,
         bytes(summary.checked_bytes),
-        std::time::Duration::from_millis(summary.duration_ms).as_secs_f64(),
+        Duration::from_millis(summary.duration_ms).as_secs_f64(),
         summary.orphans,
         summary.dangling,
         summary.checksum_mismatches,

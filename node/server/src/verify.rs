@@ -95,8 +95,8 @@ pub struct Verifier {
     unresponsive: Arc<UnresponsiveBackends>,
     unchecked: BTreeMap<BackendId, Unchecked>,
     summary: VerifySummary,
-    total_objects: u64,
-    total_bytes: u64,
+    /// What the summary does not count.
+    progress: VerifyProgress,
     /// The bucket of the cluster's own log: checked, but not counted, as no client knows of it.
     log_bucket: Option<BucketId>,
     /// Whether deletions wait, since the rows were put back to an earlier moment.
@@ -125,8 +125,7 @@ impl Verifier {
             unresponsive: Arc::default(),
             unchecked: BTreeMap::new(),
             summary: VerifySummary::default(),
-            total_objects: 0,
-            total_bytes: 0,
+            progress: VerifyProgress::default(),
             log_bucket: None,
             keeps_unknown: false,
             reunion: options.reunites.then(Reunion::default),
@@ -239,8 +238,9 @@ impl Verifier {
         let held = queries::live_data(self.proposer.catalog(), Consistency::Stale).await?;
         for (id, (blobs, bytes)) in held {
             if self.covers(id) {
-                self.total_objects = self.total_objects.saturating_add(blobs);
-                self.total_bytes = self.total_bytes.saturating_add(bytes);
+                let VerifyProgress { total_objects, total_bytes, .. } = &mut self.progress;
+                *total_objects = total_objects.saturating_add(blobs);
+                *total_bytes = total_bytes.saturating_add(bytes);
             }
         }
         Ok(())
@@ -257,8 +257,7 @@ impl Verifier {
             objects: self.summary.objects,
             blobs: self.summary.blobs,
             checked_bytes: self.summary.checked_bytes,
-            total_objects: self.total_objects,
-            total_bytes: self.total_bytes,
+            ..self.progress
         };
         self.send(Event::Progress(progress)).await
     }

@@ -48,6 +48,7 @@ impl Verifier {
             };
             let Some(last) = page.last() else { return Ok(()) };
             after = Some(last.key.clone());
+            self.progress.listed_keys += page.len() as u64;
             let mut by_epoch: BTreeMap<EpochKey, Vec<(BlobKey, u64)>> = BTreeMap::new();
             for listed in &page {
                 match BlobKey::from_backend_key(&listed.key, cluster) {

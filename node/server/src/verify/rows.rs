@@ -12,7 +12,7 @@ use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{Consistency, GroupId};
 
-use crate::admin::FindingKind;
+use crate::admin::{FindingKind, VerifyPhase};
 use crate::backends::labels::short_backend;
 use crate::regions;
 use crate::regions::holders::SharedBlob;
@@ -171,11 +171,15 @@ impl Verifier {
             let page = queries::versions(catalog, fresh, shard, after, queries::PAGE).await?;
             let Some((last, _)) = page.last() else { return Ok(()) };
             after = Some(last.clone());
+            self.progress(VerifyPhase::Versions).await?;
             for (position, entry) in page {
                 let VersionEntry::Object(version) = entry else { continue };
                 let is_of_clients = self.log_bucket != Some(position.bucket);
-                if is_of_clients && self.is_first_row(&position, &version).await? {
-                    self.summary.objects += 1;
+                if self.is_first_row(&position, &version).await? {
+                    let copies = blobs_of(&version).into_iter().flat_map(|blob| &blob.copies);
+                    let covered = copies.filter(|copy| self.covers(copy.backend)).count();
+                    self.progress.named_copies += covered as u64;
+                    self.summary.objects += u64::from(is_of_clients);
                 }
                 self.check_version(&position, version).await?;
             }
