@@ -16,7 +16,9 @@ use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::link::{Lane, Links, Taken, Unsent};
+use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
+use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterRow, ClusterStatus, Epoch,
@@ -122,6 +124,12 @@ pub enum Query {
     Remotes,
     /// The last notes of all regions that send here, by sender and shard.
     MarkNotes,
+    /// All roles, or the one of a name.
+    Roles { name: Option<String> },
+    /// The sessions of a user that expire last.
+    Sessions { user: UserId, limit: usize },
+    /// All named keys that there ever were, or the one that has a name now.
+    NamedKeys { name: Option<String> },
     /// Every backend there ever was.
     Backends,
     /// Every node there ever was.
@@ -348,6 +356,8 @@ pub enum Answer {
     Links(Links),
     Unsent(Vec<Unsent>),
     Taken(Vec<Taken>),
+    Roles(Vec<Role>),
+    NamedKeys(Vec<NamedKey>),
 }
 
 /// Which groups answer a query.
@@ -380,6 +390,9 @@ impl Query {
             | Self::Webhooks
             | Self::Remotes
             | Self::MarkNotes
+            | Self::Roles { .. }
+            | Self::Sessions { .. }
+            | Self::NamedKeys { .. }
             | Self::Backends
             | Self::Nodes
             | Self::ClusterStatus

@@ -20,10 +20,12 @@ use crate::name::{BucketName, ObjectKey};
 use crate::object::guards::{Acl, Guards};
 use crate::object::{Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Location};
 use crate::row::events::{Origin, ShardEvents, Webhook};
+use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote, ShardReplication};
+use crate::row::role::Role;
 use crate::row::rules::BucketRules;
 use crate::row::{
-    BackendState, CopyPolicy, CorsRule, PublicAccessBlock, Settings, Tier, Versioning,
+    AccessKey, BackendState, CopyPolicy, CorsRule, PublicAccessBlock, Settings, Tier, Versioning,
 };
 use crate::time::TimeMs;
 
@@ -92,6 +94,18 @@ pub enum Operation {
     DeleteAccessKey { access_key: String },
     /// Changes what users may do.
     ChangeUserRules(UserRulesChange),
+    /// Adds a role, or replaces the one of this name.
+    PutRole { role: Role, policy: String },
+    /// Deletes a role, and ends its sessions.
+    DeleteRole { name: String },
+    /// Adds a temporary key, which acts as a role or as an ordinary user.
+    CreateSession { key: AccessKey, role: Option<String> },
+    /// Ends all sessions that a user has by now.
+    RevokeSessions { user: UserId },
+    /// Adds a named key, or changes the way to its manager.
+    PutNamedKey(NamedKey),
+    /// Frees the name of a key that no bucket asks for.
+    DeleteNamedKey { name: String },
     /// Adds a key to the ring, if `number` is the next one.
     AddRingKey { number: u32, sealed_key: Vec<u8> },
     /// Somebody has a copy of all keys of the ring up to this one.

@@ -9,6 +9,7 @@ use crate::catalog::{ListedUpload, ListedVersion};
 use crate::command::Expiring;
 use crate::name::ObjectKey;
 use crate::object::{Version, VersionEntry};
+use crate::row::archive_class;
 use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleTransition};
 use crate::state::lock;
 use crate::time::TimeMs;
@@ -189,19 +190,21 @@ impl<'a> VersionScan<'a> {
     /// transition that is due counts. Call this before `add`.
     pub fn destination(&self, listed: &ListedVersion) -> Option<DueTransition<'a>> {
         let VersionEntry::Object(version) = &listed.entry else { return None };
-        let is_meant = |rule: &&LifecycleRule| {
+        let is_meant = |rule: &&LifecycleRule| rule.filter.has_object(&listed.key, version);
+        let is_large = |rule: &LifecycleRule, transition: &LifecycleTransition| {
             let LifecycleFilter { larger_than, smaller_than, .. } = rule.filter;
-            let is_large = larger_than.is_some()
+            larger_than.is_some()
                 || smaller_than.is_some()
-                || version.size_bytes >= TRANSITION_BYTES_MIN;
-            is_large && rule.filter.has_object(&listed.key, version)
+                || version.size_bytes >= TRANSITION_BYTES_MIN
+                || rule.archives_small && archive_class(&transition.storage_class).is_some()
         };
         let transitions = enabled(self.rules).filter(is_meant).flat_map(|rule| {
             let of_rule = match listed.latest {
                 true => &rule.transitions,
                 false => &rule.noncurrent_transitions,
             };
-            of_rule.iter().map(|transition| (transition, rule.filter.tags.as_slice()))
+            let large = of_rule.iter().filter(move |transition| is_large(rule, transition));
+            large.map(|transition| (transition, rule.filter.tags.as_slice()))
         });
         let start = if listed.latest { version.modified } else { self.replaced };
         transitions

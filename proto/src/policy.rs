@@ -15,6 +15,16 @@ use self::pattern::Pattern;
 /// The most bytes of a policy, as at AWS.
 pub const POLICY_BYTES_MAX: usize = 20 * 1024;
 
+/// Each user is an account of its own. Its number is the user's, cut to AWS's twelve digits.
+pub fn account(user: u64) -> u64 {
+    user % 1_000_000_000_000
+}
+
+/// The same as AWS writes it.
+pub fn account_text(user: u64) -> String {
+    format!("{:012}", account(user))
+}
+
 /// A policy that was checked, ready to decide.
 #[derive(Clone, Debug)]
 pub struct Policy {
@@ -61,9 +71,9 @@ struct Principals {
 enum PrincipalName {
     /// Also who does not sign.
     Anyone,
-    /// A user by name, as in `arn:aws:iam::…:user/alice`.
+    /// A user by name, as in `arn:aws:iam::…:user/alice`, or the one that a role acts as.
     User(String),
-    /// A user by number, which is AWS's canonical id here.
+    /// A user by its number, which is AWS's canonical id here, or by that of its account.
     Id(u64),
     /// Another service, or somebody from elsewhere. Nobody here is that.
     Foreign,
@@ -143,6 +153,15 @@ impl Policy {
         self.keys().any(|key| key.starts_with(condition::EXISTING_TAG))
     }
 
+    /// The numbers of the users and accounts that it mentions.
+    pub fn numbers(&self) -> impl Iterator<Item = u64> {
+        let named = self.statements.iter().flat_map(|statement| &statement.principals.named);
+        named.filter_map(|name| match name {
+            PrincipalName::Id(number) => Some(*number),
+            PrincipalName::Anyone | PrincipalName::User(_) | PrincipalName::Foreign => None,
+        })
+    }
+
     /// The names of the users that it mentions.
     pub fn users(&self) -> impl Iterator<Item = &str> {
         let named = self.statements.iter().flat_map(|statement| &statement.principals.named);
@@ -179,7 +198,9 @@ impl Principals {
         let is_named = self.named.iter().any(|named| match (named, principal) {
             (PrincipalName::Anyone, _) => true,
             (PrincipalName::User(wanted), Principal::User { name, .. }) => wanted == name,
-            (PrincipalName::Id(wanted), Principal::User { id, .. }) => *wanted == id,
+            (PrincipalName::Id(wanted), Principal::User { id, .. }) => {
+                [id, account(id)].contains(wanted)
+            }
             (PrincipalName::User(_) | PrincipalName::Id(_), Principal::Anonymous)
             | (PrincipalName::Foreign, _) => false,
         });

@@ -152,6 +152,8 @@ pub struct Replica {
     pub is_new: bool,
     /// Names the shard's link whose row has that number.
     pub source: u64,
+    /// The named key that is to encrypt it there.
+    pub key_id: Option<String>,
 }
 
 /// What has become of an offered version.
@@ -210,7 +212,7 @@ pub fn portable(entry: VersionEntry) -> VersionEntry {
     };
     let Guards { retention, legal_hold, encryption, acl: _ } = version.attributes.guards;
     let encryption = encryption.map(|encryption| match encryption {
-        Encryption::Cluster => Encryption::Cluster,
+        Encryption::Cluster | Encryption::Named { .. } => Encryption::Cluster,
         Encryption::Customer(_) => {
             Encryption::Customer(KeyProof { salt: Vec::new(), digest: Vec::new() })
         }

@@ -83,6 +83,13 @@ macro_rules! with_rejections {
             Replicating: Unmet, Again, "the bucket has replication rules, which need its versions";
             OtherVersion: Unmet, Again,
                 "the key has another version with this id, or another null version";
+            NoSuchRole: Missing, Final, "no such role";
+            RoleAndRemote: Taken, Final,
+                "a role and a remote cannot have the same name, since replication rules name remotes as roles";
+            TooManySessions: Unmet, Again, "there are too many sessions that have not expired yet";
+            NoSuchNamedKey: Missing, Final, "no key has this name";
+            NamedKeyInUse: Unmet, Again,
+                "a bucket encrypts its new objects with the key; change that with PutBucketEncryption first";
         }
     };
 }

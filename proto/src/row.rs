@@ -6,18 +6,23 @@ pub mod archive;
 pub mod events;
 pub mod lifecycle;
 pub mod link;
+pub mod named_key;
 pub mod quota;
 pub mod replication;
+pub mod role;
 pub mod rules;
 pub mod time_gap;
+pub mod website;
 
 use self::archive::ArchiveRules;
 use self::events::EventRule;
 use self::lifecycle::LifecycleRule;
 use self::quota::{Quota, QuotaShare};
 use self::replication::{Replication, SharedBucket};
-use self::rules::BucketRules;
+use self::role::Session;
+use self::rules::{BucketRules, EncryptionRule};
 use self::time_gap::TimeGap;
+use self::website::Website;
 use crate::command::level::COMMAND_LEVEL_MIN;
 use crate::id::{BackendId, BucketId, ClusterId, EpochId, NodeId, UploadId, UserId, VersionId};
 use crate::name::{BucketName, ObjectKey};
@@ -171,6 +176,11 @@ pub struct BucketExtras {
     /// None: its objects never go to archives.
     pub archive: Option<ArchiveRules>,
     pub replication: Replication,
+    /// It counts while the bucket's row says that objects are encrypted.
+    pub encryption: EncryptionRule,
+    pub website: Option<Website>,
+    /// Features of AWS that no bucket has here, and that a client has switched off all the same.
+    pub switched_off: Vec<String>,
 }
 
 /// A key of the ring that objects are encrypted with. `secrets.key` has sealed it.
@@ -348,6 +358,8 @@ pub struct AccessKey {
     /// When the policies of its user changed last, as a place in the log. 0: it has none. Answers
     /// have it, rows do not.
     pub policies_changed: u64,
+    /// None: it lasts until it is deleted.
+    pub session: Option<Session>,
 }
 
 /// What a node does for the cluster.

@@ -25,6 +25,7 @@ pub mod guard;
 pub mod invariants;
 pub mod key;
 pub mod key_ring;
+pub mod named_key;
 pub mod link;
 pub mod lock;
 pub mod manifest;
@@ -48,6 +49,7 @@ pub mod unsent;
 pub mod upload;
 pub mod user;
 pub mod user_rules;
+pub mod role;
 pub mod version;
 
 #[cfg(test)]
@@ -166,6 +168,14 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         }
         Operation::DeleteAccessKey { access_key } => user::delete_access_key(context, access_key),
         Operation::ChangeUserRules(change) => user_rules::change(context, change),
+        Operation::PutRole { role, policy } => role::put(context, role, policy),
+        Operation::DeleteRole { name } => role::delete(context, name),
+        Operation::CreateSession { key, role } => {
+            role::create_session(context, key, role.as_deref())
+        }
+        Operation::RevokeSessions { user } => role::revoke_sessions(context, *user),
+        Operation::PutNamedKey(key) => named_key::put(context, key),
+        Operation::DeleteNamedKey { name } => named_key::delete(context, name),
         Operation::AddRingKey { number, sealed_key } => key_ring::add(context, *number, sealed_key),
         Operation::NoteKeyExport { number } => Ok(key_ring::note_export(context, *number)),
         Operation::PutBackend { name, kind, state, node } => {

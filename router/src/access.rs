@@ -1,23 +1,23 @@
 //! Access control. A bucket's owner may do everything that no policy denies, and everybody else only
 //! what a policy or an access control list allows. A user with policies of its own may do only what
 //! policies allow, with its own buckets too. Every operation on a bucket begins here, and so does
-//! its repetition after the bucket's configuration changed.
+//! its repetition after the bucket's configuration changed. The policy of a session narrows all that.
 
 pub mod actions;
 pub mod facts;
 pub mod rules;
-
-use std::sync::Arc;
 
 use tokio::time::Instant;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Permission;
 use vaultaire_proto::policy::condition::EXISTING_TAG;
-use vaultaire_proto::policy::{Decision, Policy, Principal, Request};
+use vaultaire_proto::policy::{Decision, Policy, Principal, Request, account_text};
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::{BucketName, Consistency, ObjectKey};
 
+use self::facts::Asker;
+use self::rules::SignerPolicies;
 use crate::access_cache::Rules;
 use crate::acl::{self, Needed};
 use crate::auth::{self, Identity};
@@ -33,6 +33,8 @@ pub struct Wanted<'a> {
     pub identity: &'a Identity,
     pub actions: &'static [&'static str],
     pub key: Option<&'a ObjectKey>,
+    /// A key of conditions with its value, which the headers and the query of the request do not tell.
+    pub fact: Option<(&'static str, &'a str)>,
 }
 
 impl<'a> Wanted<'a> {
@@ -40,7 +42,13 @@ impl<'a> Wanted<'a> {
     pub fn of(call: &'a Call) -> Self {
         let is_versioned = call.query.get("versionId").is_some();
         let actions = actions::of(call.operation, is_versioned);
-        Self { call, identity: &call.identity, actions, key: call.key.as_ref() }
+        Self { call, identity: &call.identity, actions, key: call.key.as_ref(), fact: None }
+    }
+
+    /// What it needs to learn whether a key has an object.
+    pub fn listing(call: &'a Call, key: Option<&'a str>) -> Self {
+        let fact = key.map(|key| ("s3:prefix", key));
+        Self { actions: &["s3:ListBucket"], key: None, fact, ..Self::of(call) }
     }
 
     pub fn with(self, actions: &'static [&'static str], key: &'a ObjectKey) -> Self {
@@ -67,13 +75,17 @@ pub async fn bucket(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
         None => read(ctx, call.bucket_name()?).await?,
     };
     let bucket = allow(ctx, row, call.bucket_name()?, Wanted::of(call)).await?;
-    expect_owner(call, "x-amz-expected-bucket-owner", &bucket)?;
+    check_owner(call, &bucket)?;
     if bucket.rules.has_replication
         && let Some(regions) = &ctx.settings.regions
     {
         regions.catch_up(&bucket).await;
     }
     Ok(bucket)
+}
+
+pub fn check_owner(call: &Call, bucket: &Bucket) -> Result<(), Error> {
+    expect_owner(call, "x-amz-expected-bucket-owner", bucket)
 }
 
 /// Checks that the source of a copy has the owner that the request expects.
@@ -113,21 +125,19 @@ pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result
     let owns = identity.user == Some(bucket.owner);
     let is_limited = identity.policies_changed > 0;
     let acls_count = acl::counts(ctx, bucket);
-    if !bucket.has_policy && !is_limited && (owns || !acls_count) {
+    let is_narrowed = is_limited || identity.has_session_policy();
+    if !bucket.has_policy && !is_narrowed && (owns || !acls_count) {
         return if owns { Ok(()) } else { Err(denied(wanted.call)) };
     }
     // Otherwise a mistake in the policy could lock out the only one who can mend it.
     let mends = wanted.actions.iter().all(|action| actions::MANAGE_POLICY.contains(action));
-    if owns && !is_limited && mends {
+    if owns && !is_narrowed && mends {
         return Ok(());
     }
     let rules = rules::of(ctx, bucket).await?;
-    let user_policies = match identity.user.filter(|_| is_limited) {
-        Some(user) => rules::of_user(ctx, user, identity.policies_changed).await?,
-        None => Arc::default(),
-    };
+    let signer = SignerPolicies::of(ctx, identity).await?;
     let of_bucket = rules.policy.iter().map(|policy| ("the bucket's policy", policy));
-    let of_user = user_policies.iter().map(|own| (own.source.as_str(), &own.policy));
+    let of_user = signer.of_user.iter().map(|own| (own.source.as_str(), &own.policy));
     let policies: Vec<(&str, &Policy)> = of_bucket.chain(of_user).collect();
     let name = match identity.user {
         Some(user) => Some(rules::user_name(ctx, user).await?),
@@ -137,9 +147,11 @@ pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result
         (Some(name), Some(user)) => Principal::User { id: user.0, name },
         _ => Principal::Anonymous,
     };
-    let keys = policies.iter().flat_map(|(_, policy)| policy.keys());
-    let mut facts = facts::of(ctx, wanted.call, principal, keys);
-    let asks_for_tags = policies.iter().any(|(_, policy)| policy.asks_for_tags());
+    let mut all = rules.policy.iter().chain(signer.all());
+    let asker = Asker { principal, owner: Some(bucket.owner) };
+    let mut facts = facts::of(ctx, wanted.call, asker, all.clone().flat_map(Policy::keys));
+    facts.extend(wanted.fact.map(|(key, value)| (key.to_owned(), vec![value.to_owned()])));
+    let asks_for_tags = all.any(Policy::asks_for_tags);
     let object = match wanted.key.filter(|_| asks_for_tags || acls_count && !owns) {
         Some(key) => {
             let version = query::version(wanted.call.query.get("versionId"))?;
@@ -157,6 +169,10 @@ pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result
     };
     for action in wanted.with_headers() {
         let request = Request { principal, action, resource: &resource, facts: &facts };
+        if !signer.session_allows(&request) {
+            tracing::info!(action, %resource, "the policy of a session does not allow a request");
+            return Err(denied(wanted.call));
+        }
         let mut is_allowed = owns && !is_limited;
         for (source, policy) in &policies {
             match policy.decide(&request) {
@@ -207,21 +223,22 @@ pub async fn check_account(
     bucket: &str,
 ) -> Result<(), Error> {
     let user = call.identity.signer()?;
-    if call.identity.policies_changed == 0 {
+    let signer = SignerPolicies::of(ctx, &call.identity).await?;
+    let is_limited = call.identity.policies_changed > 0;
+    if !is_limited && signer.of_session.is_none() {
         return Ok(());
     }
     let name = rules::user_name(ctx, user).await?;
     let principal = Principal::User { id: user.0, name: &name };
-    let policies = rules::of_user(ctx, user, call.identity.policies_changed).await?;
-    let keys = policies.iter().flat_map(|own| own.policy.keys());
-    let facts = facts::of(ctx, call, principal, keys);
+    let asker = Asker { principal, owner: None };
+    let facts = facts::of(ctx, call, asker, signer.all().flat_map(Policy::keys));
     let resource = format!("arn:aws:s3:::{bucket}");
     let request = Request { principal, action, resource: &resource, facts: &facts };
     let decisions: Vec<Decision<'_>> =
-        policies.iter().map(|own| own.policy.decide(&request)).collect();
+        signer.of_user.iter().map(|own| own.policy.decide(&request)).collect();
     let is_denied = decisions.iter().any(|decision| matches!(decision, Decision::Denied(_)));
     let is_allowed = decisions.iter().any(|decision| matches!(decision, Decision::Allowed(_)));
-    match is_allowed && !is_denied {
+    match (is_allowed || !is_limited) && !is_denied && signer.session_allows(&request) {
         true => Ok(()),
         false => Err(Error::with(
             Code::AccessDenied,
@@ -261,14 +278,15 @@ fn is_granted(
     }
 }
 
-/// Hides from those who may not list a bucket whether an object exists.
+/// Hides whether an object exists from those who may not list its key. Visitors of a website learn it of
+/// every key that they may read.
 pub async fn hide_absence(ctx: &Context, call: &Call, bucket: &Bucket, error: Error) -> Error {
     let tells = error.is(Code::NoSuchKey) || error.is(Code::NoSuchVersion);
-    if !tells || call.identity.user == Some(bucket.owner) {
+    if !tells || call.address.is_website || call.identity.user == Some(bucket.owner) {
         return error;
     }
-    let list = Wanted { actions: &["s3:ListBucket"], key: None, ..Wanted::of(call) };
-    match check(ctx, bucket, list).await {
+    let key = error.details().find(|(name, _)| *name == "Key").map(|(_, key)| key.to_owned());
+    match check(ctx, bucket, Wanted::listing(call, key.as_deref())).await {
         Ok(()) => error,
         Err(denied) => denied,
     }
@@ -286,7 +304,10 @@ fn denied(call: &Call) -> Error {
 
 fn expect_owner(call: &Call, header: &str, bucket: &Bucket) -> Result<(), Error> {
     match call.headers.get(header) {
-        Some(expected) if expected.as_bytes() != bucket.owner.to_string().as_bytes() => {
+        Some(expected)
+            if *expected != bucket.owner.to_string()
+                && *expected != account_text(bucket.owner.0) =>
+        {
             Err(Error::with(
                 Code::AccessDenied,
                 format!("Access Denied: {header} names another owner."),

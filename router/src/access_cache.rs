@@ -9,11 +9,13 @@ use vaultaire_proto::object::guards::Acl;
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::PublicAccessBlock;
 use vaultaire_proto::row::lifecycle::LifecycleRule;
+use vaultaire_proto::row::rules::EncryptionRule;
+use vaultaire_proto::row::website::Website;
 use vaultaire_proto::{BucketId, UserId};
 
 use crate::limits;
 
-/// Who may use a bucket, and when its objects expire.
+/// Who may use a bucket, and what else its requests must know.
 #[derive(Debug)]
 pub struct Rules {
     pub policy: Option<Policy>,
@@ -23,6 +25,8 @@ pub struct Rules {
     /// Whether what the policy gives to everyone is only for those who sign.
     pub ignores_anonymous: bool,
     pub lifecycle: Vec<LifecycleRule>,
+    pub encryption: EncryptionRule,
+    pub website: Option<Website>,
 }
 
 /// A policy of a user, with what the log calls it.
@@ -41,6 +45,8 @@ type Changing<K, V> = Mutex<HashMap<K, (u64, Arc<V>)>>;
 pub struct AccessCache {
     rules: Changing<BucketId, Rules>,
     policies: Changing<UserId, Vec<UserPolicy>>,
+    /// By their place in the log.
+    sessions: Changing<u64, Policy>,
     names: Mutex<HashMap<UserId, Arc<str>>>,
 }
 
@@ -73,6 +79,14 @@ impl AccessCache {
 
     pub fn keep_policies(&self, user: UserId, changed: u64, policies: &Arc<Vec<UserPolicy>>) {
         keep(&self.policies, user, changed, policies);
+    }
+
+    pub fn session_policy(&self, issued: u64) -> Option<Arc<Policy>> {
+        get(&self.sessions, &issued, issued)
+    }
+
+    pub fn keep_session_policy(&self, issued: u64, policy: &Arc<Policy>) {
+        keep(&self.sessions, issued, issued, policy);
     }
 
     pub fn name(&self, user: UserId) -> Option<Arc<str>> {

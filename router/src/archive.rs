@@ -45,7 +45,10 @@ pub async fn open(
     }
     let rules = rules::extras(ctx, bucket.id).await?.archive.unwrap_or_default();
     let wanted = Wanted::of(call).with(&["s3:RestoreObject"], key);
-    if !rules.restores || access::check(ctx, bucket, wanted).await.is_err() {
+    if !rules.restores
+        || call.address.is_website
+        || access::check(ctx, bucket, wanted).await.is_err()
+    {
         return Err(invalid_state(archived, Code::InvalidObjectState.message()));
     }
     let ArchiveRules { days, speed, wait_s, .. } = rules;

@@ -10,13 +10,19 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Error, S3ErrorCode, S3Result};
+use subtle::ConstantTimeEq;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::named_key::NamedKey;
+use vaultaire_proto::row::role::Session;
 use vaultaire_proto::row::{AccessKey, Bucket, RingKey};
-use vaultaire_proto::{BucketName, Catalog, Consistency, UserId};
+use vaultaire_proto::{BucketName, Catalog, Clock, Consistency, UserId};
 
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
+
+/// The header that a temporary key needs.
+pub const TOKEN: &str = "x-amz-security-token";
 
 /// The secret half of an access key. `Debug` does not show it.
 #[derive(Clone)]
@@ -40,13 +46,19 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Unseals the secrets of access keys, and the keys of the ring. The key that sealed them belongs to the node.
-pub trait Unseal: Send + Sync + fmt::Debug {
+/// Seals and opens the secrets of access keys, and the keys of objects. The key for that belongs to the node.
+#[async_trait]
+pub trait Secrets: Send + Sync + fmt::Debug {
+    fn seal(&self, access_key: &str, secret: &Secret) -> Vec<u8>;
+
     /// Returns `None` if the secret was sealed with another key or is damaged.
     fn unseal(&self, row: &AccessKey) -> Option<Secret>;
 
     /// The same for a key that objects are encrypted with.
     fn unseal_ring_key(&self, row: &RingKey) -> Option<[u8; 32]>;
+
+    /// It may have to ask the key's manager.
+    async fn open_named_key(&self, row: &NamedKey) -> Result<[u8; 32], Error>;
 }
 
 /// Who sent the request.
@@ -60,9 +72,27 @@ pub struct Identity {
     pub policies_changed: u64,
     /// Whether a form was signed by SigV2. What else is signed tells it by itself.
     pub is_v2_form: bool,
+    /// None: the key is a lasting one.
+    pub session: Option<Arc<Session>>,
 }
 
 impl Identity {
+    /// Checks that a temporary key comes with its token and in time, and that no other has a token.
+    pub fn check_token(&self, token: Option<&[u8]>, clock: &dyn Clock) -> Result<(), Error> {
+        match (&self.session, token) {
+            (None, None) => Ok(()),
+            (Some(session), Some(token)) if session.token.as_bytes().ct_eq(token).into() => {
+                let is_over = session.expires <= clock.wall();
+                if is_over { Err(Error::new(Code::ExpiredToken)) } else { Ok(()) }
+            }
+            _ => Err(Error::new(Code::InvalidToken)),
+        }
+    }
+
+    pub fn has_session_policy(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| !session.policy.is_empty())
+    }
+
     /// The user, for operations that nobody else may do.
     pub fn signer(&self) -> Result<UserId, Error> {
         self.user.ok_or_else(|| {
@@ -114,12 +144,12 @@ pub fn remember_region(bucket: Option<&Bucket>) {
 #[derive(Debug)]
 pub struct Auth {
     catalog: Arc<dyn Catalog>,
-    secrets: Arc<dyn Unseal>,
+    secrets: Arc<dyn Secrets>,
     unsealed: Mutex<HashMap<Vec<u8>, SecretKey>>,
 }
 
 impl Auth {
-    pub fn new(catalog: Arc<dyn Catalog>, secrets: Arc<dyn Unseal>) -> Self {
+    pub fn new(catalog: Arc<dyn Catalog>, secrets: Arc<dyn Secrets>) -> Self {
         Self { catalog, secrets, unsealed: Mutex::default() }
     }
 
@@ -176,6 +206,7 @@ impl S3Auth for Auth {
             user: Some(row.user),
             policies_changed: row.policies_changed,
             is_v2_form: false,
+            session: row.session.map(Arc::new),
         };
         // Always set here: secrets are only asked for within a request.
         let _ = AUTH_LOOKUP.try_with(|lookup| *lookup.rows.lock() = Some((identity, bucket)));

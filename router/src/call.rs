@@ -11,7 +11,7 @@ use vaultaire_storage::registry::Registry;
 
 use crate::access_cache::AccessCache;
 use crate::accesses::{Access, AccessKind};
-use crate::auth::{Identity, Unseal};
+use crate::auth::{Identity, Secrets};
 use crate::body::outgoing::read_shares::ReadShares;
 use crate::config::{Defaults, Settings};
 use crate::encryption::ring::KeyRing;
@@ -39,6 +39,7 @@ pub struct Context {
     pub settings: Settings,
     /// Policies and names that were read before.
     pub access: AccessCache,
+    pub secrets: Arc<dyn Secrets>,
     /// The keys that objects are encrypted with.
     pub keys: KeyRing,
     /// Limits the memory for bodies of requests, in bytes.
@@ -62,7 +63,7 @@ impl Context {
         registry: Arc<Registry>,
         clock: Arc<dyn Clock>,
         epochs: Arc<Epochs>,
-        secrets: Arc<dyn Unseal>,
+        secrets: Arc<dyn Secrets>,
         settings: Settings,
     ) -> Self {
         let half = settings.in_flight_bytes_max.max(limits::IN_FLIGHT_BYTES_MIN) / 2;
@@ -70,7 +71,7 @@ impl Context {
         let xml_budget = Semaphore::new(limits::XML_IN_FLIGHT_BYTES_MAX);
         let (budget_in, budget_out) = (budget(), budget());
         let access = AccessCache::default();
-        let keys = KeyRing::new(Arc::clone(&catalog), secrets);
+        let keys = KeyRing::new(Arc::clone(&catalog), Arc::clone(&secrets));
         Self {
             catalog,
             registry,
@@ -78,6 +79,7 @@ impl Context {
             epochs,
             settings,
             access,
+            secrets,
             keys,
             budget_in,
             budget_out,

@@ -4,6 +4,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use http::HeaderMap;
+use s3s::xml::Serialize;
 use vaultaire_proto::object::{Checksum, ChecksumAlgorithm, ChecksumScope};
 use vaultaire_storage::pipeline::checksum::{
     Algorithms, Digests, Sums, combine_crc32, combine_crc32c, combine_crc64nvme,
@@ -11,13 +12,19 @@ use vaultaire_storage::pipeline::checksum::{
 
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::reply::{self, Reply};
 
-pub const ALL: [ChecksumAlgorithm; 5] = [
+pub const ALL: [ChecksumAlgorithm; 10] = [
     ChecksumAlgorithm::Crc32,
     ChecksumAlgorithm::Crc32c,
     ChecksumAlgorithm::Crc64Nvme,
     ChecksumAlgorithm::Sha1,
     ChecksumAlgorithm::Sha256,
+    ChecksumAlgorithm::Sha512,
+    ChecksumAlgorithm::Md5,
+    ChecksumAlgorithm::Xxhash64,
+    ChecksumAlgorithm::Xxhash3,
+    ChecksumAlgorithm::Xxhash128,
 ];
 
 /// What a request announces about the checksum of its body.
@@ -51,6 +58,11 @@ pub fn header(algorithm: ChecksumAlgorithm) -> &'static str {
         ChecksumAlgorithm::Crc64Nvme => "x-amz-checksum-crc64nvme",
         ChecksumAlgorithm::Sha1 => "x-amz-checksum-sha1",
         ChecksumAlgorithm::Sha256 => "x-amz-checksum-sha256",
+        ChecksumAlgorithm::Sha512 => "x-amz-checksum-sha512",
+        ChecksumAlgorithm::Md5 => "x-amz-checksum-md5",
+        ChecksumAlgorithm::Xxhash64 => "x-amz-checksum-xxhash64",
+        ChecksumAlgorithm::Xxhash3 => "x-amz-checksum-xxhash3",
+        ChecksumAlgorithm::Xxhash128 => "x-amz-checksum-xxhash128",
     }
 }
 
@@ -62,17 +74,24 @@ pub fn name(algorithm: ChecksumAlgorithm) -> &'static str {
         ChecksumAlgorithm::Crc64Nvme => "CRC64NVME",
         ChecksumAlgorithm::Sha1 => "SHA1",
         ChecksumAlgorithm::Sha256 => "SHA256",
+        ChecksumAlgorithm::Sha512 => "SHA512",
+        ChecksumAlgorithm::Md5 => "MD5",
+        ChecksumAlgorithm::Xxhash64 => "XXHASH64",
+        ChecksumAlgorithm::Xxhash3 => "XXHASH3",
+        ChecksumAlgorithm::Xxhash128 => "XXHASH128",
     }
 }
 
 /// Reads S3's name of an algorithm.
 pub fn parse_name(text: &str) -> Result<ChecksumAlgorithm, Error> {
-    ALL.into_iter().find(|algorithm| name(*algorithm).eq_ignore_ascii_case(text)).ok_or_else(|| {
-        Error::with(
-            Code::InvalidRequest,
-            format!("Checksum algorithm {text} is not supported; choose CRC32, CRC32C, CRC64NVME, SHA1 or SHA256."),
-        )
-    })
+    ALL.into_iter()
+        .find(|algorithm| name(*algorithm).eq_ignore_ascii_case(text))
+        .ok_or_else(|| unsupported(&format!("Checksum algorithm {text}")))
+}
+
+fn unsupported(what: &str) -> Error {
+    let all = ALL.map(name).join(", ");
+    Error::with(Code::InvalidRequest, format!("{what} is not supported; choose one of {all}."))
 }
 
 /// S3's name of a scope.
@@ -94,9 +113,13 @@ pub fn parse_scope(text: &str) -> Result<ChecksumScope, Error> {
 fn value_bytes(algorithm: ChecksumAlgorithm) -> usize {
     match algorithm {
         ChecksumAlgorithm::Crc32 | ChecksumAlgorithm::Crc32c => 4,
-        ChecksumAlgorithm::Crc64Nvme => 8,
+        ChecksumAlgorithm::Crc64Nvme | ChecksumAlgorithm::Xxhash64 | ChecksumAlgorithm::Xxhash3 => {
+            8
+        }
+        ChecksumAlgorithm::Md5 | ChecksumAlgorithm::Xxhash128 => 16,
         ChecksumAlgorithm::Sha1 => 20,
         ChecksumAlgorithm::Sha256 => 32,
+        ChecksumAlgorithm::Sha512 => 64,
     }
 }
 
@@ -124,7 +147,8 @@ pub fn encode_part(value: &[u8]) -> String {
     BASE64.encode(value)
 }
 
-/// A checksum in the fields that S3's XML types have for it.
+/// A checksum in the fields that the XML types of s3s have for it. They have none for the later algorithms.
+/// Those take the place of SHA-256, and [`named_in_xml`] gives them their own name.
 #[derive(Debug, Default)]
 pub struct ChecksumFields {
     pub crc32: Option<String>,
@@ -147,12 +171,39 @@ impl ChecksumFields {
             ChecksumAlgorithm::Crc32c => &mut fields.crc32c,
             ChecksumAlgorithm::Crc64Nvme => &mut fields.crc64nvme,
             ChecksumAlgorithm::Sha1 => &mut fields.sha1,
-            ChecksumAlgorithm::Sha256 => &mut fields.sha256,
+            _ => &mut fields.sha256,
         };
         *field = Some(encode(checksum, parts));
         fields.scope = Some(s3s::dto::ChecksumType::from_static(scope_name(checksum.scope)));
         fields
     }
+}
+
+/// The response, with the checksums of [`ChecksumFields`] under the name of their algorithm. Texts are
+/// escaped, so only elements end in `>`.
+pub fn named_in_xml(
+    value: &impl Serialize,
+    algorithm: Option<ChecksumAlgorithm>,
+) -> Result<Reply, Error> {
+    let Some(algorithm) = algorithm.filter(|algorithm| algorithm.is_later()) else {
+        return reply::xml(value);
+    };
+    let xml = String::from_utf8_lossy(&reply::serialized(value)?).into_owned();
+    Ok(reply::raw_xml(
+        xml.replace(&element_end(ChecksumAlgorithm::Sha256), &element_end(algorithm)),
+    ))
+}
+
+/// The other way round, for a request.
+pub fn unnamed_in_xml(xml: &[u8]) -> String {
+    let later = ALL.into_iter().filter(|algorithm| algorithm.is_later());
+    later.fold(String::from_utf8_lossy(xml).into_owned(), |xml, algorithm| {
+        xml.replace(&element_end(algorithm), &element_end(ChecksumAlgorithm::Sha256))
+    })
+}
+
+fn element_end(algorithm: ChecksumAlgorithm) -> String {
+    format!("Checksum{}>", name(algorithm))
 }
 
 /// Reads what the headers of a request announce.
@@ -180,10 +231,7 @@ pub fn announced(headers: &HeaderMap) -> Result<AnnouncedChecksum, Error> {
             return Ok(AnnouncedChecksum::Trailer(algorithm));
         }
         if trailer.to_ascii_lowercase().contains("x-amz-checksum-") {
-            let message = format!(
-                "The checksum in the trailer {trailer} is not supported; choose CRC32, CRC32C, CRC64NVME, SHA1 or SHA256."
-            );
-            return Err(Error::with(Code::InvalidRequest, message));
+            return Err(unsupported(&format!("The checksum in the trailer {trailer}")));
         }
     }
     wanted(headers)
@@ -236,6 +284,9 @@ pub fn algorithms(announced: Option<ChecksumAlgorithm>) -> Algorithms {
         crc32c: announced == Some(ChecksumAlgorithm::Crc32c),
         sha1: announced == Some(ChecksumAlgorithm::Sha1),
         sha256: announced == Some(ChecksumAlgorithm::Sha256),
+        sha512: announced == Some(ChecksumAlgorithm::Sha512),
+        xxh64: announced == Some(ChecksumAlgorithm::Xxhash64),
+        xxh3: matches!(announced, Some(ChecksumAlgorithm::Xxhash3 | ChecksumAlgorithm::Xxhash128)),
     }
 }
 
@@ -247,6 +298,11 @@ pub fn value_of(algorithm: ChecksumAlgorithm, sums: &Sums) -> Option<Vec<u8>> {
         ChecksumAlgorithm::Crc64Nvme => sums.crc64nvme.map(|crc| crc.to_be_bytes().to_vec()),
         ChecksumAlgorithm::Sha1 => sums.sha1.map(|sha| sha.to_vec()),
         ChecksumAlgorithm::Sha256 => sums.sha256.map(|sha| sha.to_vec()),
+        ChecksumAlgorithm::Sha512 => sums.sha512.map(|sha| sha.to_vec()),
+        ChecksumAlgorithm::Md5 => sums.md5.map(|md5| md5.to_vec()),
+        ChecksumAlgorithm::Xxhash64 => sums.xxh64.map(|hash| hash.to_be_bytes().to_vec()),
+        ChecksumAlgorithm::Xxhash3 => sums.xxh3.map(|(hash, _)| hash.to_be_bytes().to_vec()),
+        ChecksumAlgorithm::Xxhash128 => sums.xxh3.map(|(_, hash)| hash.to_be_bytes().to_vec()),
     }
 }
 
@@ -258,13 +314,13 @@ pub fn default_scope(algorithm: ChecksumAlgorithm) -> ChecksumScope {
     }
 }
 
-/// Whether S3 supports the combination: SHA hashes of parts cannot be merged, and CRC-64 has no
+/// Whether S3 supports the combination: hashes of parts cannot be merged, and CRC-64 has no
 /// composite form.
 pub fn scope_allowed(algorithm: ChecksumAlgorithm, scope: ChecksumScope) -> bool {
     match algorithm {
         ChecksumAlgorithm::Crc32 | ChecksumAlgorithm::Crc32c => true,
         ChecksumAlgorithm::Crc64Nvme => scope == ChecksumScope::FullObject,
-        ChecksumAlgorithm::Sha1 | ChecksumAlgorithm::Sha256 => scope == ChecksumScope::Composite,
+        _ => scope == ChecksumScope::Composite,
     }
 }
 
@@ -315,7 +371,7 @@ fn full(algorithm: ChecksumAlgorithm, parts: &[(&[u8], u64)]) -> Option<Vec<u8>>
             }
             Some(crc.to_be_bytes().to_vec())
         }
-        ChecksumAlgorithm::Sha1 | ChecksumAlgorithm::Sha256 => None,
+        _ => None,
     }
 }
 
@@ -360,7 +416,7 @@ mod tests {
             announced(&headers).unwrap(),
             AnnouncedChecksum::Trailer(ChecksumAlgorithm::Crc32c)
         );
-        headers.insert("x-amz-trailer", HeaderValue::from_static("x-amz-checksum-xxhash64"));
+        headers.insert("x-amz-trailer", HeaderValue::from_static("x-amz-checksum-sha3"));
         assert_eq!(announced(&headers).unwrap_err().code(), "InvalidRequest");
         headers.insert("x-amz-checksum-crc32", HeaderValue::from_static("AAAAAA=="));
         assert_eq!(

@@ -10,7 +10,9 @@ use vaultaire_proto::row::{CorsRule, PublicAccessBlock};
 
 use crate::accesses::AccessLog;
 use crate::limits;
+use crate::ops::sts::IdentityProviders;
 use crate::regions::Regions;
+use crate::reports::Webhooks;
 use crate::targets::BackendSelector;
 
 /// What applies to buckets whose owners have not said it, and the proxies in front.
@@ -62,6 +64,12 @@ pub struct Settings {
     /// With `Some("s3.example.com")`, `bucket.s3.example.com` names a bucket. Path style always
     /// works.
     pub base_domain: Option<String>,
+    /// With `Some("web.example.com")`, `bucket.web.example.com` is the website of a bucket.
+    pub website_domain: Option<String>,
+    /// None: no role can be assumed with a token.
+    pub providers: Option<Arc<dyn IdentityProviders>>,
+    /// None: no webhook is greeted.
+    pub webhooks: Option<Arc<dyn Webhooks>>,
     pub defaults: Arc<SharedDefaults>,
     /// The most body bytes of all requests together in memory.
     pub in_flight_bytes_max: usize,
@@ -75,6 +83,9 @@ impl Settings {
             accesses: None,
             regions: None,
             base_domain: None,
+            website_domain: None,
+            providers: None,
+            webhooks: None,
             defaults: Arc::default(),
             in_flight_bytes_max: limits::IN_FLIGHT_BYTES_MAX,
         }

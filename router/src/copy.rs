@@ -88,6 +88,7 @@ pub async fn find(ctx: &Context, call: &Call, own: &Bucket) -> Result<CopySource
         Validators { etag: version.etag, modified: version.modified },
     )?;
     let key = encryption::to_copy(ctx, call, &version)?;
+    encryption::check_key(ctx, &version).await?;
     if let Some(body) = archive::open(ctx, call, &bucket, &named.key, &version).await? {
         version.body = body;
     }

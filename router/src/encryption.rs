@@ -1,24 +1,36 @@
-//! Server-side encryption, with a key of the cluster's ring (SSE-S3) or with one that the client
-//! sends along (SSE-C). This module decides whose key an object gets and which requests may read it;
-//! the bytes are encrypted and decrypted in `body`.
+//! Server-side encryption, with a key of the cluster's ring (SSE-S3), with one that the client names
+//! (SSE-KMS), or with one that it sends along (SSE-C). This module decides whose key an object gets and
+//! which requests may read it; the bytes are encrypted and decrypted in `body`.
 
 pub mod customer;
+pub mod named;
 pub mod ring;
 
 use http::HeaderMap;
 use http::header::HeaderValue;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Encryption;
-use vaultaire_proto::row::{Bucket, Upload};
+use vaultaire_proto::row::{Bucket, Upload, named_key};
 use vaultaire_storage::pipeline::seal::MasterKey;
 
 use self::customer::{OF_OBJECT, OF_SOURCE};
+use crate::access::rules;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::limits;
 
 const ALGORITHM: &str = "x-amz-server-side-encryption";
 const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
+
+/// What a bucket calls encryption with keys of clients, if it blocks that.
+pub const CUSTOMER_TYPE: &str = "SSE-C";
+
+/// Which of the cluster's keys a request asks for.
+enum Asked<'a> {
+    Ring,
+    Named(&'a str),
+}
 
 /// How a new object is encrypted.
 #[derive(Clone, Debug)]
@@ -35,26 +47,53 @@ pub async fn of_new(
     call: &Call,
     bucket: &Bucket,
 ) -> Result<Option<NewEncryption>, Error> {
-    let is_asked = asks_for_cluster(&call.headers)?;
-    if let Some(key) = customer::key(ctx, call, &OF_OBJECT)? {
-        if is_asked {
-            return Err(Error::argument(
-                ALGORITHM,
-                "Server Side Encryption with Customer provided key is incompatible with the encryption method specified",
-            ));
-        }
-        let kind = Encryption::Customer(customer::proof(&key));
-        return Ok(Some(NewEncryption { key, kind }));
+    let asked = asked(&call.headers);
+    let Some(key) = customer::key(ctx, call, &OF_OBJECT)? else {
+        return match asked? {
+            Some(Asked::Ring) => with_ring(ctx).await.map(Some),
+            Some(Asked::Named(id)) => with_named(ctx, id).await.map(Some),
+            None => of_bucket(ctx, bucket).await,
+        };
+    };
+    if !matches!(asked, Ok(None)) {
+        return Err(Error::argument(
+            ALGORITHM,
+            "Server Side Encryption with Customer provided key is incompatible with the encryption method specified",
+        ));
     }
-    match is_asked || is_default(ctx, bucket).await? {
+    if bucket.rules.encrypts
+        && rules::of(ctx, bucket).await?.encryption.blocked_types == [CUSTOMER_TYPE]
+    {
+        return Err(Error::with(
+            Code::AccessDenied,
+            "Access Denied: this bucket has blocked uploads with customer-provided keys (SSE-C); change that with PutBucketEncryption.",
+        ));
+    }
+    let kind = Encryption::Customer(customer::proof(&key));
+    Ok(Some(NewEncryption { key, kind }))
+}
+
+/// How new objects of a bucket are encrypted if nobody asks for it.
+pub async fn of_bucket(ctx: &Context, bucket: &Bucket) -> Result<Option<NewEncryption>, Error> {
+    if bucket.rules.encrypts
+        && let Some(id) = &rules::of(ctx, bucket).await?.encryption.key_id
+    {
+        return with_named(ctx, id).await.map(Some);
+    }
+    match bucket.rules.encrypts || ctx.keys.is_default().await? {
         true => with_ring(ctx).await.map(Some),
         false => Ok(None),
     }
 }
 
-/// Whether new objects of a bucket are encrypted though nobody asks for it.
-pub async fn is_default(ctx: &Context, bucket: &Bucket) -> Result<bool, Error> {
-    Ok(bucket.rules.encrypts || ctx.keys.is_default().await?)
+/// Encryption with the key that an id means.
+pub async fn with_named(ctx: &Context, id: &str) -> Result<NewEncryption, Error> {
+    let (key, number) = match named_key::name_of(id) {
+        named_key::OF_RING => (with_ring(ctx).await?.key, 0),
+        _ if id.is_empty() => (with_ring(ctx).await?.key, 0),
+        name => ctx.keys.named.by_name(name).await.map(|key| (key.clone(), key.number))?,
+    };
+    Ok(NewEncryption { key, kind: Encryption::Named { id: id.to_owned(), number } })
 }
 
 /// Encryption with the cluster's newest key.
@@ -67,29 +106,34 @@ pub async fn with_ring(ctx: &Context) -> Result<NewEncryption, Error> {
     }
 }
 
-/// Whether the request asks for encryption with a key of the cluster. There is no other key
-/// management, so its names are refused: an object would not be protected by what they stand for.
-pub fn asks_for_cluster(headers: &HeaderMap) -> Result<bool, Error> {
-    let algorithm = headers.get(ALGORITHM).map(HeaderValue::as_bytes);
-    match algorithm {
-        None | Some(b"AES256") if headers.contains_key(KMS_KEY) => Err(Error::argument(
-            KMS_KEY,
-            "a KMS key needs x-amz-server-side-encryption: aws:kms, which is not implemented; leave it out",
-        )),
-        None => Ok(false),
-        Some(b"AES256") => Ok(true),
-        Some(b"aws:kms" | b"aws:kms:dsse") => {
-            // Beside a customer's key, any other encryption contradicts it.
-            if OF_OBJECT.is_present(headers) {
-                return Ok(true);
-            }
-            Err(Error::with(
-                Code::NotImplemented,
-                "There is no key management service here; send x-amz-server-side-encryption: AES256, or leave it out. Nothing was done.",
-            ))
+fn asked(headers: &HeaderMap) -> Result<Option<Asked<'_>>, Error> {
+    let [algorithm, id] =
+        [ALGORITHM, KMS_KEY].map(|name| headers.get(name).map(HeaderValue::as_bytes));
+    match (algorithm, id) {
+        (None, None) => Ok(None),
+        (Some(b"AES256"), None) => Ok(Some(Asked::Ring)),
+        (None | Some(b"AES256"), Some(_)) => {
+            Err(Error::argument(KMS_KEY, "needs x-amz-server-side-encryption: aws:kms"))
         }
-        Some(_) => Err(Error::argument(ALGORITHM, "must be AES256")),
+        (Some(b"aws:kms"), id) => Ok(Some(Asked::Named(key_id(id.unwrap_or_default())?))),
+        (Some(b"aws:kms:dsse"), _) => Err(no_second_layer()),
+        (Some(_), _) => Err(Error::argument(ALGORITHM, "must be AES256 or aws:kms")),
     }
+}
+
+/// An id is stored with each object, and sent back in a header.
+pub fn key_id(text: &[u8]) -> Result<&str, Error> {
+    let is_valid = text.len() <= limits::KEY_ID_BYTES_MAX && text.iter().all(u8::is_ascii_graphic);
+    let id = str::from_utf8(text).ok().filter(|_| is_valid);
+    id.ok_or_else(|| Error::argument(KMS_KEY, "must be the name, the alias or the ARN of a key"))
+}
+
+/// An object would not be protected by what the name stands for.
+pub fn no_second_layer() -> Error {
+    Error::with(
+        Code::NotImplemented,
+        "Objects are encrypted once here; ask for aws:kms. Nothing was done.",
+    )
 }
 
 /// The key for a part. The upload has said whose it is, and a client's key comes with each part.
@@ -109,10 +153,15 @@ pub async fn of_part(
         )),
         (_, Some(_)) => Err(not_applicable()),
         (None, None) => Ok(None),
-        (Some(Encryption::Cluster), None) => match ctx.keys.current().await? {
-            Some(key) => Ok(Some(key)),
-            None => Err(Error::slow_down("The cluster's keys cannot be read; try again.")),
-        },
+        (Some(Encryption::Named { number: number @ 1.., .. }), None) => {
+            ctx.keys.named.by_number(*number).await.map(Some)
+        }
+        (Some(Encryption::Cluster | Encryption::Named { .. }), None) => {
+            match ctx.keys.current().await? {
+                Some(key) => Ok(Some(key)),
+                None => Err(Error::slow_down("The cluster's keys cannot be read; try again.")),
+            }
+        }
     }
 }
 
@@ -124,7 +173,17 @@ pub fn to_read(ctx: &Context, call: &Call, version: &Version) -> Result<Option<M
     customer_key(ctx, call, version, &OF_OBJECT)
 }
 
-/// The same for the source of a copy.
+/// Fails before an answer begins if a manager does not open the key of an object.
+pub async fn check_key(ctx: &Context, version: &Version) -> Result<(), Error> {
+    match version.attributes.guards.encryption {
+        Some(Encryption::Named { number: number @ 1.., .. }) => {
+            Box::pin(ctx.keys.named.by_number(number)).await.map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The same as [`to_read`], for the source of a copy.
 pub fn to_copy(ctx: &Context, call: &Call, source: &Version) -> Result<Option<MasterKey>, Error> {
     customer_key(ctx, call, source, &OF_SOURCE)
 }
@@ -149,6 +208,11 @@ fn customer_key(
             "The object was stored using a form of Server Side Encryption. The correct parameters must be provided to retrieve the object.",
         )),
         (_, Some(_)) => Err(not_applicable()),
+        // As at AWS, no policy makes such an object public.
+        (Some(Encryption::Named { .. }), None) if call.identity.user.is_none() => Err(Error::with(
+            Code::InvalidArgument,
+            "Requests specifying Server Side Encryption with AWS KMS managed keys require AWS Signature Version 4.",
+        )),
         (_, None) => Ok(None),
     }
 }
@@ -166,6 +230,12 @@ pub fn describe(answer: &mut HeaderMap, request: &HeaderMap, encryption: Option<
         None => {}
         Some(Encryption::Cluster) => {
             answer.insert(ALGORITHM, HeaderValue::from_static("AES256"));
+        }
+        Some(Encryption::Named { id, .. }) => {
+            answer.insert(ALGORITHM, HeaderValue::from_static("aws:kms"));
+            if let Some(id) = HeaderValue::try_from(id).ok().filter(|id| !id.is_empty()) {
+                answer.insert(KMS_KEY, id);
+            }
         }
         Some(Encryption::Customer(_)) => {
             for name in [OF_OBJECT.algorithm, OF_OBJECT.md5] {

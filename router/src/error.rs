@@ -120,6 +120,11 @@ impl Error {
         &self.0.message
     }
 
+    /// What else the answer tells, such as `BucketName`.
+    pub fn details(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.details.iter().map(|(name, value)| (*name, value.as_str()))
+    }
+
     /// The headers of the response besides the usual ones.
     pub fn headers(&self) -> &HeaderMap {
         &self.0.headers

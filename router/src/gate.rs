@@ -12,7 +12,7 @@ use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Method, Uri, header};
 use percent_encoding::percent_decode_str;
 use vaultaire_proto::name::RESERVED_BUCKETS;
-use vaultaire_proto::{BucketName, ObjectKey};
+use vaultaire_proto::{BucketName, ObjectKey, region};
 
 use crate::error::Error;
 use crate::error::code::Code;
@@ -73,6 +73,10 @@ pub fn parse(
     base: &BaseDomain,
 ) -> Result<ParsedRequest, Error> {
     check_header_size(headers)?;
+    if is_of_control(uri, headers) {
+        let message = "S3 Control is not served; buckets are tagged with PutBucketTagging.";
+        return Err(Error::with(Code::MethodNotAllowed, message));
+    }
     let query = Query::parse(uri.query().unwrap_or_default())
         .ok_or_else(|| Error::new(Code::InvalidURI))?;
     let path = path(uri, headers, base)?;
@@ -94,6 +98,12 @@ pub fn parse(
     let address = ClientAddress { bucket_in_host: path.bucket_in_host, ..ClientAddress::default() };
     let id = String::new();
     Ok(ParsedRequest { id, operation, bucket, key, query, absent, address, ignored_headers })
+}
+
+/// Whether a request is for S3 Control. Terraform asks there for the tags of a bucket once it knows its
+/// account, and goes back to S3's own operations only after `MethodNotAllowed`.
+pub fn is_of_control(uri: &Uri, headers: &HeaderMap) -> bool {
+    uri.path().starts_with("/v20180820/") && headers.contains_key("x-amz-account-id")
 }
 
 /// Limits the size of the headers. The HTTP server allows far more, since its buffer also holds
@@ -146,7 +156,7 @@ pub fn named_bucket(uri: &Uri, headers: &HeaderMap, base: &BaseDomain) -> Option
     bucket_name(&path(uri, headers, base).ok()?.bucket?).ok()
 }
 
-fn host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
+pub fn host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     host.or_else(|| uri.authority().map(http::uri::Authority::as_str))
 }
@@ -165,6 +175,10 @@ fn operation(
                 "A form is sent to a bucket, without query parameters; nothing was done.",
             )),
         };
+    }
+    let is_form_of_sts = *method == Method::POST && !query.has(region::PARAMETER);
+    if resource == Resource::Service && (is_form_of_sts || query.has("Action")) {
+        return Ok(Operation::Sts);
     }
     let found = table::resolve(method, resource, query).map_err(|unknown| match unknown {
         NoRoute::Method => Error::new(Code::MethodNotAllowed),

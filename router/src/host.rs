@@ -58,7 +58,8 @@ impl S3Host for BaseDomain {
 /// An extension of requests: the connection that they came over.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ClientConnection {
-    pub over_tls: bool,
+    /// Such as `1.3`. None: it is plain HTTP.
+    pub tls_version: Option<&'static str>,
     /// The other end, which may be a proxy.
     pub ip: Option<IpAddr>,
 }
@@ -69,18 +70,26 @@ pub struct ClientAddress {
     pub connection: ClientConnection,
     /// Whether the host names the bucket, and not the path.
     pub bucket_in_host: bool,
+    /// Whether it came to the bucket's website.
+    pub is_website: bool,
 }
 
 impl ClientAddress {
-    /// The URL of an object. `headers` are those of the request: a proxy in front, which ends TLS,
-    /// names the client's scheme there.
+    /// `headers` are those of the request: a proxy in front, which ends TLS, names the client's scheme there.
+    pub fn scheme(self, headers: &HeaderMap) -> &'static str {
+        let forwarded = headers.get("x-forwarded-proto").and_then(|value| value.to_str().ok());
+        let over_tls = match forwarded.and_then(|list| list.split(',').next()) {
+            Some(scheme) => scheme.trim() == "https",
+            None => self.connection.tls_version.is_some(),
+        };
+        if over_tls { "https" } else { "http" }
+    }
+
+    /// The URL of an object.
     pub fn url_of(self, headers: &HeaderMap, bucket: &BucketName, key: &str) -> String {
-        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        let forwarded = text("x-forwarded-proto").and_then(|list| list.split(',').next());
-        let over_tls =
-            forwarded.map_or(self.connection.over_tls, |scheme| scheme.trim() == "https");
-        let scheme = if over_tls { "https" } else { "http" };
-        let (host, key) = (text("host").unwrap_or("localhost"), attributes::url_encode(key));
+        let (scheme, host) =
+            (self.scheme(headers), headers.get("host").and_then(|value| value.to_str().ok()));
+        let (host, key) = (host.unwrap_or("localhost"), attributes::url_encode(key));
         match self.bucket_in_host {
             true => format!("{scheme}://{host}/{key}"),
             false => format!("{scheme}://{host}/{bucket}/{key}"),
@@ -98,11 +107,11 @@ mod tests {
     #[test]
     fn urls_are_those_that_the_client_used() {
         let bucket = BucketName::parse("photos").unwrap();
-        let url = |over_tls, bucket_in_host, forwarded: Option<&str>| {
+        let url = |over_tls: bool, bucket_in_host, forwarded: Option<&str>| {
             let forwarded = forwarded.map(|scheme| ("x-forwarded-proto", scheme));
             let headers: Vec<_> = [("host", "example.com")].into_iter().chain(forwarded).collect();
-            let connection = ClientConnection { over_tls, ip: None };
-            ClientAddress { connection, bucket_in_host }.url_of(
+            let connection = ClientConnection { tls_version: over_tls.then_some("1.3"), ip: None };
+            ClientAddress { connection, bucket_in_host, is_website: false }.url_of(
                 &headers_of(&headers),
                 &bucket,
                 "a b",

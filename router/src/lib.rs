@@ -57,6 +57,7 @@ pub mod storage_class;
 pub mod tags;
 pub mod targets;
 pub mod token;
+pub mod website;
 
 #[cfg(test)]
 mod test_support;

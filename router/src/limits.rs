@@ -147,3 +147,15 @@ pub const SECRETS_CACHED_MAX: usize = 4096;
 pub fn ms(limit: Duration) -> u64 {
     u64::try_from(limit.as_millis()).unwrap_or(u64::MAX)
 }
+
+/// A request to STS has room for the longest token that AWS takes, and for a policy.
+pub const STS_BODY_BYTES_MAX: u64 = 32 * 1024;
+/// Twice what AWS takes, whose limit catalogs run into.
+pub const SESSION_POLICY_BYTES_MAX: usize = 4096;
+
+/// A key id, as at AWS.
+pub const KEY_ID_BYTES_MAX: usize = 2048;
+
+/// The routing rules of a website, as at AWS, and all its texts together.
+pub const ROUTING_RULES_MAX: usize = 50;
+pub const WEBSITE_BYTES_MAX: usize = 64 * 1024;

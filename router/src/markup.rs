@@ -16,6 +16,11 @@ impl Markup {
         Self(DECLARATION.to_owned())
     }
 
+    /// Begins a page instead.
+    pub fn html() -> Self {
+        Self("<!doctype html><html lang=\"en\">".to_owned())
+    }
+
     pub fn open(&mut self, name: &str) -> &mut Self {
         self.0.push('<');
         self.0.push_str(name);
@@ -25,7 +30,12 @@ impl Markup {
 
     /// Opens the outermost element of a response.
     pub fn open_root(&mut self, name: &str) -> &mut Self {
-        self.0.push_str(&format!("<{name} xmlns=\"{NAMESPACE}\">"));
+        self.open_in(name, NAMESPACE)
+    }
+
+    /// The same for another service.
+    pub fn open_in(&mut self, name: &str, namespace: &str) -> &mut Self {
+        self.0.push_str(&format!("<{name} xmlns=\"{namespace}\">"));
         self
     }
 

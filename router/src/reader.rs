@@ -82,7 +82,7 @@ impl ObjectReader {
                 Code::InvalidRequest,
                 "it is encrypted with a key that only its client has",
             )),
-            Some(Encryption::Cluster) | None => Ok(()),
+            Some(Encryption::Cluster | Encryption::Named { .. }) | None => Ok(()),
         }
     }
 }

@@ -19,13 +19,17 @@ pub fn empty(status: StatusCode) -> Reply {
 
 /// A 200 with XML from s3s's serializer.
 pub fn xml<T: Serialize>(value: &T) -> Result<Reply, Error> {
+    let mut reply = Reply::new(Body::from(serialized(value)?));
+    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
+    Ok(reply)
+}
+
+pub fn serialized<T: Serialize>(value: &T) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::with_capacity(512);
     let mut serializer = Serializer::new(&mut bytes);
     serializer.decl()?;
     value.serialize(&mut serializer)?;
-    let mut reply = Reply::new(Body::from(with_returns(bytes)));
-    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
-    Ok(reply)
+    Ok(with_returns(bytes))
 }
 
 /// Escapes carriage returns, which s3s does not. Readers of XML would take one in a key for the end

@@ -1,5 +1,9 @@
 //! What reports to webhooks say about the request that changed an object.
 
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+
+use async_trait::async_trait;
 use vaultaire_proto::Operation as Command;
 use vaultaire_proto::command::Reported;
 use vaultaire_proto::row::Bucket;
@@ -8,6 +12,13 @@ use vaultaire_proto::row::events::Origin;
 use crate::access::{Wanted, facts};
 use crate::call::Context;
 use crate::operation::Operation;
+
+/// Reaches the webhooks of the cluster.
+#[async_trait]
+pub trait Webhooks: Send + Sync + Debug {
+    /// Sends S3's test event once. It is not queued: a webhook that refuses it would hold up real ones.
+    async fn greet(&self, names: BTreeSet<&str>, bucket: &Bucket, request: &str);
+}
 
 /// The command as it has to be proposed: where changes of the bucket are reported, with its origin.
 pub fn with_origin(

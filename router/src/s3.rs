@@ -10,11 +10,11 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::{self, BoxFuture};
-use http::{Extensions, HeaderMap, Method, Uri};
+use http::{Extensions, HeaderMap, HeaderValue, Method, Uri};
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result};
 
-use crate::auth::{AUTH_LOOKUP, Identity};
+use crate::auth::{self, AUTH_LOOKUP, Identity};
 use crate::call::{Call, Context};
 use crate::early_answer::{self, RequestLabels};
 use crate::error::Error;
@@ -39,11 +39,23 @@ impl S3Handler {
         let denied = || {
             Error::with(Code::AccessDenied, "Access Denied: sign the request with an access key.")
         };
-        if request.service.as_deref().is_some_and(|service| service != "s3") {
-            return Err(Error::with(Code::AccessDenied, "Access Denied: sign for the service s3."));
+        let S3Request {
+            input,
+            mut headers,
+            mut extensions,
+            credentials,
+            trailing_headers,
+            service,
+            ..
+        } = request;
+        let parsed: ParsedRequest =
+            extensions.remove().ok_or_else(|| Error::new(Code::NotImplemented))?;
+        // SigV2 names no service.
+        let expected = if parsed.operation == Operation::Sts { "sts" } else { "s3" };
+        if credentials.is_some() && service.as_deref().unwrap_or("s3") != expected {
+            let message = format!("Access Denied: sign for the service {expected}.");
+            return Err(Error::with(Code::AccessDenied, message));
         }
-        let S3Request { input, mut headers, mut extensions, credentials, trailing_headers, .. } =
-            request;
         let (identity, row) = match credentials {
             // s3s decodes chunked bodies of signed requests alone, and others would be stored as sent.
             None if gate::chunked::is_announced(&headers) => {
@@ -62,8 +74,8 @@ impl S3Handler {
                 (identity, row)
             }
         };
-        let parsed: ParsedRequest =
-            extensions.remove().ok_or_else(|| Error::new(Code::NotImplemented))?;
+        identity
+            .check_token(headers.get(auth::TOKEN).map(HeaderValue::as_bytes), &*self.ctx.clock)?;
         let ParsedRequest { id, operation, bucket, key, query, absent, address, .. } = parsed;
         for name in absent {
             headers.remove(name);
@@ -114,10 +126,14 @@ fn dispatch(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error
         | Operation::PutBucketLifecycleConfiguration
         | Operation::DeleteBucketLifecycle => ops::bucket_lifecycle::handle(ctx, call).boxed(),
         Operation::GetBucketLogging
-        | Operation::GetBucketWebsite
         | Operation::GetBucketRequestPayment
-        | Operation::GetBucketAccelerateConfiguration
-        | Operation::DeleteBucketWebsite => ops::absent_configuration::handle(ctx, call).boxed(),
+        | Operation::GetBucketAccelerateConfiguration => {
+            ops::absent_configuration::handle(ctx, call).boxed()
+        }
+        Operation::GetBucketWebsite
+        | Operation::PutBucketWebsite
+        | Operation::DeleteBucketWebsite => ops::bucket_website::handle(ctx, call).boxed(),
+        Operation::Sts => ops::sts::handle(ctx, call).boxed(),
         Operation::GetBucketReplication
         | Operation::PutBucketReplication
         | Operation::DeleteBucketReplication => ops::bucket_replication::handle(ctx, call).boxed(),

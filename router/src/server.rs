@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use rustls::ProtocolVersion;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -85,11 +86,16 @@ impl Server {
             tracing::debug!(%error, "TCP_NODELAY was refused");
         }
         let (service, idle) = (self.service.clone(), self.idle_timeout);
-        let client = ClientConnection { over_tls: self.tls.is_some(), ip: Some(ip) };
+        let client = ClientConnection { tls_version: None, ip: Some(ip) };
         match self.tls.clone() {
             None => tokio::spawn(connection::serve(stream, service, client, idle, admission)),
             Some(tls) => tokio::spawn(async move {
                 if let Some(stream) = handshake(tls, stream, &admission.activity.closing).await {
+                    // rustls speaks no older one.
+                    let is_older =
+                        stream.get_ref().1.protocol_version() == Some(ProtocolVersion::TLSv1_2);
+                    let tls_version = Some(if is_older { "1.2" } else { "1.3" });
+                    let client = ClientConnection { tls_version, ..client };
                     connection::serve(stream, service, client, idle, admission).await;
                 }
             }),

@@ -1,6 +1,7 @@
 //! The S3 front as a hyper service: health checks, gate, s3s and operations. Every response gets
 //! its request id, error XML, log line and metrics here.
 
+use std::borrow::Cow;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
@@ -16,7 +17,7 @@ use ulid::Ulid;
 use vaultaire_proto::{Catalog, Clock};
 use vaultaire_storage::registry::Registry;
 
-use crate::auth::{AUTH_LOOKUP, Auth, AuthLookup, Unseal};
+use crate::auth::{AUTH_LOOKUP, Auth, AuthLookup, Secrets};
 use crate::body::incoming::{self, DrainOutcome};
 use crate::call::Context;
 use crate::config::Settings;
@@ -31,15 +32,17 @@ use crate::http_date;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::operation::Operation;
-use crate::ops::post_object;
+use crate::ops::{post_object, sts};
 use crate::reader::ObjectReader;
 use crate::reply::{self, Reply};
 use crate::s3::{S3Handler, Unrouted};
 use crate::salvage::Salvager;
+use crate::website;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 /// What logs and metrics call the requests with which browsers ask for permission.
 const PREFLIGHT: &str = "Preflight";
+const WEBSITE: &str = "Website";
 const BUCKET_REGION: &str = "x-amz-bucket-region";
 
 /// Whether this node can serve.
@@ -59,7 +62,7 @@ pub struct ServiceDeps {
     pub catalog: Arc<dyn Catalog>,
     pub registry: Arc<Registry>,
     pub clock: Arc<dyn Clock>,
-    pub secrets: Arc<dyn Unseal>,
+    pub secrets: Arc<dyn Secrets>,
     pub epochs: Arc<Epochs>,
     pub readiness: Arc<dyn Readiness>,
     pub metrics: Arc<Metrics>,
@@ -75,6 +78,7 @@ struct Inner {
     /// Authenticates forms, whose signature s3s does not see.
     forms: Auth,
     base: BaseDomain,
+    websites: BaseDomain,
     ctx: Arc<Context>,
     readiness: Arc<dyn Readiness>,
     metrics: Arc<Metrics>,
@@ -86,6 +90,7 @@ impl S3Service {
         let ServiceDeps { catalog, registry, clock, secrets, epochs, readiness, metrics, settings } =
             parts;
         let base = BaseDomain::new(settings.base_domain.as_deref());
+        let websites = BaseDomain::new(settings.website_domain.as_deref());
         let region = HeaderValue::try_from(catalog.cluster().region.as_str());
         let region = region.unwrap_or_else(|_| HeaderValue::from_static("us-east-1"));
         let forms = Auth::new(catalog.clone(), secrets.clone());
@@ -99,7 +104,7 @@ impl S3Service {
         builder.set_host(base.clone());
         builder.set_route(S3Handler::new(ctx.clone()));
         let s3s = builder.build();
-        Self(Arc::new(Inner { s3s, forms, base, ctx, readiness, metrics, region }))
+        Self(Arc::new(Inner { s3s, forms, base, websites, ctx, readiness, metrics, region }))
     }
 
     /// For tests that use up a part of the shared budgets.
@@ -121,17 +126,24 @@ impl S3Service {
     pub async fn answer(&self, request: Request<Body>) -> Reply {
         let inner = &*self.0;
         let method = request.method().clone();
-        if let Some(name) = gate::health(&method, request.uri(), request.headers(), &inner.base) {
+        let website = gate::host(request.uri(), request.headers());
+        let website = website.and_then(|host| inner.websites.bucket_of(host)).map(Cow::into_owned);
+        let domain = if website.is_some() { &inner.websites } else { &inner.base };
+        if let Some(name) = gate::health(&method, request.uri(), request.headers(), domain) {
             return inner.health(&method, name);
         }
         let began = Instant::now();
         let _in_flight = inner.metrics.begin();
         let id = Ulid::new().to_string();
         let uri = request.uri().clone();
-        let script = ScriptRequest::of(&method, &uri, request.headers(), &inner.base);
+        let script = ScriptRequest::of(&method, &uri, request.headers(), domain);
+        let is_of_control = gate::is_of_control(&uri, request.headers());
         let is_preflight = method == Method::OPTIONS;
         let (operation, outcome) = if is_preflight {
             (PREFLIGHT, cors::preflight(&inner.ctx, script.as_ref(), request.headers()).await)
+        } else if let Some(bucket) = &website {
+            // Boxed, so that other requests do not carry its size.
+            (WEBSITE, Box::pin(website::serve(&inner.ctx, &request.into_parts().0, bucket)).await)
         } else {
             inner.serve(request, &id).await
         };
@@ -140,6 +152,10 @@ impl S3Service {
         let now = inner.ctx.clock.wall();
         let mut reply = match outcome {
             Ok(reply) => reply,
+            Err(error) if website.is_some() => website::error_page(&error, &method, &id),
+            Err(error) if is_of_control || operation == Operation::Sts.name() => {
+                sts::answer::of_error(&error, &id)
+            }
             Err(error) => error.into_reply(&method, uri.path(), &id, now),
         };
         reply.headers_mut().insert(DATE, http_date::of_answer(now));

@@ -1,11 +1,24 @@
 //! The tiers that S3's storage classes mean.
 
+use std::collections::BTreeMap;
+
 use vaultaire_proto::row::Tier;
 
-/// The tier that a client means by a storage class: a tier's own name, its class at the provider, or
-/// what it costs, such as `GLACIER_IR`. The letter case does not matter.
-pub fn tier_of(class: &str, tiers: &[String], configured: &[Tier]) -> Option<String> {
+/// The names of tiers by storage class, as the configuration has them.
+pub type ClassTable = BTreeMap<String, String>;
+
+/// The tier that a client means by a storage class: what the table says, or else a tier's own name, its
+/// class at the provider, or what it costs, such as `GLACIER_IR`. The letter case does not matter.
+pub fn tier_of(
+    class: &str,
+    table: &ClassTable,
+    tiers: &[String],
+    configured: &[Tier],
+) -> Option<String> {
     let is_meant = |text: &str| !text.is_empty() && text.eq_ignore_ascii_case(class);
+    if let Some((_, tier)) = table.iter().find(|(class, _)| is_meant(class)) {
+        return tiers.contains(tier).then(|| tier.clone());
+    }
     let named = tiers.iter().find(|name| is_meant(name));
     let by_class = || configured.iter().find(|tier| is_meant(&tier.storage_class));
     let by_price = || configured.iter().find(|tier| is_meant(&tier.price));
@@ -30,14 +43,19 @@ mod tests {
             tier("former", "GLACIER", ""),
         ];
         let tiers = ["hot", "warm", "cold"].map(str::to_owned);
+        let table = [("ONEZONE_IA", "cold"), ("warm", "hot"), ("DEEP_ARCHIVE", "tape")];
+        let table = table.map(|(class, tier)| (class.to_owned(), tier.to_owned())).into();
         for (class, expected) in [
+            ("onezone_ia", Some("cold")),
+            ("warm", Some("hot")),
+            ("DEEP_ARCHIVE", None),
             ("HOT", Some("hot")),
             ("STANDARD_IA", Some("warm")),
             ("glacier_ir", Some("cold")),
             ("GLACIER", None),
             ("", None),
         ] {
-            assert_eq!(tier_of(class, &tiers, &configured).as_deref(), expected, "{class}");
+            assert_eq!(tier_of(class, &table, &tiers, &configured).as_deref(), expected, "{class}");
         }
     }
 }

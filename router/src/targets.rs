@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 use vaultaire_proto::BackendId;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::CopyPolicy;
+use vaultaire_proto::row::Tier;
 use vaultaire_storage::error::{Class, Error as StorageError};
 use vaultaire_storage::registry::Registry;
 use vaultaire_storage::space::Space;
@@ -21,6 +22,7 @@ use crate::damage::DamagedCopies;
 use crate::place::tier::{self, TierError};
 use crate::place::upkeep::{self, HeldCopies, UpkeepStep};
 use crate::place::{self, Accepts, Candidate, Health, NodeLocation, NotEnoughBackends};
+use crate::storage_class::{self, ClassTable};
 
 /// How long a backend that failed is avoided if another one can take its place.
 pub const SUSPECT_FOR: Duration = Duration::from_secs(10);
@@ -63,6 +65,8 @@ pub struct BackendSelector {
     here: RwLock<Option<NodeLocation>>,
     /// The names of the pools, by number.
     pools: RwLock<Vec<String>>,
+    /// Which of them the operator means by storage classes of AWS.
+    classes: RwLock<ClassTable>,
     /// Why no backend takes new objects, and what to do about it.
     refusal: RwLock<Option<String>>,
     /// Backends that failed.
@@ -118,6 +122,15 @@ impl BackendSelector {
     /// The names of the pools, which are the tiers.
     pub fn tiers(&self) -> Vec<String> {
         self.pools.read().clone()
+    }
+
+    pub fn name_classes(&self, table: ClassTable) {
+        *self.classes.write() = table;
+    }
+
+    /// The tier that a client means by a storage class.
+    pub fn tier_of(&self, class: &str, configured: &[Tier]) -> Option<String> {
+        storage_class::tier_of(class, &self.classes.read(), &self.pools.read(), configured)
     }
 
     /// Whether new objects go to a tier.

@@ -17,6 +17,7 @@ mod objects;
 mod policies;
 mod quotas;
 mod replicas;
+mod sessions;
 mod signatures;
 mod slow;
 mod users;

@@ -20,6 +20,7 @@ use crate::objects::{assert_verified, put};
 /// What a webhook got, and how often it was asked.
 #[derive(Debug, Default)]
 struct Received {
+    greeted: Vec<Value>,
     asked: usize,
     records: Vec<Value>,
 }
@@ -58,6 +59,9 @@ async fn answer(
         (Some(token), Ok(message))
             if token == "Bearer open-sesame" && !received.asked.is_multiple_of(3) =>
         {
+            if message["Event"] == "s3:TestEvent" {
+                received.greeted.push(message["Bucket"].clone());
+            }
             received.records.extend(message["Records"].as_array().cloned().unwrap_or_default());
             StatusCode::OK
         }
@@ -89,6 +93,7 @@ async fn every_change_is_reported_in_order_although_a_node_dies() {
     let client = cluster.client(2);
     let configure = client.put_bucket_notification_configuration().bucket(BUCKET);
     configure.notification_configuration(rules).send().await.expect("the rules are taken");
+    assert_eq!(received.lock().expect("no panic").greeted, [BUCKET]);
 
     for round in 0..6 {
         if round == 3 {

@@ -6,6 +6,7 @@ pub mod demo;
 mod node_files;
 mod regions;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -241,6 +242,8 @@ fn settings(path: &Path, args: &Args) -> Settings {
         peer: None,
         snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
         base_domain: Some("localhost".to_owned()),
+        website_domain: Some("web.localhost".to_owned()),
+        storage_classes: BTreeMap::new(),
         public_buckets: false,
         object_ownership: ObjectOwnership::default(),
         trusted_proxies: Vec::new(),

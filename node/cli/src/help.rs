@@ -11,7 +11,18 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Look at a cluster", &["info", "status", "workers", "operations", "verify"]),
     (
         "Buckets and their users",
-        &["bucket", "access-key", "user", "group", "policy", "lifecycle", "webhook", "encryption"],
+        &[
+            "bucket",
+            "access-key",
+            "user",
+            "group",
+            "role",
+            "session",
+            "policy",
+            "lifecycle",
+            "webhook",
+            "encryption",
+        ],
     ),
     (
         "Pay less",

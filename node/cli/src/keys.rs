@@ -1,6 +1,8 @@
 //! `vaultaire keys`: the keys that objects are encrypted with. An export holds all that is needed to
 //! read every encrypted byte, so it is written for its owner alone and belongs somewhere else.
 
+mod named;
+
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
@@ -13,7 +15,9 @@ use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_server::admin;
+use vaultaire_server::encryption::manager;
 use vaultaire_storage::pipeline::seal::{self, HEADER_BYTES, Header, MasterKey, Opener};
 
 use crate::client::{NodeArgs, Target};
@@ -41,6 +45,9 @@ pub enum Command {
     Import { file: PathBuf },
     /// Make a new key. New objects use it once it is exported; older ones keep theirs.
     Rotate,
+    /// Create, list and delete the keys that clients ask for by name, with aws:kms.
+    #[command(subcommand)]
+    Key(named::Command),
     /// Decrypt a file that lies on a backend, without a cluster.
     Open {
         /// The blob, copied from the backend.
@@ -62,6 +69,8 @@ struct Export {
     /// The content of secrets.key, which opens the other keys.
     secrets_key: String,
     ring: Vec<ExportedKey>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    named: Vec<named::ExportedKey>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -77,7 +86,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Export { file } => export(&args.target, &file, output).await,
         Command::Import { file } => import(&args.target, &file, output).await,
         Command::Rotate => rotate(&args.target, output).await,
-        Command::Open { blob, keys, output: to } => open(&blob, &keys, &to, output),
+        Command::Open { blob, keys, output: to } => open(&blob, &keys, &to, output).await,
+        Command::Key(command) => named::run(&args.target, command, output).await,
     }
 }
 
@@ -120,6 +130,7 @@ async fn export(target: &Target, path: &Path, output: Output) -> Result<(), Erro
                 sealed_key: hex::encode(&key.sealed_key),
             })
             .collect(),
+        named: ring.named.into_iter().map(Into::into).collect(),
     };
     let text = serde_json::to_string_pretty(&exported)
         .map_err(|error| Error::file("write", path, std::io::Error::other(error)))?;
@@ -130,7 +141,7 @@ async fn export(target: &Target, path: &Path, output: Output) -> Result<(), Erro
     if path == Path::new(STDOUT) {
         return Ok(());
     }
-    let value = json!({ "file": path, "keys": exported.ring.len() });
+    let value = json!({ "file": path, "keys": exported.ring.len() + exported.named.len() });
     output.print(&value, || {
         format!(
             "{} has all keys. Keep it away from the nodes: whoever has it can read every object.\nNew objects are encrypted from now on.",
@@ -188,6 +199,12 @@ async fn import(target: &Target, path: &Path, output: Output) -> Result<(), Erro
         client.call(request).await?;
         added.push(key.number);
     }
+    for key in exported.named {
+        if ring.named.iter().all(|known| known.number != key.number) {
+            added.push(key.number);
+            client.call(admin::ImportNamedKeyRequest { key: Some(key.into()) }).await?;
+        }
+    }
     output.print(&json!({ "added": added }), || match added.len() {
         0 => "the cluster has all of these keys".to_owned(),
         count => format!("{count} key(s) are back"),
@@ -238,7 +255,7 @@ async fn rotate(target: &Target, output: Output) -> Result<(), Error> {
     })
 }
 
-fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Result<(), Error> {
+async fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Result<(), Error> {
     let fail = |source| Error::file("read", blob, source);
     let refuse = |why: String| Error::Usage(format!("{}: {why}", blob.display()));
     let mut file = File::open(blob).map_err(fail)?;
@@ -254,7 +271,14 @@ fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Result<(), E
         return Err(refuse(why.to_owned()));
     }
     let (exported, sealer) = read(exported)?;
-    let keys = keys(&exported, &sealer)?;
+    let mut keys = keys(&exported, &sealer)?;
+    if let Some(key) = exported.named.into_iter().find(|key| key.number == header.ring_key) {
+        let row = NamedKey::from(admin::NamedKey::from(key));
+        let bytes = manager::open(&sealer, &row).await;
+        let bytes =
+            bytes.map_err(|why| refuse(format!("key {} cannot be opened: {why}", row.name)))?;
+        keys.push(MasterKey::new(row.number, bytes));
+    }
     let key = keys.iter().find(|key| key.number == header.ring_key && header.is_of(key));
     let key = key
         .ok_or_else(|| refuse(format!("the export lacks key {} that it needs", header.ring_key)))?;

@@ -47,6 +47,7 @@ pub mod tiering;
 pub mod transition;
 pub mod user;
 pub mod verify;
+pub mod role;
 pub mod webhook;
 pub mod workers;
 
@@ -114,6 +115,10 @@ enum Command {
     User(user::UserArgs),
     /// Give groups of users a policy.
     Group(user::GroupArgs),
+    /// Say which rights clients may take on for a while, through STS.
+    Role(role::RoleArgs),
+    /// List and revoke the temporary keys that STS has given out.
+    Session(role::SessionArgs),
     /// Show what a bucket's lifecycle rules remove, and let them.
     Lifecycle(lifecycle::Args),
     /// Say who is told of changes of objects.
@@ -218,6 +223,8 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::User(args) => run_command(user::run_user(args, output)),
         Command::Group(args) => run_command(user::run_group(args, output)),
         Command::Lifecycle(args) => run_command(lifecycle::run(args, output)),
+        Command::Role(args) => run_command(role::run_role(args, output)),
+        Command::Session(args) => run_command(role::run_session(args, output)),
         Command::Webhook(args) => run_command(webhook::run(args, output)),
         Command::Remote(args) => run_command(remote::run(args, output)),
         Command::Replication(args) => run_command(replication::run(args, output)),
@@ -338,6 +345,10 @@ mod tests {
             "vaultaire user quota alice --none",
             "vaultaire webhook set thumbnails --url https://example.com/hook --bearer-file t",
             "vaultaire webhook list --json",
+            "vaultaire role set etl --policy p.json --trust-user alice --max-duration 12h",
+            "vaultaire role set ci --policy - --trust-issuer https://a.example --audience s3 --subject a:*",
+            "vaultaire session revoke --role etl",
+            "vaultaire encryption key create pay --vault-url https://a.example --vault-token-file t",
             "vaultaire explain --records f.jsonl --key photos/a --json",
             "vaultaire prices diff builtin f.toml",
             "vaultaire config check f.toml",

@@ -104,7 +104,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
 }
 
 /// Editors and shells add marks and line ends, and PowerShell's `>` writes UTF-16. These files are ASCII.
-fn read_text(path: &Path) -> Result<String, Error> {
+pub fn read_text(path: &Path) -> Result<String, Error> {
     let bytes = std::fs::read(path).map_err(|source| Error::file("read", path, source))?;
     let text: String =
         bytes.into_iter().filter(|byte| (1..0x80).contains(byte)).map(char::from).collect();

@@ -161,6 +161,25 @@ async fn delete(
     }
 }
 
+/// All buckets that are not deleted.
+pub async fn all(ctx: &AdminContext) -> Result<Vec<Bucket>, Error> {
+    let (mut all, mut after) = (Vec::new(), None);
+    loop {
+        let catalog = ctx.proposer.catalog();
+        let page = queries::buckets(
+            catalog,
+            Consistency::Linearizable,
+            after,
+            String::new(),
+            queries::PAGE,
+        )
+        .await?;
+        let Some(last) = page.last() else { return Ok(all) };
+        after = Some(last.name.clone());
+        all.extend(page.into_iter().filter(|row| row.phase != BucketPhase::Deleted));
+    }
+}
+
 async fn find_by_id(ctx: &AdminContext, name: &str, id: BucketId) -> Result<Bucket, Error> {
     let found =
         queries::bucket_by_id(ctx.proposer.catalog(), Consistency::Linearizable, id).await?;

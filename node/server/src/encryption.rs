@@ -1,6 +1,9 @@
 //! The keys that objects are encrypted with. The cluster makes the first one itself, as soon as
-//! every node can read what is encrypted; operators add others.
+//! every node can read what is encrypted; operators add others, and `named` ones that
+//! a `manager` may keep.
 
+pub mod named;
+pub mod manager;
 pub mod unsealer;
 
 use std::time::Duration;
@@ -57,6 +60,7 @@ async fn get_ring(
     Ok(admin::GetKeyRingResponse {
         exported: ring.exported,
         keys: ring.keys.into_iter().map(to_proto).collect(),
+        named: named::all(ctx).await?.into_iter().map(Into::into).collect(),
         cluster_id: ctx.proposer.catalog().cluster().cluster.to_string(),
         secrets_file: ctx.sealer.path().display().to_string(),
     })

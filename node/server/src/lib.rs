@@ -9,6 +9,7 @@ pub mod config;
 // What clients store, and who they are.
 pub mod buckets;
 pub mod users;
+pub mod roles;
 pub mod quotas;
 pub mod encryption;
 pub mod lifecycle;
@@ -42,6 +43,7 @@ pub mod grpc;
 pub mod workers;
 pub mod observe;
 pub mod passphrase;
+pub mod outside;
 
 #[cfg(test)]
 mod world;

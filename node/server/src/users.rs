@@ -13,7 +13,7 @@ use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
 use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::{AccessKey, User};
+use vaultaire_proto::row::{AccessKey, User, role};
 use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response, UserId};
 
 use crate::buckets::owner;
@@ -61,7 +61,11 @@ async fn list_users(
         created_ms: user.created.0,
     };
     Ok(admin::ListUsersResponse {
-        users: rows.into_iter().map(to_proto).collect(),
+        users: rows
+            .into_iter()
+            .filter(|user| role::of_user(&user.name).is_none())
+            .map(to_proto)
+            .collect(),
         next_page_token,
     })
 }

@@ -2,6 +2,7 @@
 
 pub mod sender;
 pub mod message;
+pub mod greeter;
 
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;

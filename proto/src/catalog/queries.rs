@@ -7,13 +7,15 @@ use crate::catalog::{
     ListedObject, ListedUpload, ListedVersion, Query, ScanPosition,
 };
 use crate::command::VersionSelector;
-use crate::command::level::REGIONS_LEVEL;
+use crate::command::level::{REGIONS_LEVEL, ROLES_LEVEL};
 use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::link::{Lane, Links, Taken, Unsent};
+use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
+use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterStatus, Epoch, Garbage, NodeRow,
@@ -136,6 +138,12 @@ typed_queries! {
     remotes() -> Remotes(Vec<Remote>) = Query::Remotes;
     /// The last notes of all regions that send here, by sender and shard.
     mark_notes() -> MarkNotes(Vec<MarkNote>) = Query::MarkNotes;
+    /// All roles, or the one of a name.
+    roles(name: Option<String>) -> Roles(Vec<Role>) = Query::Roles { name };
+    /// The sessions of a user that expire last.
+    sessions(user: UserId, limit: usize) -> AccessKeys(Vec<AccessKey>) = Query::Sessions { user, limit };
+    /// All named keys that there ever were, or the one that has a name now.
+    named_keys(name: Option<String>) -> NamedKeys(Vec<NamedKey>) = Query::NamedKeys { name };
     /// A shard's links of one bucket, or of all.
     links(shard: GroupId, bucket: Option<BucketId>) -> Links(Links) = Query::Links { shard, bucket };
     /// A page of what waits in a lane of a link, from a number on.
@@ -155,6 +163,14 @@ pub async fn knows_regions(
     consistency: Consistency,
 ) -> Result<bool, CatalogError> {
     Ok(cluster_status(catalog, consistency).await?.kinds >= REGIONS_LEVEL)
+}
+
+/// Whether every node knows the queries about roles and named keys. Until then there are none.
+pub async fn knows_roles(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
+    let knows = async |consistency| {
+        cluster_status(catalog, consistency).await.map(|status| status.kinds >= ROLES_LEVEL)
+    };
+    Ok(knows(Consistency::Stale).await? || knows(Consistency::Linearizable).await?)
 }
 
 /// The row of one copy.

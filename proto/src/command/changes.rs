@@ -9,7 +9,8 @@ use crate::row::events::EventRule;
 use crate::row::lifecycle::{LifecycleRule, LifecycleState};
 use crate::row::quota::Quota;
 use crate::row::replication::Replication;
-use crate::row::rules::{ObjectLock, ObjectOwnership};
+use crate::row::rules::{EncryptionRule, ObjectLock, ObjectOwnership};
+use crate::row::website::Website;
 use crate::time::TimeMs;
 
 /// A change of what a bucket prescribes.
@@ -38,6 +39,11 @@ pub enum BucketChange {
     Replication(Replication),
     /// Refuses the writes of clients until this time. None: no longer.
     HandOver(Option<TimeMs>),
+    /// Its objects are encrypted, and by this rule.
+    EncryptionRule(EncryptionRule),
+    Website(Option<Website>),
+    /// Adds to [`crate::row::BucketExtras::switched_off`].
+    SwitchedOff(String),
 }
 
 impl BucketChange {

@@ -12,7 +12,8 @@ use super::{
     PutVersion, Reported, SendToTier, Target, shard_of,
 };
 use crate::id::GroupId;
-use crate::object::{Attributes, Blob, VersionEntry};
+use crate::object::guards::Encryption;
+use crate::object::{Attributes, Blob, ChecksumAlgorithm, VersionEntry};
 use crate::row::events::EventRule;
 use crate::row::lifecycle::LifecycleRule;
 use crate::row::replication::ReplicationRule;
@@ -98,6 +99,16 @@ impl Operation {
             Self::CreateUser { .. }        => row(1, Control, Remembered),
             Self::CreateAccessKey { .. }   => row(1, Control, Remembered),
             Self::DeleteAccessKey { .. }   => row(1, Control, Remembered),
+            Self::PutRole { role, policy } => row(14, Control, Remembered)
+                .with_bytes(policy.len() + role.trusted_tokens.as_ref().map_or(0, |tokens| tokens.authority.len())),
+            Self::DeleteRole { .. }        => row(14, Control, Remembered),
+            // Nobody has the key before the last repeat was answered.
+            Self::CreateSession { key, .. } => row(14, Control, Harmless)
+                .with_bytes(key.session.as_ref().map_or(0, |session| session.policy.len())),
+            Self::RevokeSessions { .. }    => row(14, Control, Remembered),
+            Self::PutNamedKey(key)         => row(14, Control, Remembered)
+                .with_bytes(key.manager.as_ref().map_or(0, |manager| manager.authority.len())),
+            Self::DeleteNamedKey { .. }    => row(14, Control, Remembered),
             Self::PutBackend { .. }        => row(1, Control, Harmless),
             Self::SettleBackend { .. }     => row(1, Control, Harmless),
             Self::SetBackendState { .. }   => row(1, Control, Harmless),
@@ -154,7 +165,7 @@ impl Operation {
                 let inner = reported.operation.profile();
                 CommandProfile { level: inner.level.max(8), ..inner }
             }
-            Self::PutVersion(put)          => row(guarded(put.is_guarded()), ShardOf(&put.target), ByDigest(&put.digest))
+            Self::PutVersion(put)          => row(level_of_put(put), ShardOf(&put.target), ByDigest(&put.digest))
                 .with_blob(&put.blob).with_bytes(object_bytes(&put.target, &put.attributes)),
             Self::DeleteVersion { delete, mode } => row(level_of_delete(*mode), ShardOf(&delete.target), Remembered),
             Self::SetGuard(set)            => row(7, ShardOf(&set.target), Remembered),
@@ -182,7 +193,7 @@ impl Operation {
             Self::EndRestore(_)            => row(9, Shards, Harmless),
             Self::AdoptCopy(copy)          => row(11, Shards, Harmless).with_blob(&copy.blob),
 
-            Self::CreateUpload(create)     => row(guarded(create.is_guarded()), ShardOf(&create.target), Remembered)
+            Self::CreateUpload(create)     => row(level_of_upload(create), ShardOf(&create.target), Remembered)
                 .with_bytes(object_bytes(&create.target, &create.attributes)),
             Self::PutPart(part)            => row(guarded(part.blob.sealing.is_some()), ShardOf(&part.target), ByDigest(&part.digest))
                 .with_blob(&part.blob),
@@ -192,7 +203,7 @@ impl Operation {
             Self::ConfigureReplication { replication, .. } => row(13, Shards, Harmless)
                 .with_bytes(replication.rules.iter().map(ReplicationRule::text_bytes).sum()),
             Self::PutReplica(put)          => profile_of_replica(put),
-            Self::BeginReplica(begin)      => row(13, ShardOf(&begin.upload.target), Harmless)
+            Self::BeginReplica(begin)      => row(level_of_upload(&begin.upload).max(13), ShardOf(&begin.upload.target), Harmless)
                 .with_bytes(object_bytes(&begin.upload.target, &begin.upload.attributes)),
             // Numbers of rows are never used again, so a repeat finds none.
             Self::ReplicasSent(sent)       => row(13, Shards, Harmless)
@@ -242,11 +253,15 @@ impl<'a> CommandProfile<'a> {
 }
 
 fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
-    let profile =
-        row(13, ShardOf(&put.target), ByDigest(&put.digest)).with_bytes(match &put.entry {
-            VersionEntry::Object(version) => object_bytes(&put.target, &version.attributes),
-            VersionEntry::DeleteMarker(_) => put.target.key.as_str().len(),
-        });
+    let (level, bytes) = match &put.entry {
+        VersionEntry::Object(version) => {
+            let algorithm = version.checksum.as_ref().map(|sum| sum.algorithm);
+            let level = level_of_object(&version.attributes, algorithm);
+            (level, object_bytes(&put.target, &version.attributes))
+        }
+        VersionEntry::DeleteMarker(_) => (1, put.target.key.as_str().len()),
+    };
+    let profile = row(level.max(13), ShardOf(&put.target), ByDigest(&put.digest)).with_bytes(bytes);
     match &put.bytes {
         ReplicaBytes::Whole(blob) => profile.with_blob(blob),
         ReplicaBytes::Absent | ReplicaBytes::Uploaded { .. } => profile,
@@ -263,6 +278,22 @@ fn news_bytes(news: &LinkNews) -> usize {
 /// Guards and encryption came with the rules of buckets.
 fn guarded(is_guarded: bool) -> u32 {
     if is_guarded { 7 } else { 1 }
+}
+
+fn level_of_put(put: &PutVersion) -> u32 {
+    let algorithm = put.checksum.as_ref().map(|sum| sum.algorithm);
+    level_of_object(&put.attributes, algorithm).max(guarded(put.is_guarded()))
+}
+
+fn level_of_upload(create: &CreateUpload) -> u32 {
+    let algorithm = create.checksum.map(|(algorithm, _)| algorithm);
+    level_of_object(&create.attributes, algorithm).max(guarded(create.is_guarded()))
+}
+
+/// Named keys and some checksums came later than all else that an object has.
+fn level_of_object(attributes: &Attributes, algorithm: Option<ChecksumAlgorithm>) -> u32 {
+    let is_named = matches!(attributes.guards.encryption, Some(Encryption::Named { .. }));
+    if is_named || algorithm.is_some_and(ChecksumAlgorithm::is_later) { 14 } else { 1 }
 }
 
 fn level_of_new(bucket: &NewBucket) -> u32 {
@@ -295,9 +326,21 @@ fn level_with(tags: &[(String, String)], plain: u32) -> u32 {
     if tags.is_empty() { plain } else { 11 }
 }
 
-/// Quotas, reports, rules for tiers, archives and regions came later than other changes.
+/// Quotas, reports, rules for tiers, archives, regions and websites came later than other changes.
 fn level_of_bucket(change: &BucketChange) -> u32 {
     match change {
+        BucketChange::EncryptionRule(_)
+        | BucketChange::Website(_)
+        | BucketChange::SwitchedOff(_) => 14,
+        BucketChange::Replication(new) if new.rules.iter().any(|rule| !rule.key_id.is_empty()) => {
+            14
+        }
+        BucketChange::Events(rules) if rules.iter().any(EventRule::has_later_events) => 14,
+        BucketChange::Lifecycle(rules) | BucketChange::TieringLifecycle(rules)
+            if rules.iter().any(|rule| rule.archives_small) =>
+        {
+            14
+        }
         BucketChange::Replication(_) | BucketChange::HandOver(_) => 13,
         BucketChange::Archive(_) => 9,
         BucketChange::Quota(_) | BucketChange::Events(_) | BucketChange::TieringLifecycle(_) => 8,
@@ -316,6 +359,7 @@ fn change_bytes(change: &BucketChange) -> usize {
         }
         BucketChange::Events(rules) => rules.iter().map(EventRule::text_bytes).sum(),
         BucketChange::Replication(new) => new.rules.iter().map(ReplicationRule::text_bytes).sum(),
+        BucketChange::Website(Some(website)) => website.text_bytes(),
         _ => 0,
     }
 }

@@ -244,7 +244,7 @@ macro_rules! plain_enum {
 }
 
 plain_enum! {
-    ChecksumAlgorithm { Crc32, Crc32c, Crc64Nvme, Sha1, Sha256 } or Unspecified;
+    ChecksumAlgorithm { Crc32, Crc32c, Crc64Nvme, Sha1, Sha256, Sha512, Md5, Xxhash64, Xxhash3, Xxhash128 } or Unspecified;
     ChecksumScope { FullObject, Composite } or Unspecified;
     Versioning { Off, Enabled, Suspended } or Unspecified;
     BucketPhase { Open, Deleting, Deleted } or Unspecified;

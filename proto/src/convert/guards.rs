@@ -5,8 +5,13 @@ use crate::command::changes::{BucketChange, Guard, SetGuard, UserRulesChange};
 use crate::object::guards::{Acl, Encryption, Grant, Grantee, Guards, KeyProof, Retention};
 use crate::row::RingKey;
 use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleTransition};
+use crate::row::named_key::{KeyManager, NamedKey};
 use crate::row::quota::{HeldShare, Quota, QuotaShare};
-use crate::row::rules::{BucketRules, DefaultRetention, ObjectLock, UserGroup, UserRules};
+use crate::row::role::{Role, Session, TrustedTokens};
+use crate::row::rules::{
+    BucketRules, DefaultRetention, EncryptionRule, ObjectLock, UserGroup, UserRules,
+};
+use crate::row::website::{Redirect, RoutingRule, Website};
 use crate::wire::v1 as wire;
 use crate::wire::v1::change_bucket::Change as BucketChangeOneof;
 use crate::wire::v1::change_user_rules::Change as UserRulesOneof;
@@ -30,6 +35,7 @@ choice!(
     Encryption => EncryptionOneof in encryption, "encryption",
     units [Cluster],
     messages [Customer],
+    records { Named { id, number } },
 );
 wrapped!(Encryption in wire::Encryption, key);
 record!(
@@ -54,7 +60,7 @@ record!(
     LifecycleRule, "lifecycle rule",
     {
         id, is_enabled, filter, expire_days, expires_markers, noncurrent_days, kept_versions,
-        upload_days, transitions, noncurrent_transitions,
+        upload_days, transitions, noncurrent_transitions, archives_small,
     },
     renamed { expire_at: expire_at_ms }
 );
@@ -69,7 +75,22 @@ record!(
     { bucket, size_bytes, objects, size_bytes_max, objects_max }
 );
 record!(RingKey, "key of the ring", { number, sealed_key }, renamed { created: created_ms });
-record!(UserRules, "rules of a user", { policy, groups, changed, quota });
+record!(
+    NamedKey, "named key", { name, number, sealed_key, manager, is_deleted },
+    renamed { created: created_ms }
+);
+record!(KeyManager, "key manager", { url, key, sealed_token, authority });
+record!(
+    EncryptionRule, "rule for encryption", { key_id, has_bucket_key, blocked_types },
+    absent Some(Self::default())
+);
+record!(Website, "website", { redirect_all, index_suffix, error_key, rules });
+record!(RoutingRule, "routing rule", { prefix, error_status, redirect });
+record!(Redirect, "redirect", { protocol, host, key, prefix, status });
+record!(UserRules, "rules of a user", { policy, groups, changed, quota, sessions, sessions_revoked });
+record!(Role, "role", { name, user, trusted_users, trusted_tokens, duration_max_s });
+record!(TrustedTokens, "trusted tokens", { issuer, audience, subjects, authority });
+record!(Session, "session", { name, token, policy, issuer, issued }, renamed { expires: expires_ms });
 record!(UserGroup, "group of users", { name, policy, changed });
 
 choice!(
@@ -86,6 +107,9 @@ choice!(
         Archive in Archives { rules },
         Replication in Replicate { replication },
         HandOver in HandOver { until_ms },
+        EncryptionRule in Encrypt { rule },
+        Website in Publish { website },
+        SwitchedOff in SwitchOff { feature },
     },
     records { CheckLifecycle { generation, state } },
 );

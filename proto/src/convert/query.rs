@@ -60,6 +60,9 @@ choice!(
         PendingEvents { shard, webhook, limit },
         Links { shard, bucket },
         Taken { shard },
+        Roles { name },
+        Sessions { user, limit },
+        NamedKeys { name },
         Unsent { shard, bucket, link, lane, from, limit },
     },
     renamed {
@@ -106,6 +109,8 @@ choice!(
         MarkNotes in OfMarkNotes { rows },
         Unsent in OfUnsent { rows },
         Taken in OfTaken { rows },
+        Roles in OfRoles { rows },
+        NamedKeys in OfNamedKeys { rows },
     },
     records {
         SweepView { epoch, kept, garbage },

@@ -34,7 +34,7 @@ record!(
     ReplicationRule, "replication rule",
     {
         id, is_enabled, priority, filter, remote, destination, storage_class, sends_markers,
-        sends_existing, restores_archives, sends_replica_changes, xml,
+        sends_existing, restores_archives, sends_replica_changes, xml, key_id,
     }
 );
 record!(ShardReplication, "replication rules of a shard", { generation, rules });
@@ -124,7 +124,7 @@ choice!(
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(FarBucket, "bucket of a region", { name, owner });
-record!(Replica, "replica", { key, entry, number, storage_class, is_new, source });
+record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id });
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
 record!(Verdict, "verdict", { is_wanted, refusal });
 record!(

@@ -29,7 +29,7 @@ record!(
 );
 record!(
     BucketExtras, "extras of a bucket",
-    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication }
+    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off }
 );
 record!(ArchiveRules, "rules for archives", { restores, days, speed, wait_s });
 record!(
@@ -42,7 +42,7 @@ record!(
 record!(ShardBackend, "backend row of a shard", { generation, state, live_blobs, live_bytes });
 record!(User, "user row", { id, name }, renamed { created: created_ms });
 record!(
-    AccessKey, "access key row", { access_key, user, sealed_secret, policies_changed },
+    AccessKey, "access key row", { access_key, user, sealed_secret, policies_changed, session },
     renamed { created: created_ms }
 );
 record!(

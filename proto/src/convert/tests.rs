@@ -6,6 +6,7 @@
 mod golden;
 mod refusals;
 mod regions;
+mod roles;
 mod samples;
 
 use std::fmt::Debug;

@@ -75,6 +75,8 @@ pub enum Encryption {
     Cluster,
     /// With one that clients send with every request. The cluster keeps only this.
     Customer(KeyProof),
+    /// With one that the client has named by this id. A number of 0: that is the ring's.
+    Named { id: String, number: u32 },
 }
 
 /// Tells whether a request has the key that an object was encrypted with.

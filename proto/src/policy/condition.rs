@@ -77,12 +77,14 @@ impl Compare {
 
 /// Keys whose values say who sends a request, so that a policy that compares one with fixed values
 /// is not public.
-const SENDER_KEYS: [&str; 4] = ["aws:sourceip", "aws:userid", "aws:username", "aws:principalarn"];
+const SENDER_KEYS: [&str; 5] =
+    ["aws:principalaccount", "aws:sourceip", "aws:userid", "aws:username", "aws:principalarn"];
 
 /// The keys that a request can have. A policy with another one would never work as it was meant.
-const KEYS: [&str; 35] = [
+const KEYS: [&str; 40] = [
     "aws:currenttime",
     "aws:epochtime",
+    "aws:principalaccount",
     "aws:principalarn",
     "aws:principaltype",
     "aws:referer",
@@ -98,9 +100,13 @@ const KEYS: [&str; 35] = [
     "s3:max-keys",
     "s3:object-lock-legal-hold",
     "s3:object-lock-mode",
+    "s3:object-lock-remaining-retention-days",
     "s3:prefix",
     "s3:requestobjecttagkeys",
+    "s3:resourceaccount",
+    "s3:signatureage",
     "s3:signatureversion",
+    "s3:tlsversion",
     "s3:versionid",
     "s3:x-amz-acl",
     "s3:x-amz-content-sha256",

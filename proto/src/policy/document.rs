@@ -10,9 +10,11 @@ use super::actions::{self, Level};
 use super::condition::Condition;
 use super::pattern::Pattern;
 use super::{Choice, Effect, POLICY_BYTES_MAX, Policy, PrincipalName, Principals, Statement};
+use crate::row::role;
 
 /// What a resource begins with, in each of AWS's partitions.
-const RESOURCES: [&str; 3] = ["arn:aws:s3:::", "arn:aws-cn:s3:::", "arn:aws-us-gov:s3:::"];
+const RESOURCES: [&str; 4] =
+    ["arn:aws:s3:::", "arn:aws-cn:s3:::", "arn:aws-us-gov:s3:::", "arn:aws-eusc:s3:::"];
 
 /// The version of the language that has variables.
 const NEWER_VERSION: &str = "2012-10-17";
@@ -246,8 +248,22 @@ fn statement(
     let (actions, not_actions) = either(written.action, written.not_action, "Action")?;
     let (resources, not_resources) = either(written.resource, written.not_resource, "Resource")?;
     let (actions, resources) = (actions.into_vec(), resources.into_vec());
+    let is_foreign = !not_actions && actions.iter().all(|action| is_foreign(action, subject));
     let actions =
         Choice { patterns: action_patterns(&actions, subject)?, is_inverted: not_actions };
+    let name = name.to_owned();
+    if is_foreign {
+        // Its resources and conditions are those of another service.
+        let resources = Choice { patterns: Vec::new(), is_inverted: false };
+        return Ok(Statement {
+            name,
+            effect,
+            principals,
+            actions,
+            resources,
+            conditions: Vec::new(),
+        });
+    }
     if !not_actions && !not_resources {
         check_levels(&actions, &resources)?;
     }
@@ -261,7 +277,7 @@ fn statement(
             conditions.push(Condition::parse(&operator, &key, &values, has_variables)?);
         }
     }
-    Ok(Statement { name: name.to_owned(), effect, principals, actions, resources, conditions })
+    Ok(Statement { name, effect, principals, actions, resources, conditions })
 }
 
 /// Takes an element or its `Not…`. Exactly one of them must be there.
@@ -297,7 +313,7 @@ fn principals(written: WrittenPrincipal) -> Result<Vec<PrincipalName>, String> {
 }
 
 /// Reads `arn:aws:iam::123456789012:user/alice`. The account may be any, since there is one
-/// namespace of users. The number of a user is taken too.
+/// namespace of users and one of roles. An account as a whole is the user with its number.
 fn user(text: &str) -> Option<PrincipalName> {
     if let Ok(id) = text.parse() {
         return Some(PrincipalName::Id(id));
@@ -307,23 +323,36 @@ fn user(text: &str) -> Option<PrincipalName> {
         && parts.next().is_some_and(|partition| partition.starts_with("aws"))
         && parts.next() == Some("iam")
         && parts.next() == Some("");
-    let _account = parts.next()?;
-    let name = parts.next()?.strip_prefix("user/")?;
-    // Users may be in folders, which are no part of their name.
-    let name = name.rsplit('/').next().filter(|name| !name.is_empty() && !name.contains('*'))?;
-    is_iam.then(|| PrincipalName::User(name.to_owned()))
+    let (account, resource) = parts.next().zip(parts.next()).filter(|_| is_iam)?;
+    if resource == "root" {
+        return account.parse().ok().map(PrincipalName::Id);
+    }
+    // Users and roles may be in folders, which are no part of their name.
+    let (kind, path) = resource.split_once('/')?;
+    let name = path.rsplit('/').next().filter(|name| !name.is_empty() && !name.contains('*'))?;
+    match kind {
+        "user" => Some(PrincipalName::User(name.to_owned())),
+        "role" => Some(PrincipalName::User(format!("{}{name}", role::USER_PREFIX))),
+        _ => None,
+    }
+}
+
+/// Policies of users are often written for several services. What is not S3's has no effect.
+fn is_foreign(action: &str, subject: Subject<'_>) -> bool {
+    let is_other =
+        |service: &str| !service.eq_ignore_ascii_case("s3") && !service.contains(['*', '?']);
+    matches!(subject, Subject::User)
+        && action.split_once(':').is_some_and(|(service, _)| is_other(service))
 }
 
 fn action_patterns(texts: &[String], subject: Subject<'_>) -> Result<Vec<Pattern>, String> {
     let parse = |text: &String| {
         let lower = text.to_ascii_lowercase();
         let pattern = Pattern::parse(&lower, false)?;
-        // Policies of users are often written for several services. What is not S3's has no effect.
-        let is_foreign = matches!(subject, Subject::User)
-            && lower.split_once(':').is_some_and(|(service, _)| service != "s3");
         let is_possible =
             |name: &str| matches!(subject, Subject::User) || name != actions::OF_NO_BUCKET;
-        let exists = is_foreign || actions::matching(&pattern).any(|(name, _)| is_possible(name));
+        let exists = is_foreign(text, subject)
+            || actions::matching(&pattern).any(|(name, _)| is_possible(name));
         let wrong = || format!("Policy has invalid action: {text:?} is no action of S3");
         if exists { Ok(pattern) } else { Err(wrong()) }
     };

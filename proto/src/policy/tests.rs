@@ -233,7 +233,7 @@ fn what_could_not_work_is_refused_with_the_reason() {
         (with(r#""Effect": "Allow""#, r#""Effect": "allow""#), "effect"),
         (with(r#""Principal": "*","#, ""), "Missing required field Principal"),
         (with(r#""Principal""#, r#""NotPrincipal""#), "NotPrincipal"),
-        (with(r#""*""#, r#"{"AWS": "arn:aws:iam::1:root"}"#), "Invalid principal"),
+        (with(r#""*""#, r#"{"AWS": "arn:aws:iam::1:group/a"}"#), "Invalid principal"),
         (with("s3:GetObject", "s3:GetObjects"), "invalid action"),
         (with("s3:GetObject", "s3:ListBucket"), "does not apply"),
         (with("photos/*", "other/*"), "invalid resource"),

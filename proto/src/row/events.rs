@@ -30,7 +30,14 @@ pub struct EventRule {
     pub suffix: Option<String>,
 }
 
+/// Events that older releases do not report, so that rules for them wait until none is left.
+const LATER_EVENTS: [&str; 2] = ["s3:LifecycleTransition", "s3:ObjectRetention:Put"];
+
 impl EventRule {
+    pub fn has_later_events(&self) -> bool {
+        self.events.iter().any(|event| LATER_EVENTS.contains(&event.as_str()))
+    }
+
     /// Whether it wants to know of an event, such as `ObjectCreated:Put`, of this key.
     pub fn wants(&self, event: &str, key: &ObjectKey) -> bool {
         let key = key.as_str();

@@ -39,6 +39,8 @@ pub struct LifecycleRule {
     pub transitions: Vec<LifecycleTransition>,
     /// Other versions go to tiers.
     pub noncurrent_transitions: Vec<LifecycleTransition>,
+    /// Whether small objects go to `GLACIER` and `DEEP_ARCHIVE` too, as AWS's `varies_by_storage_class` has it.
+    pub archives_small: bool,
 }
 
 /// When objects go to a tier.

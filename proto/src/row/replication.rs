@@ -53,6 +53,8 @@ pub struct ReplicationRule {
     pub sends_replica_changes: bool,
     /// The rule as the client put it, and wants it back. Empty: an operator's command made it.
     pub xml: String,
+    /// The key over there for what a named key encrypts here. Empty: the one with the same id.
+    pub key_id: String,
 }
 
 impl ReplicationRule {
@@ -73,7 +75,7 @@ impl ReplicationRule {
         let tags: usize = self.filter.tags.iter().map(|(key, value)| key.len() + value.len()).sum();
         let prefix = self.filter.prefix.as_ref().map_or(0, String::len);
         let names = self.id.len() + self.remote.len() + self.destination.as_str().len();
-        names + self.storage_class.len() + prefix + tags + self.xml.len()
+        names + self.storage_class.len() + prefix + tags + self.xml.len() + self.key_id.len()
     }
 }
 

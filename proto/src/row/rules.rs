@@ -25,6 +25,17 @@ pub struct BucketRules {
     pub handed_over_until: Option<TimeMs>,
 }
 
+/// What a bucket says of the encryption of its objects, beyond asking for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EncryptionRule {
+    /// The named key for objects that ask for none, as the client named it. Empty: `aws:kms` without one.
+    pub key_id: Option<String>,
+    /// It changes nothing, since no object costs a request to a key manager. Clients want it back.
+    pub has_bucket_key: bool,
+    /// As the client named them: `SSE-C` or `NONE`.
+    pub blocked_types: Vec<String>,
+}
+
 /// Who owns the objects that others write, and whether access control lists count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ObjectOwnership {
@@ -65,6 +76,10 @@ pub struct UserRules {
     pub changed: u64,
     /// Of all its buckets together.
     pub quota: Quota,
+    /// How many rows of sessions it has.
+    pub sessions: u64,
+    /// Sessions from before this place in the log have ended.
+    pub sessions_revoked: u64,
 }
 
 /// Users that share a policy.

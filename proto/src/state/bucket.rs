@@ -11,11 +11,11 @@ use crate::row::events::EventRule;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::quota::Quota;
 use crate::row::replication::ReplicationRule;
-use crate::row::rules::BucketRules;
+use crate::row::rules::{BucketRules, EncryptionRule};
 use crate::row::{Bucket, BucketExtras, BucketPhase, CopyPolicy, User, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
-use crate::state::{cluster_status, generation, rows, user_rules};
+use crate::state::{cluster_status, generation, named_key, rows, user_rules};
 use crate::tables::{Reader, scan};
 
 /// The bucket that has this name now.
@@ -73,7 +73,27 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
     let row = open_bucket(context, id)?;
     let mut rules = row.rules;
     match change {
-        BucketChange::Encryption(encrypts) => rules.encrypts = *encrypts,
+        BucketChange::Encryption(encrypts) => {
+            change_extras(context, id, |extras| extras.encryption = EncryptionRule::default());
+            rules.encrypts = *encrypts;
+        }
+        BucketChange::EncryptionRule(rule) => {
+            let key_id = rule.key_id.as_deref().filter(|id| !id.is_empty());
+            if key_id.is_some_and(|id| !named_key::exists(context.tables, id)) {
+                return Err(Rejection::NoSuchNamedKey);
+            }
+            change_extras(context, id, |extras| extras.encryption.clone_from(rule));
+            rules.encrypts = true;
+        }
+        BucketChange::Website(website) => {
+            change_extras(context, id, |extras| extras.website.clone_from(website));
+        }
+        BucketChange::SwitchedOff(feature) => {
+            change_extras(context, id, |extras| {
+                extras.switched_off.retain(|other| other != feature);
+                extras.switched_off.push(feature.clone());
+            });
+        }
         BucketChange::Ownership(ownership) => rules.ownership = Some(*ownership),
         BucketChange::Lock(_) if row.versioning != Versioning::Enabled => {
             return Err(Rejection::Malformed);

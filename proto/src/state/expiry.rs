@@ -9,7 +9,7 @@ use crate::id::VersionId;
 use crate::object::{Version, VersionEntry};
 use crate::rejection::Rejection;
 use crate::state::context::{Context, Outcome};
-use crate::state::events::Cause;
+use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
 use crate::state::{object, transition, unsent, upload, version};
 use crate::tables::scan;
@@ -76,11 +76,26 @@ pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier, rule: &RuleCond
         return Err(Rejection::NotDue);
     }
     let Target { bucket, key, .. } = &send.target;
-    if let Some(version) = version::by_id(context.tables, *bucket, key, send.version) {
-        check_tags(&version, &rule.tags)?;
+    let version = version::by_id(context.tables, *bucket, key, send.version);
+    if let Some(version) = &version {
+        check_tags(version, &rule.tags)?;
     }
     check_sent(context, &send.target, send.version)?;
-    transition::send(context, send)
+    let sent = transition::send(context, send)?;
+    // A repeat finds the transition of the first command.
+    let is_new =
+        |version: &Version| version.tiered.as_ref().map(|one| one.transition) == send.after;
+    if let Some(version) = version.filter(is_new) {
+        context.cause = Some(Cause::Lifecycle);
+        events::report(
+            context,
+            *bucket,
+            key,
+            Happening::SentToTier,
+            &VersionEntry::Object(version),
+        );
+    }
+    Ok(sent)
 }
 
 /// Fails if somebody has taken a tag off since the rule was read: often to keep the object.

@@ -114,6 +114,14 @@ pub enum Prefix {
     RemovedAhead = 0x3e,
     /// (bucket, source) -> the last row that was taken from a link of another region.
     Taken = 0x3f,
+    /// Name -> a role.
+    Role = 0x40,
+    /// Access key -> a temporary one.
+    Session = 0x41,
+    /// (user, expiry, access key) -> that access key.
+    SessionByExpiry = 0x42,
+    /// (name, number) -> a key that has or had this name.
+    NamedKey = 0x43,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -242,6 +250,30 @@ pub fn shard_replication(bucket: BucketId) -> Vec<u8> {
 
 pub fn link(bucket: BucketId, link: LinkId) -> Vec<u8> {
     joined(Prefix::Link, &[&bucket.0.to_be_bytes(), &link.0.to_be_bytes()])
+}
+
+pub fn role(name: &str) -> Vec<u8> {
+    joined(Prefix::Role, &[name.as_bytes()])
+}
+
+pub fn session(access_key: &str) -> Vec<u8> {
+    joined(Prefix::Session, &[access_key.as_bytes()])
+}
+
+pub fn sessions_of(user: UserId) -> Vec<u8> {
+    joined(Prefix::SessionByExpiry, &[&user.0.to_be_bytes()])
+}
+
+pub fn session_by_expiry(user: UserId, expires: TimeMs, access_key: &str) -> Vec<u8> {
+    [&sessions_of(user)[..], &expires.0.to_be_bytes(), access_key.as_bytes()].concat()
+}
+
+pub fn named_keys(name: &str) -> Vec<u8> {
+    joined(Prefix::NamedKey, &[name.as_bytes(), &[0]])
+}
+
+pub fn named_key(name: &str, number: u32) -> Vec<u8> {
+    [&named_keys(name)[..], &number.to_be_bytes()].concat()
 }
 
 pub fn taken(bucket: BucketId, source: u64) -> Vec<u8> {

@@ -64,20 +64,15 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
     }
     version::update(context, set.target.bucket, &set.target.key, &changed);
     let Target { bucket, key, .. } = &set.target;
-    match set.guard {
-        Guard::Acl(_) => {
-            events::report(
-                context,
-                *bucket,
-                key,
-                Happening::AclChanged,
-                &VersionEntry::Object(changed),
-            );
-        }
-        Guard::LegalHold(_) | Guard::Retention(_) => {
-            unsent::queue_changed(context, *bucket, key, &changed, &[])
-        }
+    if !matches!(set.guard, Guard::Acl(_)) {
+        unsent::queue_changed(context, *bucket, key, &changed, &[]);
     }
+    let happening = match set.guard {
+        Guard::Acl(_) => Happening::AclChanged,
+        Guard::Retention(_) => Happening::Retained,
+        Guard::LegalHold(_) => return Ok(Response::Done),
+    };
+    events::report(context, *bucket, key, happening, &VersionEntry::Object(changed));
     Ok(Response::Done)
 }
 

@@ -16,8 +16,8 @@ use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
 use crate::state::key::Prefix;
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
-    backend, bucket, cluster_status, copy, events, key, key_ring, link, member, remote, restore,
-    rows, tier, tiering, underway, unsent, user_rules, version,
+    backend, bucket, cluster_status, copy, events, key, key_ring, link, member, named_key, remote,
+    restore, role, rows, tier, tiering, underway, unsent, user_rules, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -110,6 +110,11 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::Unsent { bucket, link, lane, from, limit, .. } => {
             Answer::Unsent(unsent::page(reader, (*bucket, *link), *lane, *from, *limit))
         }
+        Query::Roles { name } => Answer::Roles(role::named(reader, name.as_deref())),
+        Query::Sessions { user, limit } => {
+            Answer::AccessKeys(role::sessions(reader, *user, *limit))
+        }
+        Query::NamedKeys { name } => Answer::NamedKeys(named_key::named(reader, name.as_deref())),
         Query::Taken { .. } => Answer::Taken(rows::all(reader, &key::all(Prefix::Taken))),
         Query::BlobOf { copy, .. } => Answer::BlobOf(copy::blob_of(reader, *copy)),
     }

@@ -22,6 +22,9 @@ pub(crate) fn put(context: &mut Context<'_>, remote: &Remote) -> Outcome {
     if remote.name.is_empty() {
         return Err(Rejection::Malformed);
     }
+    if context.tables.get(&key::role(&remote.name)).is_some() {
+        return Err(Rejection::RoleAndRemote);
+    }
     let row_key = key::remote(&remote.name);
     let is_paused = rows::get::<Remote>(context.tables, &row_key).is_some_and(|row| row.is_paused);
     rows::put(context.tables, row_key, &Remote { is_paused, ..remote.clone() });

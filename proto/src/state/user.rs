@@ -6,7 +6,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{AccessKey, User};
 use crate::state::context::{Context, Outcome};
-use crate::state::{key, rows};
+use crate::state::{key, role, rows};
 use crate::tables::Reader;
 
 /// The user that has this name.
@@ -24,11 +24,15 @@ pub(crate) fn create(context: &mut Context<'_>, name: &str) -> Outcome {
     if by_name(context.tables, name).is_some() {
         return Err(Rejection::AlreadyExists);
     }
+    Ok(Response::User(add(context, name)))
+}
+
+pub(crate) fn add(context: &mut Context<'_>, name: &str) -> User {
     let row =
         User { id: UserId(context.position_number()), name: name.to_owned(), created: context.now };
     context.tables.put(key::user_by_name(name), row.id.0.to_be_bytes().to_vec());
     rows::put(context.tables, key::user(row.id), &row);
-    Ok(Response::User(row))
+    row
 }
 
 pub(crate) fn create_access_key(
@@ -51,15 +55,18 @@ pub(crate) fn create_access_key(
         sealed_secret: sealed_secret.to_vec(),
         created: context.now,
         policies_changed: 0,
+        session: None,
     };
     rows::put(context.tables, row_key, &row);
     Ok(Response::AccessKey(row))
 }
 
-/// Revokes an access key: no later request can use it.
+/// Revokes an access key, lasting or not: no later request can use it.
 pub(crate) fn delete_access_key(context: &mut Context<'_>, access_key: &str) -> Outcome {
     let row_key = key::access_key(access_key);
-    context.tables.get(&row_key).ok_or(Rejection::NoSuchAccessKey)?;
+    if context.tables.get(&row_key).is_none() {
+        return role::delete_session(context, access_key);
+    }
     context.tables.delete(&row_key);
     Ok(Response::Done)
 }

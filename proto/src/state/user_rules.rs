@@ -9,7 +9,7 @@ use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{AccessKey, User};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
-use crate::state::{quota, rows};
+use crate::state::{quota, role, rows};
 use crate::tables::Reader;
 
 pub fn of(reader: &(impl Reader + ?Sized), user: UserId) -> UserRules {
@@ -24,8 +24,12 @@ pub fn groups_of(reader: &(impl Reader + ?Sized), rules: &UserRules) -> Vec<User
 /// An access key, with the last change of its user's policies. Whoever authenticates a request reads
 /// this, so no later request is allowed by former policies.
 pub fn access_key(reader: &(impl Reader + ?Sized), id: &str) -> Option<AccessKey> {
-    let row: AccessKey = rows::get(reader, &key::access_key(id))?;
+    let row: AccessKey =
+        rows::get(reader, &key::access_key(id)).or_else(|| rows::get(reader, &key::session(id)))?;
     let rules = of(reader, row.user);
+    if role::is_revoked(reader, &row, &rules) {
+        return None;
+    }
     if rules.policy.is_empty() && rules.groups.is_empty() {
         return Some(row);
     }
@@ -73,7 +77,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
     Ok(Response::Done)
 }
 
-fn put(
+pub(crate) fn put(
     context: &mut Context<'_>,
     user: UserId,
     change: impl FnOnce(UserRules) -> UserRules,

@@ -44,7 +44,7 @@ pub fn of(operation: Operation, is_versioned: bool) -> &'static [&'static str] {
     use Operation as Op;
     match (operation, is_versioned) {
         // They need no bucket.
-        (Op::ListBuckets | Op::CreateBucket, _) => &[],
+        (Op::ListBuckets | Op::CreateBucket | Op::Sts, _) => &[],
         // Each object is checked by itself.
         (Op::DeleteObjects | Op::Replicate, _) => &[],
         (Op::GetObject | Op::HeadObject, false) => &["s3:GetObject"],
@@ -113,6 +113,7 @@ pub fn of(operation: Operation, is_versioned: bool) -> &'static [&'static str] {
         (Op::GetBucketNotificationConfiguration, _) => &["s3:GetBucketNotification"],
         (Op::PutBucketNotificationConfiguration, _) => &["s3:PutBucketNotification"],
         (Op::GetBucketWebsite, _) => &["s3:GetBucketWebsite"],
+        (Op::PutBucketWebsite, _) => &["s3:PutBucketWebsite"],
         (Op::DeleteBucketWebsite, _) => &["s3:DeleteBucketWebsite"],
         (Op::GetBucketRequestPayment, _) => &["s3:GetBucketRequestPayment"],
         (Op::PutBucketRequestPayment, _) => &["s3:PutBucketRequestPayment"],

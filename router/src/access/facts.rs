@@ -2,8 +2,11 @@
 
 use std::net::IpAddr;
 
+use chrono::NaiveDateTime;
 use http::HeaderMap;
-use vaultaire_proto::policy::{Facts, Principal};
+use vaultaire_proto::policy::{Facts, Principal, account_text};
+use vaultaire_proto::row::role;
+use vaultaire_proto::{TimeMs, UserId};
 
 use crate::call::{Call, Context};
 use crate::operation::Operation;
@@ -36,14 +39,40 @@ const REQUEST_TAG: &str = "s3:requestobjecttag/";
 const IAM: &str = ":iam::";
 const ACCOUNT: &str = "000000000000";
 
-/// The ARN of a user, for the key `aws:PrincipalArn`.
+/// Headers that tell where a request comes from.
+pub const OF_SENDER: [&str; 4] = ["referer", "user-agent", "x-forwarded-for", "x-forwarded-proto"];
+
+pub const RETENTION_DAYS: &str = "s3:object-lock-remaining-retention-days";
+
+/// Who asks, and for whose bucket.
+#[derive(Clone, Copy, Debug)]
+pub struct Asker<'a> {
+    pub principal: Principal<'a>,
+    pub owner: Option<UserId>,
+}
+
+/// The ARN of a user or a role, for the key `aws:PrincipalArn`.
 pub fn user_arn(name: &str) -> String {
-    format!("arn:aws{IAM}{ACCOUNT}:user/{name}")
+    let kind = if role::of_user(name).is_some() { "" } else { "user/" };
+    format!("arn:aws{IAM}{ACCOUNT}:{kind}{name}")
+}
+
+/// For a request that stands for another one.
+pub fn copy_headers(from: &HeaderMap, to: &mut HeaderMap, names: &[&'static str]) {
+    for name in names {
+        from.get_all(*name).iter().for_each(|value| _ = to.append(*name, value.clone()));
+    }
+}
+
+/// The days until a retention ends. One that has begun counts.
+pub fn retention_days(ctx: &Context, until: TimeMs) -> String {
+    until.since_ms(ctx.clock.now()).div_ceil(24 * 60 * 60 * 1000).to_string()
 }
 
 /// The same policy, with the account of `user_arn` in every ARN of a user. There is one namespace of
 /// users here, so that a policy may name them with any account, also in its conditions. Otherwise one
-/// that denies everything to all but one user would lock out that user too.
+/// that denies everything to all but one user would lock out that user too. An account as a whole
+/// is one user, and stays.
 pub fn with_one_account(policy: &str) -> String {
     let mut pieces = policy.split(IAM);
     let mut written = pieces.next().unwrap_or_default().to_owned();
@@ -51,7 +80,9 @@ pub fn with_one_account(policy: &str) -> String {
         written.push_str(IAM);
         let account = piece.find(|character: char| !character.is_ascii_digit());
         match account.and_then(|end| piece.split_at_checked(end)) {
-            Some((account, rest)) if !account.is_empty() && rest.starts_with(':') => {
+            Some((account, rest))
+                if !account.is_empty() && rest.starts_with(':') && !rest.starts_with(":root") =>
+            {
                 written.push_str(ACCOUNT);
                 written.push_str(rest);
             }
@@ -65,15 +96,15 @@ pub fn with_one_account(policy: &str) -> String {
 pub fn of<'a>(
     ctx: &Context,
     call: &Call,
-    principal: Principal<'_>,
+    asker: Asker<'_>,
     keys: impl Iterator<Item = &'a str>,
 ) -> Facts {
-    let values = keys.map(|key| (key.to_owned(), values(ctx, call, principal, key)));
+    let values = keys.map(|key| (key.to_owned(), values(ctx, call, asker, key)));
     values.filter(|(_, values)| !values.is_empty()).collect()
 }
 
 /// The values of a key that is in lower case.
-fn values(ctx: &Context, call: &Call, principal: Principal<'_>, key: &str) -> Vec<String> {
+fn values(ctx: &Context, call: &Call, asker: Asker<'_>, key: &str) -> Vec<String> {
     if let Some(wanted) = key.strip_prefix(REQUEST_TAG) {
         let tags = request_tags(call).into_iter();
         let named = tags.filter(|(tag, _)| tag.eq_ignore_ascii_case(wanted));
@@ -82,23 +113,28 @@ fn values(ctx: &Context, call: &Call, principal: Principal<'_>, key: &str) -> Ve
     if key == "s3:requestobjecttagkeys" {
         return request_tags(call).into_iter().map(|(tag, _)| tag).collect();
     }
-    value(ctx, call, principal, key).into_iter().collect()
+    value(ctx, call, asker, key).into_iter().collect()
 }
 
 /// The value of a key that has at most one.
-fn value(ctx: &Context, call: &Call, principal: Principal<'_>, key: &str) -> Option<String> {
-    let user = match principal {
+fn value(ctx: &Context, call: &Call, asker: Asker<'_>, key: &str) -> Option<String> {
+    let user = match asker.principal {
         Principal::Anonymous => None,
         Principal::User { id, name } => Some((id, name)),
     };
+    let is_role = user.is_some_and(|(_, name)| role::of_user(name).is_some());
     let parameter = |name| call.query.get(name).map(str::to_owned);
     match key {
         "aws:currenttime" => Some(http_date::iso8601(ctx.clock.now())),
         "aws:epochtime" => Some((ctx.clock.now().0 / 1000).to_string()),
         "aws:securetransport" => Some(is_over_tls(ctx, call).to_string()),
         "aws:sourceip" => client_ip(ctx, call).map(|ip| ip.to_canonical().to_string()),
-        "aws:principaltype" => Some(if user.is_some() { "User" } else { "Anonymous" }.to_owned()),
-        "aws:username" => user.map(|(_, name)| name.to_owned()),
+        "aws:principaltype" => {
+            let of_signer = if is_role { "AssumedRole" } else { "User" };
+            Some(user.map_or("Anonymous", |_| of_signer).to_owned())
+        }
+        "aws:principalaccount" => user.map(|(id, _)| account_text(id)),
+        "aws:username" => user.filter(|_| !is_role).map(|(_, name)| name.to_owned()),
         "aws:userid" => user.map(|(id, _)| id.to_string()),
         "aws:principalarn" => user.map(|(_, name)| user_arn(name)),
         "aws:referer" => text(&call.headers, "referer"),
@@ -107,6 +143,21 @@ fn value(ctx: &Context, call: &Call, principal: Principal<'_>, key: &str) -> Opt
         "s3:signatureversion" => {
             let is_v2 = call.identity.is_v2_form || call.query.has("Signature");
             user.map(|_| if is_v2 { "AWS" } else { "AWS4-HMAC-SHA256" }.to_owned())
+        }
+        "s3:signatureage" => {
+            user.and(signed_at(call)).map(|at| ctx.clock.wall().since_ms(at).to_string())
+        }
+        "s3:resourceaccount" => asker.owner.map(|owner| account_text(owner.0)),
+        // Behind a proxy, the connection is not the client's.
+        "s3:tlsversion" => call
+            .address
+            .connection
+            .tls_version
+            .filter(|_| !is_proxied(ctx, call))
+            .map(str::to_owned),
+        RETENTION_DAYS => {
+            let until = http_date::parse_any(call.header(object_lock::UNTIL)?)?;
+            Some(retention_days(ctx, until))
         }
         "s3:object-lock-mode" => text(&call.headers, object_lock::MODE),
         "s3:object-lock-legal-hold" => text(&call.headers, object_lock::HOLD),
@@ -119,6 +170,16 @@ fn value(ctx: &Context, call: &Call, principal: Principal<'_>, key: &str) -> Opt
             text(&call.headers, header)
         }
     }
+}
+
+/// The time in a signature of SigV4, where the signature covers it.
+fn signed_at(call: &Call) -> Option<TimeMs> {
+    let text = match call.query.has("X-Amz-Signature") {
+        true => call.query.get("X-Amz-Date"),
+        false => call.header("x-amz-date"),
+    };
+    let time = NaiveDateTime::parse_from_str(text?, "%Y%m%dT%H%M%SZ").ok()?;
+    time.and_utc().timestamp_millis().try_into().ok().map(TimeMs)
 }
 
 fn way_of_signing(call: &Call) -> &'static str {
@@ -144,16 +205,19 @@ fn text(headers: &HeaderMap, name: &str) -> Option<String> {
 
 /// Whether the client used TLS, with this node or with a proxy in front that says so.
 fn is_over_tls(ctx: &Context, call: &Call) -> bool {
-    let is_trusted = call.address.connection.ip.is_some_and(|ip| is_proxy(ctx, ip));
-    match call.headers.get("x-forwarded-proto").filter(|_| is_trusted) {
+    match call.headers.get("x-forwarded-proto").filter(|_| is_proxied(ctx, call)) {
         Some(scheme) => scheme.as_bytes() == b"https",
-        None => call.address.connection.over_tls,
+        None => call.address.connection.tls_version.is_some(),
     }
 }
 
 /// Whether nobody else could read the request: it used TLS, or never left this machine.
 pub fn is_private(ctx: &Context, call: &Call) -> bool {
     is_over_tls(ctx, call) || call.address.connection.ip.is_none_or(|ip| ip.is_loopback())
+}
+
+fn is_proxied(ctx: &Context, call: &Call) -> bool {
+    call.address.connection.ip.is_some_and(|ip| is_proxy(ctx, ip))
 }
 
 fn is_proxy(ctx: &Context, ip: IpAddr) -> bool {
@@ -192,6 +256,7 @@ mod tests {
             ("arn:aws:iam::12?4:user/a", "arn:aws:iam::12?4:user/a"),
             ("arn:aws:iam::12", "arn:aws:iam::12"),
             ("arn:aws:s3:::123456789012:user/a", "arn:aws:s3:::123456789012:user/a"),
+            ("arn:aws:iam::000000005120:root", "arn:aws:iam::000000005120:root"),
             ("", ""),
         ] {
             assert_eq!(with_one_account(given), expected);

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
-use vaultaire_proto::policy::Policy;
+use vaultaire_proto::policy::{Decision, Policy, Request};
+use vaultaire_proto::row::role::Session;
 use vaultaire_proto::row::{Bucket, BucketExtras};
 use vaultaire_proto::{BucketId, Consistency, ObjectKey, UserId};
 
 use crate::access::facts;
 use crate::access_cache::{Rules, UserPolicy};
+use crate::auth::Identity;
 use crate::call::Context;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -42,18 +44,64 @@ pub async fn of(ctx: &Context, bucket: &Bucket) -> Result<Arc<Rules>, Error> {
         public_access,
         ignores_anonymous: public_access.restrict_buckets && is_public,
         lifecycle: extras.lifecycle,
+        encryption: extras.encryption,
+        website: extras.website,
     });
     ctx.access.keep_rules(bucket.id, bucket.generation, &rules);
     Ok(rules)
 }
 
+/// The policies of whoever has signed a request.
+#[derive(Debug, Default)]
+pub struct SignerPolicies {
+    pub of_user: Arc<Vec<UserPolicy>>,
+    /// It allows nothing by itself, and takes away all that it does not allow.
+    pub of_session: Option<Arc<Policy>>,
+}
+
+impl SignerPolicies {
+    pub async fn of(ctx: &Context, identity: &Identity) -> Result<Self, Error> {
+        let of_user = match identity.user.filter(|_| identity.policies_changed > 0) {
+            Some(user) => of_user(ctx, user, identity.policies_changed).await?,
+            None => Arc::default(),
+        };
+        let session = identity.session.as_ref().filter(|_| identity.has_session_policy());
+        Ok(Self {
+            of_user,
+            of_session: session.map(|session| of_session(ctx, session)).transpose()?,
+        })
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &Policy> + Clone {
+        self.of_user.iter().map(|own| &own.policy).chain(self.of_session.as_deref())
+    }
+
+    pub fn session_allows(&self, request: &Request<'_>) -> bool {
+        self.of_session
+            .as_ref()
+            .is_none_or(|policy| matches!(policy.decide(request), Decision::Allowed(_)))
+    }
+}
+
+fn of_session(ctx: &Context, session: &Session) -> Result<Arc<Policy>, Error> {
+    if let Some(policy) = ctx.access.session_policy(session.issued) {
+        return Ok(policy);
+    }
+    let policy =
+        Policy::parse_of_user(&facts::with_one_account(&session.policy)).map_err(|_| {
+            Error::with(
+                Code::AccessDenied,
+                "Access Denied: the policy of this session cannot be read.",
+            )
+        })?;
+    let policy = Arc::new(policy);
+    ctx.access.keep_session_policy(session.issued, &policy);
+    Ok(policy)
+}
+
 /// The policies of a user and of its groups. One that cannot be read allows nothing, and neither do
 /// the others then.
-pub async fn of_user(
-    ctx: &Context,
-    user: UserId,
-    changed: u64,
-) -> Result<Arc<Vec<UserPolicy>>, Error> {
+async fn of_user(ctx: &Context, user: UserId, changed: u64) -> Result<Arc<Vec<UserPolicy>>, Error> {
     if let Some(policies) = ctx.access.policies(user, changed) {
         return Ok(policies);
     }

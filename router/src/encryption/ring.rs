@@ -8,11 +8,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::named_key;
 use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::seal::MasterKey;
 
-use crate::auth::Unseal;
+use super::named::NamedKeys;
+use crate::auth::Secrets;
 use crate::error::Error;
 
 /// How late a node may learn that new objects are encrypted, or get a new key.
@@ -21,8 +23,9 @@ const READ_EVERY: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct KeyRing {
     catalog: Arc<dyn Catalog>,
-    secrets: Arc<dyn Unseal>,
+    secrets: Arc<dyn Secrets>,
     known: Mutex<KnownKeys>,
+    pub named: NamedKeys,
 }
 
 #[derive(Debug, Default)]
@@ -41,8 +44,9 @@ impl KnownKeys {
 }
 
 impl KeyRing {
-    pub fn new(catalog: Arc<dyn Catalog>, secrets: Arc<dyn Unseal>) -> Self {
-        Self { catalog, secrets, known: Mutex::default() }
+    pub fn new(catalog: Arc<dyn Catalog>, secrets: Arc<dyn Secrets>) -> Self {
+        let named = NamedKeys::new(Arc::clone(&catalog), Arc::clone(&secrets));
+        Self { catalog, secrets, known: Mutex::default(), named }
     }
 
     /// Whether objects are encrypted although nobody has asked for it.
@@ -66,6 +70,10 @@ impl KeyRing {
 
     /// The key that a blob names.
     pub async fn get(&self, number: u32) -> Result<MasterKey, StorageError> {
+        if number >= named_key::NUMBER_MIN {
+            let key = Box::pin(self.named.by_number(number)).await;
+            return key.map_err(|error| StorageError::Body { source: Box::new(error) });
+        }
         let known = || self.known.lock().keys.get(&number).cloned();
         if let Some(key) = known() {
             return Ok(key);

@@ -50,16 +50,20 @@ codes! {
     EntityTooLarge = BAD_REQUEST "Your proposed upload exceeds the maximum allowed object size; use a multipart upload.";
     EntityTooSmall = BAD_REQUEST "A part other than the last is smaller than 5 MiB; upload larger parts.";
     ExpiredToken = BAD_REQUEST "The provided token has expired.";
+    ExpiredTokenException = BAD_REQUEST "The web identity token has expired; get a new one from its provider.";
+    IDPCommunicationError = BAD_REQUEST "The keys of the identity provider could not be fetched; try again.";
     IllegalLocationConstraintException = BAD_REQUEST "The location constraint is incompatible with the region of this endpoint.";
     IncompleteBody = BAD_REQUEST "You did not provide the number of bytes specified by the Content-Length header; send the request again.";
     InternalError = INTERNAL_SERVER_ERROR "We encountered an internal error; try again, and look for the request id in the server's log.";
     InvalidAccessKeyId = FORBIDDEN "The access key id you provided does not exist in our records; list keys with `vaultaire key list`.";
+    InvalidAction = BAD_REQUEST "The action is not valid.";
     InvalidArgument = BAD_REQUEST "Invalid Argument";
     InvalidBucketAclWithObjectOwnership = BAD_REQUEST "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting";
     InvalidBucketState = CONFLICT "The request is not valid with the current state of the bucket.";
     InvalidBucketName = BAD_REQUEST "The specified bucket is not valid.";
     InvalidDigest = BAD_REQUEST "The Content-MD5 or checksum value that you specified is not valid base64 of the right length.";
     InvalidEncryptionAlgorithmError = BAD_REQUEST "The encryption request you specified is not valid. The valid value is AES256.";
+    InvalidIdentityToken = BAD_REQUEST "The web identity token is not valid.";
     InvalidLocationConstraint = BAD_REQUEST "The specified location constraint is not valid; name a region, such as eu-central-1.";
     InvalidObjectState = FORBIDDEN "The operation is not valid for the object's storage class; restore it first.";
     InvalidPart = BAD_REQUEST "One or more of the specified parts could not be found, or a part's entity tag or checksum does not match; list the parts.";
@@ -69,13 +73,14 @@ codes! {
     InvalidRequest = BAD_REQUEST "Invalid Request";
     InvalidStorageClass = BAD_REQUEST "The storage class you specified is not valid.";
     InvalidTag = BAD_REQUEST "The tag provided was not a valid tag: at most 10, unique keys of 1 to 128 characters, values of at most 256.";
-    InvalidToken = BAD_REQUEST "The provided token is not valid; this server issues no session tokens, use an access key without one.";
+    InvalidToken = BAD_REQUEST "The provided token is not valid; a temporary key needs the token that came with it, and a lasting one none.";
     InvalidURI = BAD_REQUEST "Couldn't parse the specified URI; percent-encode it as UTF-8.";
     InvalidPolicyDocument = BAD_REQUEST "The content of the form does not meet the conditions specified in the policy document.";
     KeyTooLongError = BAD_REQUEST "Your key is too long: 1,024 bytes of UTF-8 at most.";
     InvalidRetentionPeriod = BAD_REQUEST "Default retention period must be a positive integer value.";
     MalformedACLError = BAD_REQUEST "The XML you provided was not well-formed or did not validate against our published schema";
     MalformedPolicy = BAD_REQUEST "This policy contains invalid Json.";
+    MalformedPolicyDocument = BAD_REQUEST "The policy of the session is malformed.";
     MalformedPOSTRequest = BAD_REQUEST "The body of your POST request is not well-formed multipart/form-data.";
     MalformedXML = BAD_REQUEST "The XML you provided was not well-formed or did not validate against our published schema.";
     MaxMessageLengthExceeded = BAD_REQUEST "Your request was too big.";
@@ -101,6 +106,7 @@ codes! {
     ObjectLockConfigurationNotFoundError = NOT_FOUND "Object Lock configuration does not exist for this bucket";
     OperationAborted = CONFLICT "A conflicting conditional operation is currently in progress against this resource. Try again.";
     OwnershipControlsNotFoundError = NOT_FOUND "The bucket ownership controls were not found";
+    PackedPolicyTooLarge = BAD_REQUEST "The policy of the session is too large.";
     PreconditionFailed = PRECONDITION_FAILED "At least one of the pre-conditions you specified did not hold";
     ReplicationConfigurationNotFoundError = NOT_FOUND "The replication configuration was not found";
     QuotaExceeded = FORBIDDEN "The quota of the bucket or its owner is used up; delete objects, or ask an operator for a larger one. Nothing was stored.";
@@ -114,6 +120,7 @@ codes! {
     SlowDown = SERVICE_UNAVAILABLE "Please reduce your request rate.";
     UnexpectedContent = BAD_REQUEST "This request does not support content";
     UnresolvableGrantByEmailAddress = BAD_REQUEST "The e-mail address you provided does not match any account on record; name users by their ids.";
+    ValidationError = BAD_REQUEST "A parameter is not valid.";
     XAmzContentChecksumMismatch = BAD_REQUEST "The provided checksum header does not match what was computed; send the data again.";
     XAmzContentSHA256Mismatch = BAD_REQUEST "The provided 'x-amz-content-sha256' header does not match what was computed; send the data again.";
 }

@@ -7,6 +7,7 @@ use vaultaire_storage::error::{Class, Error as StorageError};
 
 use super::Error;
 use super::code::Code;
+use crate::encryption::named;
 
 impl From<Rejection> for Error {
     fn from(rejection: Rejection) -> Self {
@@ -62,6 +63,13 @@ impl From<Rejection> for Error {
             Rejection::NoSuchUser | Rejection::NoSuchAccessKey => {
                 Self::new(Code::InvalidAccessKeyId)
             }
+            Rejection::NoSuchRole => Self::with(Code::AccessDenied, "The role was deleted."),
+            Rejection::TooManySessions => Self::slow_down(
+                "There are too many sessions that have not expired; use each for longer, or ask for shorter ones.",
+            ),
+            Rejection::NoSuchNamedKey => {
+                named::not_found("of this name; `vaultaire encryption key list` shows all")
+            }
             Rejection::StaleConfig | Rejection::ConfigAhead => {
                 Self::slow_down("The bucket's configuration is changing; try again in a second.")
             }
@@ -91,6 +99,8 @@ impl From<Rejection> for Error {
             | Rejection::MembershipChanging
             | Rejection::LastVoter
             | Rejection::RemoteInUse
+            | Rejection::RoleAndRemote
+            | Rejection::NamedKeyInUse
             | Rejection::WrongBackendState
             | Rejection::NotTiered
             | Rejection::OverBudget

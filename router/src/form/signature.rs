@@ -26,9 +26,6 @@ pub async fn verify(
     fields: &FormFields,
     policy: &str,
 ) -> Result<(Identity, Option<Bucket>), Error> {
-    if fields.get("x-amz-security-token").is_some() {
-        return Err(Error::new(Code::InvalidToken));
-    }
     let (access_key, signed) = read(fields)?;
     let secret = auth.get_secret_key(access_key).await.map_err(|error| {
         let code = Code::named(error.code().as_str()).unwrap_or(Code::InternalError);
@@ -41,6 +38,12 @@ pub async fn verify(
     let (identity, row) = lookup.ok_or_else(|| Error::new(Code::AccessDenied))?;
     let is_v2_form = matches!(signed, FormSignature::V2 { .. });
     Ok((Identity { is_v2_form, ..identity }, row))
+}
+
+/// Whether the form has a field of a signature.
+pub fn is_claimed(fields: &FormFields) -> bool {
+    let names = ["awsaccesskeyid", "signature", "x-amz-credential", "x-amz-signature"];
+    names.into_iter().any(|name| fields.get(name).is_some())
 }
 
 fn read(fields: &FormFields) -> Result<(&str, FormSignature<'_>), Error> {

@@ -19,10 +19,15 @@ const KNOWN: &[&str] = &[
     "x-amz-checksum-crc32",
     "x-amz-checksum-crc32c",
     "x-amz-checksum-crc64nvme",
+    "x-amz-checksum-md5",
     "x-amz-checksum-mode",
     "x-amz-checksum-sha1",
     "x-amz-checksum-sha256",
+    "x-amz-checksum-sha512",
     "x-amz-checksum-type",
+    "x-amz-checksum-xxhash128",
+    "x-amz-checksum-xxhash3",
+    "x-amz-checksum-xxhash64",
     "x-amz-content-sha256",
     "x-amz-copy-source",
     "x-amz-copy-source-if-match",
@@ -56,8 +61,10 @@ const KNOWN: &[&str] = &[
     "x-amz-part-number-marker",
     "x-amz-request-payer",
     "x-amz-sdk-checksum-algorithm",
+    "x-amz-security-token",
     "x-amz-server-side-encryption",
     "x-amz-server-side-encryption-aws-kms-key-id",
+    "x-amz-server-side-encryption-bucket-key-enabled",
     "x-amz-server-side-encryption-customer-algorithm",
     "x-amz-server-side-encryption-customer-key",
     "x-amz-server-side-encryption-customer-key-md5",
@@ -67,6 +74,7 @@ const KNOWN: &[&str] = &[
     "x-amz-tagging-directive",
     "x-amz-te",
     "x-amz-trailer",
+    "x-amz-transition-default-minimum-object-size",
     "x-amz-user-agent",
     "x-amz-website-redirect-location",
 ];
@@ -118,7 +126,6 @@ pub fn check(method: &Method, headers: &HeaderMap) -> Result<u64, Error> {
             continue;
         }
         match rest {
-            "security-token" => return Err(Error::new(Code::InvalidToken)),
             _ if rest.starts_with("meta-") && rest.len() > "meta-".len() => {}
             _ if KNOWN.binary_search(&name).is_ok() => {}
             "meta-" => return Err(unsupported(name)),
@@ -185,9 +192,9 @@ mod tests {
             ("x-amz-write-offset-bytes", "1", Some("NotImplemented")),
             ("x-amz-rename-source", "x", Some("NotImplemented")),
             ("x-amz-if-match-owner", "x", Some("NotImplemented")),
-            ("x-amz-checksum-xxhash64", "x", Some("NotImplemented")),
+            ("x-amz-checksum-blake3", "x", Some("NotImplemented")),
             ("x-amz-something-new", "x", None),
-            ("x-amz-security-token", "x", Some("InvalidToken")),
+            ("x-amz-security-token", "x", None),
             ("x-amz-meta-color", "red", None),
             ("x-amz-api-version", "2006-03-01", None),
             ("x-amz-meta-", "red", Some("NotImplemented")),

@@ -7,6 +7,7 @@ use http::HeaderMap;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, HeaderName, HeaderValue};
 
 use super::{authorization, table};
+use crate::auth;
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
@@ -43,9 +44,6 @@ pub fn check(
     query: &Query,
     headers: &HeaderMap,
 ) -> Result<Vec<HeaderName>, Error> {
-    if query.has("X-Amz-Security-Token") {
-        return Err(Error::new(Code::InvalidToken));
-    }
     let v4_query = query.has("X-Amz-Signature") || query.has("X-Amz-Algorithm");
     let v2_query = query.has("Signature") || query.has("AWSAccessKeyId");
     let authorization = headers.get(AUTHORIZATION);
@@ -90,10 +88,9 @@ fn check_presigned(query: &Query, headers: &HeaderMap) -> Result<Vec<HeaderName>
         signed.ok_or_else(|| malformed("X-Amz-SignedHeaders is missing; sign a new URL."))?;
     let expires = query.get("X-Amz-Expires").and_then(|text| text.parse::<i64>().ok());
     match expires {
-        // It expired before it was signed.
-        Some(..0) => return Err(Error::with(Code::AccessDenied, "Request has expired")),
+        // It expired when it was signed, or before.
+        Some(..=0) => return Err(Error::with(Code::AccessDenied, "Request has expired")),
         None => return Err(malformed("X-Amz-Expires must be a number of seconds.")),
-        Some(0) => return Err(malformed("X-Amz-Expires must be greater than zero.")),
         Some(seconds) if seconds > limits::PRESIGN_SECONDS_MAX => {
             return Err(malformed(
                 "X-Amz-Expires must be less than a week (in seconds); that is 604800",
@@ -186,10 +183,10 @@ fn check_v2(operation: Operation, query: &Query) -> Result<(), Error> {
 /// covers them there. Checksums are left out, as S3 does: a presigner has no body, so they are
 /// those of nothing.
 pub fn unhoist(query: &Query, headers: &mut HeaderMap) {
-    if !query.has("X-Amz-Signature") {
-        return;
-    }
-    for (name, value) in query.iter().filter(|(name, _)| table::hoisted(name)) {
+    // Of what SigV2 copies there, only the token is not sent as a header too.
+    let (is_v4, is_v2) = (query.has("X-Amz-Signature"), query.has("Signature"));
+    let was_header = |name: &str| is_v4 && table::hoisted(name) || is_v2 && name == auth::TOKEN;
+    for (name, value) in query.iter().filter(|(name, _)| was_header(name)) {
         let name = name.to_ascii_lowercase();
         let of_nothing = name == "x-amz-sdk-checksum-algorithm"
             || (name.starts_with("x-amz-checksum-") && name != "x-amz-checksum-mode");

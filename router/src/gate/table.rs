@@ -226,6 +226,7 @@ static ROUTES: &[Route] = routes! {
     DELETE Bucket ["cors"] &[] => DeleteBucketCors;
     DELETE Bucket ["tagging"] &[] => DeleteBucketTagging;
     DELETE Bucket ["lifecycle"] &[] => DeleteBucketLifecycle;
+    PUT Bucket ["website"] &[] => PutBucketWebsite;
     DELETE Bucket ["website"] &[] => DeleteBucketWebsite;
 };
 
@@ -298,10 +299,15 @@ pub fn hoisted(name: &str) -> bool {
         "x-amz-checksum-crc32",
         "x-amz-checksum-crc32c",
         "x-amz-checksum-crc64nvme",
+        "x-amz-checksum-md5",
         "x-amz-checksum-mode",
         "x-amz-checksum-sha1",
         "x-amz-checksum-sha256",
+        "x-amz-checksum-sha512",
         "x-amz-checksum-type",
+        "x-amz-checksum-xxhash128",
+        "x-amz-checksum-xxhash3",
+        "x-amz-checksum-xxhash64",
         "x-amz-expected-bucket-owner",
         "x-amz-grant-full-control",
         "x-amz-grant-read",
@@ -313,7 +319,10 @@ pub fn hoisted(name: &str) -> bool {
         "x-amz-object-lock-retain-until-date",
         "x-amz-request-payer",
         "x-amz-sdk-checksum-algorithm",
+        "x-amz-security-token",
         "x-amz-server-side-encryption",
+        "x-amz-server-side-encryption-aws-kms-key-id",
+        "x-amz-server-side-encryption-bucket-key-enabled",
         "x-amz-server-side-encryption-customer-algorithm",
         "x-amz-server-side-encryption-customer-key",
         "x-amz-server-side-encryption-customer-key-md5",
@@ -464,12 +473,15 @@ mod tests {
     }
 
     #[test]
-    fn every_operation_but_the_copies_has_its_row() {
+    fn every_operation_that_its_query_selects_has_its_row() {
         for operation in Operation::ALL {
             let found = ROUTES.iter().any(|route| route.operation == *operation);
             let by_header = matches!(
                 operation,
-                Operation::CopyObject | Operation::UploadPartCopy | Operation::PostObject
+                Operation::CopyObject
+                    | Operation::UploadPartCopy
+                    | Operation::PostObject
+                    | Operation::Sts
             );
             assert!(found != by_header, "{operation:?}");
         }

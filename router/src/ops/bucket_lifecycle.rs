@@ -2,7 +2,6 @@
 //! and DeleteBucketLifecycle. A worker carries them out.
 
 use http::StatusCode;
-use http::header::HeaderValue;
 use s3s::dto;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
@@ -20,15 +19,13 @@ use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
-use crate::storage_class::tier_of;
 use crate::tags::{self, Tagged};
 use crate::{http_date, limits};
 
-/// Tells from which size on objects change their storage class: always AWS's default, which
-/// Terraform compares with its own.
+/// Tells whether small objects change their storage class. Terraform waits until it reads back what it sent.
 const SMALLEST_TRANSITION: &str = "x-amz-transition-default-minimum-object-size";
-const SMALLEST_TRANSITION_DEFAULT: HeaderValue =
-    HeaderValue::from_static("all_storage_classes_128K");
+const NO_SMALL_ONES: &str = "all_storage_classes_128K";
+const SMALL_ONES_TO_ARCHIVES: &str = "varies_by_storage_class";
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -41,17 +38,18 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
                 let error = Error::new(Code::NoSuchLifecycleConfiguration);
                 return Err(error.detail("BucketName", bucket.name.as_str()));
             }
-            let rules = lifecycle.into_iter().map(shown).collect();
+            let rules = lifecycle.iter().cloned().map(shown).collect();
             let mut answer = reply::xml(&dto::GetBucketLifecycleConfigurationOutput {
                 rules: Some(rules),
                 transition_default_minimum_object_size: None,
             })?;
-            answer.headers_mut().insert(SMALLEST_TRANSITION, SMALLEST_TRANSITION_DEFAULT);
+            describe_smallest(&mut answer, &lifecycle);
             return Ok(answer);
         }
         Operation::PutBucketLifecycleConfiguration => {
             let asked: dto::BucketLifecycleConfiguration = xml::required(ctx, &mut call).await?;
-            let lifecycle = read(asked)?;
+            let (mut lifecycle, archives_small) = (read(asked)?, archives_small(&call)?);
+            lifecycle.iter_mut().for_each(|rule| rule.archives_small = archives_small);
             check_transitions(ctx, &bucket, &lifecycle).await?;
             (lifecycle, reply::empty(StatusCode::OK))
         }
@@ -62,13 +60,30 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         _ => (Vec::new(), reply::empty(StatusCode::NO_CONTENT)),
     };
     if call.operation == Operation::PutBucketLifecycleConfiguration {
-        answer.headers_mut().insert(SMALLEST_TRANSITION, SMALLEST_TRANSITION_DEFAULT);
+        describe_smallest(&mut answer, &lifecycle);
     }
     let change = BucketChange::to_lifecycle(lifecycle);
     let set = Command::ChangeBucket { bucket: bucket.id, change };
     // Once every shard knows the change, nothing expires by the former rules.
     bucket_policy::set_access(ctx, &call, set).await?;
     Ok(answer)
+}
+
+fn archives_small(call: &Call) -> Result<bool, Error> {
+    match call.header(SMALLEST_TRANSITION) {
+        None | Some(NO_SMALL_ONES) => Ok(false),
+        Some(SMALL_ONES_TO_ARCHIVES) => Ok(true),
+        Some(_) => Err(Error::argument(
+            SMALLEST_TRANSITION,
+            format!("must be {NO_SMALL_ONES} or {SMALL_ONES_TO_ARCHIVES}"),
+        )),
+    }
+}
+
+fn describe_smallest(answer: &mut Reply, rules: &[LifecycleRule]) {
+    let archives_small = rules.iter().any(|rule| rule.archives_small);
+    let value = if archives_small { SMALL_ONES_TO_ARCHIVES } else { NO_SMALL_ONES };
+    reply::set_header(answer, SMALLEST_TRANSITION, value);
 }
 
 /// Refuses transitions to tiers that do not exist, and in a bucket whose objects follow prices: the
@@ -86,20 +101,19 @@ async fn check_transitions(
     if classes.is_empty() {
         return Ok(());
     }
-    let tiers = ctx.settings.targets.tiers();
+    let targets = &ctx.settings.targets;
     let (_, configured) = queries::tiers(&*ctx.catalog, Consistency::Linearizable).await?;
-    let is_unknown = |class: &&&str| tier_of(class, &tiers, &configured).is_none();
+    let is_unknown = |class: &&&str| targets.tier_of(class, &configured).is_none();
     if let Some(class) = classes.iter().find(is_unknown) {
-        let tiers = tiers.join(", ");
         return Err(Error::with(
             Code::InvalidStorageClass,
             format!(
-                "No tier has the storage class {class:?}; name one of the tiers {tiers}, or their classes and prices in `vaultaire tier list`. Nothing was changed."
+                "No tier has the storage class {class:?}; `vaultaire tier list` shows all, or an operator says in `s3.storage_classes` which one it means. Nothing was changed."
             ),
         ));
     }
     let is_archive = |class: &&&str| {
-        let tier = tier_of(class, &tiers, &configured);
+        let tier = targets.tier_of(class, &configured);
         let of_name = configured.iter().find(|row| Some(&row.name) == tier.as_ref());
         of_name.is_some_and(|row| row.archive_class().is_some())
     };

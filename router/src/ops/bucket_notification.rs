@@ -22,7 +22,7 @@ use crate::reply::{self, Reply};
 
 /// The events that happen here, without `s3:`. S3's other ones are refused: nobody should wait for
 /// them.
-const EVENTS: [&str; 22] = [
+const EVENTS: [&str; 24] = [
     "ObjectCreated:*",
     "ObjectCreated:Put",
     "ObjectCreated:Post",
@@ -34,11 +34,13 @@ const EVENTS: [&str; 22] = [
     "LifecycleExpiration:*",
     "LifecycleExpiration:Delete",
     "LifecycleExpiration:DeleteMarkerCreated",
+    "LifecycleTransition",
     "ObjectTagging:*",
     "ObjectTagging:Put",
     "ObjectTagging:Delete",
     "ObjectAcl:*",
     "ObjectAcl:Put",
+    "ObjectRetention:Put",
     "ObjectRestore:*",
     "ObjectRestore:Post",
     "ObjectRestore:Completed",
@@ -63,10 +65,14 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let asked: Option<dto::NotificationConfiguration> = xml::read(ctx, &mut call).await?;
     let new = read(asked.unwrap_or_default())?;
     if new != former {
-        let change = BucketChange::Events(new);
+        let change = BucketChange::Events(new.clone());
         let set = Command::ChangeBucket { bucket: bucket.id, change };
         // Once every shard knows the change, whatever changes from now on is reported.
         bucket_policy::set_access(ctx, &call, set).await?;
+    }
+    if let Some(webhooks) = &ctx.settings.webhooks {
+        let names = new.iter().map(|rule| rule.webhook.as_str());
+        webhooks.greet(names.collect(), &bucket, &call.id).await;
     }
     Ok(reply::empty(StatusCode::OK))
 }

@@ -8,8 +8,8 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use s3s::Body;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::guards::Acl;
-use vaultaire_proto::policy::Policy;
-use vaultaire_proto::row::{Bucket, BucketExtras};
+use vaultaire_proto::policy::{Policy, account_text};
+use vaultaire_proto::row::{Bucket, BucketExtras, role};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{Consistency, Operation as Command, Response};
 
@@ -86,14 +86,21 @@ async fn check(ctx: &Context, bucket: &Bucket, text: &str) -> Result<(), Error> 
         None => Ok(()),
         Some(name) => Err(Error::with(
             Code::MalformedPolicy,
-            format!("Invalid principal in policy: there is no user {name:?}"),
+            format!("Invalid principal in policy: there is no {name}"),
         )),
     }
 }
 
-/// The users that a policy mentions and nobody has created.
+/// The users, roles and accounts that a policy mentions and nobody has created.
 async fn unknown_users(ctx: &Context, policy: &Policy) -> Result<BTreeSet<String>, Error> {
-    let mut unknown: BTreeSet<String> = policy.users().map(str::to_owned).collect();
+    let named = |name: &str| match role::of_user(name) {
+        Some(role) => format!("role {role:?}"),
+        None => format!("user {name:?}"),
+    };
+    let numbered =
+        |number| format!("account {}; GetCallerIdentity tells a user's", account_text(number));
+    let mut unknown: BTreeSet<String> =
+        policy.users().map(named).chain(policy.numbers().map(numbered)).collect();
     let mut after = None;
     while !unknown.is_empty() {
         let limit = limits::LIST_PAGE_MAX;
@@ -101,7 +108,8 @@ async fn unknown_users(ctx: &Context, policy: &Policy) -> Result<BTreeSet<String
         let Some(last) = users.last() else { break };
         after = Some(last.id);
         for user in &users {
-            unknown.remove(&user.name);
+            unknown.remove(&named(&user.name));
+            unknown.remove(&numbered(user.id.0));
         }
     }
     Ok(unknown)

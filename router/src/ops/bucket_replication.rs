@@ -23,7 +23,7 @@ use crate::operation::Operation;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged};
-use crate::{headers, limits};
+use crate::{encryption, headers, limits};
 
 const ENABLED: &str = "Enabled";
 const DISABLED: &str = "Disabled";
@@ -64,7 +64,7 @@ pub fn role_of(remote: &str) -> String {
 }
 
 /// The last part of `arn:PARTITION:iam::ACCOUNT:role/PATH/NAME`.
-fn remote_of(role: &str) -> Option<&str> {
+pub fn role_name(role: &str) -> Option<&str> {
     match role.split(':').collect::<Vec<_>>().as_slice() {
         ["arn", _, "iam", _, _, resource] => resource.strip_prefix("role/")?.rsplit('/').next(),
         _ => None,
@@ -77,7 +77,7 @@ fn invalid(message: impl Into<String>) -> Error {
 
 fn read(asked: dto::ReplicationConfiguration) -> Result<Replication, Error> {
     let dto::ReplicationConfiguration { role, rules } = asked;
-    let remote = remote_of(&role).ok_or_else(|| {
+    let remote = role_name(&role).ok_or_else(|| {
         let example = role_of("NAME");
         invalid(format!("The role {role:?} names no remote; write {example}, with a name that `vaultaire remote list` shows."))
     })?;
@@ -117,13 +117,20 @@ fn stored(
     let criteria = rule.source_selection_criteria.as_ref();
     let selects_kms = criteria.and_then(|criteria| criteria.sse_kms_encrypted_objects.as_ref());
     let kms_key = rule.destination.encryption_configuration.as_ref();
-    if is_on(selects_kms.map(|kms| kms.status.as_str()))?
-        || kms_key.is_some_and(|kms| kms.replica_kms_key_id.is_some())
-    {
-        return Err(Error::with(
-            Code::NotImplemented,
-            "There is no key management service here; leave SseKmsEncryptedObjects and ReplicaKmsKeyID out. What is encrypted here is encrypted there too. Nothing was changed.",
-        ));
+    let key_id = kms_key.and_then(|kms| kms.replica_kms_key_id.as_deref()).unwrap_or_default();
+    match (selects_kms, key_id) {
+        (None, "") => {}
+        (None, _) => {
+            let message =
+                "SseKmsEncryptedObjects must be specified if EncryptionConfiguration is present.";
+            return Err(Error::with(Code::InvalidRequest, message));
+        }
+        (Some(kms), "") if is_on(Some(kms.status.as_str()))? => {
+            let message =
+                "ReplicaKmsKeyID must be specified if SseKmsEncryptedObjects tag is present.";
+            return Err(Error::with(Code::InvalidRequest, message));
+        }
+        (Some(_), _) => {}
     }
     let filter = filter(&rule)?;
     let markers =
@@ -157,6 +164,7 @@ fn stored(
         restores_archives: false,
         sends_replica_changes: is_on(changes.map(|changes| changes.status.as_str()))?,
         xml: String::from_utf8_lossy(&xml).replace('\r', "&#13;"),
+        key_id: encryption::key_id(key_id.as_bytes())?.to_owned(),
     })
 }
 
@@ -213,7 +221,7 @@ fn shown(replication: &Replication) -> String {
     xml.open_root("ReplicationConfiguration").element("Role", &replication.role);
     for rule in &replication.rules {
         match rule.xml.as_str() {
-            "" => show_rule(&mut xml, rule, remote_of(&replication.role)),
+            "" => show_rule(&mut xml, rule, role_name(&replication.role)),
             put => xml.verbatim(put),
         }
     }

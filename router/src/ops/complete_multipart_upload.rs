@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::ops::put_object::describe_version;
-use crate::reply::{self, Reply};
+use crate::reply::Reply;
 use crate::{access, checksum, condition, encryption, limits, lookup};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
@@ -29,8 +29,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let announced = announced(&mut call)?;
     let scope = scope(&call)?;
     // S3 has one error for a missing body, a missing list and an empty list.
-    let request: Option<dto::CompletedMultipartUpload> = xml::read(ctx, &mut call).await?;
-    let listed = request.and_then(|request| request.parts).filter(|parts| !parts.is_empty());
+    let request = checksum::unnamed_in_xml(&xml::bytes(ctx, &mut call).await?);
+    let request: dto::CompletedMultipartUpload = xml::parse(request.as_bytes())?;
+    let listed = request.parts.filter(|parts| !parts.is_empty());
     let listed = listed.ok_or_else(|| Error::new(Code::MalformedXML))?;
     if listed.len() > usize::from(limits::PART_NUMBER_MAX) {
         return Err(Error::new(Code::MalformedXML));
@@ -67,7 +68,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let Response::Put(put) = response.await? else {
         return Err(unexpected("complete upload"));
     };
-    let mut answer = reply::xml(&describe(&call, &put)?)?;
+    let mut answer = checksum::named_in_xml(
+        &describe(&call, &put)?,
+        put.checksum.as_ref().map(|sum| sum.algorithm),
+    )?;
     describe_version(&mut answer, &put);
     let encryption = stored.and_then(|(upload, _)| upload.attributes.guards.encryption);
     encryption::describe(answer.headers_mut(), &call.headers, encryption.as_ref());
@@ -166,7 +170,7 @@ fn listed_part(
             ChecksumAlgorithm::Crc32c => &part.checksum_crc32c,
             ChecksumAlgorithm::Crc64Nvme => &part.checksum_crc64nvme,
             ChecksumAlgorithm::Sha1 => &part.checksum_sha1,
-            ChecksumAlgorithm::Sha256 => &part.checksum_sha256,
+            _ => &part.checksum_sha256,
         };
         text.as_deref().map(|text| checksum::decode(algorithm, text))
     });

@@ -11,7 +11,7 @@ use vaultaire_proto::object::{
     Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Version,
 };
 use vaultaire_proto::response::PutOutcome;
-use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::{Bucket, named_key};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::pipeline::seal::MasterKey;
 
@@ -23,7 +23,7 @@ use crate::copy::{self, CopySource};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::ops::put_object::{self, NewVersion, describe_copy, describe_version};
-use crate::reply::{self, Reply};
+use crate::reply::Reply;
 use crate::{access, acl, attributes, checksum, condition, encryption, http_date, object_lock};
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
@@ -50,7 +50,8 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let new_version =
         NewVersion { bucket: &bucket, key: &key, owner, etag, written, attributes, condition };
     let put = put_object::commit_version(ctx, &call, new_version).await?;
-    let mut answer = reply::xml(&describe(&put))?;
+    let mut answer =
+        checksum::named_in_xml(&describe(&put), put.checksum.as_ref().map(|sum| sum.algorithm))?;
     describe_version(&mut answer, &put);
     source.describe(&mut answer);
     encryption::describe(answer.headers_mut(), &call.headers, encryption.as_ref());
@@ -135,14 +136,18 @@ async fn write(
 }
 
 /// Whether the stored bytes can be copied as they are. Their encryption does not depend on the
-/// object's name, but only the cluster can read them with its own keys.
+/// object's name. Any key of the ring is as good as another, and a named one only as itself.
 fn can_stay_sealed(source: &Version, wanted: Option<&MasterKey>) -> bool {
     let Body::Whole(blob) = &source.body else { return false };
     match (&blob.sealing, wanted) {
         (None, None) => true,
         (None, Some(_)) => false,
         (Some(sealing), wanted) => {
-            sealing.ring_key != 0 && wanted.is_none_or(|wanted| wanted.number != 0)
+            let (of_ring, wanted) = (1..named_key::NUMBER_MIN, wanted.map(|key| key.number));
+            match of_ring.contains(&sealing.ring_key) {
+                true => wanted.is_none_or(|wanted| of_ring.contains(&wanted)),
+                false => sealing.ring_key != 0 && wanted == Some(sealing.ring_key),
+            }
         }
     }
 }

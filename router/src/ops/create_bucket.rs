@@ -65,6 +65,14 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     for action in ["s3:CreateBucket"].into_iter().chain(actions::of_new_bucket(&call.headers)) {
         access::check_account(ctx, &call, action, name.as_str()).await?;
     }
+    // Buckets that have such a name already keep it.
+    let is_no_host = name.as_str().contains(".-") || name.as_str().contains("-.");
+    if is_no_host && access::read(ctx, &name).await?.is_none() {
+        let message = "The specified bucket is not valid: it may have no dash beside a dot.";
+        return Err(
+            Error::with(Code::InvalidBucketName, message).detail("BucketName", name.as_str())
+        );
+    }
     let rules = rules(&call)?;
     let acl = acl_of(ctx, &call, owner, &rules).await?;
     let is_ruled = acl.is_some() || has_effect(ctx, &rules).await?;

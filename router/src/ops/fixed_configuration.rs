@@ -1,19 +1,49 @@
 //! Settings of buckets that have one value here. Set-up tools send them for every bucket, so that
-//! value is accepted and changes nothing; any other is refused with the reason.
+//! value is accepted; any other is refused with the reason.
 
 use http::StatusCode;
 use s3s::dto;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::settle::settle_bucket;
+use vaultaire_proto::{Operation as Command, Response};
 
-use crate::access;
+use crate::access::{self, rules};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::error::map::unexpected;
 use crate::operation::Operation;
 use crate::reply::{self, Reply};
+use crate::{commit, request_id};
+
+/// Features that are always off. As at AWS, only a bucket that was told so shows it, and Terraform plans a
+/// change until it does.
+pub const ACCELERATION: &str = "acceleration";
+pub const MFA_DELETE: &str = "mfa_delete";
+
+pub async fn is_switched_off(ctx: &Context, bucket: &Bucket, feature: &str) -> Result<bool, Error> {
+    Ok(rules::extras(ctx, bucket.id).await?.switched_off.iter().any(|other| other == feature))
+}
+
+/// During an upgrade it is accepted and not noted, as by the older nodes.
+pub async fn switch_off(ctx: &Context, bucket: &Bucket, feature: &str) -> Result<(), Error> {
+    if !queries::knows_roles(&*ctx.catalog).await? || is_switched_off(ctx, bucket, feature).await? {
+        return Ok(());
+    }
+    let change = BucketChange::SwitchedOff(feature.to_owned());
+    let set = Command::ChangeBucket { bucket: bucket.id, change };
+    let Response::Bucket(row) = commit::control(ctx, request_id::fresh(), set).await? else {
+        return Err(unexpected("change of a bucket"));
+    };
+    settle_bucket(&*ctx.catalog, row).await?;
+    Ok(())
+}
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
-    access::bucket(ctx, &mut call).await?;
+    let bucket = access::bucket(ctx, &mut call).await?;
     let (is_so, other) = match call.operation {
         Operation::PutBucketRequestPayment => {
             let asked: dto::RequestPaymentConfiguration = xml::required(ctx, &mut call).await?;
@@ -24,6 +54,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             let asked: dto::AccelerateConfiguration = xml::required(ctx, &mut call).await?;
             let status = asked.status.as_ref().map(dto::BucketAccelerateStatus::as_str);
             let is_so = status == Some(dto::BucketAccelerateStatus::SUSPENDED);
+            if is_so {
+                switch_off(ctx, &bucket, ACCELERATION).await?;
+            }
             (is_so, "There is no transfer acceleration; send Suspended.")
         }
         Operation::PutBucketLogging => {

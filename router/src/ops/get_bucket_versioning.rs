@@ -6,6 +6,7 @@ use vaultaire_proto::row::Versioning;
 use crate::access;
 use crate::call::{Call, Context};
 use crate::error::Error;
+use crate::ops::fixed_configuration::{self, MFA_DELETE};
 use crate::reply::{self, Reply};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
@@ -16,5 +17,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         Versioning::Suspended => Some(dto::BucketVersioningStatus::SUSPENDED),
     };
     let status = status.map(dto::BucketVersioningStatus::from_static);
-    reply::xml(&dto::GetBucketVersioningOutput { status, ..Default::default() })
+    let is_off =
+        status.is_some() && fixed_configuration::is_switched_off(ctx, &bucket, MFA_DELETE).await?;
+    let mfa_delete =
+        is_off.then(|| dto::MFADeleteStatus::from_static(dto::MFADeleteStatus::DISABLED));
+    reply::xml(&dto::GetBucketVersioningOutput { status, mfa_delete })
 }

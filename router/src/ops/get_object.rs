@@ -9,6 +9,7 @@ use vaultaire_proto::object::{Body as VersionBody, Version};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::Versioning;
 
+use crate::access::Wanted;
 use crate::accesses::AccessKind;
 use crate::body::outgoing;
 use crate::body::outgoing::excerpt::Excerpt;
@@ -40,8 +41,24 @@ impl ReadPlan {
     }
 }
 
+/// Who may list a key learns that it has no object, without the right to read one.
+async fn absence(ctx: &Context, call: &Call, refusal: &Error) -> Option<Error> {
+    if !refusal.is(Code::AccessDenied) || call.address.is_website || call.query.has("versionId") {
+        return None;
+    }
+    let (name, key) = (call.bucket_name().ok()?, call.object_key().ok()?);
+    let bucket = access::reload(ctx, name, Wanted::listing(call, Some(key.as_str()))).await.ok()?;
+    access::check_owner(call, &bucket).ok()?;
+    let found = lookup::version(ctx, &bucket, key, None, Manifest::LeaveOut).await;
+    found.err().filter(|error| error.is(Code::NoSuchKey))
+}
+
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
-    let bucket = access::bucket(ctx, &mut call).await?;
+    let bucket = match access::bucket(ctx, &mut call).await {
+        Ok(bucket) => bucket,
+        // Boxed, so that other requests do not carry its size.
+        Err(error) => return Err(Box::pin(absence(ctx, &call, &error)).await.unwrap_or(error)),
+    };
     let selector = query::version(call.query.get("versionId"))?;
     let part = part_number(&call)?;
     let reads = call.operation == Operation::GetObject;
@@ -74,6 +91,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         if !reads {
             return Ok(answer);
         }
+        encryption::check_key(ctx, &version).await?;
         let read = AccessKind::Get {
             size_bytes: version.size_bytes,
             sent_bytes: plan.range.end - plan.range.start,

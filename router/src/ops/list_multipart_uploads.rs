@@ -1,5 +1,7 @@
 //! ListMultipartUploads: uploads that were neither completed nor aborted.
 
+use std::collections::btree_map::{BTreeMap, Entry};
+
 use s3s::dto;
 use vaultaire_proto::catalog::{ListPage, ListUploads, ListedUpload, queries};
 use vaultaire_proto::{Consistency, UploadId};
@@ -32,9 +34,14 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     };
     let (prefix, delimiter) = (list.prefix.clone(), list.delimiter.clone());
     let page = page(ctx, list).await?;
-    let owner = listing::owner(ctx, bucket.owner).await?;
-    let uploads: Vec<_> =
-        listing::entries(&page).map(|listed| line(listed, encoding, &owner)).collect();
+    let (mut owners, mut uploads) = (BTreeMap::new(), Vec::new());
+    for listed in listing::entries(&page) {
+        let owner = match owners.entry(listed.upload.owner) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(listing::owner(ctx, listed.upload.owner).await?),
+        };
+        uploads.push(line(listed, encoding, owner));
+    }
     let (next_key, last) = listing::next(&page, |listed| &listed.key);
     reply::xml(&dto::ListMultipartUploadsOutput {
         bucket: Some(bucket.name.as_str().to_owned()),

@@ -8,7 +8,7 @@ use vaultaire_proto::row::UploadPart;
 use crate::call::{Call, Context};
 use crate::checksum::ChecksumFields;
 use crate::error::Error;
-use crate::reply::{self, Reply};
+use crate::reply::Reply;
 use crate::{access, checksum, headers, http_date, limits, listing, lookup};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
@@ -29,7 +29,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let next = parts.last().filter(|_| truncated).map(|last| i32::from(last.part.number));
     let algorithm = upload.checksum.map(|(algorithm, _)| algorithm);
     let class = headers::shown_class(&upload.attributes.storage_class).to_owned();
-    reply::xml(&dto::ListPartsOutput {
+    let output = dto::ListPartsOutput {
         abort_date: None,
         abort_rule_id: None,
         bucket: Some(bucket.name.as_str().to_owned()),
@@ -52,7 +52,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         request_charged: None,
         storage_class: Some(dto::StorageClass::from(class)),
         upload_id: Some(id.to_string()),
-    })
+    };
+    checksum::named_in_xml(&output, algorithm)
 }
 
 fn line(stored: &UploadPart, algorithm: Option<ChecksumAlgorithm>) -> dto::Part {

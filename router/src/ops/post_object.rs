@@ -1,5 +1,5 @@
-//! PostObject: an upload from a browser's form, authenticated by the signed policy in it. The file
-//! is streamed like the body of a PUT, once the policy has allowed all that the form asks for.
+//! PostObject: an upload from a browser's form, authenticated by the signed policy in it, if it has
+//! one. The file is streamed like the body of a PUT, once the policy has allowed all that the form asks for.
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -10,7 +10,8 @@ use http_body_util::StreamBody;
 use s3s::{Body, StdError, dto};
 use vaultaire_proto::response::PutOutcome;
 
-use crate::auth::Auth;
+use crate::access::facts;
+use crate::auth::{self, Auth};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -37,8 +38,6 @@ const HEADERS: &[&str] = &[
 /// Fields of S3's own that say something about the object.
 const OBJECT_HEADERS: &[&str] =
     &["x-amz-acl", "x-amz-storage-class", "x-amz-website-redirect-location"];
-/// Headers of the request itself. Bucket policies ask where it comes from.
-const SENDER: &[&str] = &["referer", "user-agent", "x-forwarded-for", "x-forwarded-proto"];
 /// Fields that carry the signature.
 const SIGNATURE: &[&str] =
     &["x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"];
@@ -53,21 +52,31 @@ pub async fn handle(
 ) -> Result<Reply, Error> {
     let mut form = Form::open(headers, body)?;
     let (mut fields, file) = form.fields().await?;
-    let text = fields.get("policy").ok_or_else(|| {
-        Error::with(Code::AccessDenied, "Access Denied: the form needs a signed policy.")
-    })?;
-    let (identity, row) = signature::verify(auth, &fields, text).await?;
-    let policy = Policy::parse(text)?;
+    let ((identity, row), policy) = match fields.get("policy") {
+        Some(text) => (signature::verify(auth, &fields, text).await?, Some(Policy::parse(text)?)),
+        None if signature::is_claimed(&fields) => {
+            return Err(Error::with(
+                Code::AccessDenied,
+                "Access Denied: the form needs a signed policy.",
+            ));
+        }
+        // It is like a PUT that nobody has signed.
+        None => Default::default(),
+    };
+    identity.check_token(fields.get(auth::TOKEN).map(str::as_bytes), &*ctx.clock)?;
     let key = key(&mut fields, &file)?;
     let bucket_name = parsed.bucket.as_ref().ok_or_else(|| Error::new(Code::InvalidBucketName))?;
-    let length = policy.check(&fields, bucket_name.as_str(), ctx.clock.now())?;
+    let length = policy.map(|policy| policy.check(&fields, bucket_name.as_str(), ctx.clock.now()));
+    let length = length.transpose()?.flatten();
+    let mut asked = asked(&fields)?;
+    facts::copy_headers(headers, &mut asked, &facts::OF_SENDER);
     let mut call = Call {
         id: parsed.id,
         operation: parsed.operation,
         bucket: parsed.bucket,
         key: Some(gate::object_key(&key)?),
         query: parsed.query,
-        headers: with_sender(asked(&fields)?, headers),
+        headers: asked,
         body: streamed(form, length),
         trailers: None,
         identity,
@@ -94,15 +103,6 @@ fn key(fields: &mut FormFields, file: &FormFile) -> Result<String, Error> {
     let key = key.replace("${filename}", &file.name);
     fields.set("key", key.clone());
     Ok(key)
-}
-
-fn with_sender(mut asked: HeaderMap, request: &HeaderMap) -> HeaderMap {
-    for name in SENDER {
-        for value in request.get_all(*name) {
-            asked.append(*name, value.clone());
-        }
-    }
-    asked
 }
 
 /// The headers of the equivalent PUT. Unsupported ones are refused as they would be there.

@@ -11,13 +11,14 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
+use crate::ops::fixed_configuration::{self, MFA_DELETE};
 use crate::reply::{self, Reply};
 use crate::{access, commit};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
     let asked: dto::VersioningConfiguration = xml::required(ctx, &mut call).await?;
-    if asked.mfa_delete.is_some_and(|mfa| mfa.as_str() == dto::MFADelete::ENABLED) {
+    if asked.mfa_delete.as_ref().is_some_and(|mfa| mfa.as_str() == dto::MFADelete::ENABLED) {
         return Err(Error::with(
             Code::NotImplemented,
             "MFA delete is not implemented; leave MfaDelete out. Nothing was done.",
@@ -42,5 +43,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     };
     // Wait until every shard knows, since the next PUT may go to any of them.
     settle_bucket(&*ctx.catalog, row).await?;
+    if asked.mfa_delete.is_some() {
+        fixed_configuration::switch_off(ctx, &bucket, MFA_DELETE).await?;
+    }
     Ok(reply::empty(StatusCode::OK))
 }

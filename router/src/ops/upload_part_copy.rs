@@ -7,12 +7,12 @@ use vaultaire_proto::ETag;
 
 use crate::body::store::{self, BlobSource};
 use crate::call::{Call, Context};
-use crate::checksum::ChecksumFields;
+use crate::checksum::{self, ChecksumFields};
 use crate::error::Error;
 use crate::ops::get_object::parse_part_number;
 use crate::ops::put_object::describe_copy;
 use crate::ops::upload_part::{self, NewPart};
-use crate::reply::{self, Reply};
+use crate::reply::Reply;
 use crate::{access, copy, encryption, http_date, lookup};
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
@@ -44,7 +44,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         e_tag: Some(dto::ETag::Strong(ETag::whole(md5).to_string())),
         last_modified: Some(http_date::timestamp(modified)),
     };
-    let mut answer = reply::xml(&result)?;
+    let mut answer = checksum::named_in_xml(&result, Some(sum.algorithm))?;
     source.describe(&mut answer);
     let encryption = upload.attributes.guards.encryption.as_ref();
     encryption::describe(answer.headers_mut(), &call.headers, encryption);

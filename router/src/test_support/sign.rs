@@ -20,16 +20,17 @@ pub struct Keys {
     pub secret: String,
 }
 
-/// The time and region that a signature is for.
+/// The time, region and service that a signature is for.
 #[derive(Clone, Debug)]
 pub struct Scope {
     pub at: DateTime<Utc>,
     pub region: String,
+    pub service: &'static str,
 }
 
 impl Default for Scope {
     fn default() -> Self {
-        Self { at: Utc::now(), region: "us-east-1".to_owned() }
+        Self { at: Utc::now(), region: "us-east-1".to_owned(), service: "s3" }
     }
 }
 
@@ -39,7 +40,7 @@ impl Scope {
     }
 
     fn text(&self) -> String {
-        format!("{}/{}/s3/aws4_request", self.at.format("%Y%m%d"), self.region)
+        format!("{}/{}/{}/aws4_request", self.at.format("%Y%m%d"), self.region, self.service)
     }
 }
 
@@ -57,7 +58,7 @@ fn signing_key(keys: &Keys, scope: &Scope) -> Vec<u8> {
     let date =
         hmac(format!("AWS4{}", keys.secret).as_bytes(), &scope.at.format("%Y%m%d").to_string());
     let region = hmac(&date, &scope.region);
-    hmac(&hmac(&region, "s3"), "aws4_request")
+    hmac(&hmac(&region, scope.service), "aws4_request")
 }
 
 /// The signature of a text under a scope.

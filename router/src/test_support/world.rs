@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crate::error::Error;
+use crate::error::code::Code;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
@@ -11,6 +13,7 @@ use http_body_util::BodyExt;
 use s3s::Body;
 use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::object::Location;
+use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_proto::row::{AccessKey, BackendState, RingKey};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{
@@ -20,7 +23,7 @@ use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::registry::Registry;
 
 use super::sign::{self, Keys, Scope};
-use crate::auth::{Secret, Unseal};
+use crate::auth::{Secret, Secrets};
 use crate::config::Settings;
 use crate::epochs::Epochs;
 use crate::metrics::Metrics;
@@ -62,7 +65,17 @@ impl Clock for HeldClock {
 #[derive(Debug)]
 pub struct InvertedSecrets;
 
-impl Unseal for InvertedSecrets {
+#[async_trait::async_trait]
+impl Secrets for InvertedSecrets {
+    fn seal(&self, _: &str, secret: &Secret) -> Vec<u8> {
+        secret.expose().bytes().map(|byte| !byte).collect()
+    }
+
+    async fn open_named_key(&self, row: &NamedKey) -> Result<[u8; 32], Error> {
+        let bytes: Vec<u8> = row.sealed_key.iter().map(|byte| !byte).collect();
+        bytes.try_into().map_err(|_| Error::new(Code::ServiceUnavailable))
+    }
+
     fn unseal(&self, row: &AccessKey) -> Option<Secret> {
         let bytes = row.sealed_secret.iter().map(|byte| !byte).collect();
         String::from_utf8(bytes).ok().map(Secret::new)

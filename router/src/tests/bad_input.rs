@@ -105,7 +105,7 @@ async fn keys_and_metadata_have_limits() {
     for (name, value, status, code) in [
         ("x-amz-meta-a", meta.as_str(), 400, "MetadataTooLarge"),
         ("x-amz-storage-class", "COLD", 400, "InvalidStorageClass"),
-        ("x-amz-server-side-encryption", "aws:kms", 501, "NotImplemented"),
+        ("x-amz-server-side-encryption", "aws:kms:dsse", 501, "NotImplemented"),
     ] {
         world.put("/photos/m").header(name, value).await.refused(status, code);
     }
@@ -166,7 +166,7 @@ async fn b11_unknown_sub_resources_are_501_and_change_nothing() {
     for method in [Method::GET, Method::PUT, Method::DELETE] {
         world.ask(method, "/photos/k?restore").body("x").await.refused(501, "NotImplemented");
     }
-    for uri in ["/photos?analytics", "/photos?website"] {
+    for uri in ["/photos?analytics", "/photos?metrics"] {
         world.put(uri).body("x").await.refused(501, "NotImplemented");
     }
     world.delete("/photos?logging").await.refused(501, "NotImplemented");

@@ -1,5 +1,6 @@
 //! Creating, finding, refusing and deleting buckets.
 
+use vaultaire_proto::command::level::ROLES_LEVEL;
 use vaultaire_proto::row::BucketPhase;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{
@@ -108,6 +109,7 @@ async fn a_bucket_has_tags_of_its_own() {
 #[tokio::test]
 async fn what_is_so_anyway_can_be_set_and_nothing_else() {
     let world = World::with_bucket("photos").await;
+    world.control(Operation::RaiseKinds { kinds: ROLES_LEVEL }).await;
     let one =
         |root: &str, name: &str, value: &str| format!("<{root}><{name}>{value}</{name}></{root}>");
     let pays = |value: &str| one("RequestPaymentConfiguration", "Payer", value);
@@ -127,6 +129,15 @@ async fn what_is_so_anyway_can_be_set_and_nothing_else() {
         };
         set(&fits).await.expect(200);
         set(&other).await.refused(501, "NotImplemented");
+    }
+    let shown = world.get("/photos?accelerate").await.expect(200);
+    assert_eq!(shown.tag("Status").as_deref(), Some("Suspended"));
+    for (mfa, shown) in [("", None), ("<MfaDelete>Disabled</MfaDelete>", Some("Disabled"))] {
+        let set = format!(
+            "<VersioningConfiguration><Status>Enabled</Status>{mfa}</VersioningConfiguration>"
+        );
+        world.put("/photos?versioning").body(set).await.expect(200);
+        assert_eq!(world.get("/photos?versioning").await.tag("MfaDelete").as_deref(), shown);
     }
 }
 

@@ -91,7 +91,7 @@ async fn a_bucket_or_an_export_of_the_keys_encrypts_what_nobody_asked_for() {
     let shown = world.get("/photos?encryption").await.expect(200);
     assert_eq!(shown.tag("SSEAlgorithm").as_deref(), Some("AES256"));
     assert!(says_aes(&world.put("/photos/b").body("x").await.expect(200)));
-    let kms = rule.replace("AES256", "aws:kms");
+    let kms = rule.replace("AES256", "aws:kms:dsse");
     world.put("/photos?encryption").body(kms).await.refused(501, "NotImplemented");
     world.delete("/photos?encryption").await.expect(204);
     assert!(!says_aes(&world.put("/photos/c").body("x").await.expect(200)));
@@ -195,7 +195,7 @@ async fn what_cannot_be_encrypted_as_asked_is_not_stored() {
     let world = world().await;
     let put = || world.put("/photos/k").body("x");
     let sse = "x-amz-server-side-encryption";
-    put().header(sse, "aws:kms").await.refused(501, "NotImplemented");
+    put().header(sse, "aws:kms:dsse").await.refused(501, "NotImplemented");
     put().header(sse, "aes256").await.refused(400, "InvalidArgument");
     let key_id = "x-amz-server-side-encryption-aws-kms-key-id";
     put().header(key_id, "mine").await.refused(400, "InvalidArgument");
@@ -209,4 +209,22 @@ async fn what_cannot_be_encrypted_as_asked_is_not_stored() {
     let without_keys = World::with_bucket("photos").await;
     let refused = without_keys.put("/photos/k").header(sse, "AES256").body("x").await;
     refused.refused(503, "SlowDown");
+}
+
+#[tokio::test]
+async fn a_bucket_can_block_the_keys_of_clients() {
+    let world = world().await;
+    let rule = |kind: &str| {
+        format!(
+            "<ServerSideEncryptionConfiguration><Rule><BlockedEncryptionTypes><EncryptionType>{kind}</EncryptionType></BlockedEncryptionTypes></Rule></ServerSideEncryptionConfiguration>"
+        )
+    };
+    by_customer(world.put("/photos/old"), 1).body("x").await.expect(200);
+    world.put("/photos?encryption").body(rule("SSE-C")).await.expect(200);
+    let shown = world.get("/photos?encryption").await.expect(200);
+    assert_eq!(shown.tag("EncryptionType").as_deref(), Some("SSE-C"));
+    by_customer(world.put("/photos/new"), 1).body("x").await.refused(403, "AccessDenied");
+    by_customer(world.get("/photos/old"), 1).await.expect(200);
+    world.put("/photos?encryption").body(rule("NONE")).await.expect(200);
+    by_customer(world.put("/photos/new"), 1).body("x").await.expect(200);
 }

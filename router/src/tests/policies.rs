@@ -260,3 +260,16 @@ async fn a_policy_excepts_a_user_by_its_arn_with_any_account() {
         assert_eq!(shown, policy(&[all.clone(), except]), "it is kept as it was written");
     }
 }
+
+#[tokio::test]
+async fn who_may_list_a_key_learns_that_it_is_absent_and_no_more() {
+    let world = World::with_bucket("photos").await;
+    let policy = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:ListBucket",
+        "Principal": {"AWS": "arn:aws:iam::123456789012:user/bob"}, "Resource": "arn:aws:s3:::photos",
+        "Condition": {"StringLike": {"s3:prefix": "open/*"}}}]}"#;
+    world.put("/photos?policy").body(policy).await.expect(204);
+    world.put("/photos/open/a").body("x").await.expect(200);
+    for (key, status) in [("open/a", 403), ("open/none", 404), ("closed/none", 403)] {
+        world.get(&format!("/photos/{key}")).by(&world.bob).await.expect(status);
+    }
+}

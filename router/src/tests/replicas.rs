@@ -53,8 +53,15 @@ impl Receiver {
         let to = FarBucket { name: photos(), owner: owner.to_owned() };
         let entry = VersionEntry::Object(version.clone());
         let storage_class = String::new();
-        let replica =
-            Replica { key: key(), entry, number: 1, storage_class, is_new: true, source: SOURCE };
+        let replica = Replica {
+            key: key(),
+            entry,
+            number: 1,
+            storage_class,
+            is_new: true,
+            source: SOURCE,
+            key_id: None,
+        };
         self.ask(RegionRequest::Put { to, replica }, bytes)
     }
 
@@ -132,7 +139,7 @@ async fn a_sender_is_told_what_was_taken_last_from_the_sources_that_it_names() {
             sources: vec![source],
         };
         let answer = us.ask(RegionRequest::Note(note), "").await.expect(200);
-        let answer = RegionAnswer::decode(answer.bytes()).unwrap();
+        let answer = RegionAnswer::decode(&answer.bytes()).unwrap();
         assert!(matches!(answer, RegionAnswer::Noted { taken, .. } if taken == expected));
     }
 }

@@ -4,7 +4,9 @@
 use crc_fast::CrcAlgorithm;
 use md5::Md5;
 use sha1::Sha1;
-use sha2::{Digest, Sha256};
+use sha2::{Digest, Sha256, Sha512};
+use xxhash_rust::xxh3::Xxh3Default;
+use xxhash_rust::xxh64::Xxh64;
 
 /// Which checksums to compute. MD5 and the SHAs take milliseconds per MiB, CRCs next to nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,12 +23,27 @@ pub struct Algorithms {
     pub sha1: bool,
     /// `x-amz-checksum-sha256`, and the signed hash of a body.
     pub sha256: bool,
+    /// `x-amz-checksum-sha512`.
+    pub sha512: bool,
+    /// `x-amz-checksum-xxhash64`.
+    pub xxh64: bool,
+    /// `x-amz-checksum-xxhash3` and `x-amz-checksum-xxhash128`.
+    pub xxh3: bool,
 }
 
 #[cfg(test)]
 impl Algorithms {
-    pub const ALL: Self =
-        Self { md5: true, crc32: true, crc32c: true, crc64nvme: true, sha1: true, sha256: true };
+    pub const ALL: Self = Self {
+        md5: true,
+        crc32: true,
+        crc32c: true,
+        crc64nvme: true,
+        sha1: true,
+        sha256: true,
+        sha512: true,
+        xxh64: true,
+        xxh3: true,
+    };
 }
 
 /// The computed checksums: exactly those that were requested.
@@ -42,6 +59,10 @@ pub struct Sums {
     pub crc64nvme: Option<u64>,
     pub sha1: Option<[u8; 20]>,
     pub sha256: Option<[u8; 32]>,
+    pub sha512: Option<[u8; 64]>,
+    pub xxh64: Option<u64>,
+    /// In 64 and in 128 bits.
+    pub xxh3: Option<(u64, u128)>,
 }
 
 /// Checksums of the bytes so far.
@@ -54,6 +75,10 @@ pub struct Digests {
     crc64nvme: Option<crc_fast::Digest>,
     sha1: Option<Sha1>,
     sha256: Option<Sha256>,
+    // These are large and rare, and every upload has this struct.
+    sha512: Option<Box<Sha512>>,
+    xxh64: Option<Box<Xxh64>>,
+    xxh3: Option<Box<Xxh3Default>>,
 }
 
 impl Digests {
@@ -67,6 +92,9 @@ impl Digests {
             crc64nvme: crc(algorithms.crc64nvme, CrcAlgorithm::Crc64Nvme),
             sha1: algorithms.sha1.then(Sha1::new),
             sha256: algorithms.sha256.then(Sha256::new),
+            sha512: algorithms.sha512.then(Box::default),
+            xxh64: algorithms.xxh64.then(Box::default),
+            xxh3: algorithms.xxh3.then(Box::default),
         }
     }
 
@@ -78,6 +106,9 @@ impl Digests {
         self.md5.iter_mut().for_each(|md5| md5.update(bytes));
         self.sha1.iter_mut().for_each(|sha1| sha1.update(bytes));
         self.sha256.iter_mut().for_each(|sha256| sha256.update(bytes));
+        self.sha512.iter_mut().for_each(|sha512| sha512.update(bytes));
+        self.xxh64.iter_mut().for_each(|xxh64| xxh64.update(bytes));
+        self.xxh3.iter_mut().for_each(|xxh3| xxh3.update(bytes));
     }
 
     pub fn finish(self) -> Sums {
@@ -89,6 +120,9 @@ impl Digests {
             crc64nvme: self.crc64nvme.map(|crc| crc.finalize()),
             sha1: self.sha1.map(|sha1| sha1.finalize().into()),
             sha256: self.sha256.map(|sha256| sha256.finalize().into()),
+            sha512: self.sha512.map(|sha512| (*sha512).finalize().into()),
+            xxh64: self.xxh64.map(|xxh64| xxh64.digest()),
+            xxh3: self.xxh3.map(|xxh3| (xxh3.digest(), xxh3.digest128())),
         }
     }
 }

@@ -327,6 +327,7 @@ fn rule(to: usize) -> ReplicationRule {
         restores_archives: false,
         sends_replica_changes: false,
         xml: String::new(),
+        key_id: String::new(),
     }
 }
 

@@ -20,6 +20,7 @@ use vaultaire_proto::command::changes::{BucketChange, UserRulesChange};
 use vaultaire_proto::command::level::COMMAND_LEVEL;
 use vaultaire_proto::region::USER_PREFIX;
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
+use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_proto::row::replication::{Remote, Replication, ReplicationRule};
 use vaultaire_proto::row::{AccessKey, BackendState, ClusterRow, RingKey, Versioning};
 use vaultaire_proto::settle::{settle_backend, settle_bucket};
@@ -27,9 +28,11 @@ use vaultaire_proto::{
     Answer, BackendId, BucketId, BucketName, Catalog, CatalogError, Clock, ClusterId, Command,
     Consistency, GroupId, NodeId, Operation, Query, Response, TimeMs, UserId,
 };
-use vaultaire_router::auth::{Secret, Unseal};
+use vaultaire_router::auth::{Secret, Secrets};
 use vaultaire_router::config::Settings;
 use vaultaire_router::epochs::Epochs;
+use vaultaire_router::error::Error;
+use vaultaire_router::error::code::Code;
 use vaultaire_router::service::{Readiness, S3Service, ServiceDeps};
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_server::garbage::brake::Brake;
@@ -304,7 +307,16 @@ impl Catalog for Rows {
 #[derive(Debug)]
 struct Open;
 
-impl Unseal for Open {
+#[async_trait::async_trait]
+impl Secrets for Open {
+    fn seal(&self, _: &str, _: &Secret) -> Vec<u8> {
+        Vec::new()
+    }
+
+    async fn open_named_key(&self, _: &NamedKey) -> Result<[u8; 32], Error> {
+        Err(Error::new(Code::ServiceUnavailable))
+    }
+
     fn unseal(&self, _: &AccessKey) -> Option<Secret> {
         Some(Secret::new(SECRET.to_owned()))
     }
@@ -362,6 +374,7 @@ async fn found(proposer: &Proposer, remote: &str) -> BucketId {
         restores_archives: false,
         sends_replica_changes: true,
         xml: String::new(),
+        key_id: String::new(),
     };
     let change = BucketChange::Replication(Replication { role: String::new(), rules: vec![rule] });
     settled(Operation::ChangeBucket { bucket, change }).await

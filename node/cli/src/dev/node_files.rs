@@ -100,7 +100,8 @@ pub fn configure(
         "# {title} for development. Changes stay; where the file is missing it is made again.\n\
          data_dir = {data_dir:?}\nnode_name = \"{name}\"\n\
          write_to = [\"{hot}\"]\n\n\
-         [s3]\naddr = \"{s3}\"\nbase_domain = \"localhost\"\n\n[admin]\naddr = \"{admin}\"\n\n\
+         [s3]\naddr = \"{s3}\"\nbase_domain = \"localhost\"\nwebsite_domain = \"web.localhost\"\n\n\
+         [admin]\naddr = \"{admin}\"\n\n\
          [http]\naddr = \"{http}\"\n\n{peer}\
          [first]\nuser = \"{USER}\"\naccess_key = \"{access_key}\"\nsecret_key_file = {secret:?}\n{bucket}",
         name = member.name(),

@@ -172,6 +172,8 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::KeyRing
         | Query::Outboxes { .. }
         | Query::Remotes
+        | Query::Roles { name: Some(_) }
+        | Query::NamedKeys { name: Some(_) }
         | Query::Links { bucket: Some(_), .. }
         | Query::Version { .. }
         | Query::Upload { .. }
@@ -190,6 +192,9 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Links { .. }
         | Query::Unsent { .. }
         | Query::Taken { .. }
+        | Query::Roles { name: None }
+        | Query::Sessions { .. }
+        | Query::NamedKeys { name: None }
         | Query::Backends
         | Query::Nodes
         | Query::Tiers

@@ -159,6 +159,24 @@ impl Sealer {
         self.decrypt(&ring_subject(number), sealed)?.try_into().ok()
     }
 
+    /// Encrypts a named key, or what its manager has made of it, for its number.
+    pub fn seal_named_key(&self, number: u32, key: &[u8]) -> Vec<u8> {
+        self.encrypt(&format!("named/{number}"), key)
+    }
+
+    pub fn unseal_named_key(&self, number: u32, sealed: &[u8]) -> Option<Vec<u8>> {
+        self.decrypt(&format!("named/{number}"), sealed)
+    }
+
+    /// Encrypts the token for the manager of a named key, for that key's number.
+    pub fn seal_manager_token(&self, number: u32, token: &Secret) -> Vec<u8> {
+        self.seal(&format!("manager/{number}"), token)
+    }
+
+    pub fn unseal_manager_token(&self, number: u32, sealed: &[u8]) -> Option<Secret> {
+        self.unseal(&format!("manager/{number}"), sealed).ok()
+    }
+
     /// Encrypts the token of a webhook for its name.
     pub fn seal_webhook_token(&self, webhook: &str, token: &Secret) -> Vec<u8> {
         self.encrypt(&webhook_subject(webhook), token.expose().as_bytes())

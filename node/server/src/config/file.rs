@@ -100,6 +100,13 @@ pub struct S3 {
     pub addr: Option<SocketAddr>,
     /// Also serve `bucket.DOMAIN`.
     pub base_domain: Option<String>,
+    /// Serve the [website](../router/README.md#websites) of a bucket as `bucket.DOMAIN`. It must be
+    /// another domain than `base_domain`.
+    pub website_domain: Option<String>,
+    /// The tiers that storage classes mean in lifecycle and replication rules, such as
+    /// `{ STANDARD_IA = "warm", GLACIER = "cold" }`. Set it alike on all nodes.
+    #[serde(default)]
+    pub storage_classes: BTreeMap<String, String>,
     /// Let policies make buckets [public](../router/README.md#public-buckets) whose public access
     /// block nobody has set. Set it alike on all nodes. Default: `false`.
     #[serde(default)]
@@ -364,6 +371,8 @@ impl Config {
             peer,
             snapshot_bytes_per_second,
             base_domain: self.s3.base_domain,
+            website_domain: self.s3.website_domain.map(|domain| domain.to_ascii_lowercase()),
+            storage_classes: self.s3.storage_classes,
             public_buckets: self.s3.public_buckets,
             object_ownership,
             trusted_proxies,

@@ -11,6 +11,7 @@ use vaultaire_proto::BucketName;
 use vaultaire_proto::id::SHARDS_MAX;
 use vaultaire_proto::policy::network::Network;
 use vaultaire_proto::row::rules::ObjectOwnership;
+use vaultaire_router::storage_class::ClassTable;
 use vaultaire_storage::backend::BackendKind;
 use vaultaire_storage::config::BackendConfig;
 use vaultaire_storage::config::location::ensure_apart;
@@ -54,6 +55,9 @@ pub struct Settings {
     pub snapshot_bytes_per_second: u64,
     /// Serves buckets also as host names below this domain, besides paths.
     pub base_domain: Option<String>,
+    /// Serves the websites of buckets as host names below this domain.
+    pub website_domain: Option<String>,
+    pub storage_classes: ClassTable,
     /// Whether policies can make buckets public that have no public access block of their own.
     pub public_buckets: bool,
     /// Who owns what others write, in buckets whose owners have not said it.
@@ -278,6 +282,7 @@ impl Settings {
             let why = format!("{shards} is not a number from 1 to {SHARDS_MAX}");
             return Err(Error::setting("first.shards", why));
         }
+        self.check_website_domain()?;
         // Only a node that has peers can be a gateway.
         if self.peer.is_none() {
             self.check_backends(NodeKind::Storage)?;
@@ -301,6 +306,25 @@ impl Settings {
             })?;
         }
         Ok(())
+    }
+
+    /// Below the domain of websites, no request would reach S3.
+    fn check_website_domain(&self) -> Result<(), Error> {
+        let Some(domain) = &self.website_domain else { return Ok(()) };
+        let is_label = |label: &str| {
+            !label.is_empty()
+                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+        };
+        let of_s3 =
+            format!(".{}", self.base_domain.as_deref().unwrap_or_default()).to_ascii_lowercase();
+        let why = if !domain.split('.').all(is_label) {
+            "is no domain: write one such as web.example.com, without a scheme, a port or `*.`"
+        } else if of_s3.ends_with(&format!(".{domain}")) {
+            "would hide `base_domain`: give websites a domain of their own, such as web.example.com"
+        } else {
+            return Ok(());
+        };
+        Err(Error::setting("s3.website_domain", why))
     }
 
     /// Checks what depends on the kind of node, which only its data directory tells.

@@ -46,8 +46,11 @@ pub fn load(settings: &Settings) -> Result<Option<ServerTls>, Error> {
                 ca_file: None,
             }))
         }
-        Tls::Own => load_own(&settings.data_dir, settings.s3_addr, settings.base_domain.as_deref())
-            .map(Some),
+        Tls::Own => {
+            let domains = settings.base_domain.iter().chain(&settings.website_domain);
+            let domains: Vec<&str> = domains.map(String::as_str).collect();
+            load_own(&settings.data_dir, settings.s3_addr, &domains).map(Some)
+        }
     }
 }
 
@@ -59,7 +62,7 @@ fn serve_http1(mut config: ServerConfig) -> Arc<ServerConfig> {
 
 /// The authority is created once, so that clients can trust it for ever. The certificate is new at
 /// every start, and names the addresses of that start.
-fn load_own(data_dir: &Path, addr: SocketAddr, domain: Option<&str>) -> Result<ServerTls, Error> {
+fn load_own(data_dir: &Path, addr: SocketAddr, domains: &[&str]) -> Result<ServerTls, Error> {
     let fail = |error: rcgen::Error| Error::Tls { why: error.to_string() };
     let folder = data_dir.join(FOLDER);
     files::create_private_dir(&folder).map_err(|source| Error::file("create", &folder, source))?;
@@ -67,7 +70,7 @@ fn load_own(data_dir: &Path, addr: SocketAddr, domain: Option<&str>) -> Result<S
     let issuer = authority(&folder)?;
     let key = KeyPair::generate().map_err(fail)?;
     let certificate =
-        leaf(addr, domain).and_then(|params| params.signed_by(&key, &issuer)).map_err(fail)?;
+        leaf(addr, domains).and_then(|params| params.signed_by(&key, &issuer)).map_err(fail)?;
     let private = PrivateKeyDer::try_from(key.serialize_der())
         .map_err(|why| Error::Tls { why: why.to_owned() })?;
     let server = ServerConfig::builder()
@@ -104,9 +107,9 @@ fn authority_params() -> CertificateParams {
     params
 }
 
-fn leaf(addr: SocketAddr, domain: Option<&str>) -> Result<CertificateParams, rcgen::Error> {
+fn leaf(addr: SocketAddr, domains: &[&str]) -> Result<CertificateParams, rcgen::Error> {
     let mut names = vec!["localhost".to_owned()];
-    if let Some(domain) = domain {
+    for &domain in domains {
         names.push(domain.to_owned());
         names.push(format!("*.{domain}"));
     }
@@ -134,9 +137,9 @@ mod tests {
         vaultaire_cluster::peer::install_tls_provider();
         let folder = tempfile::tempdir().unwrap();
         let addr = SocketAddr::from(([127, 0, 0, 1], 0));
-        let first = load_own(folder.path(), addr, None).unwrap();
+        let first = load_own(folder.path(), addr, &[]).unwrap();
         let pem = std::fs::read(first.ca_file.as_ref().unwrap()).unwrap();
-        let again = load_own(folder.path(), addr, Some("s3.example.com")).unwrap();
+        let again = load_own(folder.path(), addr, &["s3.example.com"]).unwrap();
         assert_eq!(std::fs::read(again.ca_file.unwrap()).unwrap(), pem);
     }
 }

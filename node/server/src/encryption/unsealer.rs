@@ -1,15 +1,28 @@
-//! Decrypts secret keys for the router, which knows nothing of key files.
+//! Encrypts and decrypts secret keys for the router, which knows nothing of key files.
 
 use std::sync::Arc;
 
-use vaultaire_cluster::data_dir::secrets::Sealer;
+use async_trait::async_trait;
+use reqwest::StatusCode;
+use vaultaire_cluster::data_dir::secrets::{self, Sealer};
+use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_proto::row::{AccessKey, RingKey};
-use vaultaire_router::auth::{Secret, Unseal};
+use vaultaire_router::auth::{Secret, Secrets};
+use vaultaire_router::error::Error as S3Error;
+use vaultaire_router::error::code::Code;
+
+use crate::encryption::manager;
+use crate::outside::Failure;
 
 #[derive(Debug)]
 pub struct SecretUnsealer(pub Arc<Sealer>);
 
-impl Unseal for SecretUnsealer {
+#[async_trait]
+impl Secrets for SecretUnsealer {
+    fn seal(&self, access_key: &str, secret: &Secret) -> Vec<u8> {
+        self.0.seal(access_key, &secrets::Secret::new(secret.expose()))
+    }
+
     fn unseal(&self, row: &AccessKey) -> Option<Secret> {
         match self.0.unseal(&row.access_key, &row.sealed_secret) {
             Ok(secret) => Some(Secret::new(secret.expose().to_owned())),
@@ -27,5 +40,25 @@ impl Unseal for SecretUnsealer {
             tracing::error!(number = row.number, %path, "a key that objects are encrypted with cannot be opened with this file");
         }
         key
+    }
+
+    async fn open_named_key(&self, row: &NamedKey) -> Result<[u8; 32], S3Error> {
+        manager::open(&self.0, row).await.map_err(|failure| {
+            tracing::error!(key = row.name, %failure, "a named key cannot be opened");
+            match failure {
+                Failure::Status(status) if manager::is_refusal(status) => {
+                    let message = format!("The manager of key {} does not open it.", row.name);
+                    S3Error::foreign(
+                        "KMS.DisabledException",
+                        StatusCode::BAD_REQUEST,
+                        Some(message),
+                    )
+                }
+                Failure::Status(_) | Failure::Other(_) => {
+                    let message = format!("Key {} cannot be opened at the moment.", row.name);
+                    S3Error::with(Code::ServiceUnavailable, message)
+                }
+            }
+        })
     }
 }

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::terms::Terms;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::{Bucket, BucketPhase};
+use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketId, Consistency};
 
 use crate::accesses::objects::{ListedObject, is_lost};
@@ -95,7 +95,7 @@ async fn send(ctx: &AdminContext, chunks: &Chunks) -> Result<(), Error> {
             }
         }
     }
-    let buckets = all_buckets(ctx).await?;
+    let buckets = crate::buckets::all(ctx).await?;
     let names = buckets.iter().map(|row| (row.id, row.name.to_string())).collect();
     let stock = stock::take(ctx.proposer.catalog(), ctx.proposer.shards(), &names).await?;
     let prices = prices(ctx, &buckets, &stock).await?;
@@ -168,15 +168,4 @@ async fn send_file(chunks: &Chunks, mut name: String, bytes: &[u8]) -> bool {
         }
     }
     true
-}
-
-async fn all_buckets(ctx: &AdminContext) -> Result<Vec<Bucket>, Error> {
-    let (mut all, mut after) = (Vec::new(), None);
-    loop {
-        let catalog = ctx.proposer.catalog();
-        let page = queries::buckets(catalog, FRESH, after, String::new(), queries::PAGE).await?;
-        let Some(last) = page.last() else { return Ok(all) };
-        after = Some(last.name.clone());
-        all.extend(page.into_iter().filter(|row| row.phase != BucketPhase::Deleted));
-    }
 }

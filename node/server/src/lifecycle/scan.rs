@@ -13,7 +13,6 @@ use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::lifecycle::LifecycleRule;
 use vaultaire_proto::row::time_gap::{TimeGap, written_at};
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};
-use vaultaire_router::storage_class::tier_of;
 use vaultaire_router::targets::BackendSelector;
 
 /// The rules of a bucket, with the tiers that their storage classes mean.
@@ -50,7 +49,7 @@ impl TieredRules {
         }
         let (_, configured) = queries::tiers(catalog, fresh).await?;
         for class in classes {
-            match tier_of(&class, &targets.tiers(), &configured) {
+            match targets.tier_of(&class, &configured) {
                 Some(tier) => drop(tiers.insert(class, tier)),
                 None => {
                     tracing::warn!(%bucket, class, "no tier has this storage class any more, so a lifecycle rule moves nothing there");

@@ -1,6 +1,5 @@
 //! Remotes: the addresses and keys of other regions, and the keys that this one gives to them.
 
-use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use reqwest::Url;
@@ -16,12 +15,12 @@ use vaultaire_storage::region::{Region, RegionError};
 
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
+use crate::outside;
 use crate::users::{create_key, ensure_user};
 use crate::{admin, handlers, regions};
 
 const REMOTES_MAX: usize = 8;
 const NAME_LEN_MAX: usize = 32;
-const AUTHORITY_BYTES_MAX: usize = 256 * 1024;
 /// How long somebody waits for a remote who asks it something small.
 const ANSWER_MAX: Duration = Duration::from_secs(6);
 
@@ -96,10 +95,8 @@ fn checked_url(text: &str) -> Result<String, Error> {
     let url = Url::parse(text).ok().filter(is_bare).ok_or_else(|| {
         Error::Usage("the address must be that of the other region's S3 port, without a path, such as https://s3.us.example.com".to_owned())
     })?;
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    let is_loopback =
-        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-    match url.scheme() == "https" || is_loopback {
+    let host = url.host_str().unwrap_or_default();
+    match outside::is_private(&url) {
         true => Ok(url.origin().ascii_serialization()),
         false => Err(Error::Usage(format!(
             "with http:// everybody on the way to {host} could read and change objects; use https://"
@@ -120,11 +117,7 @@ async fn put(
             "a cluster has at most {REMOTES_MAX} remotes; delete one first"
         )));
     }
-    if authority.len() > AUTHORITY_BYTES_MAX
-        || !authority.is_empty() && !authority.contains("BEGIN CERTIFICATE")
-    {
-        return Err(Error::Usage("the authority must be a few certificates as PEM, each after -----BEGIN CERTIFICATE-----".to_owned()));
-    }
+    outside::check_authority(&authority)?;
     let is_paused = others.iter().any(|other| other.name == name && other.is_paused);
     let sealed_secret = ctx.sealer.seal_remote_secret(&name, &Secret::new(secret_key));
     let remote = Remote {

@@ -182,6 +182,7 @@ pub fn new_rule(remote: String, destination: BucketName) -> ReplicationRule {
         restores_archives: false,
         sends_replica_changes: true,
         xml: String::new(),
+        key_id: String::new(),
     }
 }
 

@@ -9,10 +9,12 @@ use futures::{StreamExt, TryStreamExt, stream};
 use prometheus_client::metrics::counter::Counter;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::ObjectKey;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::command::{Target, VersionSelector, shard_of};
 use vaultaire_proto::object::archived::RestoreSpeed;
+use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Body, Part, Version, VersionEntry};
 use vaultaire_proto::region::{self, FarBucket, RegionAnswer, RegionRequest, Replica, Verdict};
 use vaultaire_proto::row::link::{Lane, Unsent};
@@ -88,7 +90,7 @@ impl Transfer {
         for (place, parcel) in parcels.iter().enumerate() {
             if let Some(entry) = self.find(&parcel.row, false).await? {
                 places.push(place);
-                replicas.push(self.replica(parcel, entry));
+                replicas.push(self.replica(parcel, entry).await?);
             }
         }
         let verdicts =
@@ -127,7 +129,7 @@ impl Transfer {
             self.restore(&parcel.row).await?;
             return Ok(Outcome::Refused("it is being restored from its archive".to_owned()));
         }
-        let replica = self.replica(parcel, VersionEntry::Object(version.clone()));
+        let replica = self.replica(parcel, VersionEntry::Object(version.clone())).await?;
         match &replica.entry {
             VersionEntry::Object(Version { body: Body::Parts(parts), .. }) => {
                 self.send_parts(&replica, &version, parts).await?;
@@ -262,14 +264,40 @@ impl Transfer {
         kind(format!("{} {error}", self.remote))
     }
 
-    fn replica(&self, Parcel { lane, row }: &Parcel, entry: VersionEntry) -> Replica {
-        Replica {
+    /// The key over there for a version that a named key encrypts: the one of its rule, or else of the same id.
+    async fn key_id(
+        &self,
+        key: &ObjectKey,
+        entry: &VersionEntry,
+    ) -> Result<Option<String>, CatalogError> {
+        let VersionEntry::Object(Version { attributes, .. }) = entry else { return Ok(None) };
+        let Some(Encryption::Named { id, .. }) = &attributes.guards.encryption else {
+            return Ok(None);
+        };
+        let extras =
+            queries::bucket_extras(self.proposer.catalog(), Consistency::Linearizable, self.bucket)
+                .await?;
+        let rules = extras.replication.rules.into_iter();
+        let rules = rules
+            .filter(|rule| rule.link() == self.order.link && rule.selects(key, &attributes.tags));
+        let named =
+            rules.max_by_key(|rule| (rule.is_enabled, rule.priority)).map(|rule| rule.key_id);
+        Ok(Some(named.filter(|id| !id.is_empty()).unwrap_or_else(|| id.clone())))
+    }
+
+    async fn replica(
+        &self,
+        Parcel { lane, row }: &Parcel,
+        entry: VersionEntry,
+    ) -> Result<Replica, CatalogError> {
+        Ok(Replica {
+            key_id: self.key_id(&row.key, &entry).await?,
             key: row.key.clone(),
             entry: region::portable(entry),
             number: row.number,
             storage_class: row.storage_class.clone(),
             is_new: *lane == Lane::New,
             source: self.source,
-        }
+        })
     }
 }

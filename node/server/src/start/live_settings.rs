@@ -58,6 +58,8 @@ impl LiveSettings {
             ("write_to", new.write_to == old.write_to),
             ("s3.addr", new.s3_addr == old.s3_addr),
             ("s3.base_domain", new.base_domain == old.base_domain),
+            ("s3.website_domain", new.website_domain == old.website_domain),
+            ("s3.storage_classes", new.storage_classes == old.storage_classes),
             ("s3.idle_timeout", new.idle_timeout == old.idle_timeout),
             ("s3.tls", new.tls == old.tls),
             ("admin.addr", new.admin_addr == old.admin_addr),

@@ -38,6 +38,7 @@ use crate::observe::metrics::Metrics;
 use crate::observe::readiness::{NodeReadiness, Watched};
 use crate::regions::RegionClients;
 use crate::regions::homecoming::Homecoming;
+use crate::roles::providers::OpenIdProviders;
 use crate::start::engine::{Engine, PeerPort, StartInputs};
 use crate::start::listen::{self, Listeners, address, url};
 use crate::start::live_settings::LiveSettings;
@@ -45,6 +46,7 @@ use crate::start::stopwatch::{Stopwatch, Timing};
 use crate::start::workers::{WorkerParts, spawn_all, worker_context};
 use crate::start::{gateway, open_files};
 use crate::verify::compare::Comparer;
+use crate::webhooks::greeter::Greeter;
 use crate::workers::{Worker, Workers};
 use crate::{grpc, time};
 
@@ -207,6 +209,7 @@ impl Node {
         http_state: &HttpState,
     ) {
         let metrics = Arc::clone(&http_state.metrics);
+        engine.watch.targets.name_classes(settings.storage_classes.clone());
         let objects = InternalBucket {
             proposer: engine.proposer.clone(),
             registry: Arc::clone(&engine.backends.registry),
@@ -235,6 +238,8 @@ impl Node {
             Arc::new(RegionClients::over_s3(Arc::clone(&catalog), Arc::clone(&engine.sealer)));
         let homecoming = Arc::new(Homecoming::new(Arc::clone(&catalog), Arc::clone(&regions)));
         self.ready.watch_regions(Arc::clone(&homecoming));
+        let greeter =
+            Greeter { proposer: engine.proposer.clone(), sealer: Arc::clone(&engine.sealer) };
         let service = S3Service::new(ServiceDeps {
             catalog,
             registry: Arc::clone(&engine.backends.registry),
@@ -245,6 +250,9 @@ impl Node {
             metrics: vaultaire_router::metrics::Metrics::register(&mut http_state.registry.write()),
             settings: vaultaire_router::config::Settings {
                 base_domain: settings.base_domain.clone(),
+                website_domain: settings.website_domain.clone(),
+                providers: Some(Arc::new(OpenIdProviders::default())),
+                webhooks: Some(Arc::new(greeter)),
                 defaults: Arc::clone(&self.live.defaults),
                 accesses: notes.clone().map(|notes| notes as _),
                 regions: Some(homecoming),

@@ -144,7 +144,7 @@ async fn export(
 ) -> Result<admin::ExportUsersResponse, Error> {
     let passphrase = Secret::new(request.passphrase);
     passphrase::check(&passphrase, "an export has the secrets of all users")?;
-    let rights = Rights::of(ctx).await?.without_remotes();
+    let rights = Rights::of(ctx).await?.portable();
     let [users, keys, groups] =
         [rights.users.len(), rights.keys.len(), rights.groups.len()].map(|count| count as u64);
     let failed = |why: String| Error::engine("an export of users", why);
@@ -237,18 +237,18 @@ impl Rights {
     }
 
     /// With the key of another region, a cluster could be written to in that region's name.
-    fn without_remotes(mut self) -> Self {
-        self.users.retain(|name, _| !is_remote(name));
-        self.keys.retain(|_, key| !is_remote(&key.user));
+    fn portable(mut self) -> Self {
+        self.users.retain(|name, _| !is_local(name));
+        self.keys.retain(|_, key| !is_local(&key.user));
         self
     }
 }
 
 type Names = BTreeMap<UserId, String>;
 
-/// Whether another region sends as this user. Each cluster has its own.
-pub fn is_remote(user: &str) -> bool {
-    user.starts_with(USER_PREFIX)
+/// Whether another region sends as this user, or a role acts as it. Each cluster has its own.
+pub fn is_local(user: &str) -> bool {
+    user.starts_with(USER_PREFIX) || vaultaire_proto::row::role::of_user(user).is_some()
 }
 
 fn too_many(what: &str) -> Error {

@@ -15,7 +15,7 @@ use vaultaire_proto::row::quota::Quota;
 
 use crate::admin::import_users_response::{Difference, Outcome};
 use crate::config::settings::is_well_known;
-use crate::users::export::{BucketRights, Limits, Rights, UserRights, is_remote};
+use crate::users::export::{BucketRights, Limits, Rights, UserRights, is_local};
 
 /// How many access keys a refusal names.
 const CONFLICTS_NAMED_MAX: usize = 10;
@@ -49,7 +49,7 @@ impl Plan {
         for (name, wanted) in &file.users {
             plan.user(name, wanted, here.users.get(name))?;
         }
-        let is_only_here = |name: &&String| !file.users.contains_key(*name) && !is_remote(name);
+        let is_only_here = |name: &&String| !file.users.contains_key(*name) && !is_local(name);
         for name in here.users.keys().filter(is_only_here) {
             plan.tell(format!("user {name}"), Outcome::OnlyHere, "");
         }
@@ -154,7 +154,7 @@ impl Plan {
             self.change(subject, Outcome::Added, &format!("of {}", key.user), step);
         }
         for (access_key, key) in &here.keys {
-            if !file.keys.contains_key(access_key) && !is_remote(&key.user) {
+            if !file.keys.contains_key(access_key) && !is_local(&key.user) {
                 let note = format!("of {}", key.user);
                 self.tell(format!("access key {access_key}"), Outcome::OnlyHere, &note);
             }

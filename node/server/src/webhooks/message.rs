@@ -1,14 +1,64 @@
 //! The messages that webhooks get: those of AWS, version 2.1.
 
 use serde_json::{Value, json};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::events::PendingEvent;
+use vaultaire_proto::{BucketName, Catalog, CatalogError, Consistency, TimeMs};
 use vaultaire_router::attributes::url_encode;
 use vaultaire_router::http_date::iso8601;
 
 /// One message with these reports, in their order.
-pub fn of<'a>(region: &str, events: impl Iterator<Item = &'a PendingEvent>) -> Vec<u8> {
-    let records: Vec<Value> = events.map(|event| record(region, event)).collect();
-    json!({ "Records": records }).to_string().into_bytes()
+pub async fn of<'a>(
+    catalog: &dyn Catalog,
+    events: impl IntoIterator<Item = &'a PendingEvent>,
+) -> Result<Vec<u8>, CatalogError> {
+    let mut records = Vec::new();
+    for event in events.into_iter().collect::<Vec<_>>() {
+        let mut record = record(&catalog.cluster().region, event);
+        if event.name == "ObjectRestore:Completed"
+            && let Some(restore) = restore(catalog, event).await?
+        {
+            record["glacierEventData"] = json!({ "restoreEventData": restore });
+        }
+        records.push(record);
+    }
+    Ok(json!({ "Records": records }).to_string().into_bytes())
+}
+
+/// What S3 sends when a bucket's rules are set.
+pub fn greeting(bucket: &BucketName, now: TimeMs, request: &str) -> Vec<u8> {
+    let message = json!({
+        "Service": "Amazon S3",
+        "Event": "s3:TestEvent",
+        "Time": iso8601(now),
+        "Bucket": bucket.as_str(),
+        "RequestId": request,
+        "HostId": request,
+    });
+    message.to_string().into_bytes()
+}
+
+/// The restored copy as it is now, since a client may have prolonged it. None: it has gone.
+async fn restore(
+    catalog: &dyn Catalog,
+    event: &PendingEvent,
+) -> Result<Option<Value>, CatalogError> {
+    let stale = Consistency::Stale;
+    let Some(bucket) = queries::bucket(catalog, stale, event.bucket.clone()).await? else {
+        return Ok(None);
+    };
+    let selector = Some(VersionSelector::of(event.version, event.null));
+    let found =
+        queries::version_without_parts(catalog, stale, bucket.id, event.key.clone(), selector);
+    let Some(VersionEntry::Object(version)) = found.await? else { return Ok(None) };
+    Ok(version.archived.and_then(|archived| {
+        Some(json!({
+            "lifecycleRestorationExpiryTime": iso8601(archived.restore?.readable_until?),
+            "lifecycleRestoreStorageClass": archived.storage_class,
+        }))
+    }))
 }
 
 fn record(region: &str, event: &PendingEvent) -> Value {
@@ -32,7 +82,10 @@ fn record(region: &str, event: &PendingEvent) -> Value {
         "eventName": event.name,
         "userIdentity": { "principalId": user },
         "requestParameters": { "sourceIPAddress": event.origin.address },
-        "responseElements": { "x-amz-request-id": event.origin.request },
+        "responseElements": {
+            "x-amz-request-id": event.origin.request,
+            "x-amz-id-2": event.origin.request,
+        },
         "s3": {
             "s3SchemaVersion": "1.0",
             "configurationId": event.rule,
@@ -76,9 +129,7 @@ mod tests {
             change: VersionId { generation: 1, index: 2, sub: 0 },
             origin: Origin { user: Some(UserId(8)), ..Origin::default() },
         };
-        let message: Value =
-            serde_json::from_slice(&of("eu-north-1", [&event].into_iter())).unwrap();
-        let record = &message["Records"][0];
+        let record = record("eu-north-1", &event);
         assert_eq!(record["eventTime"], "1994-11-06T08:49:37.000Z");
         assert_eq!(record["userIdentity"]["principalId"], "8");
         let object = &record["s3"]["object"];

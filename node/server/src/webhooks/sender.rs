@@ -16,6 +16,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{PendingEvent, Webhook};
 use vaultaire_proto::{Consistency, GroupId, Operation, Response};
 
+use crate::outside;
 use crate::webhooks::message;
 use crate::workers::WorkerContext;
 
@@ -53,17 +54,20 @@ struct Rest {
     pause: Duration,
 }
 
+pub(super) fn client() -> Result<reqwest::Client, Error> {
+    reqwest::Client::builder()
+        .user_agent(concat!("vaultaire/", env!("CARGO_PKG_VERSION")))
+        .timeout(ANSWER_MAX)
+        .redirect(reqwest::redirect::Policy::none())
+        .build()
+        .map_err(|error| Error::engine("the client for webhooks", error))
+}
+
 impl EventSender {
     pub fn new(sealer: Arc<Sealer>) -> Result<Self, Error> {
-        let client = reqwest::Client::builder()
-            .user_agent(concat!("vaultaire/", env!("CARGO_PKG_VERSION")))
-            .timeout(ANSWER_MAX)
-            .redirect(reqwest::redirect::Policy::none())
-            .build()
-            .map_err(|error| Error::engine("the client for webhooks", error))?;
         Ok(Self {
             sealer,
-            client,
+            client: client()?,
             sending: JoinSet::new(),
             rests: BTreeMap::new(),
             waiting: BTreeMap::new(),
@@ -147,8 +151,7 @@ async fn send_all(
             queries::pending_events(catalog, fresh, shard, name.to_owned(), REPORTS_MAX).await?;
         let Some((last, _)) = page.last() else { return Ok(()) };
         let last = *last;
-        let region = &catalog.cluster().region;
-        let body = message::of(region, page.iter().map(|(_, event)| event));
+        let body = message::of(catalog, page.iter().map(|(_, event)| event)).await?;
         match post(client, sealer, &webhook, body).await {
             Ok(()) => {
                 context.metrics.events_sent(page.len());
@@ -173,11 +176,11 @@ async fn send_singly(
     (shard, webhook): (GroupId, &Webhook),
     page: &[(u64, PendingEvent)],
 ) -> Result<(), Error> {
-    let region = &context.proposer.catalog().cluster().region;
     let (mut sent, mut refused, mut until) = (0, Vec::new(), None);
     let mut failed = None;
     for (number, event) in page {
-        match post(client, sealer, webhook, message::of(region, std::iter::once(event))).await {
+        let body = message::of(context.proposer.catalog(), [event]).await?;
+        match post(client, sealer, webhook, body).await {
             Ok(()) => sent += 1,
             Err(PostError::Refused(status)) => refused.push((event, status)),
             Err(error) => {
@@ -204,7 +207,7 @@ async fn send_singly(
 }
 
 /// Why a webhook did not take a message.
-enum PostError {
+pub(super) enum PostError {
     /// It says that the message itself is wrong.
     Refused(StatusCode),
     Other(Error),
@@ -230,7 +233,7 @@ fn is_about_message(status: StatusCode) -> bool {
     )
 }
 
-async fn post(
+pub(super) async fn post(
     client: &reqwest::Client,
     sealer: &Sealer,
     webhook: &Webhook,
@@ -248,18 +251,12 @@ async fn post(
         request = request.bearer_auth(token.expose());
     }
     let answer = request.body(body).send().await;
-    let unsent = |error: reqwest::Error| PostError::Other(Error::Unmet(told(&error.without_url())));
+    let unsent = |error| PostError::Other(Error::Unmet(outside::told(error)));
     match answer.map_err(unsent)?.status() {
         status if status.is_success() => Ok(()),
         status if is_about_message(status) => Err(PostError::Refused(status)),
         status => Err(PostError::Other(Error::Unmet(format!("it answered {status}")))),
     }
-}
-
-/// An error with its causes. Its address was left out, which may hold a secret.
-fn told(error: &reqwest::Error) -> String {
-    let causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
-    causes.fold(error.to_string(), |told, cause| format!("{told}: {cause}"))
 }
 
 /// Removes the reports up to a number.

@@ -71,6 +71,7 @@ fn stored_bytes_never_change() {
     shard_rows(&mut golden);
     upload_rows(&mut golden);
     super::regions::check(&mut golden);
+    super::roles::check(&mut golden);
 
     let Golden { lines, wrong } = golden;
     assert!(wrong.is_empty(), "golden.txt differs; only new names may be added:\n{wrong}");
@@ -206,6 +207,7 @@ fn access_key() -> AccessKey {
         sealed_secret: vec![0x5e; 8],
         created: NOW,
         policies_changed: 0,
+        session: None,
     }
 }
 
@@ -225,6 +227,9 @@ fn control_rows(golden: &mut Golden) {
         events: Vec::new(),
         archive: None,
         replication: Default::default(),
+        encryption: Default::default(),
+        website: None,
+        switched_off: Default::default(),
     };
     golden.check("bucket_extras", &extras);
     golden.check("bucket_extras.with_acl", &BucketExtras { acl: Some(acl()), ..extras.clone() });
@@ -251,6 +256,8 @@ fn control_rows(golden: &mut Golden) {
         groups: vec![name.clone()],
         changed,
         quota: Quota::default(),
+        sessions: 0,
+        sessions_revoked: 0,
     };
     golden.check("user_rules", &rules);
     golden.check("user_rules.with_quota", &UserRules { quota: quota(), ..rules });

@@ -68,6 +68,7 @@ fn replication() -> Replication {
         restores_archives: true,
         sends_replica_changes: true,
         xml: "<Rule/>".to_owned(),
+        key_id: String::new(),
     };
     Replication { role: "arn:aws:iam::0:role/us".to_owned(), rules: vec![rule] }
 }
@@ -248,7 +249,15 @@ fn requests() -> Vec<(&'static str, RegionRequest)> {
     let far = || FarBucket { name: bucket_name(), owner: "alice".to_owned() };
     let replica = || {
         let (entry, storage_class) = (region::portable(replica_entry()), "cold".to_owned());
-        Replica { key: key(), entry, number: 9, storage_class, is_new: true, source: 0 }
+        Replica {
+            key: key(),
+            entry,
+            number: 9,
+            storage_class,
+            is_new: true,
+            source: 0,
+            key_id: None,
+        }
     };
     let marks =
         vec![FarMark { bucket: bucket_name(), id: Some(BUCKET), until: Some(NOW), except: 3 }];

@@ -176,6 +176,7 @@ pub(super) fn lifecycle_rule() -> LifecycleRule {
         upload_days: Some(2),
         transitions: Vec::new(),
         noncurrent_transitions: Vec::new(),
+        archives_small: false,
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::guards::Encryption;
-use vaultaire_proto::region::{FarBucket, TierPrice};
+use vaultaire_proto::region::{FarBucket, Replica, TierPrice};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::{Consistency, ObjectKey};
 
@@ -18,7 +18,7 @@ use crate::call::{Call, Context};
 use crate::encryption::{self, NewEncryption};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{limits, storage_class};
+use crate::limits;
 
 #[derive(Debug)]
 pub struct Destination<'a> {
@@ -98,7 +98,7 @@ impl<'a> Destination<'a> {
         }
         let (ctx, names) = (self.ctx, self.ctx.settings.targets.tiers());
         let (_, configured) = queries::tiers(&*ctx.catalog, Consistency::Stale).await?;
-        let tier = storage_class::tier_of(class, &names, &configured).ok_or_else(|| {
+        let tier = ctx.settings.targets.tier_of(class, &configured).ok_or_else(|| {
             unfit(format!(
                 "The storage class {class} means no tier of the destination, which has: {}.",
                 names.join(", ")
@@ -115,18 +115,30 @@ impl<'a> Destination<'a> {
         Ok(Some(tier).filter(|tier| ctx.settings.targets.hot_tier().as_ref() != Some(tier)))
     }
 
-    /// What was encrypted there is encrypted here too.
-    pub async fn encryption(
-        &self,
-        sent: Option<&Encryption>,
-    ) -> Result<Option<NewEncryption>, Error> {
-        match sent {
-            Some(Encryption::Customer(_)) => Err(Error::with(
+    /// What was encrypted there is encrypted here too: by the key that its sender names, or as the bucket says.
+    pub async fn encryption(&self, replica: &Replica) -> Result<Option<NewEncryption>, Error> {
+        let sent = match &replica.entry {
+            VersionEntry::Object(version) => version.attributes.guards.encryption.as_ref(),
+            VersionEntry::DeleteMarker(_) => None,
+        };
+        match (sent, &replica.key_id) {
+            (Some(Encryption::Customer(_)), _) => Err(Error::with(
                 Code::InvalidArgument,
                 "It is encrypted with a key that only its client has.",
             )),
-            None if !encryption::is_default(self.ctx, &self.bucket).await? => Ok(None),
-            Some(Encryption::Cluster) | None => encryption::with_ring(self.ctx).await.map(Some),
+            (_, Some(id)) => {
+                let named =
+                    encryption::with_named(self.ctx, encryption::key_id(id.as_bytes())?).await;
+                // Only this version waits for the key, and not all that follow it.
+                named.map(Some).map_err(|error| match error.status().is_client_error() {
+                    true => Error::with(Code::InvalidArgument, error.message().to_owned()),
+                    false => error,
+                })
+            }
+            (_, None) => match encryption::of_bucket(self.ctx, &self.bucket).await? {
+                None if sent.is_some() => encryption::with_ring(self.ctx).await.map(Some),
+                of_bucket => Ok(of_bucket),
+            },
         }
     }
 

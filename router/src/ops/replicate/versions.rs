@@ -89,7 +89,7 @@ pub async fn put(
 ) -> Result<RegionAnswer, Error> {
     let mut version = new_version(to, &replica).await?;
     let Body::Whole(described) = &version.body else { return Err(malformed()) };
-    let encryption = to.encryption(version.attributes.guards.encryption.as_ref()).await?;
+    let encryption = to.encryption(&replica).await?;
     let (sealing_key, kind) = encryption.map(|new| (new.key, new.kind)).unzip();
     let (object, class) = ((&replica.key, &version.attributes), &replica.storage_class);
     let written = store(to, object, class, described, payload, sealing_key).await?;
@@ -110,7 +110,7 @@ pub async fn begin(to: &Destination<'_>, replica: Replica) -> Result<RegionAnswe
         return Ok(RegionAnswer::Done);
     }
     let Version { id, owner, mut attributes, body, .. } = new_version(to, &replica).await?;
-    let encryption = to.encryption(attributes.guards.encryption.as_ref()).await?;
+    let encryption = to.encryption(&replica).await?;
     attributes.guards.encryption = encryption.map(|new| new.kind);
     // The upload tells its parts where to go, so its class must mean a tier.
     to.tier(&replica.storage_class).await?;

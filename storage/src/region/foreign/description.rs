@@ -6,6 +6,7 @@ use chrono::{DateTime, SecondsFormat};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use vaultaire_proto::object::guards::{Retention, RetentionMode};
 use vaultaire_proto::object::{Version, VersionEntry};
+use vaultaire_proto::region::Replica;
 use vaultaire_proto::{ETag, TimeMs, VersionId};
 
 use super::{escaped, refused};
@@ -108,13 +109,14 @@ impl Standing {
 /// The headers of the request that makes a copy of a version. Its access control list stays here.
 pub fn headers(
     version: &Version,
-    storage_class: &str,
+    replica: &Replica,
     now: TimeMs,
 ) -> Result<HeaderMap, RegionError> {
     let (attributes, mut headers) = (&version.attributes, HeaderMap::new());
     let (content, guards) = (&attributes.headers, &attributes.guards);
     let tag = |(key, value): &(String, String)| format!("{}={}", escaped(key), escaped(value));
     let retention = guards.retention.filter(|retention| retention.until > now);
+    let algorithm = if replica.key_id.is_some() { "aws:kms" } else { "AES256" };
     for (name, value) in [
         ("content-type", content.content_type.clone()),
         ("content-encoding", content.content_encoding.clone()),
@@ -124,8 +126,9 @@ pub fn headers(
         ("expires", content.expires.clone()),
         ("x-amz-website-redirect-location", content.website_redirect.clone()),
         ("x-amz-tagging", Some(attributes.tags.iter().map(tag).collect::<Vec<_>>().join("&"))),
-        ("x-amz-storage-class", Some(storage_class.to_owned())),
-        ("x-amz-server-side-encryption", guards.encryption.as_ref().map(|_| "AES256".to_owned())),
+        ("x-amz-storage-class", Some(replica.storage_class.clone())),
+        ("x-amz-server-side-encryption", guards.encryption.as_ref().map(|_| algorithm.to_owned())),
+        ("x-amz-server-side-encryption-aws-kms-key-id", replica.key_id.clone()),
         (LOCK_MODE, retention.map(|retention| mode_text(retention.mode).to_owned())),
         (LOCK_UNTIL, retention.map(|retention| time_text(retention.until))),
         (LEGAL_HOLD, guards.legal_hold.then(|| "ON".to_owned())),

@@ -46,7 +46,7 @@ type Turn = tokio::sync::Mutex<Option<VersionId>>;
 /// What the rows of a link must know of each other.
 #[derive(Debug)]
 pub struct WriteOrder {
-    link: LinkId,
+    pub link: LinkId,
     leader: Leader,
     /// Until then a write of a former sender may land.
     quiet_at: Instant,
@@ -358,9 +358,8 @@ impl Errand<'_> {
             }
             Err(error) => return Err(Outcome::Refused(error.message().to_owned()).into()),
         }
-        let headers =
-            description::headers(version, &row.storage_class, transfer.proposer.clock().now())?;
-        let replica = transfer.replica(self.parcel, entry.clone());
+        let replica = transfer.replica(self.parcel, entry.clone()).await?;
+        let headers = description::headers(version, &replica, transfer.proposer.clock().now())?;
         let Body::Parts(parts) = &version.body else {
             if version.size_bytes == 0 {
                 self.confirm_lead().await?;

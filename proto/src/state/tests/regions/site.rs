@@ -70,6 +70,7 @@ pub fn rule(remote: &str) -> ReplicationRule {
         restores_archives: false,
         sends_replica_changes: true,
         xml: String::new(),
+        key_id: String::new(),
     }
 }
 

@@ -1,0 +1,149 @@
+//! `vaultaire encryption key`: the keys that clients ask for by name, and their form in an export.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+
+use crate::client::Target;
+use crate::output::{Output, table, time};
+use crate::remote::read_text;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List the keys.
+    List,
+    /// Make a key. The cluster keeps it, or a key manager must open it.
+    Create {
+        name: String,
+        #[command(flatten)]
+        manager: ManagerArgs,
+    },
+    /// Give the manager of a key another address or token.
+    #[command(mut_arg("vault_url", |url| url.required(true)))]
+    SetManager {
+        name: String,
+        #[command(flatten)]
+        manager: ManagerArgs,
+    },
+    /// Delete a key that no object, upload or bucket uses.
+    Delete { name: String },
+}
+
+#[derive(Debug, clap::Args)]
+pub struct ManagerArgs {
+    /// A transit engine of Vault or OpenBao, such as https://vault.example.com/v1/transit.
+    #[arg(long, requires = "vault_token_file")]
+    vault_url: Option<String>,
+    /// The name of the key there, if it is another.
+    #[arg(long, requires = "vault_url")]
+    vault_key: Option<String>,
+    /// A file with a token that may encrypt and decrypt with it.
+    #[arg(long, requires = "vault_url")]
+    vault_token_file: Option<PathBuf>,
+    /// Certificates to trust for the manager, in place of the system's.
+    #[arg(long, requires = "vault_url")]
+    ca_file: Option<PathBuf>,
+}
+
+impl ManagerArgs {
+    fn read(self, name: &str) -> Result<Option<admin::NewKeyManager>, Error> {
+        let Some((url, token_file)) = self.vault_url.zip(self.vault_token_file) else {
+            return Ok(None);
+        };
+        Ok(Some(admin::NewKeyManager {
+            url,
+            key: self.vault_key.unwrap_or_else(|| name.to_owned()),
+            token: read_text(&token_file)?,
+            authority: self.ca_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
+        }))
+    }
+}
+
+pub async fn run(target: &Target, command: Command, output: Output) -> Result<(), Error> {
+    let client = target.connect().await?;
+    match command {
+        Command::List => {
+            let mut keys = client.call(admin::GetKeyRingRequest {}).await?.named;
+            keys.retain(|key| !key.is_deleted);
+            let value = json!({ "keys": keys.iter().map(to_json).collect::<Vec<_>>() });
+            output.print(&value, || table(&["KEY", "CREATED", "KEPT BY"], keys.iter().map(row)))
+        }
+        Command::Create { name, manager } => {
+            let manager = manager.read(&name)?;
+            client.call(admin::CreateNamedKeyRequest { name: name.clone(), manager }).await?;
+            output.print(&json!({ "name": name }), || {
+                format!(
+                    "clients can ask for aws:kms with the key id {name}.\n\
+                     No export has this key yet: run `vaultaire encryption export FILE`."
+                )
+            })
+        }
+        Command::SetManager { name, manager } => {
+            let manager = manager.read(&name)?;
+            client.call(admin::SetKeyManagerRequest { name: name.clone(), manager }).await?;
+            output.print(&json!({ "name": name }), || {
+                format!("the manager opens key {name} this way from now on")
+            })
+        }
+        Command::Delete { name } => {
+            client.call(admin::DeleteNamedKeyRequest { name: name.clone() }).await?;
+            output.print(&json!({ "deleted": name }), || format!("deleted key {name}"))
+        }
+    }
+}
+
+fn row(key: &admin::NamedKey) -> Vec<String> {
+    let keeper = key.manager.as_ref().map(|manager| format!("{} as {}", manager.url, manager.key));
+    vec![key.name.clone(), time(key.created_ms), keeper.unwrap_or_else(|| "the cluster".to_owned())]
+}
+
+fn to_json(key: &admin::NamedKey) -> Value {
+    let manager =
+        key.manager.as_ref().map(|manager| json!({ "url": manager.url, "key": manager.key }));
+    json!({ "name": key.name, "created_ms": key.created_ms, "manager": manager })
+}
+
+/// A key as the cluster stores it, with its bytes in hexadecimal. One of a manager still needs that.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ExportedKey {
+    name: String,
+    pub number: u32,
+    created_ms: u64,
+    is_deleted: bool,
+    sealed_key: String,
+    manager: Option<ExportedManager>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct ExportedManager {
+    url: String,
+    key: String,
+    sealed_token: String,
+    authority: String,
+}
+
+impl From<admin::NamedKey> for ExportedKey {
+    fn from(key: admin::NamedKey) -> Self {
+        let admin::NamedKey { name, number, sealed_key, manager, created_ms, is_deleted } = key;
+        let manager = manager.map(|admin::KeyManager { url, key, sealed_token, authority }| {
+            ExportedManager { url, key, sealed_token: hex::encode(sealed_token), authority }
+        });
+        Self { name, number, created_ms, is_deleted, sealed_key: hex::encode(sealed_key), manager }
+    }
+}
+
+/// Damaged digits give no bytes, and those cannot be opened.
+impl From<ExportedKey> for admin::NamedKey {
+    fn from(key: ExportedKey) -> Self {
+        let ExportedKey { name, number, created_ms, is_deleted, sealed_key, manager } = key;
+        let bytes = |digits: String| hex::decode(digits).unwrap_or_default();
+        let manager = manager.map(|ExportedManager { url, key, sealed_token, authority }| {
+            admin::KeyManager { url, key, sealed_token: bytes(sealed_token), authority }
+        });
+        Self { name, number, sealed_key: bytes(sealed_key), manager, created_ms, is_deleted }
+    }
+}

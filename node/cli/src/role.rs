@@ -1,0 +1,198 @@
+//! `vaultaire role` and `vaultaire session`: rights that clients take on for a while through STS, and the
+//! temporary keys that they get.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{ArgGroup, Subcommand};
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::USERS;
+use vaultaire_server::roles::ROLES;
+
+use crate::client::NodeArgs;
+use crate::output::{Output, table, time};
+use crate::policy;
+use crate::remote::read_text;
+
+pub type RoleArgs = NodeArgs<RoleCommand>;
+pub type SessionArgs = NodeArgs<SessionCommand>;
+
+#[derive(Debug, Subcommand)]
+pub enum RoleCommand {
+    /// List roles, with who may assume them.
+    List,
+    /// Add a role, or replace the one of this name. Its sessions go on under the new policy.
+    Set(Box<SetArgs>),
+    /// Delete a role, and end its sessions. Buckets that it has created stay.
+    Delete { name: String },
+}
+
+#[derive(Debug, clap::Args)]
+#[command(group(ArgGroup::new("trust").required(true).multiple(true)))]
+pub struct SetArgs {
+    name: String,
+    /// What it may do: AWS's JSON without principals; `-` reads it from the standard input.
+    #[arg(long, value_name = "FILE")]
+    policy: PathBuf,
+    /// A user that may assume it. It can be repeated.
+    #[arg(long, value_name = "USER", group = "trust")]
+    trust_user: Vec<String>,
+    /// An OpenID Connect provider whose tokens may assume it, as their claim `iss` has it.
+    #[arg(long, value_name = "URL", group = "trust", requires_all = ["audience", "subject"])]
+    trust_issuer: Option<String>,
+    /// The claim `aud` of such tokens.
+    #[arg(long, requires = "trust_issuer")]
+    audience: Option<String>,
+    /// Their claim `sub`, in which `*` stands for anything. It can be repeated.
+    #[arg(long, requires = "trust_issuer")]
+    subject: Vec<String>,
+    /// Certificates to trust for the provider, in place of the system's.
+    #[arg(long, requires = "trust_issuer")]
+    ca_file: Option<PathBuf>,
+    /// The longest session, up to 12h.
+    #[arg(long, default_value = "1h", value_parser = humantime::parse_duration)]
+    max_duration: Duration,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum SessionCommand {
+    /// List the sessions that expire last, a thousand at most.
+    List(Holder),
+    /// End all sessions at once, on every node. `vaultaire access-key delete` ends one.
+    Revoke(Holder),
+}
+
+#[derive(Debug, clap::Args)]
+#[group(required = true, multiple = false)]
+pub struct Holder {
+    /// The sessions of this role.
+    #[arg(long)]
+    role: Option<String>,
+    /// The sessions that this user has as itself, from GetSessionToken.
+    #[arg(long)]
+    user: Option<String>,
+}
+
+impl Holder {
+    fn name(self) -> String {
+        match self.role {
+            Some(role) => format!("{ROLES}{role}"),
+            None => format!("{USERS}{}", self.user.unwrap_or_default()),
+        }
+    }
+}
+
+pub async fn run_role(args: RoleArgs, output: Output) -> Result<(), Error> {
+    let client = args.target.connect().await?;
+    match args.command {
+        RoleCommand::List => {
+            let roles = client.call(admin::ListRolesRequest {}).await?.roles;
+            let value = json!({ "roles": roles.iter().map(role_json).collect::<Vec<_>>() });
+            output.print(&value, || {
+                table(&["ROLE", "ARN", "TRUSTS", "LONGEST"], roles.iter().map(role_row))
+            })
+        }
+        RoleCommand::Set(set) => {
+            let name = set.name.clone();
+            client.call(admin::PutRoleRequest { role: Some(role_of(*set)?) }).await?;
+            let roles = client.call(admin::ListRolesRequest {}).await?.roles;
+            let role = roles.iter().find(|role| role.name == name);
+            let role =
+                role.ok_or_else(|| Error::Unmet(format!("role {name} was deleted meanwhile")))?;
+            output.print(&role_json(role), || format!("clients assume {name} as {}", role.arn))
+        }
+        RoleCommand::Delete { name } => {
+            client.call(admin::DeleteRoleRequest { name: name.clone() }).await?;
+            output.print(&json!({ "deleted": name }), || {
+                format!("deleted role {name}; its sessions have ended")
+            })
+        }
+    }
+}
+
+fn role_of(args: SetArgs) -> Result<admin::AccessRole, Error> {
+    let authority = args.ca_file.as_deref().map(read_text).transpose()?.unwrap_or_default();
+    let (audience, subjects) = (args.audience.unwrap_or_default(), args.subject);
+    Ok(admin::AccessRole {
+        name: args.name,
+        arn: String::new(),
+        policy: policy::read(&args.policy)?,
+        trusted_users: args.trust_user,
+        trusted_tokens: args.trust_issuer.map(|issuer| admin::TrustedTokens {
+            issuer,
+            audience,
+            subjects,
+            authority,
+        }),
+        duration_max_s: u32::try_from(args.max_duration.as_secs()).unwrap_or(u32::MAX),
+    })
+}
+
+fn role_row(role: &admin::AccessRole) -> Vec<String> {
+    let issuer = role.trusted_tokens.iter().map(|tokens| &tokens.issuer);
+    let trusts: Vec<&str> = role.trusted_users.iter().chain(issuer).map(String::as_str).collect();
+    let longest = humantime::format_duration(Duration::from_secs(role.duration_max_s.into()));
+    vec![role.name.clone(), role.arn.clone(), trusts.join(", "), longest.to_string()]
+}
+
+fn role_json(role: &admin::AccessRole) -> Value {
+    let tokens = role.trusted_tokens.as_ref().map(|tokens| {
+        json!({ "issuer": tokens.issuer, "audience": tokens.audience, "subjects": tokens.subjects })
+    });
+    json!({
+        "name": role.name,
+        "arn": role.arn,
+        "policy": role.policy,
+        "trusted_users": role.trusted_users,
+        "trusted_tokens": tokens,
+        "duration_max_s": role.duration_max_s,
+    })
+}
+
+pub async fn run_session(args: SessionArgs, output: Output) -> Result<(), Error> {
+    let client = args.target.connect().await?;
+    match args.command {
+        SessionCommand::List(holder) => {
+            let sessions =
+                client.call(admin::ListSessionsRequest { holder: holder.name() }).await?.sessions;
+            let value =
+                json!({ "sessions": sessions.iter().map(session_json).collect::<Vec<_>>() });
+            output.print(&value, || {
+                table(
+                    &["ACCESS KEY", "NAME", "EXPIRES", "ASKED FOR BY"],
+                    sessions.iter().map(session_row),
+                )
+            })
+        }
+        SessionCommand::Revoke(holder) => {
+            let holder = holder.name();
+            client.call(admin::RevokeSessionsRequest { holder: holder.clone() }).await?;
+            output.print(&json!({ "revoked": holder }), || {
+                format!("all sessions of {holder} have ended; whoever could ask for them can get new ones")
+            })
+        }
+    }
+}
+
+fn session_row(session: &admin::Session) -> Vec<String> {
+    let issuer = if session.issuer.is_empty() { "a token" } else { &session.issuer };
+    vec![
+        session.access_key.clone(),
+        session.name.clone(),
+        time(session.expires_ms),
+        issuer.to_owned(),
+    ]
+}
+
+fn session_json(session: &admin::Session) -> Value {
+    json!({
+        "access_key": session.access_key,
+        "name": session.name,
+        "created_ms": session.created_ms,
+        "expires_ms": session.expires_ms,
+        "policy": session.policy,
+        "issuer": session.issuer,
+    })
+}

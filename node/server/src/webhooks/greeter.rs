@@ -1,0 +1,54 @@
+//! Sends S3's test event to the webhooks that a bucket's new rules name.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::Bucket;
+use vaultaire_router::reports::Webhooks;
+
+use crate::webhooks::{message, sender};
+
+/// The client that has set the rules waits meanwhile.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub struct Greeter {
+    pub proposer: Proposer,
+    pub sealer: Arc<Sealer>,
+}
+
+impl Greeter {
+    async fn send(&self, names: &BTreeSet<&str>, body: Vec<u8>) -> Result<(), Error> {
+        let mut webhooks = queries::webhooks(self.proposer.catalog(), Consistency::Stale).await?;
+        webhooks.retain(|webhook| names.contains(webhook.name.as_str()));
+        if webhooks.is_empty() {
+            return Ok(());
+        }
+        let client = sender::client()?;
+        let posts = webhooks
+            .iter()
+            .map(|webhook| sender::post(&client, &self.sealer, webhook, body.clone()));
+        join_all(posts).await.into_iter().try_for_each(|sent| sent.map_err(Error::from))
+    }
+}
+
+#[async_trait]
+impl Webhooks for Greeter {
+    async fn greet(&self, names: BTreeSet<&str>, bucket: &Bucket, request: &str) {
+        let body = message::greeting(&bucket.name, self.proposer.clock().now(), request);
+        let why = match tokio::time::timeout(WAIT_MAX, self.send(&names, body)).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(elapsed) => elapsed.to_string(),
+        };
+        tracing::warn!(bucket = %bucket.name, why, "a webhook did not take the test event");
+    }
+}

@@ -1,0 +1,57 @@
+//! Keys that clients ask for by name, as they do with AWS's key management service.
+
+use crate::time::TimeMs;
+
+/// Numbers of named keys begin here. Those below are the ring's, so a blob names either kind by its number.
+pub const NUMBER_MIN: u32 = 1 << 31;
+
+/// What AWS calls the key that it uses if `aws:kms` names none. Here that is the ring's newest.
+pub const OF_RING: &str = "aws/s3";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NamedKey {
+    pub name: String,
+    /// Random, so that a cluster that was put back never gives one twice.
+    pub number: u32,
+    /// `secrets.key` has sealed it: the key itself, or what its manager has made of it.
+    pub sealed_key: Vec<u8>,
+    /// None: the cluster keeps the key.
+    pub manager: Option<KeyManager>,
+    pub created: TimeMs,
+    /// Its name is free. Its bytes stay, for uploads that were under way and for rows in backups.
+    pub is_deleted: bool,
+}
+
+/// A service with the interface of Vault's transit engine, without which a key cannot be opened.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyManager {
+    /// Where the engine is mounted, such as `https://vault.example.com/v1/transit`.
+    pub url: String,
+    /// The name of its own key, which encrypts ours.
+    pub key: String,
+    /// `secrets.key` has sealed it.
+    pub sealed_token: Vec<u8>,
+    /// Certificates that are trusted for it, as PEM. Empty: those of the system.
+    pub authority: String,
+}
+
+/// The name in a key id, which may be an alias or an ARN of any region and account.
+pub fn name_of(id: &str) -> &str {
+    let resource = id.strip_prefix("arn:").and_then(|arn| arn.splitn(5, ':').nth(4)).unwrap_or(id);
+    let named = resource.strip_prefix("alias/").or_else(|| resource.strip_prefix("key/"));
+    named.unwrap_or(resource)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_named_in_every_form_of_aws() {
+        let arn = "arn:aws:kms:eu-west-1:123456789012";
+        for id in ["pay", "alias/pay", &format!("{arn}:key/pay"), &format!("{arn}:alias/pay")] {
+            assert_eq!(name_of(id), "pay", "{id}");
+        }
+        assert_eq!(name_of("alias/aws/s3"), OF_RING);
+    }
+}

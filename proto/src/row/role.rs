@@ -1,0 +1,61 @@
+//! Roles, and the temporary access keys that STS gives out.
+
+use crate::id::UserId;
+use crate::policy::Facts;
+use crate::policy::pattern::Pattern;
+use crate::time::TimeMs;
+
+/// A role acts as the user of its name with this in front. No other user's name has a slash.
+pub const USER_PREFIX: &str = "role/";
+
+/// Rights that others may take on for a while. Its policy is that of its user.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Role {
+    pub name: String,
+    /// Only `apply` sets it. The user outlives the role, since it may own buckets.
+    pub user: UserId,
+    /// The names of the users that may assume it.
+    pub trusted_users: Vec<String>,
+    pub trusted_tokens: Option<TrustedTokens>,
+    pub duration_max_s: u32,
+}
+
+/// The tokens of an OpenID Connect provider that may assume a role.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TrustedTokens {
+    /// As the claim `iss` has it.
+    pub issuer: String,
+    pub audience: String,
+    /// Patterns with `*` and `?`, of which the claim `sub` must match one.
+    pub subjects: Vec<String>,
+    /// Certificates that are trusted for the provider, as PEM. Empty: those of the system.
+    pub authority: String,
+}
+
+impl TrustedTokens {
+    pub fn has_subject(&self, subject: &str) -> bool {
+        let mut patterns = self.subjects.iter().filter_map(|text| Pattern::parse(text, false).ok());
+        patterns.any(|pattern| pattern.matches(subject, &Facts::new()))
+    }
+}
+
+/// What makes an access key a temporary one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Session {
+    /// As the client called it.
+    pub name: String,
+    /// Requests must send it along.
+    pub token: String,
+    pub expires: TimeMs,
+    /// The session may do only what this allows too. Empty: all that its user may.
+    pub policy: String,
+    /// The lasting access key that asked for it, and that it ends with. Empty: a provider's token did.
+    pub issuer: String,
+    /// Its place in the log. Only `apply` sets it.
+    pub issued: u64,
+}
+
+/// The name of the role that a user stands for.
+pub fn of_user(name: &str) -> Option<&str> {
+    name.strip_prefix(USER_PREFIX)
+}

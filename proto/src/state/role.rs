@@ -1,0 +1,232 @@
+//! Roles and sessions, in the control group. Every request of a session reads its row, so it ends at once
+//! on all nodes. New sessions of a user remove its ended ones, so no worker has to.
+
+use std::ops::Bound;
+
+use crate::id::UserId;
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::AccessKey;
+use crate::row::role::{Role, Session, USER_PREFIX};
+use crate::row::rules::UserRules;
+use crate::state::context::{Context, Outcome};
+use crate::state::key::{self, Prefix};
+use crate::state::{rows, user, user_rules};
+use crate::tables::{Reader, prefix_end, scan};
+
+/// How many sessions one user or role has at most.
+pub const SESSIONS_MAX: u64 = 100_000;
+
+/// How many ended sessions a new one removes at most.
+const REMOVED_MAX: usize = 16;
+
+/// All roles, or the one of a name.
+pub fn named(reader: &dyn Reader, name: Option<&str>) -> Vec<Role> {
+    match name {
+        Some(name) => rows::get(reader, &key::role(name)).into_iter().collect(),
+        None => rows::all(reader, &key::all(Prefix::Role)),
+    }
+}
+
+/// Adds a role or replaces it. Without a policy its user would have no limits.
+pub(crate) fn put(context: &mut Context<'_>, role: &Role, policy: &str) -> Outcome {
+    if role.name.is_empty() || policy.is_empty() {
+        return Err(Rejection::Malformed);
+    }
+    // The role of a replication rule names a remote.
+    if context.tables.get(&key::remote(&role.name)).is_some() {
+        return Err(Rejection::RoleAndRemote);
+    }
+    let name = format!("{USER_PREFIX}{}", role.name);
+    let user = user::by_name(context.tables, &name).unwrap_or_else(|| user::add(context, &name)).id;
+    let (policy, changed) = (policy.to_owned(), context.position_number());
+    user_rules::put(context, user, |former| UserRules { policy, changed, ..former })?;
+    rows::put(context.tables, key::role(&role.name), &Role { user, ..role.clone() });
+    Ok(Response::Done)
+}
+
+pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> Outcome {
+    let row: Role = rows::get(context.tables, &key::role(name)).ok_or(Rejection::NoSuchRole)?;
+    revoke_sessions(context, row.user)?;
+    context.tables.delete(&key::role(name));
+    Ok(Response::Done)
+}
+
+/// Ends all sessions that a user has by now.
+pub(crate) fn revoke_sessions(context: &mut Context<'_>, user: UserId) -> Outcome {
+    let sessions_revoked = context.position_number();
+    user_rules::put(context, user, |former| UserRules { sessions_revoked, ..former })?;
+    Ok(Response::Done)
+}
+
+/// Adds a temporary key. `role` is the one that it acts as, which may have been deleted meanwhile.
+pub(crate) fn create_session(
+    context: &mut Context<'_>,
+    new: &AccessKey,
+    role: Option<&str>,
+) -> Outcome {
+    let session = new.session.clone().filter(|_| !new.access_key.is_empty());
+    let session = session.ok_or(Rejection::Malformed)?;
+    if role.is_some_and(|role| context.tables.get(&key::role(role)).is_none()) {
+        return Err(Rejection::NoSuchRole);
+    }
+    if !session.issuer.is_empty() && context.tables.get(&key::access_key(&session.issuer)).is_none()
+    {
+        return Err(Rejection::NoSuchAccessKey);
+    }
+    if context.tables.get(&key::session(&new.access_key)).is_some() {
+        return Ok(Response::Done);
+    }
+    remove_ended(context, new.user);
+    if user_rules::of(context.tables, new.user).sessions >= SESSIONS_MAX {
+        return Err(Rejection::TooManySessions);
+    }
+    count(context, new.user, 1)?;
+    let by_expiry = key::session_by_expiry(new.user, session.expires, &new.access_key);
+    context.tables.put(by_expiry, new.access_key.clone().into_bytes());
+    let session = Some(Session { issued: context.position_number(), ..session });
+    let row = AccessKey { created: context.now, policies_changed: 0, session, ..new.clone() };
+    rows::put(context.tables, key::session(&new.access_key), &row);
+    Ok(Response::Done)
+}
+
+pub(crate) fn delete_session(context: &mut Context<'_>, access_key: &str) -> Outcome {
+    let row: Option<AccessKey> = rows::get(context.tables, &key::session(access_key));
+    let Some(AccessKey { user, session: Some(session), .. }) = row else {
+        return Err(Rejection::NoSuchAccessKey);
+    };
+    count(context, user, -1)?;
+    context.tables.delete(&key::session_by_expiry(user, session.expires, access_key));
+    context.tables.delete(&key::session(access_key));
+    Ok(Response::Done)
+}
+
+fn count(context: &mut Context<'_>, user: UserId, change: i64) -> Result<(), Rejection> {
+    user_rules::put(context, user, |former| UserRules {
+        sessions: former.sessions.saturating_add_signed(change),
+        ..former
+    })
+}
+
+fn remove_ended(context: &mut Context<'_>, user: UserId) {
+    let rules = user_rules::of(context.tables, user);
+    let has_ended = |row: &AccessKey| {
+        row.session.as_ref().is_some_and(|session| session.expires < context.now)
+            || is_revoked(context.tables, row, &rules)
+    };
+    let first = scan(context.tables, &key::sessions_of(user)).take(REMOVED_MAX);
+    let first = first.filter_map(|(_, id)| indexed(context.tables, &id));
+    for row in first.filter(has_ended).collect::<Vec<_>>() {
+        let _ = delete_session(context, &row.access_key);
+    }
+}
+
+fn indexed(reader: &dyn Reader, access_key: &[u8]) -> Option<AccessKey> {
+    rows::get(reader, &key::session(str::from_utf8(access_key).ok()?))
+}
+
+/// Whether a key is a session that ended with all of its user, or with its issuer. A key that was added
+/// again under the issuer's id is another one.
+pub fn is_revoked(reader: &(impl Reader + ?Sized), row: &AccessKey, rules: &UserRules) -> bool {
+    row.session.as_ref().is_some_and(|session| {
+        let issuer = || rows::get::<AccessKey>(reader, &key::access_key(&session.issuer));
+        session.issued < rules.sessions_revoked
+            || !session.issuer.is_empty() && issuer().is_none_or(|key| key.created > row.created)
+    })
+}
+
+/// Of the sessions of a user that expire last, those that were not revoked.
+pub fn sessions(reader: &dyn Reader, user: UserId, limit: usize) -> Vec<AccessKey> {
+    let (rules, first) = (user_rules::of(reader, user), key::sessions_of(user));
+    let end = prefix_end(&first).unwrap_or_default();
+    let last = reader.range_reverse(Bound::Included(&first), Bound::Excluded(&end)).take(limit);
+    let rows = last.filter_map(|(_, id)| indexed(reader, &id));
+    rows.filter(|row| !is_revoked(reader, row, &rules)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::Operation;
+    use crate::row::replication::Remote;
+    use crate::state::tests::control::Control;
+    use crate::time::TimeMs;
+
+    fn put_role(name: &str) -> Operation {
+        let role = Role { name: name.to_owned(), ..Role::default() };
+        Operation::PutRole { role, policy: "{}".to_owned() }
+    }
+
+    fn issuer(user: UserId) -> Operation {
+        Operation::CreateAccessKey { user, access_key: "AK".to_owned(), sealed_secret: vec![1] }
+    }
+
+    /// A cluster with the role `etl`, its user, and the lasting key `AK`.
+    fn with_role() -> (Control, UserId) {
+        let mut control = Control::new();
+        assert_eq!(control.run(put_role("etl")), Response::Done);
+        let user = named(&control.tables, Some("etl")).remove(0).user;
+        control.run(issuer(user));
+        (control, user)
+    }
+
+    fn create(user: UserId, access_key: &str, expires: u64) -> Operation {
+        let session =
+            Session { expires: TimeMs(expires), issuer: "AK".into(), ..Session::default() };
+        let key = AccessKey {
+            access_key: access_key.to_owned(),
+            user,
+            sealed_secret: vec![1],
+            created: TimeMs(0),
+            policies_changed: 0,
+            session: Some(session),
+        };
+        Operation::CreateSession { key, role: Some("etl".to_owned()) }
+    }
+
+    #[test]
+    fn a_session_ends_with_its_key_its_issuer_its_role_or_all_others_and_stays_ended() {
+        let user = with_role().1;
+        for end in [
+            Operation::DeleteAccessKey { access_key: "S1".to_owned() },
+            Operation::DeleteAccessKey { access_key: "AK".to_owned() },
+            Operation::DeleteRole { name: "etl".to_owned() },
+            Operation::RevokeSessions { user },
+        ] {
+            let (mut control, _) = with_role();
+            assert_eq!(control.run(create(user, "S1", u64::MAX)), Response::Done);
+            assert!(user_rules::access_key(&control.tables, "S1").unwrap().policies_changed > 0);
+            assert_eq!(control.run(end.clone()), Response::Done);
+            control.now += 1;
+            control.run(put_role("etl"));
+            control.run(issuer(user));
+            assert_eq!(user_rules::access_key(&control.tables, "S1"), None, "{end:?}");
+            assert_eq!(control.run(create(user, "S2", u64::MAX)), Response::Done);
+            assert_eq!(sessions(&control.tables, user, 9).len(), 1, "{end:?}");
+            assert_eq!(user_rules::of(&control.tables, user).sessions, 1, "{end:?}");
+        }
+    }
+
+    #[test]
+    fn expired_sessions_leave_no_rows() {
+        let (mut control, user) = with_role();
+        control.run(create(user, "first", control.now + 10));
+        let rows = scan(&control.tables, &key::all(Prefix::Session)).count();
+        for number in 0..50 {
+            control.now += 11;
+            control.run(create(user, &number.to_string(), control.now + 10));
+        }
+        assert_eq!(scan(&control.tables, &key::all(Prefix::Session)).count(), rows);
+        assert_eq!(scan(&control.tables, &key::sessions_of(user)).count(), rows);
+    }
+
+    #[test]
+    fn no_role_has_the_name_of_a_remote() {
+        let (mut control, _) = with_role();
+        let remote =
+            |name: &str| Operation::PutRemote(Remote { name: name.into(), ..Remote::default() });
+        assert_eq!(control.run(remote("etl")), Response::Rejected(Rejection::RoleAndRemote));
+        assert_eq!(control.run(remote("us")), Response::Done);
+        assert_eq!(control.run(put_role("us")), Response::Rejected(Rejection::RoleAndRemote));
+    }
+}

@@ -1,0 +1,79 @@
+//! The keys that clients ask for by name, as far as this node has opened them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::StatusCode;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::named_key::NamedKey;
+use vaultaire_proto::{Catalog, Consistency};
+use vaultaire_storage::pipeline::seal::MasterKey;
+
+use crate::auth::Secrets;
+use crate::error::Error;
+
+/// How long a node goes on using a key after its manager has stopped opening it.
+pub const KEPT_FOR: Duration = Duration::from_secs(60);
+
+/// How long a key is not tried again that could not be opened.
+const REFUSED_FOR: Duration = Duration::from_secs(1);
+
+/// The outcome of the last try, and until when it counts. Requests wait for each other, so that a manager
+/// is asked once for all.
+type Slot = tokio::sync::Mutex<Option<(Result<MasterKey, Error>, Instant)>>;
+
+#[derive(Debug)]
+pub struct NamedKeys {
+    catalog: Arc<dyn Catalog>,
+    secrets: Arc<dyn Secrets>,
+    slots: Mutex<BTreeMap<u32, Arc<Slot>>>,
+}
+
+impl NamedKeys {
+    pub fn new(catalog: Arc<dyn Catalog>, secrets: Arc<dyn Secrets>) -> Self {
+        Self { catalog, secrets, slots: Mutex::default() }
+    }
+
+    /// The key that has a name now.
+    pub async fn by_name(&self, name: &str) -> Result<MasterKey, Error> {
+        let row = self.rows(Some(name.to_owned())).await?.pop();
+        let why = "create it with `vaultaire encryption key create`";
+        self.by_number(row.ok_or_else(|| not_found(&format!("{name:?}; {why}")))?.number).await
+    }
+
+    /// The key that a blob names.
+    pub async fn by_number(&self, number: u32) -> Result<MasterKey, Error> {
+        let slot = Arc::clone(self.slots.lock().entry(number).or_default());
+        let mut last = slot.lock().await;
+        if let Some((outcome, _)) = last.as_ref().filter(|(_, until)| Instant::now() < *until) {
+            return outcome.clone();
+        }
+        let outcome = self.open(number).await;
+        let lasts = if outcome.is_ok() { KEPT_FOR } else { REFUSED_FOR };
+        *last = Some((outcome.clone(), Instant::now() + lasts));
+        outcome
+    }
+
+    async fn open(&self, number: u32) -> Result<MasterKey, Error> {
+        let row = self.rows(None).await?.into_iter().find(|row| row.number == number);
+        let why = "`vaultaire encryption import` brings it back from an export";
+        let row = row.ok_or_else(|| not_found(&format!("{number}; {why}")))?;
+        Ok(MasterKey::new(number, self.secrets.open_named_key(&row).await?))
+    }
+
+    async fn rows(&self, name: Option<String>) -> Result<Vec<NamedKey>, Error> {
+        match queries::knows_roles(&*self.catalog).await? {
+            true => Ok(queries::named_keys(&*self.catalog, Consistency::Linearizable, name).await?),
+            false => Ok(Vec::new()),
+        }
+    }
+}
+
+/// S3 passes the codes of the key management service on, with this in front.
+pub fn not_found(what: &str) -> Error {
+    let message = format!("There is no key {what}.");
+    Error::foreign("KMS.NotFoundException", StatusCode::BAD_REQUEST, Some(message))
+}

@@ -1,0 +1,204 @@
+//! AWS's Security Token Service, on the S3 port: who a key is, and temporary keys. Each of those is a row,
+//! so that it can be listed and revoked.
+
+pub mod answer;
+pub mod parameters;
+
+use std::fmt::Debug;
+use std::ops::RangeInclusive;
+
+use async_trait::async_trait;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::policy::account_text;
+use vaultaire_proto::row::AccessKey;
+use vaultaire_proto::row::role::{self, Role, Session, TrustedTokens};
+use vaultaire_proto::{CatalogError, Consistency, Operation as Command, UserId};
+use vaultaire_storage::pipeline::seal;
+
+use self::answer::Answer;
+use self::parameters::Parameters;
+use crate::access::rules;
+use crate::auth::Secret;
+use crate::call::{Call, Context};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::reply::Reply;
+use crate::{commit, request_id};
+
+/// The lengths of sessions, as at AWS.
+pub const DURATION_MIN_S: u32 = 15 * 60;
+pub const HOUR_S: u32 = 60 * 60;
+pub const ROLE_DURATION_MAX_S: u32 = 12 * HOUR_S;
+const USER_DURATIONS_S: RangeInclusive<u32> = DURATION_MIN_S..=36 * HOUR_S;
+
+/// Checks the tokens of OpenID Connect providers.
+#[async_trait]
+pub trait IdentityProviders: Send + Sync + Debug {
+    /// Returns the subject of a token that is valid, and of this issuer for this audience.
+    async fn subject(&self, trusted: &TrustedTokens, token: &str) -> Result<String, Error>;
+}
+
+/// A session that is about to be given out.
+struct Grant<'a> {
+    user: UserId,
+    role: Option<&'a str>,
+    name: &'a str,
+    duration_s: u32,
+    policy: &'a str,
+    issuer: &'a str,
+}
+
+pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
+    let asked = Parameters::of(ctx, &mut call).await?;
+    let action = asked.required("Action")?;
+    let mut answer = Answer::new(action);
+    match action {
+        "GetCallerIdentity" => identify(ctx, &call, &mut answer).await?,
+        "GetSessionToken" => {
+            let duration_s = asked.duration_s(USER_DURATIONS_S, ROLE_DURATION_MAX_S)?;
+            issue(ctx, own_session(&call, &asked, duration_s)?, &mut answer).await?;
+        }
+        // MinIO gives a session of the user itself then, and catalogs rely on that.
+        "AssumeRole" if asked.get("RoleArn").is_none() => {
+            let duration_s = asked.duration_s(USER_DURATIONS_S, HOUR_S)?;
+            issue(ctx, own_session(&call, &asked, duration_s)?, &mut answer).await?;
+        }
+        "AssumeRole" => assume(ctx, &call, &asked, &mut answer).await?,
+        "AssumeRoleWithWebIdentity" => assume_by_token(ctx, &asked, &mut answer).await?,
+        other => {
+            return Err(Error::with(
+                Code::InvalidAction,
+                format!(
+                    "There is no action {other:?} here; STS has GetCallerIdentity, GetSessionToken, AssumeRole and AssumeRoleWithWebIdentity."
+                ),
+            ));
+        }
+    }
+    Ok(answer.finish(&call.id))
+}
+
+async fn identify(ctx: &Context, call: &Call, answer: &mut Answer) -> Result<(), Error> {
+    let user = call.identity.signer()?;
+    let (name, account) = (rules::user_name(ctx, user).await?, account_text(user.0));
+    let (arn, id) = match role::of_user(&name).zip(call.identity.session.as_ref()) {
+        Some((role, session)) => answer::assumed(user, role, &session.name),
+        None => (format!("arn:aws:iam::{account}:user/{name}"), user.to_string()),
+    };
+    answer.xml.element("Arn", &arn).element("UserId", &id).element("Account", &account);
+    Ok(())
+}
+
+/// A session that could get another one of its user would never end.
+fn own_session<'a>(
+    call: &'a Call,
+    asked: &'a Parameters,
+    duration_s: u32,
+) -> Result<Grant<'a>, Error> {
+    if call.identity.session.is_some() {
+        return Err(Error::with(Code::AccessDenied, "Cannot call this with session credentials."));
+    }
+    Ok(Grant {
+        user: call.identity.signer()?,
+        role: None,
+        name: asked.session_name()?.unwrap_or_default(),
+        duration_s,
+        policy: asked.policy()?,
+        issuer: &call.identity.access_key,
+    })
+}
+
+async fn assume(
+    ctx: &Context,
+    call: &Call,
+    asked: &Parameters,
+    answer: &mut Answer,
+) -> Result<(), Error> {
+    let caller = rules::user_name(ctx, call.identity.signer()?).await?;
+    let (name, session) = (asked.role()?, call.identity.session.as_ref());
+    // A session must not leave its own policy behind.
+    let is_free = session.is_none_or(|session| session.policy.is_empty());
+    let trusts = |role: &Role| is_free && role.trusted_users.iter().any(|user| **user == *caller);
+    let role = find(ctx, name).await?.filter(trusts).ok_or_else(|| {
+        let message = format!(
+            "{caller} is not authorized to perform sts:AssumeRole on the role {name}; `vaultaire role list` shows whom roles trust."
+        );
+        Error::with(Code::AccessDenied, message)
+    })?;
+    let (issuer, duration_max_s) = match session {
+        Some(session) => (&session.issuer, role.duration_max_s.min(HOUR_S)),
+        None => (&call.identity.access_key, role.duration_max_s),
+    };
+    issue(ctx, of_role(&role, asked, issuer, duration_max_s)?, answer).await
+}
+
+async fn assume_by_token(
+    ctx: &Context,
+    asked: &Parameters,
+    answer: &mut Answer,
+) -> Result<(), Error> {
+    // Who has no valid token learns nothing of roles.
+    let denied = || {
+        Error::with(Code::AccessDenied, "Not authorized to perform sts:AssumeRoleWithWebIdentity")
+    };
+    let token = asked.required("WebIdentityToken")?.trim();
+    let role = find(ctx, asked.role()?).await?.ok_or_else(denied)?;
+    let (trusted, providers) =
+        role.trusted_tokens.as_ref().zip(ctx.settings.providers.as_ref()).ok_or_else(denied)?;
+    let grant = of_role(&role, asked, "", role.duration_max_s)?;
+    let subject = providers.subject(trusted, token).await?;
+    if !trusted.has_subject(&subject) {
+        tracing::info!(role = role.name, subject, "a role does not trust the subject of a token");
+        return Err(denied());
+    }
+    answer.xml.element("SubjectFromWebIdentityToken", &subject);
+    answer.xml.element("Audience", &trusted.audience).element("Provider", &trusted.issuer);
+    issue(ctx, grant, answer).await
+}
+
+async fn find(ctx: &Context, name: &str) -> Result<Option<Role>, Error> {
+    if !queries::knows_roles(&*ctx.catalog).await? {
+        return Err(CatalogError::Unsupported.into());
+    }
+    Ok(queries::roles(&*ctx.catalog, Consistency::Linearizable, Some(name.to_owned())).await?.pop())
+}
+
+fn of_role<'a>(
+    role: &'a Role,
+    asked: &'a Parameters,
+    issuer: &'a str,
+    duration_max_s: u32,
+) -> Result<Grant<'a>, Error> {
+    Ok(Grant {
+        user: role.user,
+        role: Some(&role.name),
+        name: asked.session_name()?.ok_or_else(|| parameters::missing("RoleSessionName"))?,
+        duration_s: asked.duration_s(DURATION_MIN_S..=duration_max_s, HOUR_S)?,
+        policy: asked.policy()?,
+        issuer,
+    })
+}
+
+async fn issue(ctx: &Context, grant: Grant<'_>, answer: &mut Answer) -> Result<(), Error> {
+    let Grant { user, role, name, duration_s, policy, issuer } = grant;
+    let random = |digits: usize| hex::encode(seal::random()).split_at(digits).0.to_owned();
+    let access_key = format!("VS{}", random(18).to_ascii_uppercase());
+    let (secret, now) = (Secret::new(random(40)), ctx.clock.wall());
+    let session = Session {
+        name: name.to_owned(),
+        token: random(32),
+        expires: now.plus_ms(u64::from(duration_s) * 1000),
+        policy: policy.to_owned(),
+        issuer: issuer.to_owned(),
+        issued: 0,
+    };
+    answer.credentials(&access_key, &secret, &session);
+    if let Some(role) = role {
+        answer.assumed_role(user, role, name);
+    }
+    let sealed_secret = ctx.secrets.seal(&access_key, &secret);
+    let session = Some(session);
+    let key =
+        AccessKey { access_key, user, sealed_secret, created: now, policies_changed: 0, session };
+    let create = Command::CreateSession { key, role: role.map(str::to_owned) };
+    commit::control(ctx, request_id::fresh(), create).await.map(drop)
+}
