@@ -123,16 +123,19 @@ def website(results):
         server.server_close()
 
 
+def flags(lane):
+    profile = [f"--user-data-dir={lane.path('profile/-')[:-2]}"]
+    # Chromium refuses to run as root unless its sandbox is off.
+    sandbox = ["--no-sandbox"] if hasattr(os, "geteuid") and os.geteuid() == 0 else []
+    # The server's certificate is its own.
+    return [*FLAGS, *profile, *sandbox, *(["--ignore-certificate-errors"] if lane.endpoint.is_tls else [])]
+
+
 @contextlib.contextmanager
 def opened(lane, browser, address):
     """Opens the page in a new browser, which is closed at the end."""
-    flags = [*FLAGS, f"--user-data-dir={lane.path('profile/-')[:-2]}"]
-    # Chromium refuses to run as root unless its sandbox is off.
-    flags += ["--no-sandbox"] if hasattr(os, "geteuid") and os.geteuid() == 0 else []
-    # The server's certificate is its own.
-    flags += ["--ignore-certificate-errors"] if lane.endpoint.is_tls else []
     with open(lane.path("browser.log"), "wb") as log:
-        process = subprocess.Popen([browser, *flags, address], stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=lane.env)
+        process = subprocess.Popen([browser, *flags(lane), address], stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=lane.env)
     try:
         yield
     finally:

@@ -15,8 +15,9 @@ import sys
 HERE = os.path.dirname(os.path.abspath(__file__))
 PIN_FILES = ["requirements.txt", "package.json", "package-lock.json"]
 INSTALL_TIMEOUT_S = 900
-# Builds of conda-forge. Debian has neither.
+# Builds of conda-forge. Debian has none of them.
 OPENTOFU, AWS_PROVIDER = "opentofu=1.11.5", "terraform-provider-aws=6.46.0"
+VAULT, MC = "vault=2.0.1", "minio-client=2025.08.13.08.35.41"
 
 
 def cache_dir():
@@ -226,19 +227,28 @@ def python_of(requirements, fallback_dir):
 
 def opentofu(fallback_dir):
     """The folder of OpenTofu and Terraform's provider for AWS."""
-    folder = os.path.join(cache_dir() or fallback_dir, "tools", f"{OPENTOFU}-{AWS_PROVIDER}".replace("=", "-"))
+    return from_conda_forge(fallback_dir, "tofu", OPENTOFU, AWS_PROVIDER)
+
+
+def vault_and_mc(fallback_dir):
+    """The folder of Vault and of MinIO's client."""
+    return from_conda_forge(fallback_dir, "vault", VAULT, MC)
+
+
+def from_conda_forge(fallback_dir, program, *packages):
+    folder = os.path.join(cache_dir() or fallback_dir, "tools", "-".join(packages).replace("=", "-"))
     prefix = os.path.join(folder, "prefix")
 
     def install():
         if not shutil.which("micromamba"):
-            raise RuntimeError("OpenTofu is installed by micromamba, which is missing")
+            raise RuntimeError(f"{program} is installed by micromamba, which is missing")
         shutil.rmtree(prefix, ignore_errors=True)
         channel = ["--override-channels", "--channel", "conda-forge"]
-        run_or_raise(["micromamba", "create", "--yes", "--quiet", "--prefix", prefix, *channel, OPENTOFU, AWS_PROVIDER])
+        run_or_raise(["micromamba", "create", "--yes", "--quiet", "--prefix", prefix, *channel, *packages])
 
     os.makedirs(folder, exist_ok=True)
     with locked(folder):
-        install_once(folder, "opentofu", os.path.join(prefix, "bin", "tofu"), install)
+        install_once(folder, program, os.path.join(prefix, "bin", program), install)
     return prefix
 
 

@@ -29,12 +29,12 @@ OWN_FIELDS = ("ResponseMetadata", "ReplicationStatus", "Body")
 MAKING = threading.Lock()
 
 
-def client(endpoint, region_name=REGION, **config):
+def client(endpoint, region_name=REGION, service="s3", token=None, **config):
     """A boto3 client. It repeats no request unless `config` has `retries`, so that no error goes unnoticed."""
     with MAKING:
         return boto3.client(
-            "s3", endpoint_url=endpoint.url, aws_access_key_id=endpoint.access_key, aws_secret_access_key=endpoint.secret_key,
-            region_name=region_name, verify=endpoint.ca_file, config=Config(**{"retries": {"total_max_attempts": 1}, **config}),
+            service, endpoint_url=endpoint.url, aws_access_key_id=endpoint.access_key, aws_secret_access_key=endpoint.secret_key,
+            aws_session_token=token, region_name=region_name, verify=endpoint.ca_file, config=Config(**{"retries": {"total_max_attempts": 1}, **config}),
         )
 
 

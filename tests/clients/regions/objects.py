@@ -7,7 +7,7 @@ from case import (
     equal, eventually, fill, keys, mark_beyond, put, read_all, refused, rules, same_lists, same_object, set_rules, status_of, versions,
 )
 from cluster import BUCKET
-from harness import MIB, ODD_KEYS, check, payload
+from harness import MIB, ODD_KEYS, check, payload, same
 
 # The AWS CLI's size of parts.
 PART_BYTES = 8 * MIB
@@ -136,6 +136,30 @@ def encryption(case):
     eu.refuses("replication", "wait", BUCKET)
 
 
+def named_keys(case):
+    """What a named key encrypts gets the key of its rule there, or the one of the same name, and waits while that is missing."""
+    eu, us = case.one_way()
+    for region, name in ((eu, "pay"), (us, "pay-us")):
+        region.cli("encryption", "key", "create", name)
+    content, parts = payload(200_000), [payload(5 * MIB, 1), payload(1000, 2)]
+    named = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "pay"}
+    put(eu, "same name", content, **named)
+    eventually(lambda: eu.sending()["parked"] == 1, "the refusal")
+    check("encryption key create" in eu.sending()["note"], f"the status does not say what to do: {eu.sending()}")
+    us.cli("encryption", "key", "create", "pay")
+    eu.cli("replication", "retry", BUCKET)
+    eventually(lambda: keys(us), "the second try")
+    destination = {"Bucket": f"arn:aws:s3:::{BUCKET}", "EncryptionConfiguration": {"ReplicaKmsKeyID": "alias/pay-us"}}
+    set_rules(eu, rules(Destination=destination, SourceSelectionCriteria={"SseKmsEncryptedObjects": {"Status": "Enabled"}}))
+    put_parts(eu, "in parts", parts, **named)
+    put(eu, "plain", content)
+    eu.wait()
+    for key, expected, key_id in (("same name", content, "pay"), ("in parts", b"".join(parts), "alias/pay-us"), ("plain", content, None)):
+        answer = us.s3.get_object(Bucket=BUCKET, Key=key)
+        same(answer["Body"].read(), expected, key)
+        equal(answer.get("SSEKMSKeyId"), key_id, f"the key of {key}")
+
+
 def object_lock(case):
     """Locks travel and are kept there. One that is extended follows; one that is shortened or lifted does not."""
     eu, us = case.pair()
@@ -207,7 +231,7 @@ def put_parts(region, key, parts, **request):
     upload = {"Bucket": BUCKET, "Key": key}
     upload["UploadId"] = region.s3.create_multipart_upload(**upload, **request)["UploadId"]
     sent = [{"PartNumber": number, "ETag": region.s3.upload_part(**upload, PartNumber=number, Body=part)["ETag"]} for number, part in enumerate(parts, 1)]
-    return key, region.s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": sent})["VersionId"]
+    return key, region.s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": sent}).get("VersionId", "null")
 
 
 def cut_transfer(case):

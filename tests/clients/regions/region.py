@@ -124,6 +124,15 @@ class Cluster(Region):
         self.kill()
         shutil.rmtree(self.folder)
 
+    def configure(self, s3_lines, more=""):
+        """Restarts all nodes with more lines in their [s3] section, and more sections."""
+        self.stop()
+        for node in self.nodes:
+            with open(node.config, encoding="utf-8") as file:
+                text = file.read()
+            self.file(node.config, text.replace("[s3]\n", f"[s3]\n{s3_lines}\n") + more)
+        self.start()
+
     def upgrade(self, binary):
         self.stop()
         self.binary = binary

@@ -180,7 +180,7 @@ def bad_rules(case):
     eu.make_versioned("only-here")
     with refused("InvalidRequest", "only-here", "exist"):
         set_rules(eu, rules(bucket="only-here"), "only-here")
-    with refused("NotImplemented"):
+    with refused("InvalidRequest", "SseKmsEncryptedObjects"):
         set_rules(eu, rules(Destination={"Bucket": f"arn:aws:s3:::{BUCKET}", "EncryptionConfiguration": {"ReplicaKmsKeyID": "key"}}))
     eu.s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
     us.make_versioned("locked")
