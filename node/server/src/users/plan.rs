@@ -6,7 +6,6 @@
 mod tests;
 
 use bytesize::ByteSize;
-use serde_json::Value;
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::policy::Policy;
@@ -232,11 +231,17 @@ fn user_policy_note(subject: &str, text: &str) -> Result<&'static str, Error> {
     let policy = Policy::parse_of_user(text).map_err(|error| {
         Error::Unmet(format!("nothing was changed: this release cannot read {subject}: {error}"))
     })?;
-    Ok(if asks_for_number(&policy) { "it asks for aws:userid, which differs here" } else { "" })
+    Ok(if asks_for_number(&policy) {
+        "it asks for aws:userid or an account, which differ here"
+    } else {
+        ""
+    })
 }
 
 fn asks_for_number(policy: &Policy) -> bool {
-    policy.keys().any(|key| key == "aws:userid")
+    policy
+        .keys()
+        .any(|key| ["aws:userid", "aws:principalaccount", "s3:resourceaccount"].contains(&key))
 }
 
 /// Why a policy is not for the bucket here.
@@ -246,7 +251,7 @@ fn unfit(bucket: &str, text: &str, found: &BucketRights) -> Option<String> {
     }
     let why = match Policy::parse(text, bucket) {
         Err(error) => return Some(format!("this release cannot read it: {error}")),
-        Ok(policy) if asks_for_number(&policy) || has_numbered_principal(text) => {
+        Ok(policy) if asks_for_number(&policy) || policy.numbers().next().is_some() => {
             "it names users by number, and numbers differ here: name them by ARN"
         }
         Ok(policy) if policy.is_public() && !found.may_be_public => {
@@ -255,18 +260,4 @@ fn unfit(bucket: &str, text: &str, found: &BucketRights) -> Option<String> {
         Ok(_) => return None,
     };
     Some(why.to_owned())
-}
-
-fn has_numbered_principal(text: &str) -> bool {
-    fn one_or_many(value: &Value) -> &[Value] {
-        value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
-    }
-    let document: Value = serde_json::from_str(text).unwrap_or_default();
-    let statements = one_or_many(&document["Statement"]).iter();
-    let principals = statements.flat_map(|one| [&one["Principal"], &one["NotPrincipal"]]);
-    let named = principals.flat_map(|one| [&one["AWS"], &one["CanonicalUser"]]);
-    let is_number = |name: &Value| {
-        name.is_number() || name.as_str().is_some_and(|text| text.parse::<u64>().is_ok())
-    };
-    named.flat_map(one_or_many).any(is_number)
 }

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::users::export::KeyRights;
@@ -74,6 +74,7 @@ fn a_policy_that_would_mean_something_else_here_is_left_out() {
     for (owner, principal, why) in [
         ("eve", by_name, "belongs to ann here"),
         ("ann", json!({ "CanonicalUser": "17" }), "by number"),
+        ("ann", json!({ "AWS": "arn:aws:iam::000000000017:root" }), "by number"),
         ("ann", json!({ "AWS": ["arn:aws:iam::1:user/bob", "17"] }), "by number"),
         ("ann", json!("*"), "public"),
     ] {
