@@ -103,7 +103,7 @@ impl Operation {
                 .with_bytes(policy.len() + role.trusted_tokens.as_ref().map_or(0, |tokens| tokens.authority.len())),
             Self::DeleteRole { .. }        => row(14, Control, Remembered),
             // Nobody has the key before the last repeat was answered.
-            Self::CreateSession { key, .. } => row(14, Control, Harmless)
+            Self::CreateSession { key, .. } => row(14, Control, Remembered)
                 .with_bytes(key.session.as_ref().map_or(0, |session| session.policy.len())),
             Self::RevokeSessions { .. }    => row(14, Control, Remembered),
             Self::PutNamedKey(key)         => row(14, Control, Remembered)

@@ -90,7 +90,7 @@ record!(Redirect, "redirect", { protocol, host, key, prefix, status });
 record!(UserRules, "rules of a user", { policy, groups, changed, quota, sessions, sessions_revoked });
 record!(Role, "role", { name, user, trusted_users, trusted_tokens, duration_max_s });
 record!(TrustedTokens, "trusted tokens", { issuer, audience, subjects, authority });
-record!(Session, "session", { name, token, policy, issuer, issued }, renamed { expires: expires_ms });
+record!(Session, "session", { name, token, policy, issuer, issued, issuer_digest }, renamed { expires: expires_ms });
 record!(UserGroup, "group of users", { name, policy, changed });
 
 choice!(

@@ -53,6 +53,8 @@ pub struct Session {
     pub issuer: String,
     /// Its place in the log. Only `apply` sets it.
     pub issued: u64,
+    /// Tells the issuer from a later key with its id. Only `apply` sets it.
+    pub issuer_digest: u64,
 }
 
 /// The name of the role that a user stands for.

@@ -3,6 +3,8 @@
 
 use std::ops::Bound;
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use crate::id::UserId;
 use crate::rejection::Rejection;
 use crate::response::Response;
@@ -70,12 +72,10 @@ pub(crate) fn create_session(
     if role.is_some_and(|role| context.tables.get(&key::role(role)).is_none()) {
         return Err(Rejection::NoSuchRole);
     }
-    if !session.issuer.is_empty() && context.tables.get(&key::access_key(&session.issuer)).is_none()
-    {
-        return Err(Rejection::NoSuchAccessKey);
-    }
+    let issuer_digest =
+        digest_of(context.tables, &session.issuer).ok_or(Rejection::NoSuchAccessKey)?;
     if context.tables.get(&key::session(&new.access_key)).is_some() {
-        return Ok(Response::Done);
+        return Err(Rejection::AlreadyExists);
     }
     remove_ended(context, new.user);
     if user_rules::of(context.tables, new.user).sessions >= SESSIONS_MAX {
@@ -84,7 +84,7 @@ pub(crate) fn create_session(
     count(context, new.user, 1)?;
     let by_expiry = key::session_by_expiry(new.user, session.expires, &new.access_key);
     context.tables.put(by_expiry, new.access_key.clone().into_bytes());
-    let session = Some(Session { issued: context.position_number(), ..session });
+    let session = Some(Session { issued: context.position_number(), issuer_digest, ..session });
     let row = AccessKey { created: context.now, policies_changed: 0, session, ..new.clone() };
     rows::put(context.tables, key::session(&new.access_key), &row);
     Ok(Response::Done)
@@ -125,13 +125,20 @@ fn indexed(reader: &dyn Reader, access_key: &[u8]) -> Option<AccessKey> {
     rows::get(reader, &key::session(str::from_utf8(access_key).ok()?))
 }
 
-/// Whether a key is a session that ended with all of its user, or with its issuer. A key that was added
-/// again under the issuer's id is another one.
+/// No secret is sealed twice alike, whereas two keys can have one time. None: the issuer is gone.
+fn digest_of(reader: &(impl Reader + ?Sized), issuer: &str) -> Option<u64> {
+    match issuer {
+        "" => Some(0),
+        id => rows::get(reader, &key::access_key(id))
+            .map(|key: AccessKey| xxh3_64(&key.sealed_secret)),
+    }
+}
+
+/// Whether a key is a session that ended with all of its user, or with its issuer.
 pub fn is_revoked(reader: &(impl Reader + ?Sized), row: &AccessKey, rules: &UserRules) -> bool {
     row.session.as_ref().is_some_and(|session| {
-        let issuer = || rows::get::<AccessKey>(reader, &key::access_key(&session.issuer));
         session.issued < rules.sessions_revoked
-            || !session.issuer.is_empty() && issuer().is_none_or(|key| key.created > row.created)
+            || digest_of(reader, &session.issuer) != Some(session.issuer_digest)
     })
 }
 
@@ -146,9 +153,12 @@ pub fn sessions(reader: &dyn Reader, user: UserId, limit: usize) -> Vec<AccessKe
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::command::Operation;
     use crate::row::replication::Remote;
+    use crate::state::tests::Random;
     use crate::state::tests::control::Control;
     use crate::time::TimeMs;
 
@@ -157,8 +167,8 @@ mod tests {
         Operation::PutRole { role, policy: "{}".to_owned() }
     }
 
-    fn issuer(user: UserId) -> Operation {
-        Operation::CreateAccessKey { user, access_key: "AK".to_owned(), sealed_secret: vec![1] }
+    fn issuer(user: UserId, nonce: u8) -> Operation {
+        Operation::CreateAccessKey { user, access_key: "AK".to_owned(), sealed_secret: vec![nonce] }
     }
 
     /// A cluster with the role `etl`, its user, and the lasting key `AK`.
@@ -166,7 +176,7 @@ mod tests {
         let mut control = Control::new();
         assert_eq!(control.run(put_role("etl")), Response::Done);
         let user = named(&control.tables, Some("etl")).remove(0).user;
-        control.run(issuer(user));
+        control.run(issuer(user, 0));
         (control, user)
     }
 
@@ -184,26 +194,47 @@ mod tests {
         Operation::CreateSession { key, role: Some("etl".to_owned()) }
     }
 
+    /// The time stands still, as it does while the cluster waits for clocks.
     #[test]
     fn a_session_ends_with_its_key_its_issuer_its_role_or_all_others_and_stays_ended() {
-        let user = with_role().1;
-        for end in [
-            Operation::DeleteAccessKey { access_key: "S1".to_owned() },
-            Operation::DeleteAccessKey { access_key: "AK".to_owned() },
-            Operation::DeleteRole { name: "etl".to_owned() },
-            Operation::RevokeSessions { user },
-        ] {
-            let (mut control, _) = with_role();
-            assert_eq!(control.run(create(user, "S1", u64::MAX)), Response::Done);
-            assert!(user_rules::access_key(&control.tables, "S1").unwrap().policies_changed > 0);
-            assert_eq!(control.run(end.clone()), Response::Done);
-            control.now += 1;
-            control.run(put_role("etl"));
-            control.run(issuer(user));
-            assert_eq!(user_rules::access_key(&control.tables, "S1"), None, "{end:?}");
-            assert_eq!(control.run(create(user, "S2", u64::MAX)), Response::Done);
-            assert_eq!(sessions(&control.tables, user, 9).len(), 1, "{end:?}");
-            assert_eq!(user_rules::of(&control.tables, user).sessions, 1, "{end:?}");
+        for seed in 0..40 {
+            let (mut rng, (mut control, user)) = (Random::new(seed), with_role());
+            let mut live = BTreeSet::new();
+            for step in 1..60_u8 {
+                let some = rng.below(step.into()).to_string();
+                let (operation, ends_all) = match rng.below(12) {
+                    0 => (Operation::DeleteAccessKey { access_key: "AK".to_owned() }, true),
+                    1 => (Operation::DeleteRole { name: "etl".to_owned() }, true),
+                    2 => (Operation::RevokeSessions { user }, true),
+                    3 | 4 => (put_role("etl"), false),
+                    5 | 6 => (issuer(user, step), false),
+                    7 => (Operation::DeleteAccessKey { access_key: some }, false),
+                    _ => (create(user, &step.to_string(), u64::MAX), false),
+                };
+                let is_done = !matches!(control.run(operation.clone()), Response::Rejected(_));
+                if ends_all {
+                    live.clear();
+                } else if let Operation::DeleteAccessKey { access_key } = operation {
+                    live.remove(&access_key);
+                } else if is_done && let Operation::CreateSession { key, .. } = operation {
+                    live.insert(key.access_key);
+                }
+                let all = (0..=step).map(|number| number.to_string());
+                let found = all.filter_map(|id| user_rules::access_key(&control.tables, &id));
+                let found = found.inspect(|row| assert!(row.policies_changed > 0));
+                assert_eq!(
+                    found.map(|row| row.access_key).collect::<BTreeSet<_>>(),
+                    live,
+                    "seed {seed}"
+                );
+                assert_eq!(sessions(&control.tables, user, 99).len(), live.len(), "seed {seed}");
+                let rows = scan(&control.tables, &key::all(Prefix::Session)).count();
+                assert_eq!(
+                    user_rules::of(&control.tables, user).sessions,
+                    rows as u64,
+                    "seed {seed}"
+                );
+            }
         }
     }
 

@@ -189,7 +189,7 @@ async fn issue(ctx: &Context, grant: Grant<'_>, answer: &mut Answer) -> Result<(
         expires: now.plus_ms(u64::from(duration_s) * 1000),
         policy: policy.to_owned(),
         issuer: issuer.to_owned(),
-        issued: 0,
+        ..Session::default()
     };
     answer.credentials(&access_key, &secret, &session);
     if let Some(role) = role {

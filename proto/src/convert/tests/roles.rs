@@ -89,6 +89,7 @@ fn session() -> AccessKey {
         policy: "{}".into(),
         issuer: "AK".into(),
         issued: 7,
+        issuer_digest: 8,
     };
     AccessKey {
         access_key: "ASIA".into(),
