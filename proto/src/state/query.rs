@@ -1,6 +1,7 @@
 //! Answers queries from one consistent view of a group. A page of a list costs as much as the page
 //! is long, not as the bucket is large.
 
+mod cursor;
 pub mod list;
 pub mod merge;
 pub mod scans;

@@ -5,14 +5,19 @@ use std::ops::Bound;
 
 use crate::catalog::{ListItem, ListPage, ListVersions, ListedVersion};
 use crate::command::VersionSelector;
-use crate::id::{BucketId, VersionId};
+use crate::id::VersionId;
 use crate::name::ObjectKey;
-use crate::object::VersionEntry;
+use crate::object::{Version, VersionEntry};
 use crate::state::key::Prefix;
+use crate::state::query::cursor::{self, Cursor};
+use crate::state::query::list::first_head;
 use crate::state::query::merge::Listing;
 use crate::state::query::{PageStart, page_start, rolled_up};
 use crate::state::{key, rows, version};
-use crate::tables::{Reader, prefix_end};
+use crate::tables::Reader;
+
+/// How many rows of versions the search among the heads may be ahead.
+const ROWS_AHEAD: usize = 32;
 
 impl Listing for ListVersions {
     type Row = ListedVersion;
@@ -49,170 +54,165 @@ fn page(shard: &dyn Reader, list: &ListVersions) -> ListPage<ListedVersion> {
     let mut start = page_start(&list.prefix, &list.delimiter, &list.key_marker);
     if let (Some(marker), PageStart::After(text)) = (list.version_marker, &start)
         && text.starts_with(&list.prefix)
-        && !rest_of_marked_key(shard, list, marker, &mut page)
+        && let Ok(key) = ObjectKey::parse(&list.key_marker)
     {
-        return page;
+        let newest = version::newest_id(shard, list.bucket, &key);
+        push_versions(&mut page, list, &key, older_than(shard, list, &key, marker), newest);
     }
-    let mut keys = NextKeys { shard, list, versioned: None };
-    while let Some(text) = keys.after(&start) {
+    let mut keys = NextKeys::new(shard, list, &start);
+    while !page.truncated
+        && let Some(text) = keys.after(&start)
+    {
         if page.items.len() >= list.limit {
             page.truncated = true;
-            break;
-        }
-        if let Some(common) = rolled_up(&text, &list.prefix, &list.delimiter) {
+        } else if let Some(common) = rolled_up(&text, &list.prefix, &list.delimiter) {
             page.items.push(ListItem::Prefix(common.to_owned()));
             start = PageStart::PastPrefix(common.to_owned());
-            continue;
+        } else {
+            if let Ok(key) = ObjectKey::parse(&text) {
+                let found = keys.newest_first(&key, list.limit.saturating_sub(page.items.len()));
+                let newest = found.first().map(VersionEntry::id);
+                push_versions(&mut page, list, &key, found, newest);
+            }
+            start = PageStart::After(text);
         }
-        if !push_versions(shard, list, &text, None, &mut page) {
-            break;
-        }
-        start = PageStart::After(text);
     }
     page
 }
 
-/// Lists the versions of the marker's key that are older than the marker. False: the page is full.
-fn rest_of_marked_key(
+/// Appends as many versions of a key as the page has room for.
+fn push_versions(
+    page: &mut ListPage<ListedVersion>,
+    list: &ListVersions,
+    key: &ObjectKey,
+    found: Vec<VersionEntry>,
+    newest: Option<VersionId>,
+) {
+    let room = list.limit.saturating_sub(page.items.len());
+    page.truncated = found.len() > room;
+    page.items.extend(found.into_iter().take(room).map(|entry| {
+        let latest = newest == Some(entry.id());
+        ListItem::Entry(ListedVersion { key: key.clone(), entry, latest })
+    }));
+}
+
+/// The versions of the marker's key that follow the marker, at least one more than a page has room for.
+fn older_than(
     shard: &dyn Reader,
     list: &ListVersions,
+    key: &ObjectKey,
     marker: VersionSelector,
-    page: &mut ListPage<ListedVersion>,
-) -> bool {
-    let Ok(key) = ObjectKey::parse(&list.key_marker) else {
-        return true;
-    };
+) -> Vec<VersionEntry> {
+    let null = version::find(shard, list.bucket, key, VersionSelector::Null);
     // If the null version is gone meanwhile, nothing tells where the last page ended. The key is
     // listed again, since showing a version twice is better than never.
-    let older_than = match marker {
+    let marked = match marker {
         VersionSelector::Id(id) => Some(id),
-        VersionSelector::Null => {
-            version::find(shard, list.bucket, &key, VersionSelector::Null).map(|entry| entry.id())
-        }
+        VersionSelector::Null => null.as_ref().map(VersionEntry::id),
     };
-    push_versions(shard, list, key.as_str(), older_than, page)
+    let from = match marked {
+        Some(id) => cursor::after(key::version(list.bucket, key, id)),
+        None => key::rows_of_key(Prefix::Version, list.bucket, key.as_str()),
+    };
+    let rows = Cursor::new(shard, from, key::null_version(list.bucket, key));
+    let found = rows.map(|(row_key, value)| rows::decode(&row_key, &value));
+    let null = null.filter(|null| marked.is_none_or(|id| null.id() < id));
+    with_null(found.take(list.limit.saturating_add(1)).collect(), null)
+}
+
+fn with_null(mut found: Vec<VersionEntry>, null: Option<VersionEntry>) -> Vec<VersionEntry> {
+    if let Some(null) = null {
+        found.insert(found.partition_point(|entry| entry.id() > null.id()), null);
+    }
+    found
 }
 
 /// Finds the keys of a page, one after the other. A key has a head, rows of versions, or both. Deleted
-/// rows stay in the tables for a while, and every search passes them. So what was found among the
-/// versions is kept until the page gets there, and the search among the heads goes no further.
-/// Otherwise each key after a large deletion would cost as much as the whole deletion.
+/// rows stay in the tables for a while, and every search passes them. So the search among the heads stays
+/// near that among the versions. Otherwise a page of delete markers would cost as much as all of them.
 struct NextKeys<'a> {
     shard: &'a dyn Reader,
     list: &'a ListVersions,
-    /// The next key with rows of versions, or that there is none. `None`: it was not looked up yet.
-    versioned: Option<Option<String>>,
+    versions: Cursor<'a>,
+    heads: Cursor<'a>,
 }
 
-impl NextKeys<'_> {
+impl<'a> NextKeys<'a> {
+    fn new(shard: &'a dyn Reader, list: &'a ListVersions, start: &PageStart) -> Self {
+        let all = key::rows_of_key_prefix(Prefix::Version, list.bucket, &list.prefix);
+        let versions = Cursor::new(shard, first_version(list, start), cursor::past(&all));
+        let from = first_head(list.bucket, &list.prefix, start);
+        Self { shard, list, versions, heads: Cursor::new(shard, from.clone(), from) }
+    }
+
     /// The smallest key from `start` on that has a version. `start` only moves forward.
     fn after(&mut self, start: &PageStart) -> Option<String> {
-        let is_passed = |text: &String| match start {
-            PageStart::Prefix => false,
-            PageStart::After(last) => text <= last,
-            PageStart::PastPrefix(common) => text < common || text.starts_with(common.as_str()),
+        self.versions.skip_to(first_version(self.list, start));
+        self.heads.skip_to(first_head(self.list.bucket, &self.list.prefix, start));
+        let versioned = self.versions.peek().and_then(|(row_key, _)| key_of_version(row_key));
+        if self.heads.peek().is_none()
+            && self.heads.end() < self.past_head(versioned.as_deref()).as_slice()
+        {
+            let ahead = self.key_ahead();
+            self.heads.extend_to(self.past_head(ahead.as_deref()));
+        }
+        let head = self.heads.peek().and_then(|(row_key, _)| key::split_head(row_key));
+        head.map(|(_, text)| text.to_owned()).into_iter().chain(versioned).min()
+    }
+
+    /// The key of a row of versions that is a little ahead. None: they end before.
+    fn key_ahead(&mut self) -> Option<String> {
+        let from = self.versions.peek()?.0.clone();
+        let (from, end) = (Bound::Included(&from[..]), Bound::Excluded(self.versions.end()));
+        key_of_version(&self.shard.range(from, end).nth(ROWS_AHEAD)?.0)
+    }
+
+    /// Past the head of a key, or past all heads of the list.
+    fn past_head(&self, text: Option<&str>) -> Vec<u8> {
+        match text {
+            Some(text) => cursor::after(key::head(self.list.bucket, text)),
+            None => cursor::past(&key::head(self.list.bucket, &self.list.prefix)),
+        }
+    }
+
+    /// The versions of the key that `after` has returned: all, or more than there is room for.
+    fn newest_first(&mut self, key: &ObjectKey, room: usize) -> Vec<VersionEntry> {
+        let bucket = self.list.bucket;
+        let own = key::rows_of_key(Prefix::Version, bucket, key.as_str());
+        let rows = std::iter::from_fn(|| self.versions.next_with(&own));
+        let found = rows.map(|(row_key, value)| rows::decode(&row_key, &value));
+        let mut found: Vec<VersionEntry> = found.take(room.saturating_add(1)).collect();
+        let is_cut = found.len() > room;
+        let null = match found.pop_if(|last| last.null()) {
+            Some(null) => Some(null),
+            None if is_cut => version::find(self.shard, bucket, key, VersionSelector::Null),
+            None => self.null_head(key),
         };
-        let versioned = match self.versioned.take() {
-            Some(found) if !found.as_ref().is_some_and(is_passed) => found,
-            Some(_) | None => next_versioned(self.shard, self.list, start),
-        };
-        let head = next_head(self.shard, self.list, start, versioned.as_deref());
-        self.versioned = Some(versioned.clone());
-        head.or(versioned)
+        with_null(found, null)
+    }
+
+    fn null_head(&mut self, key: &ObjectKey) -> Option<VersionEntry> {
+        let own = key::head(self.list.bucket, key.as_str());
+        let (row_key, value) = self.heads.peek().filter(|(row_key, _)| *row_key == own)?;
+        let head: Version = rows::decode(row_key, value);
+        head.null.then_some(VersionEntry::Object(head))
     }
 }
 
-/// The smallest key from `start` on that has a head, up to `last`.
-fn next_head(
-    reader: &dyn Reader,
-    list: &ListVersions,
-    start: &PageStart,
-    last: Option<&str>,
-) -> Option<String> {
-    let first = key::head(list.bucket, &list.prefix);
-    let to = match last {
-        Some(last) => Bound::Included(key::head(list.bucket, last)),
-        None => Bound::Excluded(prefix_end(&first)?),
-    };
-    let from = match start {
-        PageStart::Prefix => Bound::Included(first),
-        PageStart::After(text) => Bound::Excluded(key::head(list.bucket, text)),
-        PageStart::PastPrefix(text) => Bound::Included(prefix_end(&key::head(list.bucket, text))?),
-    };
-    let (from, to) = (from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice));
-    let (row_key, _) = reader.range(from, to).next()?;
-    key::split_head(&row_key).map(|(_, text)| text.to_owned())
-}
-
-fn next_versioned(reader: &dyn Reader, list: &ListVersions, start: &PageStart) -> Option<String> {
-    let first = key::rows_of_key_prefix(Prefix::Version, list.bucket, &list.prefix);
-    let end = prefix_end(&first)?;
-    let from = match start {
-        PageStart::Prefix => first,
+/// Where a page begins among the rows of versions.
+fn first_version(list: &ListVersions, start: &PageStart) -> Vec<u8> {
+    let all = |text| key::rows_of_key_prefix(Prefix::Version, list.bucket, text);
+    match start {
+        PageStart::Prefix => all(&list.prefix),
         PageStart::After(text) => {
-            prefix_end(&key::rows_of_key(Prefix::Version, list.bucket, text))?
+            cursor::past(&key::rows_of_key(Prefix::Version, list.bucket, text))
         }
-        PageStart::PastPrefix(text) => {
-            prefix_end(&key::rows_of_key_prefix(Prefix::Version, list.bucket, text))?
-        }
-    };
-    let (row_key, _) = reader.range(Bound::Included(&from), Bound::Excluded(&end)).next()?;
-    key::split_version(&row_key).map(|(_, key, _)| key.as_str().to_owned())
+        PageStart::PastPrefix(text) => cursor::past(&all(text)),
+    }
 }
 
-/// Appends a key's versions that are older than `older_than`, newest first. False: the page is full
-/// and there are more.
-fn push_versions(
-    reader: &dyn Reader,
-    list: &ListVersions,
-    text: &str,
-    older_than: Option<VersionId>,
-    page: &mut ListPage<ListedVersion>,
-) -> bool {
-    let Ok(key) = ObjectKey::parse(text) else {
-        return true;
-    };
-    let newest = version::newest_id(reader, list.bucket, &key);
-    let room = list.limit.saturating_sub(page.items.len());
-    let mut found = newest_first(reader, list.bucket, &key, older_than, room.saturating_add(1));
-    let full = found.len() > room;
-    found.truncate(room);
-    for entry in found {
-        let latest = newest == Some(entry.id());
-        page.items.push(ListItem::Entry(ListedVersion { key: key.clone(), entry, latest }));
-    }
-    page.truncated = full;
-    !full
-}
-
-fn newest_first(
-    reader: &dyn Reader,
-    bucket: BucketId,
-    key: &ObjectKey,
-    older_than: Option<VersionId>,
-    limit: usize,
-) -> Vec<VersionEntry> {
-    let older = |entry: &VersionEntry| older_than.is_none_or(|marker| entry.id() < marker);
-    let all = key::rows_of_key(Prefix::Version, bucket, key.as_str());
-    let end = prefix_end(&all).unwrap_or_default();
-    let from = match older_than {
-        Some(marker) => Bound::Excluded(key::version(bucket, key, marker)),
-        None => Bound::Included(all),
-    };
-    let null = key::null_version(bucket, key);
-    let mut found: Vec<VersionEntry> = reader
-        .range(from.as_ref().map(Vec::as_slice), Bound::Excluded(&end))
-        .take_while(|(row_key, _)| *row_key != null.as_slice())
-        .map(|(row_key, value)| rows::decode::<VersionEntry>(&row_key, &value))
-        .take(limit)
-        .collect();
-    let null = version::find(reader, bucket, key, VersionSelector::Null).filter(older);
-    if let Some(null) = null {
-        let place = found.partition_point(|entry| entry.id() > null.id());
-        found.insert(place, null);
-        found.truncate(limit);
-    }
-    found
+fn key_of_version(row_key: &[u8]) -> Option<String> {
+    key::split_version(row_key).map(|(_, key, _)| key.as_str().to_owned())
 }
 
 #[cfg(test)]
@@ -231,7 +231,7 @@ mod tests {
 
     use super::*;
     use crate::convert::Stored;
-    use crate::id::UserId;
+    use crate::id::{BucketId, UserId};
     use crate::object::DeleteMarker;
     use crate::tables::{TableRows, is_empty_range};
     use crate::time::TimeMs;
@@ -296,7 +296,7 @@ mod tests {
     /// The keys in the order in which a page finds them, and how many rows it passed on the way.
     fn found(shard: &WithDeleted, limit: usize) -> (Vec<String>, usize) {
         let list = ListVersions { bucket: BUCKET, limit, ..ListVersions::default() };
-        let mut keys = NextKeys { shard, list: &list, versioned: None };
+        let mut keys = NextKeys::new(shard, &list, &PageStart::Prefix);
         let (mut found, mut start) = (Vec::new(), PageStart::Prefix);
         while let Some(text) = keys.after(&start).filter(|_| found.len() < limit) {
             start = PageStart::After(text.clone());
