@@ -28,6 +28,17 @@ pub fn connections() -> SharedHttpClient {
 
 /// A client that sends each request up to `attempts` times by itself.
 pub fn connect(ready: &Ready, attempts: u32, connections: SharedHttpClient) -> aws_sdk_s3::Client {
+    let key = Credentials::from_keys(&ready.access_key, &ready.secret_key, None);
+    connect_as(&ready.s3_url, key, attempts, connections)
+}
+
+/// The same with another key than the administrator's.
+pub fn connect_as(
+    url: &str,
+    key: Credentials,
+    attempts: u32,
+    connections: SharedHttpClient,
+) -> aws_sdk_s3::Client {
     let retry = RetryConfig::standard().with_max_attempts(attempts);
     let timeout = TimeoutConfig::builder()
         .operation_attempt_timeout(ATTEMPT_MAX)
@@ -36,9 +47,9 @@ pub fn connect(ready: &Ready, attempts: u32, connections: SharedHttpClient) -> a
     let config = aws_sdk_s3::Config::builder()
         .behavior_version(BehaviorVersion::latest())
         .region(Region::new("us-east-1"))
-        .endpoint_url(&ready.s3_url)
+        .endpoint_url(url)
         .force_path_style(true)
-        .credentials_provider(Credentials::from_keys(&ready.access_key, &ready.secret_key, None))
+        .credentials_provider(key)
         .http_client(connections)
         .retry_config(retry.with_initial_backoff(BACKOFF_FIRST))
         .timeout_config(timeout)

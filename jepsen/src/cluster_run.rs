@@ -32,13 +32,14 @@ use crate::operation::Call;
 use crate::plant::{self, Damage};
 use crate::process::{self, Program, Ready};
 use crate::regions;
-use crate::revocation::{self, Users};
+use crate::revocation::Users;
 use crate::s3::S3;
 use crate::sandbox;
 use crate::simulate::{coverage_goal, selected_workloads};
 use crate::verified::{self, SelfCheck};
 use crate::workload::run::{self, Acknowledged, ClientContext};
 use crate::workload::script::{Script, VERSIONED_BUCKET, Workload};
+use crate::{keys, sessions};
 
 /// How long clients go on after the last fault until every operation was acknowledged often enough.
 const OVERTIME_MAX: Duration = Duration::from_secs(60);
@@ -199,8 +200,9 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
             let users = Users::create(&cluster.site, &ready, &connections).await?;
             let (shared, site) = (shared.clone(), Arc::clone(&cluster.site));
             Some(tokio::spawn(async move {
-                let rotation = revocation::rotate_keys(site, &shared.stop);
-                tokio::join!(users.work(&shared.stop), rotation).0
+                let stop = &shared.stop;
+                let rotation = keys::rotate(&site, &users.owners, stop);
+                tokio::join!(users.work(stop), sessions::work(&site, stop), rotation)
             }))
         }
     };
@@ -220,9 +222,11 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
     shared.stop.store(true, Ordering::Relaxed);
     let scripts = work.await??;
     if let Some(security) = security {
-        let (found, judged) = security.await?.check();
+        let (access, sessions, named_keys) = security.await?;
+        let (found, judged) = access.check();
         eprintln!("{judged} reads of a second user were judged by the permissions they had");
-        violations.extend(found);
+        eprintln!("so were {} of sessions; versions had {named_keys} named keys", sessions.judged);
+        violations.extend(found.into_iter().chain(sessions.violations));
     }
     violations.extend(damaged.wait_until_whole(&cluster.site).await?);
     let struck = disasters::run(&mut cluster, &possible, args.rounds, &shared).await?;

@@ -2,9 +2,10 @@
 //! revocation was acknowledged may be allowed, and nothing refused after a grant was.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use aws_credential_types::Credentials;
 use aws_sdk_s3::Client;
 use aws_sdk_s3::error::ProvideErrorMetadata;
 use aws_smithy_runtime_api::client::http::SharedHttpClient;
@@ -92,7 +93,7 @@ impl Access {
 
 /// What both users need.
 pub struct Users {
-    owners: Vec<Client>,
+    pub owners: Vec<Client>,
     guests: Vec<Client>,
 }
 
@@ -106,20 +107,17 @@ impl Users {
         let key = site.run_cli_on_any(&["key", "create", "--name", USER]).await?;
         let text = |name: &str| key[name].as_str().unwrap_or_default().to_owned();
         let connect = |ready: &Ready| client::connect(ready, 1, connections.clone());
-        let guest = |ready: &Ready| Ready {
-            s3_url: ready.s3_url.clone(),
-            access_key: text("access_key"),
-            secret_key: text("secret_key"),
-            pid: ready.pid,
-        };
+        let key = Credentials::from_keys(text("access_key"), text("secret_key"), None);
+        let guest =
+            |ready: &Ready| client::connect_as(&ready.s3_url, key.clone(), 1, connections.clone());
         Ok(Self {
             owners: nodes.iter().map(connect).collect(),
-            guests: nodes.iter().map(|ready| connect(&guest(ready))).collect(),
+            guests: nodes.iter().map(guest).collect(),
         })
     }
 
     /// Changes and uses the access until `stop` is set.
-    pub async fn work(self, stop: &AtomicBool) -> Access {
+    pub async fn work(&self, stop: &AtomicBool) -> Access {
         let access = Access { began: Some(Instant::now()), ..Access::default() };
         let is_over = || stop.load(Ordering::Relaxed);
         let changes = async {
@@ -197,29 +195,6 @@ impl Users {
             }
             // The node is down, or the object is not there yet.
             Err(_) => {}
-        }
-    }
-}
-
-/// Makes and exports new keys for objects until `stop` is set, so that objects are encrypted under
-/// several keys.
-pub async fn rotate_keys(site: Arc<Site>, stop: &AtomicBool) {
-    const PAUSE: Duration = Duration::from_secs(4);
-    for number in 0_u32.. {
-        let file = site.scratch_file(&format!("keys-{number}.json"));
-        let file = file.to_string_lossy();
-        // Nodes that are down are left for the next time.
-        for command in [&["keys", "rotate"][..], &["keys", "export", &file]] {
-            if let Err(error) = site.run_cli_on_any(command).await {
-                eprintln!("keys are rotated later: {error}");
-            }
-        }
-        let began = Instant::now();
-        while began.elapsed() < PAUSE {
-            if stop.load(Ordering::Relaxed) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
 }

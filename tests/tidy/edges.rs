@@ -35,7 +35,7 @@ pub const OWNERS: [(&str, &[&str]); 13] = [
     ("openraft*", &[CLUSTER]),
     ("fjall", &[CLUSTER]),
     ("object_store", &[STORAGE]),
-    ("aws-sigv4", &[STORAGE]),
+    ("aws-sigv4", &[STORAGE, JEPSEN]),
     ("candle-*", &[LEARNER]),
     ("sled", &[LEARNER]),
     ("maud", &[LEARNER]),
