@@ -138,7 +138,7 @@ pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result
     let signer = SignerPolicies::of(ctx, identity).await?;
     let of_bucket = rules.policy.iter().map(|policy| ("the bucket's policy", policy));
     let of_user = signer.of_user.iter().map(|own| (own.source.as_str(), &own.policy));
-    let policies: Vec<(&str, &Policy)> = of_bucket.chain(of_user).collect();
+    let policies = of_bucket.chain(of_user);
     let name = match identity.user {
         Some(user) => Some(rules::user_name(ctx, user).await?),
         None => None,
@@ -164,8 +164,8 @@ pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result
         facts.entry(name).or_default().push(value.clone());
     }
     let resource = match wanted.key {
-        Some(key) => format!("arn:aws:s3:::{}/{key}", bucket.name),
-        None => format!("arn:aws:s3:::{}", bucket.name),
+        Some(key) => ["arn:aws:s3:::", bucket.name.as_str(), "/", key.as_str()].concat(),
+        None => ["arn:aws:s3:::", bucket.name.as_str()].concat(),
     };
     for action in wanted.with_headers() {
         let request = Request { principal, action, resource: &resource, facts: &facts };
@@ -174,7 +174,7 @@ pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result
             return Err(denied(wanted.call));
         }
         let mut is_allowed = owns && !is_limited;
-        for (source, policy) in &policies {
+        for (source, policy) in policies.clone() {
             match policy.decide(&request) {
                 Decision::Denied(statement) => {
                     tracing::info!(source, statement, action, %resource, "a policy denies a request");

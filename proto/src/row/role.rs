@@ -8,6 +8,9 @@ use crate::time::TimeMs;
 /// A role acts as the user of its name with this in front. No other user's name has a slash.
 pub const USER_PREFIX: &str = "role/";
 
+/// What the ids of temporary keys begin with. So may one that an operator has chosen for a lasting key.
+pub const SESSION_PREFIX: &str = "VS";
+
 /// Rights that others may take on for a while. Its policy is that of its user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Role {

@@ -5,6 +5,7 @@ use crate::command::changes::UserRulesChange;
 use crate::id::UserId;
 use crate::rejection::Rejection;
 use crate::response::Response;
+use crate::row::role::SESSION_PREFIX;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{AccessKey, User};
 use crate::state::context::{Context, Outcome};
@@ -24,8 +25,12 @@ pub fn groups_of(reader: &(impl Reader + ?Sized), rules: &UserRules) -> Vec<User
 /// An access key, with the last change of its user's policies. Whoever authenticates a request reads
 /// this, so no later request is allowed by former policies.
 pub fn access_key(reader: &(impl Reader + ?Sized), id: &str) -> Option<AccessKey> {
-    let row: AccessKey =
-        rows::get(reader, &key::access_key(id)).or_else(|| rows::get(reader, &key::session(id)))?;
+    // Every request comes here, so the likelier table is first.
+    let mut tables = [key::access_key, key::session];
+    if id.starts_with(SESSION_PREFIX) {
+        tables.reverse();
+    }
+    let row: AccessKey = tables.iter().find_map(|row_key| rows::get(reader, &row_key(id)))?;
     let rules = of(reader, row.user);
     if role::is_revoked(reader, &row, &rules) {
         return None;

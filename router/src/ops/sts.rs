@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::policy::account_text;
 use vaultaire_proto::row::AccessKey;
-use vaultaire_proto::row::role::{self, Role, Session, TrustedTokens};
+use vaultaire_proto::row::role::{self, Role, SESSION_PREFIX, Session, TrustedTokens};
 use vaultaire_proto::{CatalogError, Consistency, Operation as Command, UserId};
 use vaultaire_storage::pipeline::seal;
 
@@ -181,7 +181,7 @@ fn of_role<'a>(
 async fn issue(ctx: &Context, grant: Grant<'_>, answer: &mut Answer) -> Result<(), Error> {
     let Grant { user, role, name, duration_s, policy, issuer } = grant;
     let random = |digits: usize| hex::encode(seal::random()).split_at(digits).0.to_owned();
-    let access_key = format!("VS{}", random(18).to_ascii_uppercase());
+    let access_key = format!("{SESSION_PREFIX}{}", random(18).to_ascii_uppercase());
     let (secret, now) = (Secret::new(random(40)), ctx.clock.wall());
     let session = Session {
         name: name.to_owned(),
