@@ -495,3 +495,20 @@ async fn only_operators_choose_where_a_bucket_goes() {
     write(here, BUCKET, "key", "body").await;
     sites.wait().refused(1, &["1 parked", "it is this cluster"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_named_key_encrypts_has_the_key_of_that_name_in_the_store() {
+    let (sites, store) = Sites::with_node_as_store().await;
+    for node in [&sites.node, &store] {
+        on(node, &["encryption", "key", "create", "pay"]).done();
+    }
+    sites.replicate(&[]).done();
+    let put = sites.here.put_object().bucket(BUCKET).key("salary").body(b"1".to_vec().into());
+    let put = put.server_side_encryption("aws:kms".into()).ssekms_key_id("pay");
+    put.send().await.expect("a version");
+    sites.wait().done();
+    let head = sites.there.head_object().bucket(COPY).key("salary").send().await.expect("a copy");
+    assert_eq!(head.server_side_encryption, Some("aws:kms".into()));
+    assert!(head.ssekms_key_id.is_some_and(|id| id.ends_with("pay")));
+    assert_eq!(sites.history("salary").await, ["1"]);
+}

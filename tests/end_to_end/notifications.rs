@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 
-use aws_sdk_s3::types::{Event, NotificationConfiguration, QueueConfiguration};
+use aws_sdk_s3::types::{Event, NotificationConfiguration, QueueConfiguration, RestoreRequest};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::{Bytes, Incoming};
 use hyper::server::conn::http1;
@@ -16,6 +16,7 @@ use tokio::net::TcpListener;
 use vaultaire_tests::cluster::{BUCKET, Cluster};
 
 use crate::objects::{assert_verified, put};
+use crate::tiers::add_backend;
 
 /// What a webhook got, and how often it was asked.
 #[derive(Debug, Default)]
@@ -72,9 +73,8 @@ async fn answer(
     Ok(response)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn every_change_is_reported_in_order_although_a_node_dies() {
-    let mut cluster = Cluster::start(3);
+/// Lets the bucket report these events to a new webhook.
+async fn report(cluster: &mut Cluster, events: &[&str]) -> Shared {
     let (url, received) = webhook().await;
     let token = cluster.node(1).config.with_file_name("token");
     std::fs::write(&token, "open-sesame\n").expect("a file");
@@ -85,14 +85,21 @@ async fn every_change_is_reported_in_order_although_a_node_dies() {
     });
     let queue = QueueConfiguration::builder()
         .queue_arn("arn:vaultaire:sqs::hook:webhook")
-        .events(Event::from("s3:ObjectCreated:*"))
-        .events(Event::from("s3:ObjectRemoved:*"))
+        .set_events(Some(events.iter().copied().map(Event::from).collect()))
         .build()
         .expect("a complete rule");
     let rules = NotificationConfiguration::builder().queue_configurations(queue).build();
-    let client = cluster.client(2);
+    let client = cluster.client(1);
     let configure = client.put_bucket_notification_configuration().bucket(BUCKET);
     configure.notification_configuration(rules).send().await.expect("the rules are taken");
+    received
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_change_is_reported_in_order_although_a_node_dies() {
+    let mut cluster = Cluster::start(3);
+    let received = report(&mut cluster, &["s3:ObjectCreated:*", "s3:ObjectRemoved:*"]).await;
+    let client = cluster.client(2);
     assert_eq!(received.lock().expect("no panic").greeted, [BUCKET]);
 
     for round in 0..6 {
@@ -137,4 +144,24 @@ async fn every_change_is_reported_in_order_although_a_node_dies() {
     none.send().await.expect("no rules");
     assert_eq!(cluster.run_cli(2, &["webhook", "delete", "hook"]), json!({ "deleted": "hook" }));
     assert_verified(&cluster, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_a_restore_tells_until_when_the_object_can_be_read() {
+    let mut cluster = Cluster::start(1);
+    let section = "[backends.deep]\nkind = \"disk\"\npath = \"deep\"\nacts_as = \"GLACIER\"\nrestore_seconds = 1\n";
+    add_backend(&mut cluster, &[1], |_| section.to_owned());
+    let received = report(&mut cluster, &["s3:ObjectRestore:Completed"]).await;
+    put(&cluster, 1, "old", "bytes".to_owned()).await;
+    cluster.run_cli(1, &["bucket", "archive", BUCKET, "--allow"]);
+    cluster.run_cli(1, &["transition", &format!("s3://{BUCKET}/old"), "--to", "deep", "--wait"]);
+    let restore = cluster.client(1).restore_object().bucket(BUCKET).key("old");
+    let restore = restore.restore_request(RestoreRequest::builder().days(2).build());
+    restore.send().await.expect("a restore");
+    let first = || received.lock().expect("no panic").records.first().cloned();
+    cluster.wait_until("the restore is reported", |_| first().is_some());
+    let record = first().expect("a record");
+    let data = &record["glacierEventData"]["restoreEventData"];
+    assert_eq!(data["lifecycleRestoreStorageClass"], "GLACIER");
+    assert!(data["lifecycleRestorationExpiryTime"].as_str() > record["eventTime"].as_str());
 }

@@ -52,8 +52,9 @@ async fn restore(
     let selector = Some(VersionSelector::of(event.version, event.null));
     let found =
         queries::version_without_parts(catalog, stale, bucket.id, event.key.clone(), selector);
-    let Some(VersionEntry::Object(version)) = found.await? else { return Ok(None) };
-    Ok(version.archived.and_then(|archived| {
+    // Another null version may have taken its place, also in another bucket of that name.
+    let version = found.await?.and_then(VersionEntry::object).filter(|now| now.id == event.version);
+    Ok(version.and_then(|version| version.archived).and_then(|archived| {
         Some(json!({
             "lifecycleRestorationExpiryTime": iso8601(archived.restore?.readable_until?),
             "lifecycleRestoreStorageClass": archived.storage_class,
