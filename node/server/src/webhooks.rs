@@ -16,6 +16,7 @@ use crate::admin::{
 };
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
+use crate::grpc::names::is_plain;
 use crate::handlers;
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -71,8 +72,7 @@ async fn list(
 
 async fn put(ctx: &AdminContext, request: PutWebhookRequest) -> Result<PutWebhookResponse, Error> {
     let PutWebhookRequest { name, url, token } = request;
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    if name.is_empty() || name.len() > NAME_LEN_MAX || !name.bytes().all(is_plain) {
+    if !is_plain(&name, NAME_LEN_MAX) {
         return Err(Error::Usage(format!(
             "webhook name `{name}` may hold letters, digits and . _ - only, 1 to {NAME_LEN_MAX}"
         )));

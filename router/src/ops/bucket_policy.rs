@@ -11,7 +11,7 @@ use vaultaire_proto::object::guards::Acl;
 use vaultaire_proto::policy::{Policy, account_text};
 use vaultaire_proto::row::{Bucket, BucketExtras, role};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Consistency, Operation as Command, Response};
+use vaultaire_proto::{Consistency, Operation as Command, RequestId, Response};
 
 use crate::access::{self, rules};
 use crate::body::xml;
@@ -44,8 +44,13 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
 /// Commits a change of who may use a bucket. Once this returns, every shard knows it, and no request
 /// that begins later is allowed by the former rules.
 pub async fn set_access(ctx: &Context, call: &Call, set: Command) -> Result<(), Error> {
-    let Response::Bucket(row) = commit::control(ctx, call.request_id(), set).await? else {
-        return Err(unexpected("change of access"));
+    change_bucket(ctx, call.request_id(), set).await
+}
+
+/// Commits a change of a bucket, and returns once every shard knows it.
+pub async fn change_bucket(ctx: &Context, request: RequestId, set: Command) -> Result<(), Error> {
+    let Response::Bucket(row) = commit::control(ctx, request, set).await? else {
+        return Err(unexpected("change of a bucket"));
     };
     settle_bucket(&*ctx.catalog, row).await?;
     Ok(())

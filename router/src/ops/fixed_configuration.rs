@@ -3,21 +3,20 @@
 
 use http::StatusCode;
 use s3s::dto;
+use vaultaire_proto::Operation as Command;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Operation as Command, Response};
 
 use crate::access::{self, rules};
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::error::map::unexpected;
 use crate::operation::Operation;
+use crate::ops::bucket_policy::change_bucket;
 use crate::reply::{self, Reply};
-use crate::{commit, request_id};
+use crate::request_id;
 
 /// Features that are always off. As at AWS, only a bucket that was told so shows it, and Terraform plans a
 /// change until it does.
@@ -35,11 +34,8 @@ pub async fn switch_off(ctx: &Context, bucket: &Bucket, feature: &str) -> Result
     }
     let change = BucketChange::SwitchedOff(feature.to_owned());
     let set = Command::ChangeBucket { bucket: bucket.id, change };
-    let Response::Bucket(row) = commit::control(ctx, request_id::fresh(), set).await? else {
-        return Err(unexpected("change of a bucket"));
-    };
-    settle_bucket(&*ctx.catalog, row).await?;
-    Ok(())
+    // The request may commit another command under its own id.
+    change_bucket(ctx, request_id::fresh(), set).await
 }
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {

@@ -14,6 +14,7 @@ use vaultaire_storage::pipeline::seal;
 use crate::encryption::manager;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
+use crate::grpc::names::is_plain;
 use crate::outside::{self, Failure};
 use crate::{admin, buckets, handlers};
 
@@ -47,11 +48,7 @@ async fn find(ctx: &AdminContext, name: &str) -> Result<NamedKey, Error> {
 }
 
 fn check_name(name: &str) -> Result<(), Error> {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    match name.len() <= NAME_LEN_MAX
-        && name.starts_with(char::is_alphanumeric)
-        && name.bytes().all(is_plain)
-    {
+    match is_plain(name, NAME_LEN_MAX) && name.starts_with(char::is_alphanumeric) {
         true => Ok(()),
         false => Err(Error::Usage(format!(
             "key name `{name}` must begin with a letter or digit, and may hold those and . _ - only, {NAME_LEN_MAX} at most"

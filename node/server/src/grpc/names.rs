@@ -109,6 +109,12 @@ pub fn backend<'rows>(name: &str, all: &'rows [BackendRow]) -> Result<&'rows Bac
     }
 }
 
+/// Whether a name that an operator chooses can stand in ARNs, addresses and commands as it is.
+pub fn is_plain(name: &str, len_max: usize) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    (1..=len_max).contains(&name.len()) && name.bytes().all(is_plain)
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]

@@ -10,6 +10,7 @@ use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
 
+use crate::grpc::names::is_plain;
 use crate::regions;
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -47,10 +48,7 @@ fn as_s3_shows(rule: &ReplicationRule) -> ReplicationRule {
 
 /// The rules of tenants for a region must not come to lead to a store.
 pub fn check_remote(remote: &Remote, others: &[Remote]) -> Result<(), Error> {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    let is_name = |region: &&String| {
-        (1..=REGION_LEN_MAX).contains(&region.len()) && region.bytes().all(is_plain)
-    };
+    let is_name = |region: &&String| is_plain(region, REGION_LEN_MAX);
     if let Some(region) = remote.foreign_region.as_ref().filter(|region| !is_name(region)) {
         return Err(Error::Usage(format!(
             "{region:?} is not the name of a region, such as eu-central-1"

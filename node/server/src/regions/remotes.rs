@@ -15,6 +15,7 @@ use vaultaire_storage::region::{Region, RegionError};
 
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
+use crate::grpc::names::is_plain;
 use crate::outside;
 use crate::users::{create_key, ensure_user};
 use crate::{admin, handlers, regions};
@@ -46,8 +47,7 @@ pub async fn ask(region: &dyn Region, request: RegionRequest) -> Result<RegionAn
 
 /// A name is a part of ARNs and of a user's name.
 fn check_name(name: &str) -> Result<(), Error> {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    match !name.is_empty() && name.len() <= NAME_LEN_MAX && name.bytes().all(is_plain) {
+    match is_plain(name, NAME_LEN_MAX) {
         true => Ok(()),
         false => Err(Error::Usage(format!(
             "remote name `{name}` may hold letters, digits and . _ - only, 1 to {NAME_LEN_MAX}"

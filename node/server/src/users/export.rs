@@ -10,6 +10,7 @@ use vaultaire_cluster::runtime::executor::Executor;
 use vaultaire_proto::catalog::queries::{self, PAGE};
 use vaultaire_proto::region::USER_PREFIX;
 use vaultaire_proto::row::quota::Quota;
+use vaultaire_proto::row::role;
 use vaultaire_proto::row::{BucketPhase, CorsRule};
 use vaultaire_proto::{Catalog, Consistency, UserId};
 
@@ -248,7 +249,7 @@ type Names = BTreeMap<UserId, String>;
 
 /// Whether another region sends as this user, or a role acts as it. Each cluster has its own.
 pub fn is_local(user: &str) -> bool {
-    user.starts_with(USER_PREFIX) || vaultaire_proto::row::role::of_user(user).is_some()
+    user.starts_with(USER_PREFIX) || role::of_user(user).is_some()
 }
 
 fn too_many(what: &str) -> Error {
