@@ -88,8 +88,11 @@ pub(crate) fn forget_bucket(context: &mut Context<'_>, bucket: BucketId) {
 /// Records the answer to a note, and what had arrived before it.
 pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
     let row_key = key::contact(&sent.contact.remote);
-    let Contact { heard: former, mut lost_at, .. } =
-        rows::get(context.tables, &row_key).unwrap_or_default();
+    let known: Option<Contact> = rows::get(context.tables, &row_key);
+    if known.is_none() {
+        widen_brakes(context, &sent.contact);
+    }
+    let Contact { heard: former, mut lost_at, .. } = known.unwrap_or_default();
     let mut heard = sent.contact.heard.or(former);
     if let (Some(new), Some(former)) = (&mut heard, former) {
         let has_lost_own = new.put_back_at > former.put_back_at;
@@ -130,6 +133,19 @@ fn is_forgotten(reader: &dyn Reader, link: &Link, taken: &Taken) -> bool {
     };
     taken.number >= link.next
         || LANES.into_iter().find_map(row).is_some_and(|row| row.version != taken.version)
+}
+
+/// Only a contact tells the configured share. An hour that began before the first one has had the least.
+fn widen_brakes(context: &mut Context<'_>, contact: &Contact) {
+    for mut link in of_bucket(context.tables, None) {
+        let bucket = rows::get::<ShardBucket>(context.tables, &key::shard_bucket(link.bucket));
+        if let Some(bucket) = bucket.filter(|_| link.remote == contact.remote) {
+            let [least, most] = [0, contact.brake_percent]
+                .map(|percent| unsent::markers_max(context, &bucket, percent));
+            link.brake.left = link.brake.left.saturating_add(most.saturating_sub(least));
+            rows::put(context.tables, key::link(link.bucket, link.id), &link);
+        }
+    }
 }
 
 fn refill_all(context: &mut Context<'_>, remote: &str) {

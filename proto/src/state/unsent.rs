@@ -102,19 +102,22 @@ pub(crate) fn queue_changed(
 fn admit(context: &Context<'_>, link: &mut Link, bucket: &ShardBucket) -> bool {
     if link.brake.ends_at <= context.now {
         let contact: Option<Contact> = rows::get(context.tables, &key::contact(&link.remote));
-        let left = match u64::from(contact.map_or(0, |contact| contact.brake_percent)) {
-            100.. => u64::MAX,
-            percent => {
-                let share = MARKERS_MIN.checked_div(context.shards.into()).unwrap_or(MARKERS_MIN);
-                let floor = share.saturating_add(share / 4).saturating_add(MARKERS_SLACK);
-                floor.max(bucket.objects.saturating_mul(percent) / 100)
-            }
-        };
+        let left = markers_max(context, bucket, contact.map_or(0, |contact| contact.brake_percent));
         link.brake = MarkerBrake { ends_at: context.now.plus_ms(HOUR_MS), left };
     }
     let is_admitted = link.brake.left > 0;
     link.brake.left = link.brake.left.saturating_sub(1);
     is_admitted
+}
+
+/// How many markers of a bucket this shard lets go within an hour.
+pub(crate) fn markers_max(context: &Context<'_>, bucket: &ShardBucket, percent: u32) -> u64 {
+    let share = MARKERS_MIN.checked_div(context.shards.into()).unwrap_or(MARKERS_MIN);
+    let floor = share.saturating_add(share / 4).saturating_add(MARKERS_SLACK);
+    match percent {
+        100.. => u64::MAX,
+        _ => floor.max(bucket.objects.saturating_mul(percent.into()) / 100),
+    }
 }
 
 /// Changes a link, if there is one.

@@ -1,7 +1,7 @@
 //! Cases between regions that random sequences do not reach, or that should be told by their names.
 
 use crate::command::changes::{Guard, SetGuard};
-use crate::command::replication::LinkChange;
+use crate::command::replication::{LinkChange, ReplicasSent};
 use crate::command::{
     ConfigureBucket, Expiring, MoveBlobs, MovedBlob, Operation, RuleCondition, SendToTier, Target,
     VersionSelector,
@@ -12,7 +12,7 @@ use crate::object::replication::ReplicationStatus;
 use crate::object::{Blob, INLINE_PARTS_MAX, Version};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::link::Lane;
+use crate::row::link::{Contact, Lane};
 use crate::row::{BackendState, BucketPhase, Versioning};
 use crate::state::key::{self, Prefix};
 use crate::state::tests::regions::site::{NAMES, Site, rule, with_existing};
@@ -284,6 +284,19 @@ fn the_brake_holds_markers_until_they_are_released() {
     eu.send_all(&mut us);
     assert_eq!((us.head(&held), us.ids(&held), us.head(K)), (None, eu.ids(&held), None));
     assert_eq!(us.mark_from("eu").unwrap().except, 0);
+}
+
+#[test]
+fn a_marker_before_the_first_contact_does_not_tighten_the_brake() {
+    let mut eu = Site::with_rules("eu", vec![rule("us")]);
+    eu.hide(K);
+    let contact = Contact { remote: "us".to_owned(), brake_percent: 100, ..Contact::default() };
+    eu.shard.done(Operation::ReplicasSent(ReplicasSent { contact, links: Vec::new() }));
+    for number in 0..2000 {
+        eu.hide(&format!("many/{number}"));
+    }
+    let link = eu.link("us");
+    assert_eq!((link.new.count, link.held.count), (2001, 0));
 }
 
 #[test]
