@@ -21,6 +21,7 @@ use crate::object::guards::{Acl, Guards};
 use crate::object::{Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Location};
 use crate::row::events::{Origin, ShardEvents, Webhook};
 use crate::row::named_key::NamedKey;
+use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::replication::{MarkNote, Remote, ShardReplication};
 use crate::row::role::Role;
 use crate::row::rules::BucketRules;
@@ -94,6 +95,10 @@ pub enum Operation {
     DeleteAccessKey { access_key: String },
     /// Changes what users may do.
     ChangeUserRules(UserRulesChange),
+    /// Creates a bucket whose objects stay at another store.
+    AdoptBucket { name: BucketName, owner: UserId, origin: OriginBucket, mode: AdoptionMode },
+    /// Deletes such a bucket here, and leaves its objects there.
+    ForgetOrigin { bucket: BucketId },
     /// Adds a role, or replaces the one of this name.
     PutRole { role: Role, policy: String },
     /// Deletes a role, and ends its sessions.

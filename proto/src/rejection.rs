@@ -90,6 +90,9 @@ macro_rules! with_rejections {
             NoSuchNamedKey: Missing, Final, "no key has this name";
             NamedKeyInUse: Unmet, Again,
                 "a bucket encrypts its new objects with the key; change that with PutBucketEncryption first";
+            Adopted: Unmet, Final,
+                "the bucket is adopted, so its objects and their settings are at its store; `vaultaire adopt status` shows it, `vaultaire unadopt` gives it back";
+            NotAdopted: Unmet, Final, "the bucket is not adopted: its objects are the cluster's own";
         }
     };
 }

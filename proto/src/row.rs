@@ -7,6 +7,7 @@ pub mod events;
 pub mod lifecycle;
 pub mod link;
 pub mod named_key;
+pub mod origin;
 pub mod quota;
 pub mod replication;
 pub mod role;
@@ -17,6 +18,7 @@ pub mod website;
 use self::archive::ArchiveRules;
 use self::events::EventRule;
 use self::lifecycle::LifecycleRule;
+use self::origin::OriginBucket;
 use self::quota::{Quota, QuotaShare};
 use self::replication::{Replication, SharedBucket};
 use self::role::Session;
@@ -181,6 +183,8 @@ pub struct BucketExtras {
     pub website: Option<Website>,
     /// Features of AWS that no bucket has here, and that a client has switched off all the same.
     pub switched_off: Vec<String>,
+    /// Where the objects of an adopted bucket are.
+    pub origin: Option<OriginBucket>,
 }
 
 /// A key of the ring that objects are encrypted with. `secrets.key` has sealed it.

@@ -32,6 +32,7 @@ pub mod manifest;
 pub mod member;
 pub mod object;
 pub mod order;
+pub mod origin;
 pub mod pass;
 pub mod query;
 pub mod quota;
@@ -158,6 +159,10 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             bucket::set_versioning(context, *bucket, *versioning)
         }
         Operation::SetCopies { bucket, copies } => bucket::set_copies(context, *bucket, *copies),
+        Operation::AdoptBucket { name, owner, origin, mode } => {
+            origin::adopt(context, (name, *owner), origin, *mode)
+        }
+        Operation::ForgetOrigin { bucket } => origin::forget(context, *bucket),
         Operation::DeleteBucket { bucket } => bucket::delete(context, *bucket),
         Operation::SettleBucket { bucket, generation, empty } => {
             bucket::settle(context, *bucket, *generation, *empty)

@@ -7,6 +7,7 @@ pub mod actions;
 pub mod facts;
 pub mod rules;
 
+use futures::FutureExt;
 use tokio::time::Instant;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
@@ -24,7 +25,7 @@ use crate::auth::{self, Identity};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{limits, query};
+use crate::{adopted, limits, query};
 
 /// What a request needs permission for: actions on its bucket, or on one of the bucket's objects.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +34,8 @@ pub struct Wanted<'a> {
     pub identity: &'a Identity,
     pub actions: &'static [&'static str],
     pub key: Option<&'a ObjectKey>,
+    /// The version of that key, as the request names it.
+    pub version: Option<&'a str>,
     /// A key of conditions with its value, which the headers and the query of the request do not tell.
     pub fact: Option<(&'static str, &'a str)>,
 }
@@ -40,9 +43,9 @@ pub struct Wanted<'a> {
 impl<'a> Wanted<'a> {
     /// What the operation of a request needs.
     pub fn of(call: &'a Call) -> Self {
-        let is_versioned = call.query.get("versionId").is_some();
-        let actions = actions::of(call.operation, is_versioned);
-        Self { call, identity: &call.identity, actions, key: call.key.as_ref(), fact: None }
+        let (key, version) = (call.key.as_ref(), call.query.get("versionId"));
+        let actions = actions::of(call.operation, version.is_some());
+        Self { call, identity: &call.identity, actions, key, version, fact: None }
     }
 
     /// What it needs to learn whether a key has an object.
@@ -152,16 +155,21 @@ pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result
     let mut facts = facts::of(ctx, wanted.call, asker, all.clone().flat_map(Policy::keys));
     facts.extend(wanted.fact.map(|(key, value)| (key.to_owned(), vec![value.to_owned()])));
     let asks_for_tags = all.any(Policy::asks_for_tags);
-    let object = match wanted.key.filter(|_| asks_for_tags || acls_count && !owns) {
-        Some(key) => {
-            let version = query::version(wanted.call.query.get("versionId"))?;
-            rules::existing(ctx, bucket.id, key, version).await?
+    let (object, tags) = match wanted.key.filter(|_| asks_for_tags || acls_count && !owns) {
+        Some(key) if bucket.rules.adoption.is_some() => {
+            (None, adopted::tags(ctx, bucket, key, wanted.version).boxed().await?)
         }
-        None => None,
+        Some(key) => {
+            let object =
+                rules::existing(ctx, bucket.id, key, query::version(wanted.version)?).await?;
+            let tags = object.iter().flat_map(|object| object.attributes.tags.clone()).collect();
+            (object, tags)
+        }
+        None => (None, Vec::new()),
     };
-    for (name, value) in object.iter().flat_map(|object| &object.attributes.tags) {
+    for (name, value) in tags {
         let name = format!("{EXISTING_TAG}{}", name.to_ascii_lowercase());
-        facts.entry(name).or_default().push(value.clone());
+        facts.entry(name).or_default().push(value);
     }
     let resource = match wanted.key {
         Some(key) => ["arn:aws:s3:::", bucket.name.as_str(), "/", key.as_str()].concat(),

@@ -58,7 +58,7 @@ fn content_headers(headers: &HeaderMap) -> Result<ContentHeaders, Error> {
 }
 
 /// Removes `aws-chunked`, which is how the request was sent, not how the object is encoded.
-fn without_framing(encoding: &str) -> Option<String> {
+pub fn without_framing(encoding: &str) -> Option<String> {
     let rest: Vec<&str> = encoding
         .split(',')
         .map(str::trim)

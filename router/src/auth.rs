@@ -13,6 +13,7 @@ use s3s::{S3Error, S3ErrorCode, S3Result};
 use subtle::ConstantTimeEq;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::named_key::NamedKey;
+use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::row::role::Session;
 use vaultaire_proto::row::{AccessKey, Bucket, RingKey};
 use vaultaire_proto::{BucketName, Catalog, Clock, Consistency, UserId};
@@ -56,6 +57,9 @@ pub trait Secrets: Send + Sync + fmt::Debug {
 
     /// The same for a key that objects are encrypted with.
     fn unseal_ring_key(&self, row: &RingKey) -> Option<[u8; 32]>;
+
+    /// The secret of the cluster's key at an origin. None: it has no key of its own there.
+    fn unseal_origin(&self, row: &OriginBucket) -> Result<Option<Secret>, Error>;
 
     /// It may have to ask the key's manager.
     async fn open_named_key(&self, row: &NamedKey) -> Result<[u8; 32], Error>;

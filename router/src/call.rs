@@ -11,6 +11,7 @@ use vaultaire_storage::registry::Registry;
 
 use crate::access_cache::AccessCache;
 use crate::accesses::{Access, AccessKind};
+use crate::adopted::clients::Origins;
 use crate::auth::{Identity, Secrets};
 use crate::body::outgoing::read_shares::ReadShares;
 use crate::config::{Defaults, Settings};
@@ -55,6 +56,7 @@ pub struct Context {
     /// Limits how many requests wait for archives.
     pub archive_readers: Semaphore,
     pub lost_copies: LostCopies,
+    pub origins: Arc<Origins>,
 }
 
 impl Context {
@@ -88,6 +90,7 @@ impl Context {
             sharing: SharingTurn::default(),
             archive_readers: Semaphore::new(limits::ARCHIVE_READERS_MAX),
             lost_copies: LostCopies::default(),
+            origins: Arc::default(),
         }
     }
 

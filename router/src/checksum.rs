@@ -110,7 +110,7 @@ pub fn parse_scope(text: &str) -> Result<ChecksumScope, Error> {
     })
 }
 
-fn value_bytes(algorithm: ChecksumAlgorithm) -> usize {
+pub fn value_bytes(algorithm: ChecksumAlgorithm) -> usize {
     match algorithm {
         ChecksumAlgorithm::Crc32 | ChecksumAlgorithm::Crc32c => 4,
         ChecksumAlgorithm::Crc64Nvme | ChecksumAlgorithm::Xxhash64 | ChecksumAlgorithm::Xxhash3 => {

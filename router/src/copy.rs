@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
-use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::{BucketName, ObjectKey};
@@ -25,12 +24,15 @@ use crate::range::{self, RangeSpec};
 use crate::reply::{self, Reply};
 use crate::{archive, encryption, gate, headers, limits, query};
 
+pub const SOURCE: &str = "x-amz-copy-source";
+
 /// The object that `x-amz-copy-source` names.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SourceName {
     pub bucket: BucketName,
     pub key: ObjectKey,
-    pub version: Option<VersionSelector>,
+    /// As it was written, since other stores have ids of other forms.
+    pub version: Option<String>,
 }
 
 /// A source that the user may read.
@@ -65,15 +67,17 @@ pub fn parse(text: &str) -> Result<SourceName, Error> {
     Ok(SourceName {
         bucket: gate::bucket_name(bucket)?,
         key: gate::object_key(key)?,
-        version: query::version(version)?,
+        version: version.map(|id| percent_decode_str(id).decode_utf8_lossy().into_owned()),
     })
 }
 
 /// Finds the source, and checks the user's access to it and the request's conditions.
 pub async fn find(ctx: &Context, call: &Call, own: &Bucket) -> Result<CopySource, Error> {
-    let named = parse(call.header("x-amz-copy-source").unwrap_or_default())?;
+    let named = parse(call.header(SOURCE).unwrap_or_default())?;
+    let selector = query::version(named.version.as_deref())?;
     let actions = actions::of(Operation::GetObject, named.version.is_some());
-    let wanted = Wanted::of(call).with(actions, &named.key);
+    let wanted =
+        Wanted { version: named.version.as_deref(), ..Wanted::of(call).with(actions, &named.key) };
     let bucket = if named.bucket == own.name {
         access::check(ctx, own, wanted).await?;
         own.clone()
@@ -81,7 +85,7 @@ pub async fn find(ctx: &Context, call: &Call, own: &Bucket) -> Result<CopySource
         access::reload(ctx, &named.bucket, wanted).await?
     };
     access::check_source_owner(call, &bucket)?;
-    let found = lookup::version(ctx, &bucket, &named.key, named.version, Manifest::Include).await;
+    let found = lookup::version(ctx, &bucket, &named.key, selector, Manifest::Include).await;
     let mut version = found.map_err(explain_delete_marker)?;
     condition::check_copy_source(
         &call.headers,
@@ -173,6 +177,7 @@ pub fn check_size(size_bytes: u64) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_support::world::World;
 
     #[test]
     fn sources_are_read_as_clients_write_them() {
@@ -180,19 +185,26 @@ mod tests {
             ("photos/a/b", "a/b", None),
             ("/photos/a%20b%2Bc", "a b+c", None),
             ("photos/a+b", "a+b", None),
-            ("photos/%C3%BC?versionId=null", "ü", Some(VersionSelector::Null)),
+            ("photos/%C3%BC?versionId=null", "ü", Some("null")),
             ("photos/what%3FversionId=x", "what?versionId=x", None),
             ("photos//lead", "/lead", None),
         ] {
             let named = parse(text).unwrap();
             assert_eq!(
-                (named.bucket.as_str(), named.key.as_str(), named.version),
+                (named.bucket.as_str(), named.key.as_str(), named.version.as_deref()),
                 ("photos", key, version),
                 "{text}"
             );
         }
-        for bad in ["", "photos", "photos/", "/photos", "photos/k?versionId=nonsense"] {
+        for bad in ["", "photos", "photos/", "/photos"] {
             assert_eq!(parse(bad).unwrap_err().code(), "InvalidArgument", "{bad}");
         }
+    }
+
+    #[tokio::test]
+    async fn an_id_of_another_store_names_no_version_here() {
+        let world = World::with_bucket("photos").await;
+        let copy = world.put("/photos/copy").header(SOURCE, "photos/k?versionId=nonsense");
+        copy.await.refused(400, "InvalidArgument");
     }
 }

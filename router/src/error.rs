@@ -68,6 +68,13 @@ impl Error {
         }
     }
 
+    /// An error as another store has answered it.
+    pub fn relayed(code: &str, status: StatusCode, message: String, headers: HeaderMap) -> Self {
+        let mut error = Self::assemble(Cow::Owned(code.to_owned()), status, Cow::Owned(message));
+        error.0.headers = headers;
+        error
+    }
+
     /// Adds an element to the XML.
     pub fn detail(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.0.details.push((name, value.into()));

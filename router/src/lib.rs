@@ -1,7 +1,8 @@
 //! The S3 front: authenticates requests, checks access, and streams bytes to and from backends. It
 //! keeps no state of its own: the catalog holds the metadata, and backends hold the bytes.
 //!
-//! A request passes `server -> service -> gate -> s3s (signatures) -> s3 (dispatch) -> ops`.
+//! A request passes `server -> service -> gate -> s3s (signatures) -> s3 (dispatch) -> ops`. One for an
+//! adopted bucket goes to `adopted` instead of `ops`.
 
 // Other builds of the crate check the code outside of tests.
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
@@ -10,6 +11,7 @@ pub mod access;
 pub mod access_cache;
 pub mod acl;
 pub mod accesses;
+pub mod adopted;
 pub mod archive;
 pub mod attributes;
 pub mod auth;

@@ -84,6 +84,9 @@ pub const ACCESS_GOOD_FOR: Duration = Duration::from_secs(1);
 /// Parsed policies of buckets in memory.
 pub const POLICIES_CACHED_MAX: usize = 1_000;
 
+/// How many adopted buckets keep their connections.
+pub const ORIGINS_CACHED_MAX: usize = 1_000;
+
 /// Rules of one lifecycle configuration, and the length of their names: S3's.
 pub const LIFECYCLE_RULES_MAX: usize = 1000;
 pub const LIFECYCLE_ID_CHARS_MAX: usize = 255;

@@ -18,7 +18,7 @@ use crate::operation::Operation;
 pub const MODE: &str = "x-amz-object-lock-mode";
 pub const UNTIL: &str = "x-amz-object-lock-retain-until-date";
 pub const HOLD: &str = "x-amz-object-lock-legal-hold";
-const BYPASS: &str = "x-amz-bypass-governance-retention";
+pub const BYPASS: &str = "x-amz-bypass-governance-retention";
 const FOR_BUCKET: &str = "x-amz-bucket-object-lock-enabled";
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;

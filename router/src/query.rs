@@ -46,6 +46,12 @@ impl Query {
     }
 }
 
+impl<'a> FromIterator<(&'a str, &'a str)> for Query {
+    fn from_iter<I: IntoIterator<Item = (&'a str, &'a str)>>(pairs: I) -> Self {
+        Self(pairs.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    }
+}
+
 /// Parses `versionId`.
 pub fn version(text: Option<&str>) -> Result<Option<VersionSelector>, Error> {
     match text {

@@ -21,8 +21,8 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::gate::{self, ParsedRequest};
 use crate::operation::Operation;
-use crate::ops;
 use crate::reply::Reply;
+use crate::{adopted, ops};
 
 /// The route that s3s calls for every request.
 #[derive(Debug)]
@@ -76,6 +76,7 @@ impl S3Handler {
         };
         identity
             .check_token(headers.get(auth::TOKEN).map(HeaderValue::as_bytes), &*self.ctx.clock)?;
+        adopted::refuse_loop(&self.ctx, &headers)?;
         let ParsedRequest { id, operation, bucket, key, query, absent, address, .. } = parsed;
         for name in absent {
             headers.remove(name);
@@ -105,9 +106,18 @@ impl S3Handler {
     }
 }
 
+pub(crate) fn dispatch(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
+    match adopted::may_concern(&call) {
+        true => adopted::handle(ctx, call).boxed(),
+        false => serve_own(ctx, call),
+    }
+}
+
+/// Answers from the cluster's own rows and backends.
+///
 /// Each operation has a future of its own size. One for all would be as large as the largest, and every
 /// small GET would allocate and copy that much.
-fn dispatch(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
+pub(crate) fn serve_own(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {
     match call.operation {
         Operation::ListBuckets => ops::list_buckets::handle(ctx, call).boxed(),
         Operation::CreateBucket => ops::create_bucket::handle(ctx, call).boxed(),

@@ -17,6 +17,7 @@ use ulid::Ulid;
 use vaultaire_proto::{Catalog, Clock};
 use vaultaire_storage::registry::Registry;
 
+use crate::adopted::clients::Origins;
 use crate::auth::{AUTH_LOOKUP, Auth, AuthLookup, Secrets};
 use crate::body::incoming::{self, DrainOutcome};
 use crate::call::Context;
@@ -111,6 +112,11 @@ impl S3Service {
     #[cfg(test)]
     pub(crate) fn context(&self) -> &Arc<Context> {
         &self.0.ctx
+    }
+
+    /// The stores of adopted buckets that this node has asked.
+    pub fn origins(&self) -> Arc<Origins> {
+        Arc::clone(&self.0.ctx.origins)
     }
 
     /// Reads objects for operators.

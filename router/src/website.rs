@@ -21,9 +21,9 @@ use crate::gate;
 use crate::host::ClientAddress;
 use crate::markup::Markup;
 use crate::operation::Operation;
-use crate::ops::get_object;
 use crate::query::Query;
 use crate::reply::{self, Reply};
+use crate::s3;
 
 /// The headers that are about the page that was asked for, and not about an error document.
 const CONDITIONS: [&str; 6] =
@@ -133,7 +133,7 @@ impl Visit<'_> {
             row: Some(self.bucket.clone()),
             address: self.address,
         };
-        Box::pin(get_object::handle(self.ctx, call)).await
+        s3::dispatch(self.ctx, call).await
     }
 
     /// Follows the first rule for this key: before it is looked up, or after an error.

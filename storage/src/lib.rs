@@ -9,6 +9,7 @@ pub mod error;
 pub mod export;
 pub mod label;
 pub mod layer;
+pub mod origin;
 pub mod pipeline;
 pub mod probe;
 pub mod region;

@@ -148,6 +148,9 @@ async fn info(client: Client, output: Output, name: &str) -> Result<(), Error> {
     let found = client.call(request).await?;
     let bucket = found.bucket.unwrap_or_default();
     output.print(&to_json(&bucket), || {
+        if bucket.is_adopted {
+            return format!("{name} is adopted; `vaultaire adopt status {name}` shows it");
+        }
         format!(
             "name        {}\nowner       {}\nregion      {}\ncreated     {}\nversioning  {}\ncopies      {}, spread over {}s\nstate       {}\nobjects     {}\nsize        {}",
             bare(&bucket.name),
@@ -201,14 +204,25 @@ async fn delete(client: Client, output: Output, name: &str) -> Result<(), Error>
     output.print(&json!({ "deleted": name }), || format!("deleted bucket {name}"))
 }
 
+/// Versioning, objects and size. Those of an adopted bucket are known only to its store.
+fn contents(bucket: &admin::Bucket) -> [String; 3] {
+    match bucket.is_adopted {
+        true => ["adopted", "-", "-"].map(str::to_owned),
+        false => {
+            [versioning(bucket).to_owned(), bucket.objects.to_string(), bytes(bucket.size_bytes)]
+        }
+    }
+}
+
 fn row(bucket: &admin::Bucket) -> Vec<String> {
+    let [versioning, objects, size] = contents(bucket);
     vec![
         bare(&bucket.name).to_owned(),
         bare(&bucket.owner).to_owned(),
         time(bucket.created_ms),
-        versioning(bucket).to_owned(),
-        bucket.objects.to_string(),
-        bytes(bucket.size_bytes),
+        versioning,
+        objects,
+        size,
     ]
 }
 
@@ -223,6 +237,7 @@ fn to_json(bucket: &admin::Bucket) -> Value {
         "copies": bucket.copies,
         "spread": spread(bucket),
         "state": state(bucket),
+        "is_adopted": bucket.is_adopted,
         "objects": bucket.objects,
         "size_bytes": bucket.size_bytes,
     })

@@ -13,6 +13,8 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
         "Buckets and their users",
         &[
             "bucket",
+            "adopt",
+            "unadopt",
             "access-key",
             "user",
             "group",

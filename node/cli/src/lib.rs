@@ -4,6 +4,7 @@ pub mod archive;
 pub mod backend;
 pub mod backup;
 pub mod bucket;
+pub mod adopt;
 pub mod catalog;
 pub mod check;
 pub mod client;
@@ -103,6 +104,10 @@ enum Command {
     Workers(Target),
     /// Create, list and delete buckets.
     Bucket(bucket::Args),
+    /// Serve a bucket that is at another store, under its own keys and without copying it.
+    Adopt(Box<adopt::Args>),
+    /// Stop serving an adopted bucket. Its objects stay at its store.
+    Unadopt(adopt::UnadoptArgs),
     /// Create, list and delete access keys.
     AccessKey(key::Args),
     /// The same as `access-key`.
@@ -218,6 +223,8 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Status(target) => run_command(status::run(target, output)),
         Command::Workers(target) => run_command(workers::run(target, output)),
         Command::Bucket(args) => run_command(bucket::run(args, output)),
+        Command::Adopt(args) => run_command(adopt::run(*args, output)),
+        Command::Unadopt(args) => run_command(adopt::unadopt(args, output)),
         Command::AccessKey(args) | Command::Key(args) => run_command(key::run(args, output)),
         Command::Encryption(args) | Command::Keys(args) => run_command(keys::run(args, output)),
         Command::User(args) => run_command(user::run_user(args, output)),

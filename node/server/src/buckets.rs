@@ -63,7 +63,7 @@ async fn get(
     ctx: &AdminContext,
     request: admin::GetBucketRequest,
 ) -> Result<admin::GetBucketResponse, Error> {
-    let row = names::find_bucket(ctx, &request.name).await?;
+    let row = names::find_any_bucket(ctx, &request.name).await?;
     Ok(admin::GetBucketResponse { bucket: Some(to_proto(ctx, row).await?) })
 }
 
@@ -186,7 +186,7 @@ async fn find_by_id(ctx: &AdminContext, name: &str, id: BucketId) -> Result<Buck
     found.ok_or_else(|| rejected(name, Rejection::NoSuchBucket))
 }
 
-fn expect_bucket(response: Response) -> Result<Bucket, Error> {
+pub fn expect_bucket(response: Response) -> Result<Bucket, Error> {
     let Response::Bucket(row) = response else {
         return Err(Error::UnexpectedAnswer { question: "a bucket command" });
     };
@@ -216,6 +216,7 @@ async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, Erro
         state: state(row.phase).into(),
         objects,
         size_bytes,
+        is_adopted: row.rules.adoption.is_some(),
         copies: copies.count,
         spread: match copies.spread {
             Spread::Node => admin::Spread::Node,

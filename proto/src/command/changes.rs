@@ -7,6 +7,7 @@ use crate::object::guards::{Acl, Retention};
 use crate::row::archive::ArchiveRules;
 use crate::row::events::EventRule;
 use crate::row::lifecycle::{LifecycleRule, LifecycleState};
+use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::quota::Quota;
 use crate::row::replication::Replication;
 use crate::row::rules::{EncryptionRule, ObjectLock, ObjectOwnership};
@@ -44,6 +45,11 @@ pub enum BucketChange {
     Website(Option<Website>),
     /// Adds to [`crate::row::BucketExtras::switched_off`].
     SwitchedOff(String),
+    /// Another way to the origin of an adopted bucket, or another mode.
+    Origin {
+        origin: OriginBucket,
+        mode: AdoptionMode,
+    },
 }
 
 impl BucketChange {

@@ -81,6 +81,8 @@ impl Operation {
                 .with_bytes(pairs_bytes(&new.tags)),
             Self::ChangeBucket { change, .. } => row(level_of_bucket(change), Control, Remembered)
                 .with_bytes(change_bytes(change)),
+            Self::AdoptBucket { origin, .. } => row(15, Control, Remembered).with_bytes(origin.authority.len()),
+            Self::ForgetOrigin { .. }      => row(15, Control, Remembered),
             Self::BeginSharing { .. }      => row(8, Control, Harmless),
             Self::ChangeUserRules(change)  => row(level_of_rules(change), Control, Remembered)
                 .with_bytes(rules_bytes(change)),
@@ -329,6 +331,7 @@ fn level_with(tags: &[(String, String)], plain: u32) -> u32 {
 /// Quotas, reports, rules for tiers, archives, regions and websites came later than other changes.
 fn level_of_bucket(change: &BucketChange) -> u32 {
     match change {
+        BucketChange::Origin { .. } => 15,
         BucketChange::EncryptionRule(_)
         | BucketChange::Website(_)
         | BucketChange::SwitchedOff(_) => 14,
@@ -360,6 +363,7 @@ fn change_bytes(change: &BucketChange) -> usize {
         BucketChange::Events(rules) => rules.iter().map(EventRule::text_bytes).sum(),
         BucketChange::Replication(new) => new.rules.iter().map(ReplicationRule::text_bytes).sum(),
         BucketChange::Website(Some(website)) => website.text_bytes(),
+        BucketChange::Origin { origin, .. } => origin.authority.len(),
         _ => 0,
     }
 }

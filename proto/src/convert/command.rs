@@ -36,6 +36,8 @@ choice!(
     ],
     records {
         ChangeBucket { bucket, change },
+        AdoptBucket { name, owner, origin, mode },
+        ForgetOrigin { bucket },
         BeginSharing { bucket },
         ConfigureEvents { bucket, events },
         EventsSent { webhook, until },

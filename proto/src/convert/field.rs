@@ -23,6 +23,7 @@ use crate::object::{ChecksumAlgorithm, ChecksumScope};
 use crate::rejection::Rejection;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::link::Lane;
+use crate::row::origin::AdoptionMode;
 use crate::row::rules::ObjectOwnership;
 use crate::row::{BackendState, BucketPhase, NodePhase, NodeRole, Settings, Spread, Versioning};
 use crate::time::TimeMs;
@@ -84,6 +85,7 @@ macro_rules! optional {
 }
 
 optional!(u32, u64, String, Vec<u8>, BucketId, NodeId, ObjectOwnership, TimeMs, UserId, BucketName);
+optional!(AdoptionMode);
 
 /// Newtypes over another field.
 macro_rules! newtype {
@@ -254,6 +256,7 @@ plain_enum! {
     RetentionMode { Governance, Compliance } or Unspecified;
     ObjectOwnership { BucketOwnerEnforced, BucketOwnerPreferred, ObjectWriter, Deleted }
         or Unspecified;
+    AdoptionMode { ReadOnly, Shared } or Unspecified;
     LifecycleState { Absent, Unchecked, Held, Active };
     RestoreSpeed { Bulk, Standard, Expedited } or Unspecified;
     NodeRole { Voter, Learner, Gateway };

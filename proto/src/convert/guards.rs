@@ -6,6 +6,7 @@ use crate::object::guards::{Acl, Encryption, Grant, Grantee, Guards, KeyProof, R
 use crate::row::RingKey;
 use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleTransition};
 use crate::row::named_key::{KeyManager, NamedKey};
+use crate::row::origin::OriginBucket;
 use crate::row::quota::{HeldShare, Quota, QuotaShare};
 use crate::row::role::{Role, Session, TrustedTokens};
 use crate::row::rules::{
@@ -47,7 +48,7 @@ record!(DefaultRetention, "default retention", { mode, days, years });
 record!(ObjectLock, "object lock", { retention });
 record!(
     BucketRules, "rules of a bucket",
-    { encrypts, ownership, lock, lifecycle, has_quota, has_reports, has_replication },
+    { encrypts, ownership, lock, lifecycle, has_quota, has_reports, has_replication, adoption },
     renamed { handed_over_until: handed_over_until_ms },
     absent Some(Self::default())
 );
@@ -84,6 +85,10 @@ record!(
     EncryptionRule, "rule for encryption", { key_id, has_bucket_key, blocked_types },
     absent Some(Self::default())
 );
+record!(
+    OriginBucket, "origin of a bucket",
+    { url, region, name, access_key, sealed_secret, authority, requester_pays }
+);
 record!(Website, "website", { redirect_all, index_suffix, error_key, rules });
 record!(RoutingRule, "routing rule", { prefix, error_status, redirect });
 record!(Redirect, "redirect", { protocol, host, key, prefix, status });
@@ -111,7 +116,7 @@ choice!(
         Website in Publish { website },
         SwitchedOff in SwitchOff { feature },
     },
-    records { CheckLifecycle { generation, state } },
+    records { CheckLifecycle { generation, state }, Origin { origin, mode } },
 );
 embedded!(BucketChange);
 choice!(

@@ -29,7 +29,7 @@ record!(
 );
 record!(
     BucketExtras, "extras of a bucket",
-    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off }
+    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin }
 );
 record!(ArchiveRules, "rules for archives", { restores, days, speed, wait_s });
 record!(

@@ -2,6 +2,7 @@
 
 use crate::object::guards::RetentionMode;
 use crate::row::lifecycle::LifecycleState;
+use crate::row::origin::AdoptionMode;
 use crate::row::quota::Quota;
 use crate::time::TimeMs;
 
@@ -23,6 +24,8 @@ pub struct BucketRules {
     pub has_replication: bool,
     /// Until then clients cannot write, since they are to go on in another region.
     pub handed_over_until: Option<TimeMs>,
+    /// None: its objects are the cluster's own.
+    pub adoption: Option<AdoptionMode>,
 }
 
 /// What a bucket says of the encryption of its objects, beyond asking for it.

@@ -15,7 +15,7 @@ use crate::row::rules::{BucketRules, EncryptionRule};
 use crate::row::{Bucket, BucketExtras, BucketPhase, CopyPolicy, User, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
-use crate::state::{cluster_status, generation, named_key, rows, user_rules};
+use crate::state::{cluster_status, generation, named_key, origin, rows, user_rules};
 use crate::tables::{Reader, scan};
 
 /// The bucket that has this name now.
@@ -40,9 +40,16 @@ pub fn of_owner(reader: &dyn Reader, owner: UserId) -> Vec<Bucket> {
         .collect()
 }
 
+pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> Outcome {
+    match new.rules.as_ref().and_then(|(rules, _)| rules.adoption) {
+        None => add(context, new).map(Response::Bucket),
+        Some(_) => Err(Rejection::Malformed),
+    }
+}
+
 /// Reserves the name and writes the row, unsettled. Only versions can be locked, so a bucket with locks
 /// is versioned from the start.
-pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> Outcome {
+pub(super) fn add(context: &mut Context<'_>, new: &NewBucket) -> Result<Bucket, Rejection> {
     let (name, owner) = (&new.name, new.owner);
     rows::get::<User>(context.tables, &key::user(owner)).ok_or(Rejection::NoSuchUser)?;
     if let Some(former) = by_name(context.tables, name) {
@@ -64,13 +71,15 @@ pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> Outcome {
     context.tables.put(key::bucket_by_name(name.as_str()), row.id.0.to_be_bytes().to_vec());
     let by_owner = key::bucket_by_owner(owner, name.as_str());
     context.tables.put(by_owner, row.id.0.to_be_bytes().to_vec());
-    Ok(put_unsettled(context, row))
+    put_unsettled(context, row.clone());
+    Ok(row)
 }
 
 /// Changes what a bucket prescribes. As in [`set_access`], requests that saw the former rules are
 /// checked again.
 pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketChange) -> Outcome {
     let row = open_bucket(context, id)?;
+    origin::check_change(&row, change)?;
     let mut rules = row.rules;
     match change {
         BucketChange::Encryption(encrypts) => {
@@ -145,6 +154,10 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
             rules.has_replication |= !new.rules.is_empty();
         }
         BucketChange::HandOver(until) => rules.handed_over_until = *until,
+        BucketChange::Origin { origin, mode } => {
+            change_extras(context, id, |extras| extras.origin = Some(origin.clone()));
+            rules.adoption = Some(*mode);
+        }
     }
     Ok(put_changed(context, Bucket { rules, ..row }))
 }
@@ -175,7 +188,7 @@ pub(crate) fn set_access(
     Ok(put_changed(context, Bucket { has_policy: !extras.policy.is_empty(), ..row }))
 }
 
-fn change_extras(
+pub(super) fn change_extras(
     context: &mut Context<'_>,
     id: BucketId,
     change: impl FnOnce(&mut BucketExtras),
@@ -228,6 +241,7 @@ pub(crate) fn set_versioning(
     versioning: Versioning,
 ) -> Outcome {
     let row = open_bucket(context, id)?;
+    origin::refuse_adopted(&row)?;
     if versioning == Versioning::Off {
         return Err(Rejection::Malformed);
     }
@@ -262,13 +276,19 @@ pub(crate) fn set_copies(
     Ok(Response::Bucket(row))
 }
 
-/// Begins a delete: shards stop creating, then report whether they are empty.
+/// Shards would call an adopted bucket empty.
 pub(crate) fn delete(context: &mut Context<'_>, id: BucketId) -> Outcome {
     let row = open_bucket(context, id)?;
-    Ok(put_changed(context, Bucket { phase: BucketPhase::Deleting, ..row }))
+    origin::refuse_adopted(&row)?;
+    Ok(begin_deletion(context, row))
 }
 
-fn open_bucket(context: &Context<'_>, id: BucketId) -> Result<Bucket, Rejection> {
+/// Shards stop creating, then report whether they are empty.
+pub(super) fn begin_deletion(context: &mut Context<'_>, row: Bucket) -> Response {
+    put_changed(context, Bucket { phase: BucketPhase::Deleting, ..row })
+}
+
+pub(super) fn open_bucket(context: &Context<'_>, id: BucketId) -> Result<Bucket, Rejection> {
     let row: Bucket = rows::get(context.tables, &key::bucket(id)).ok_or(Rejection::NoSuchBucket)?;
     match row.phase {
         BucketPhase::Deleted => Err(Rejection::NoSuchBucket),

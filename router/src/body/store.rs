@@ -155,7 +155,7 @@ impl BlobSource {
 }
 
 /// The announced length, if S3 allows it.
-fn size(call: &Call) -> Result<Option<u64>, Error> {
+pub fn size(call: &Call) -> Result<Option<u64>, Error> {
     match verify::announced_length(call)? {
         Some(size) if size > limits::PUT_BYTES_MAX => Err(Error::new(Code::EntityTooLarge)
             .detail("ProposedSize", size.to_string())

@@ -42,7 +42,9 @@ pub fn check(
         return Err(Error::new(Code::BadDigest));
     }
     let announced = match announced {
-        AnnouncedChecksum::Trailer(algorithm) => trailing(trailers, algorithm)?,
+        AnnouncedChecksum::Trailer(algorithm) => {
+            AnnouncedChecksum::Value(algorithm, trailing(trailers, algorithm)?)
+        }
         other => other,
     };
     match announced {
@@ -56,10 +58,10 @@ pub fn check(
 }
 
 /// The checksum in the trailer of a request.
-fn trailing(
+pub fn trailing(
     trailers: Option<&TrailingHeaders>,
     algorithm: ChecksumAlgorithm,
-) -> Result<AnnouncedChecksum, Error> {
+) -> Result<Vec<u8>, Error> {
     let name = checksum::header(algorithm);
     let text = trailers.and_then(|trailers| {
         trailers.read(|headers| {
@@ -67,7 +69,7 @@ fn trailing(
         })?
     });
     match text {
-        Some(text) => Ok(AnnouncedChecksum::Value(algorithm, checksum::decode(algorithm, &text)?)),
+        Some(text) => checksum::decode(algorithm, &text),
         None => Err(Error::with(
             Code::InvalidRequest,
             format!("The trailer {name} was announced in x-amz-trailer and did not come."),

@@ -67,6 +67,9 @@ impl From<Rejection> for Error {
             Rejection::TooManySessions => Self::slow_down(
                 "There are too many sessions that have not expired; use each for longer, or ask for shorter ones.",
             ),
+            Rejection::Adopted | Rejection::NotAdopted => {
+                Self::with(Code::InvalidBucketState, rejection.to_string())
+            }
             Rejection::NoSuchNamedKey => {
                 named::not_found("of this name; `vaultaire encryption key list` shows all")
             }

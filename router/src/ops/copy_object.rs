@@ -58,7 +58,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     Ok(answer)
 }
 
-fn replaces(call: &Call, name: &'static str) -> Result<bool, Error> {
+pub fn replaces(call: &Call, name: &'static str) -> Result<bool, Error> {
     match call.header(name) {
         None | Some("COPY") => Ok(false),
         Some("REPLACE") => Ok(true),

@@ -24,10 +24,7 @@ use crate::{condition, gate, http_date, limits, query};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
-    let request: dto::Delete = xml::required(ctx, &mut call).await?;
-    if request.objects.is_empty() || request.objects.len() > limits::DELETE_KEYS_MAX {
-        return Err(Error::with(Code::MalformedXML, "DeleteObjects takes 1 to 1,000 keys."));
-    }
+    let request = read_request(ctx, &mut call).await?;
     let quiet = request.quiet.unwrap_or(false);
     // Shards that had no leader for a whole timeout. Their other keys do not wait again.
     let given_up = &Mutex::new(BTreeSet::new());
@@ -65,6 +62,14 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     })
 }
 
+pub async fn read_request(ctx: &Context, call: &mut Call) -> Result<dto::Delete, Error> {
+    let request: dto::Delete = xml::required(ctx, call).await?;
+    if request.objects.is_empty() || request.objects.len() > limits::DELETE_KEYS_MAX {
+        return Err(Error::with(Code::MalformedXML, "DeleteObjects takes 1 to 1,000 keys."));
+    }
+    Ok(request)
+}
+
 async fn delete(
     ctx: &Context,
     call: &Call,
@@ -78,7 +83,8 @@ async fn delete(
     let ordinal = u32::try_from(ordinal).unwrap_or(u32::MAX);
     let request = call.item_request_id(ordinal, &object.key);
     let actions = actions::of(Operation::DeleteObject, version.is_some());
-    let wanted = Wanted::of(call).with(actions, &key);
+    let wanted =
+        Wanted { version: object.version_id.as_deref(), ..Wanted::of(call).with(actions, &key) };
     access::check(ctx, bucket, wanted).await?;
     let bypasses_governance = bypasses_governance(ctx, bucket, wanted).await?;
     let deletion = Deletion { version, condition, bypasses_governance };

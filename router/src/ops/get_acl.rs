@@ -2,6 +2,7 @@
 //! nobody else has access.
 
 use s3s::dto;
+use vaultaire_proto::UserId;
 use vaultaire_proto::object::guards::Acl;
 
 use crate::access::rules;
@@ -24,8 +25,12 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         true => (owner, stored.unwrap_or_else(|| Acl::private(owner))),
         false => (bucket.owner, Acl::private(bucket.owner)),
     };
+    show(ctx, owner, &list).await
+}
+
+pub async fn show(ctx: &Context, owner: UserId, list: &Acl) -> Result<Reply, Error> {
     reply::xml(&dto::GetBucketAclOutput {
-        grants: Some(acl::shown(ctx, &list).await?),
+        grants: Some(acl::shown(ctx, list).await?),
         owner: Some(listing::owner(ctx, owner).await?),
     })
 }

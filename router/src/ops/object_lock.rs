@@ -48,7 +48,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
 }
 
 /// Leaves the date in the header that a PUT has it in, whatever the client has sent there.
-async fn read_retention(ctx: &Context, call: &mut Call) -> Result<Option<Retention>, Error> {
+pub async fn read_retention(ctx: &Context, call: &mut Call) -> Result<Option<Retention>, Error> {
     call.headers.remove(object_lock::UNTIL);
     // Nobody has checked yet who sends this.
     if verify::announced_length(call)?.is_none_or(|length| length > RETENTION_BYTES_MAX) {

@@ -11,6 +11,7 @@ use s3s::{Body, StdError, dto};
 use vaultaire_proto::response::PutOutcome;
 
 use crate::access::facts;
+use crate::adopted::table::Reason;
 use crate::auth::{self, Auth};
 use crate::body::xml;
 use crate::call::{Call, Context};
@@ -84,6 +85,9 @@ pub async fn handle(
         address: parsed.address,
     };
     let bucket = access::bucket(ctx, &mut call).await?;
+    if bucket.rules.adoption.is_some() {
+        return Err(Reason::Form.error());
+    }
     let stored = put_object::put(ctx, &mut call, &bucket).await?;
     let place = parsed.address.url_of(headers, &bucket.name, &key);
     let mut answer = describe(&fields, &bucket.name.to_string(), &key, &stored.put, place)?;

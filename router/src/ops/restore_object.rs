@@ -15,14 +15,7 @@ use crate::reply::{self, Reply};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
-    let asked: dto::RestoreRequest = xml::required(ctx, &mut call).await?;
-    if asked.type_.is_some() || asked.select_parameters.is_some() || asked.output_location.is_some()
-    {
-        return Err(Error::with(
-            Code::NotImplemented,
-            "S3 Select is not offered: restore the object, and read it.",
-        ));
-    }
+    let asked = read_request(ctx, &mut call).await?;
     let days = asked.days.and_then(|days| u32::try_from(days).ok()).filter(|days| *days > 0);
     let days = days.ok_or_else(|| Error::new(Code::MalformedXML))?;
     let of_job = asked.glacier_job_parameters.map(|parameters| parameters.tier);
@@ -43,4 +36,16 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let wish = RestoreWish { version: &version, days, speed, renews: true };
     let was_readable = archive::request(ctx, &call, &bucket, call.object_key()?, wish).await?;
     Ok(reply::empty(if was_readable { StatusCode::OK } else { StatusCode::ACCEPTED }))
+}
+
+pub async fn read_request(ctx: &Context, call: &mut Call) -> Result<dto::RestoreRequest, Error> {
+    let asked: dto::RestoreRequest = xml::required(ctx, call).await?;
+    if asked.type_.is_some() || asked.select_parameters.is_some() || asked.output_location.is_some()
+    {
+        return Err(Error::with(
+            Code::NotImplemented,
+            "S3 Select is not offered: restore the object, and read it.",
+        ));
+    }
+    Ok(asked)
 }

@@ -14,6 +14,7 @@ use s3s::Body;
 use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::named_key::NamedKey;
+use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::row::{AccessKey, BackendState, RingKey};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{
@@ -79,6 +80,10 @@ impl Secrets for InvertedSecrets {
     fn unseal(&self, row: &AccessKey) -> Option<Secret> {
         let bytes = row.sealed_secret.iter().map(|byte| !byte).collect();
         String::from_utf8(bytes).ok().map(Secret::new)
+    }
+
+    fn unseal_origin(&self, _: &OriginBucket) -> Result<Option<Secret>, Error> {
+        Ok(Some(Secret::new("secret".to_owned())))
     }
 
     fn unseal_ring_key(&self, row: &RingKey) -> Option<[u8; 32]> {

@@ -10,7 +10,7 @@ mod azure;
 mod budget;
 mod classify;
 mod client;
-mod credentials;
+pub(crate) mod credentials;
 pub mod exported;
 mod google;
 mod identity;

@@ -185,6 +185,21 @@ impl Identity {
         Error::IdentityMissing { place: place.name.clone(), reason, advice }
     }
 
+    /// The error for a new backend at a store that has objects already. Most who get it want to use these.
+    pub fn occupied(&self, place: &IdentityPlace) -> Error {
+        let advice = format!(
+            "a backend stores blobs in a layout of its own, and needs an empty bucket or prefix. To serve the objects \
+             that are there, take this section out and run `vaultaire adopt s3://BUCKET`. If it was a backend and \
+             only {NAME} was deleted, put that back: {}",
+            self.to_text()
+        );
+        Error::IdentityMissing {
+            place: place.name.clone(),
+            reason: "there are objects under it",
+            advice,
+        }
+    }
+
     fn describe(&self) -> String {
         format!("backend {} of cluster {}", self.backend_id, self.cluster_id)
     }

@@ -83,15 +83,17 @@ impl S3Config {
 /// How the host names of Backblaze B2 end.
 const B2_HOSTS: &str = ".backblazeb2.com";
 
+pub fn aws_endpoint(region: &str) -> String {
+    let country = if region.starts_with("cn-") { ".cn" } else { "" };
+    format!("https://s3.{region}.amazonaws.com{country}")
+}
+
 impl S3Config {
     /// The endpoint, which is AWS's own for the region if none is configured.
     pub fn endpoint(&self) -> String {
         match &self.endpoint {
             Some(endpoint) => endpoint.trim_end_matches('/').to_owned(),
-            None if self.region.starts_with("cn-") => {
-                format!("https://s3.{}.amazonaws.com.cn", self.region)
-            }
-            None => format!("https://s3.{}.amazonaws.com", self.region),
+            None => aws_endpoint(&self.region),
         }
     }
 

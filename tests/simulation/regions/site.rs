@@ -21,6 +21,7 @@ use vaultaire_proto::command::level::COMMAND_LEVEL;
 use vaultaire_proto::region::USER_PREFIX;
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::named_key::NamedKey;
+use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::row::replication::{Remote, Replication, ReplicationRule};
 use vaultaire_proto::row::{AccessKey, BackendState, ClusterRow, RingKey, Versioning};
 use vaultaire_proto::settle::{settle_backend, settle_bucket};
@@ -319,6 +320,10 @@ impl Secrets for Open {
 
     fn unseal(&self, _: &AccessKey) -> Option<Secret> {
         Some(Secret::new(SECRET.to_owned()))
+    }
+
+    fn unseal_origin(&self, _: &OriginBucket) -> Result<Option<Secret>, Error> {
+        Err(Error::new(Code::ServiceUnavailable))
     }
 
     fn unseal_ring_key(&self, _: &RingKey) -> Option<[u8; 32]> {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rand::RngExt;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use vaultaire_proto::row::origin::OriginBucket;
 
 use crate::data_dir::files::{self, Readers};
 use crate::error::Error;
@@ -196,6 +197,17 @@ impl Sealer {
     /// Decrypts what `seal_remote_secret` made for the same name with the same key file.
     pub fn unseal_remote_secret(&self, remote: &str, sealed: &[u8]) -> Result<Secret, Error> {
         self.unseal(&remote_subject(remote), sealed)
+    }
+
+    /// Encrypts the secret of the cluster's key at the origin of an adopted bucket, for that key.
+    pub fn seal_origin_secret(&self, access_key: &str, secret: &Secret) -> Vec<u8> {
+        self.seal(&format!("origin/{access_key}"), secret)
+    }
+
+    /// None: the cluster has no key of its own there.
+    pub fn unseal_origin_secret(&self, origin: &OriginBucket) -> Result<Option<Secret>, Error> {
+        let key = Some(&origin.access_key).filter(|key| !key.is_empty());
+        key.map(|key| self.unseal(&format!("origin/{key}"), &origin.sealed_secret)).transpose()
     }
 
     fn encrypt(&self, subject: &str, plain: &[u8]) -> Vec<u8> {

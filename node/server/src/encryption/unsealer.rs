@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use reqwest::StatusCode;
 use vaultaire_cluster::data_dir::secrets::{self, Sealer};
 use vaultaire_proto::row::named_key::NamedKey;
+use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::row::{AccessKey, RingKey};
 use vaultaire_router::auth::{Secret, Secrets};
 use vaultaire_router::error::Error as S3Error;
@@ -40,6 +41,14 @@ impl Secrets for SecretUnsealer {
             tracing::error!(number = row.number, %path, "a key that objects are encrypted with cannot be opened with this file");
         }
         key
+    }
+
+    fn unseal_origin(&self, row: &OriginBucket) -> Result<Option<Secret>, S3Error> {
+        let secret = self.0.unseal_origin_secret(row).map_err(|error| {
+            tracing::error!(%error, origin = row.name, "the key for an adopted bucket cannot be opened");
+            S3Error::new(Code::InternalError)
+        })?;
+        Ok(secret.map(|secret| Secret::new(secret.expose().to_owned())))
     }
 
     async fn open_named_key(&self, row: &NamedKey) -> Result<[u8; 32], S3Error> {

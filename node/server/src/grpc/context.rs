@@ -20,6 +20,7 @@ use vaultaire_proto::{BucketId, Consistency, GroupId, NodeId, Operation, TimeMs}
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_router::salvage::Salvager;
 use vaultaire_router::targets::BackendSelector;
+use vaultaire_storage::config::location::StoreLocation;
 use vaultaire_storage::registry::Registry;
 
 use crate::backends::missing::MissingBackends;
@@ -48,6 +49,8 @@ pub struct AdminContext {
     pub regions: Arc<RegionClients>,
     /// The authority of the S3 port, if this node has made its own.
     pub ca_file: Option<PathBuf>,
+    /// Where this node's backends at stores have their blobs.
+    pub stores: Vec<StoreLocation>,
     pub absent: Arc<MissingBackends>,
     pub sealer: Arc<Sealer>,
     pub groups: Arc<Groups>,

@@ -63,8 +63,17 @@ pub fn user(name: &str) -> Result<&str, Error> {
     Ok(own)
 }
 
-/// Finds a bucket that is not deleted by its resource name.
+/// Finds a bucket with objects of the cluster's own. A command on objects would take an adopted one for empty.
 pub async fn find_bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
+    let row = find_any_bucket(ctx, name).await?;
+    match row.rules.adoption {
+        None => Ok(row),
+        Some(_) => Err(rejected(&format!("bucket {}", row.name), Rejection::Adopted)),
+    }
+}
+
+/// Finds a bucket that is not deleted by its resource name.
+pub async fn find_any_bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
     let own = bucket(name)?;
     let subject = format!("bucket {own}");
     let found = queries::bucket(ctx.proposer.catalog(), Consistency::Linearizable, own).await?;

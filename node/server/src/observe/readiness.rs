@@ -20,6 +20,7 @@ use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_cluster::runtime::clock::difference::Difference;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{Catalog, Clock, Consistency, NodeId};
+use vaultaire_router::adopted::clients::Origins;
 use vaultaire_router::limits;
 use vaultaire_router::service::Readiness;
 use vaultaire_router::targets::{BackendSelector, Condition};
@@ -95,6 +96,7 @@ pub struct NodeReadiness {
     directory: Arc<Directory>,
     watched: OnceLock<Watched>,
     homecoming: OnceLock<Arc<Homecoming>>,
+    origins: OnceLock<Arc<Origins>>,
     is_cut_off: AtomicBool,
     /// How far this machine's clock is from those of most voters, if it refuses signed requests for that.
     wrong_clock: RwLock<Option<Difference>>,
@@ -108,6 +110,7 @@ impl NodeReadiness {
             directory,
             watched,
             homecoming: OnceLock::new(),
+            origins: OnceLock::new(),
             is_cut_off: AtomicBool::new(false),
             wrong_clock: RwLock::default(),
         }
@@ -130,6 +133,11 @@ impl NodeReadiness {
     pub fn watch_regions(&self, homecoming: Arc<Homecoming>) {
         // Each start calls this once.
         let _ = self.homecoming.set(homecoming);
+    }
+
+    pub fn watch_origins(&self, origins: Arc<Origins>) {
+        // Each start calls this once.
+        let _ = self.origins.set(origins);
     }
 
     /// Finds out whether clients may return from other regions.
@@ -253,6 +261,7 @@ impl SelfDiagnosis for NodeReadiness {
         problems
             .extend(absent.all().into_iter().map(|(name, why)| format!("backend {name}: {why}")));
         problems.extend(metrics.missing_copies());
+        problems.extend(self.origins.get().into_iter().flat_map(|origins| origins.problems()));
         problems
     }
 }

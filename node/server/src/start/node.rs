@@ -259,6 +259,7 @@ impl Node {
                 ..vaultaire_router::config::Settings::new(Arc::clone(&engine.watch.targets))
             },
         });
+        self.ready.watch_origins(service.origins());
         let (reader, salvager) = (service.reader(), service.salvager());
         let tls = ports.server_tls.map(|tls| tls.server);
         let server = Server::new(ports.s3, service, tls)
@@ -272,6 +273,7 @@ impl Node {
             Arc::clone(&engine.groups),
             Arc::clone(&metrics),
         ));
+        let stores = settings.backends.iter().filter_map(|backend| backend.config.store());
         let admin = AdminContext {
             proposer: engine.proposer.clone().answering_within(WAIT_MAX),
             clock: Arc::clone(&engine.clock),
@@ -283,6 +285,7 @@ impl Node {
             salvager,
             regions: Arc::clone(&regions),
             ca_file: self.announcement.ca_file.clone(),
+            stores: stores.map(|store| store.location).collect(),
             absent: Arc::clone(&engine.backends.absent),
             sealer: Arc::clone(&engine.sealer),
             groups: Arc::clone(&engine.groups),

@@ -84,6 +84,6 @@ async fn carry_out(ctx: &AdminContext, subject: &str, step: Step) -> Result<(), 
 
 /// A bucket that can be changed: only a settled one can.
 async fn bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
-    let row = names::find_bucket(ctx, &format!("{}{name}", names::BUCKETS)).await?;
+    let row = names::find_any_bucket(ctx, &format!("{}{name}", names::BUCKETS)).await?;
     Ok(settle_bucket(ctx.proposer.catalog(), row).await?)
 }

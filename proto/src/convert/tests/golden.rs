@@ -72,6 +72,7 @@ fn stored_bytes_never_change() {
     upload_rows(&mut golden);
     super::regions::check(&mut golden);
     super::roles::check(&mut golden);
+    super::origins::check(&mut golden, bucket());
 
     let Golden { lines, wrong } = golden;
     assert!(wrong.is_empty(), "golden.txt differs; only new names may be added:\n{wrong}");
@@ -230,6 +231,7 @@ fn control_rows(golden: &mut Golden) {
         encryption: Default::default(),
         website: None,
         switched_off: Default::default(),
+        origin: None,
     };
     golden.check("bucket_extras", &extras);
     golden.check("bucket_extras.with_acl", &BucketExtras { acl: Some(acl()), ..extras.clone() });

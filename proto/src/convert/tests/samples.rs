@@ -102,6 +102,7 @@ pub(super) fn bucket_rules() -> BucketRules {
         has_reports: false,
         has_replication: false,
         handed_over_until: None,
+        adoption: None,
     }
 }
 

@@ -49,16 +49,25 @@ const LOOKUP_MAX: Duration = Duration::from_secs(30);
 /// The credentials that a configuration has, or says where to find.
 pub fn of(name: &str, config: &S3Config) -> Result<AwsCredentialProvider, Error> {
     let (Some(key_id), Some(secret_key)) = (&config.access_key, &config.secret_key) else {
-        let http = fetch::client()
-            .build()
-            .map_err(|error| Error::Config { name: name.to_owned(), reason: error.to_string() })?;
-        let (profile, region) = (config.profile.clone(), config.region.clone());
-        let places = Places { environment: Environment::of_process(), profile, region, http };
-        return Ok(Arc::new(FoundCredentials::new(places)));
+        return looked_up(name, config.profile.clone(), &config.region);
     };
     let secret_key = secret_key.read(name)?.reveal().to_owned();
     let credential = AwsCredential { key_id: key_id.clone(), secret_key, token: None };
     Ok(Arc::new(StaticCredentialProvider::new(credential)))
+}
+
+/// The credentials that AWS's own tools would use.
+pub fn looked_up(
+    name: &str,
+    profile: Option<String>,
+    region: &str,
+) -> Result<AwsCredentialProvider, Error> {
+    let http = fetch::client()
+        .build()
+        .map_err(|error| Error::Config { name: name.to_owned(), reason: error.to_string() })?;
+    let places =
+        Places { environment: Environment::of_process(), profile, region: region.to_owned(), http };
+    Ok(Arc::new(FoundCredentials::new(places)))
 }
 
 /// What a place gives. After `not_loaded` the next place is searched. A `provider_error` may pass by

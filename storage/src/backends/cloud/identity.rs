@@ -55,7 +55,7 @@ pub async fn establish(cloud: &Cloud, expect: ExpectedIdentity) -> Result<(), Er
             return Err(cloud.identity.missing(&place(cloud), reason));
         }
         ExpectedIdentity::FreshOrOurs if !is_fresh(cloud).await? => {
-            return Err(cloud.identity.missing(&place(cloud), "there are objects under it"));
+            return Err(cloud.identity.occupied(&place(cloud)));
         }
         ExpectedIdentity::FreshOrOurs => {}
     }

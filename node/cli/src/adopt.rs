@@ -1,0 +1,268 @@
+//! `vaultaire adopt` and `unadopt`: buckets that are served here and stay at their store.
+
+mod source;
+
+use std::path::PathBuf;
+
+use clap::{Subcommand, ValueEnum};
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::{BUCKETS, USERS};
+
+use self::source::Source;
+use crate::client::Target;
+use crate::output::{Output, bare, time};
+use crate::remote::read_text;
+
+#[derive(Debug, clap::Args)]
+#[command(subcommand_negates_reqs = true, subcommand_precedence_over_arg = true)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+    /// s3://BUCKET, its ARN or its address. Or the name of an adopted bucket, to change how it is served.
+    #[arg(required = true)]
+    bucket: Option<String>,
+    /// What clients may do through here [default: read-only].
+    #[arg(long)]
+    mode: Option<Mode>,
+    /// Its name here, if it is to have another.
+    #[arg(long = "as", value_name = "NAME")]
+    name: Option<String>,
+    /// The user who owns it here [default: dev].
+    #[arg(long)]
+    owner: Option<String>,
+    /// The store, such as https://s3.example.com [default: AWS].
+    #[arg(long, value_name = "URL")]
+    endpoint: Option<String>,
+    /// Its region [default: the one that the store names].
+    #[arg(long)]
+    region: Option<String>,
+    /// A key at the store [default: each node looks where AWS's tools do, for its role too].
+    #[arg(long, requires = "secret_key_file")]
+    access_key: Option<String>,
+    /// A file with the secret of that key.
+    #[arg(long, value_name = "FILE", requires = "access_key")]
+    secret_key_file: Option<PathBuf>,
+    /// Certificates to trust for the store, as PEM, in place of the system's.
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// The key pays for the requests of all clients, as the bucket's owner demands.
+    #[arg(long)]
+    requester_pays: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Show adopted buckets, and ask their stores.
+    Status { name: Option<String> },
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Mode {
+    /// The store gets GET and HEAD, and nothing else.
+    ReadOnly,
+    /// Clients write and delete, here and at the store.
+    Shared,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct UnadoptArgs {
+    name: String,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    if let Some(Command::Status { name }) = &args.command {
+        return status(&args.target, name.as_deref(), output).await;
+    }
+    let target = args.target.clone();
+    let request = request(args)?;
+    let is_new = request.origin.is_some();
+    let adoption = target.connect().await?.call(request).await?.adoption.unwrap_or_default();
+    output.print(&to_json(&adoption), || {
+        let name = bare(&adoption.name);
+        let first = match adoption.mode() {
+            admin::AdoptionMode::Shared => {
+                format!("{name} is served under its own keys, to read and to write.")
+            }
+            _ => format!("{name} is served under its own keys, to read only."),
+        };
+        let mut lines = facts(&adoption);
+        if is_new {
+            lines.extend(next_steps(&adoption));
+        }
+        block(&format!("{first} Nothing in it was changed."), lines)
+    })
+}
+
+fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
+    let text = args.bucket.unwrap_or_default();
+    let source = Source::parse(&text).map_err(Error::Usage)?;
+    if source.is_none() && args.name.is_some() {
+        return Err(Error::Usage(format!("--as names a bucket of a store; write s3://{text}")));
+    }
+    let owner = args.owner.or_else(|| source.as_ref().map(|_| "dev".to_owned()));
+    let Source { bucket, endpoint, region } = source.unwrap_or_default();
+    let origin = Some(bucket).filter(|bucket| !bucket.is_empty());
+    let mode = match args.mode {
+        None => admin::AdoptionMode::Unspecified,
+        Some(Mode::ReadOnly) => admin::AdoptionMode::ReadOnly,
+        Some(Mode::Shared) => admin::AdoptionMode::Shared,
+    };
+    Ok(admin::AdoptBucketRequest {
+        name: format!("{BUCKETS}{}", args.name.or(origin.clone()).unwrap_or(text)),
+        origin,
+        owner: owner.map(|owner| format!("{USERS}{owner}")),
+        mode: mode.into(),
+        url: args.endpoint.or(endpoint),
+        region: args.region.or(region),
+        access_key: args.access_key,
+        secret_key: args.secret_key_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
+        authority: args.ca_file.as_deref().map(read_text).transpose()?,
+        requester_pays: args.requester_pays.then_some(true),
+    })
+}
+
+async fn status(target: &Target, name: Option<&str>, output: Output) -> Result<(), Error> {
+    let name = name.map(|name| format!("{BUCKETS}{name}")).unwrap_or_default();
+    let adoptions =
+        target.connect().await?.call(admin::ListAdoptionsRequest { name }).await?.adoptions;
+    output.print(
+        &json!({ "buckets": adoptions.iter().map(to_json).collect::<Vec<_>>() }),
+        || {
+            let shown = |adoption: &admin::Adoption| {
+                let (name, mode, since) =
+                    (bare(&adoption.name), mode_name(adoption), time(adoption.since_ms));
+                block(
+                    &format!("{name}: {mode}, adopted {since}, owned by {}", bare(&adoption.owner)),
+                    facts(adoption),
+                )
+            };
+            match adoptions.is_empty() {
+                true => "no bucket is adopted; `vaultaire adopt s3://BUCKET` adopts one".to_owned(),
+                false => adoptions.iter().map(shown).collect::<Vec<_>>().join("\n\n"),
+            }
+        },
+    )?;
+    match adoptions.iter().all(|adoption| adoption.problems.is_empty()) {
+        true => Ok(()),
+        false => Err(Error::Found("something is wrong with an adopted bucket".to_owned())),
+    }
+}
+
+pub async fn unadopt(
+    UnadoptArgs { name, target }: UnadoptArgs,
+    output: Output,
+) -> Result<(), Error> {
+    let request = admin::UnadoptBucketRequest { name: format!("{BUCKETS}{name}") };
+    let adoption = target.connect().await?.call(request).await?.adoption.unwrap_or_default();
+    output.print(&to_json(&adoption), || {
+        let admin::Adoption { origin, url, .. } = &adoption;
+        format!("{name} is no longer served here. All its objects are in bucket {origin} at {url}.")
+    })
+}
+
+type Line = (&'static str, String);
+
+fn block(first: &str, lines: Vec<Line>) -> String {
+    lines
+        .into_iter()
+        .fold(first.to_owned(), |text, (label, line)| format!("{text}\n  {label:8} {line}"))
+}
+
+fn facts(adoption: &admin::Adoption) -> Vec<Line> {
+    let admin::Adoption { origin, url, region, access_key, .. } = adoption;
+    let key = if access_key.is_empty() { "that of each node" } else { access_key };
+    let pays = if adoption.requester_pays { "; it pays for all requests" } else { "" };
+    let mut lines = vec![
+        ("store", format!("bucket {origin} at {url}, in {region}")),
+        ("key", format!("{key}{pays}")),
+    ];
+    lines.extend(adoption.survey.as_ref().map(|survey| ("there", settings(survey))));
+    lines.extend(adoption.problems.iter().map(|problem| ("wrong", problem.clone())));
+    lines
+}
+
+fn settings(survey: &admin::OriginSurvey) -> String {
+    let or_off = |text: &String| if text.is_empty() { "off".to_owned() } else { text.clone() };
+    let settings = [
+        ("versions", survey.versioning.as_ref().map(|text| or_off(text).to_lowercase())),
+        ("encryption", survey.encryption.as_ref().map(or_off)),
+        ("lifecycle rules", survey.lifecycle_rules.map(|count| count.to_string())),
+        ("policy", survey.has_policy.map(|has| if has { "yes" } else { "none" }.to_owned())),
+    ];
+    let shown = settings.map(|(name, value)| {
+        format!("{name}: {}", value.as_deref().unwrap_or("hidden from this key"))
+    });
+    shown.join(", ")
+}
+
+fn next_steps(adoption: &admin::Adoption) -> Vec<Line> {
+    let (name, owner) = (bare(&adoption.name), bare(&adoption.owner));
+    let mut lines = vec![
+        (
+            "here",
+            format!(
+                "only user {owner} may use it, until it gets a policy; the store's own does not count here"
+            ),
+        ),
+        (
+            "next",
+            "point one application at this cluster, with AWS_ENDPOINT_URL_S3. It can keep its key:"
+                .to_owned(),
+        ),
+        (
+            "",
+            format!(
+                "vaultaire access-key create --name {owner} --access-key KEY --secret-key-file FILE"
+            ),
+        ),
+    ];
+    if adoption.mode() == admin::AdoptionMode::ReadOnly {
+        lines.push(("writes", format!("vaultaire adopt {name} --mode shared")));
+    }
+    if adoption.url.contains(".amazonaws.com") {
+        let region = &adoption.region;
+        lines.push(("costs", format!("AWS bills all that is read through here as transfer, unless the nodes run in {region}")));
+    }
+    lines
+}
+
+fn mode_name(adoption: &admin::Adoption) -> &'static str {
+    match adoption.mode() {
+        admin::AdoptionMode::ReadOnly => "read-only",
+        admin::AdoptionMode::Shared => "shared",
+        admin::AdoptionMode::Unspecified => "unknown",
+    }
+}
+
+fn to_json(adoption: &admin::Adoption) -> Value {
+    let survey = adoption.survey.as_ref().map(|survey| {
+        let admin::OriginSurvey { may_read, versioning, encryption, lifecycle_rules, has_policy } =
+            survey;
+        json!({
+            "may_read": may_read,
+            "versioning": versioning,
+            "encryption": encryption,
+            "lifecycle_rules": lifecycle_rules,
+            "has_policy": has_policy,
+        })
+    });
+    json!({
+        "name": bare(&adoption.name),
+        "owner": bare(&adoption.owner),
+        "mode": mode_name(adoption),
+        "since_ms": adoption.since_ms,
+        "url": adoption.url,
+        "region": adoption.region,
+        "origin": adoption.origin,
+        "access_key": Some(&adoption.access_key).filter(|key| !key.is_empty()),
+        "requester_pays": adoption.requester_pays,
+        "there": survey,
+        "problems": adoption.problems,
+    })
+}

@@ -1,0 +1,120 @@
+//! A bucket of a store, in the ways in which people have it at hand.
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Source {
+    pub bucket: String,
+    /// None: AWS, or what the options say.
+    pub endpoint: Option<String>,
+    pub region: Option<String>,
+}
+
+impl Source {
+    /// None: it is a bare name.
+    pub fn parse(text: &str) -> Result<Option<Self>, String> {
+        let text = text.trim();
+        if let Some(arn) = text.strip_prefix("arn:") {
+            let path = arn
+                .split_once(":s3:::")
+                .ok_or("only the ARN of a bucket can be adopted, such as arn:aws:s3:::photos")?;
+            return Self::at(path.1, None, None).map(Some);
+        }
+        let Some((scheme, rest)) = text.split_once("://") else { return Ok(None) };
+        let source = match scheme.to_ascii_lowercase().as_str() {
+            "s3" | "s3a" => Self::at(rest, None, None),
+            scheme @ ("http" | "https") => Self::of_address(scheme, rest),
+            _ => Err(format!(
+                "only stores that speak S3 can be adopted, not {scheme}://; write s3://BUCKET --endpoint URL"
+            )),
+        };
+        source.map(Some)
+    }
+
+    fn of_address(scheme: &str, rest: &str) -> Result<Self, String> {
+        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let host = host.to_ascii_lowercase();
+        if host.ends_with("console.aws.amazon.com") {
+            let region = query.split(['&', '#']).find_map(|pair| pair.strip_prefix("region="));
+            let path = path
+                .strip_prefix("s3/buckets/")
+                .ok_or("open the bucket in the console, and copy that address")?;
+            return Self::at(path, None, region);
+        }
+        let Some(front) =
+            host.strip_suffix(".amazonaws.com").or(host.strip_suffix(".amazonaws.com.cn"))
+        else {
+            return Self::at(path, Some(format!("{scheme}://{host}")), None);
+        };
+        let labels: Vec<&str> = front.split('.').collect();
+        let service = labels.iter().rposition(|label| *label == "s3" || label.starts_with("s3-"));
+        let (bucket, service) =
+            labels.split_at(service.ok_or("this is no address of S3; write s3://BUCKET")?);
+        // The store names the region where the address does not.
+        let region = service.last().copied().filter(|_| service.len() > 1);
+        match bucket.is_empty() {
+            true => Self::at(path, None, region),
+            false => Self::at(&format!("{}/{path}", bucket.join(".")), None, region),
+        }
+    }
+
+    fn at(path: &str, endpoint: Option<String>, region: Option<&str>) -> Result<Self, String> {
+        match path.split_once('/').unwrap_or((path, "")) {
+            ("", _) => {
+                Err("no bucket is named; write s3://BUCKET, and --endpoint URL unless it is at AWS"
+                    .to_owned())
+            }
+            (bucket, "" | "*") => {
+                Ok(Self { bucket: bucket.to_owned(), endpoint, region: region.map(str::to_owned) })
+            }
+            (bucket, _) => Err(format!(
+                "only whole buckets are adopted; write s3://{bucket}, and limit users to a prefix by a policy"
+            )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bucket_is_found_in_what_people_paste() {
+        let eu = Some("eu-central-1");
+        for (text, endpoint, region) in [
+            ("s3://my.photos", None, None),
+            (" S3://my.photos/ ", None, None),
+            ("arn:aws:s3:::my.photos/*", None, None),
+            ("https://my.photos.s3.amazonaws.com", None, None),
+            ("https://my.photos.s3.eu-central-1.amazonaws.com/", None, eu),
+            ("https://s3.dualstack.eu-central-1.amazonaws.com/my.photos", None, eu),
+            (
+                "https://eu-west-1.console.aws.amazon.com/s3/buckets/my.photos?region=eu-central-1&tab=objects",
+                None,
+                eu,
+            ),
+            (
+                "https://store.example.com:9000/my.photos",
+                Some("https://store.example.com:9000"),
+                None,
+            ),
+        ] {
+            let (bucket, endpoint, region) =
+                ("my.photos".into(), endpoint.map(Into::into), region.map(Into::into));
+            assert_eq!(
+                Source::parse(text),
+                Ok(Some(Source { bucket, endpoint, region })),
+                "{text}"
+            );
+        }
+        assert_eq!(Source::parse("photos"), Ok(None));
+        for text in [
+            "s3://",
+            "s3://photos/2024/",
+            "gs://photos",
+            "arn:aws:s3:eu-west-1:1:accesspoint/a",
+            "https://store.example.com",
+        ] {
+            assert!(Source::parse(text).is_err(), "{text}");
+        }
+    }
+}

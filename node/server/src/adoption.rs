@@ -1,0 +1,212 @@
+//! Adopted buckets, whose objects stay at another store. The router serves them; here operators adopt them, look at
+//! them and give them back. `origin` finds the way to a store.
+
+mod origin;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
+use vaultaire_proto::row::{Bucket, BucketPhase};
+use vaultaire_proto::settle::settle_bucket;
+use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection};
+use vaultaire_storage::origin::survey::Survey;
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::{Effect, reads};
+use crate::grpc::names;
+use crate::{admin, buckets, handlers};
+
+const FRESH: Consistency = Consistency::Linearizable;
+const SURVEYS_AT_ONCE: usize = 16;
+
+handlers! {
+    AdoptBucketRequest => adopt, |request| Effect::on(&request.name);
+    ListAdoptionsRequest => list, reads;
+    UnadoptBucketRequest => unadopt, |request| Effect::on(&request.name);
+}
+
+struct Adopted {
+    row: Bucket,
+    origin: OriginBucket,
+}
+
+async fn adopt(
+    ctx: &AdminContext,
+    request: admin::AdoptBucketRequest,
+) -> Result<admin::AdoptBucketResponse, Error> {
+    ctx.ensure_groups()?;
+    let name = names::new_bucket(&request.name)?;
+    let former = former(ctx, &name, &request).await?;
+    let owner = match (&request.owner, &former) {
+        (Some(owner), _) => names::find_user(ctx, owner).await?,
+        (None, Some(former)) => former.row.owner,
+        (None, None) => {
+            return Err(Error::Usage("say with --owner which user owns it here".to_owned()));
+        }
+    };
+    if former.as_ref().is_some_and(|former| former.row.owner != owner) {
+        return Err(Error::Unmet(format!(
+            "bucket {name} has another owner, which cannot be changed"
+        )));
+    }
+    let mode = match request.mode() {
+        admin::AdoptionMode::ReadOnly => Some(AdoptionMode::ReadOnly),
+        admin::AdoptionMode::Shared => Some(AdoptionMode::Shared),
+        admin::AdoptionMode::Unspecified => {
+            former.as_ref().and_then(|former| former.row.rules.adoption)
+        }
+    };
+    let mode = mode.unwrap_or(AdoptionMode::ReadOnly);
+    let asked = origin::asked(ctx, former.as_ref().map(|former| &former.origin), request)?;
+    // Writes can be stopped while the store is down.
+    let only_stops = mode == AdoptionMode::ReadOnly
+        && former.as_ref().is_some_and(|former| former.origin == asked);
+    let (origin, survey) = match origin::find(ctx, asked.clone()).await {
+        Ok((origin, survey)) => (origin, Ok(survey)),
+        Err(why) if only_stops => (asked, Err(why)),
+        Err(why) => return Err(Error::Unmet(format!("{why}; nothing was changed"))),
+    };
+    let operation = match former {
+        Some(Adopted { row, .. }) => {
+            let bucket = settle_bucket(ctx.proposer.catalog(), row).await?.id;
+            Operation::ChangeBucket {
+                bucket,
+                change: BucketChange::Origin { origin: origin.clone(), mode },
+            }
+        }
+        None => Operation::AdoptBucket { name: name.clone(), owner, origin: origin.clone(), mode },
+    };
+    let row = commit(ctx, &name, operation).await?;
+    Ok(admin::AdoptBucketResponse {
+        adoption: Some(shown(ctx, Adopted { row, origin }, Some(survey)).await?),
+    })
+}
+
+/// The bucket that a request changes. None: it asks for a new one.
+async fn former(
+    ctx: &AdminContext,
+    name: &BucketName,
+    request: &admin::AdoptBucketRequest,
+) -> Result<Option<Adopted>, Error> {
+    let row = queries::bucket(ctx.proposer.catalog(), FRESH, name.clone()).await?;
+    let Some(row) = row.filter(|row| row.phase != BucketPhase::Deleted) else {
+        return match request.origin {
+            Some(_) => Ok(None),
+            None => Err(Error::Usage(format!(
+                "no bucket {name} is adopted; one of a store is named as s3://{name}"
+            ))),
+        };
+    };
+    let Some(wanted) = &request.origin else { return with_origin(ctx, row).await.map(Some) };
+    // With the same name at another address, clients would silently get other objects.
+    let is_same = |former: &Adopted| {
+        former.origin.name == *wanted && origin::is_at(&former.origin, request.url.as_deref())
+    };
+    let former = match row.rules.adoption {
+        Some(_) => Some(with_origin(ctx, row).await?).filter(is_same),
+        None => None,
+    };
+    let taken = || {
+        Error::Unmet(format!(
+            "another bucket is named {name} here; give this one a name with --as NAME"
+        ))
+    };
+    former.map(Some).ok_or_else(taken)
+}
+
+async fn list(
+    ctx: &AdminContext,
+    request: admin::ListAdoptionsRequest,
+) -> Result<admin::ListAdoptionsResponse, Error> {
+    let rows = match request.name.as_str() {
+        "" => buckets::all(ctx)
+            .await?
+            .into_iter()
+            .filter(|row| row.rules.adoption.is_some())
+            .collect(),
+        name => vec![names::find_any_bucket(ctx, name).await?],
+    };
+    let looks = stream::iter(rows).map(|row| async move {
+        let adopted = with_origin(ctx, row).await?;
+        let survey = origin::look_at(ctx, &adopted.origin).await;
+        shown(ctx, adopted, Some(survey)).await
+    });
+    Ok(admin::ListAdoptionsResponse {
+        adoptions: looks.buffered(SURVEYS_AT_ONCE).try_collect().await?,
+    })
+}
+
+async fn unadopt(
+    ctx: &AdminContext,
+    request: admin::UnadoptBucketRequest,
+) -> Result<admin::UnadoptBucketResponse, Error> {
+    ctx.ensure_groups()?;
+    let adopted = with_origin(ctx, names::find_any_bucket(ctx, &request.name).await?).await?;
+    let row = settle_bucket(ctx.proposer.catalog(), adopted.row.clone()).await?;
+    // An earlier attempt may have been cut off.
+    if row.phase != BucketPhase::Deleted {
+        commit(ctx, &row.name, Operation::ForgetOrigin { bucket: row.id }).await?;
+    }
+    Ok(admin::UnadoptBucketResponse { adoption: Some(shown(ctx, adopted, None).await?) })
+}
+
+async fn commit(
+    ctx: &AdminContext,
+    name: &BucketName,
+    operation: Operation,
+) -> Result<Bucket, Error> {
+    ctx.ensure_supported(&operation).await?;
+    let subject = format!("bucket {name}");
+    let response = ctx.proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await?;
+    Ok(settle_bucket(ctx.proposer.catalog(), buckets::expect_bucket(response)?).await?)
+}
+
+async fn with_origin(ctx: &AdminContext, row: Bucket) -> Result<Adopted, Error> {
+    match queries::bucket_extras(ctx.proposer.catalog(), FRESH, row.id).await?.origin {
+        Some(origin) => Ok(Adopted { row, origin }),
+        None => Err(rejected(&format!("bucket {}", row.name), Rejection::NotAdopted)),
+    }
+}
+
+async fn shown(
+    ctx: &AdminContext,
+    Adopted { row, origin }: Adopted,
+    survey: Option<Result<Survey, String>>,
+) -> Result<admin::Adoption, Error> {
+    let mode = match row.rules.adoption {
+        Some(AdoptionMode::ReadOnly) => admin::AdoptionMode::ReadOnly,
+        Some(AdoptionMode::Shared) => admin::AdoptionMode::Shared,
+        None => admin::AdoptionMode::Unspecified,
+    };
+    let (survey, mut problems) = match survey.transpose() {
+        Ok(survey) => (survey, Vec::new()),
+        Err(why) => (None, vec![why]),
+    };
+    if survey.as_ref().is_some_and(|survey| survey.may_read == Some(false)) {
+        problems.push(
+            "the key may list, but not read the first object; allow it s3:GetObject".to_owned(),
+        );
+    }
+    Ok(admin::Adoption {
+        name: format!("{}{}", names::BUCKETS, row.name),
+        owner: buckets::owner(ctx, row.owner).await?,
+        mode: mode.into(),
+        since_ms: row.created.0,
+        url: origin.url,
+        region: origin.region,
+        origin: origin.name,
+        access_key: origin.access_key,
+        requester_pays: origin.requester_pays,
+        survey: survey.map(|survey| admin::OriginSurvey {
+            may_read: survey.may_read,
+            versioning: survey.versioning,
+            encryption: survey.encryption,
+            lifecycle_rules: survey.lifecycle_rules.map(|count| count as u64),
+            has_policy: survey.has_policy,
+        }),
+        problems,
+    })
+}

@@ -1,0 +1,185 @@
+//! The way to an origin: what an operator has said of it is checked, and tried.
+
+use std::time::Duration;
+
+use reqwest::{StatusCode, Url};
+use tokio::time::timeout;
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_storage::config::location::StoreLocation;
+use vaultaire_storage::config::s3::aws_endpoint;
+use vaultaire_storage::origin::OriginClient;
+use vaultaire_storage::origin::refusal::OriginError;
+use vaultaire_storage::origin::survey::{self, Survey};
+
+use crate::admin::AdoptBucketRequest;
+use crate::grpc::context::AdminContext;
+use crate::grpc::names::is_plain;
+use crate::outside;
+
+/// AWS answers there for buckets of all regions, if only with the name of the right one.
+const FIRST_REGION: &str = "us-east-1";
+const NAME_LEN_MAX: usize = 255;
+const REGION_LEN_MAX: usize = 64;
+const SURVEY_MAX: Duration = Duration::from_secs(12);
+
+/// The former way with the changes that a request asks for, or a new one.
+pub fn asked(
+    ctx: &AdminContext,
+    former: Option<&OriginBucket>,
+    request: AdoptBucketRequest,
+) -> Result<OriginBucket, Error> {
+    let AdoptBucketRequest {
+        origin: name,
+        url,
+        region,
+        access_key,
+        secret_key,
+        authority,
+        requester_pays,
+        ..
+    } = request;
+    let new = || OriginBucket { name: name.unwrap_or_default(), ..OriginBucket::default() };
+    let mut origin = in_region(former.cloned().unwrap_or_else(new), region.as_deref())?;
+    check_name(&origin.name)?;
+    if let Some(url) = url {
+        origin.url = checked_url(&url)?;
+    }
+    if let Some(authority) = authority {
+        outside::check_authority(&authority)?;
+        origin.authority = authority;
+    }
+    origin.requester_pays = requester_pays.unwrap_or(origin.requester_pays);
+    if let Some(access_key) = access_key {
+        if access_key.is_empty() != secret_key.is_empty() {
+            return Err(Error::Usage(
+                "an access key needs its secret, and the file of that is empty".to_owned(),
+            ));
+        }
+        origin.sealed_secret = ctx.sealer.seal_origin_secret(&access_key, &Secret::new(secret_key));
+        origin.access_key = access_key;
+    }
+    Ok(origin)
+}
+
+/// Whether an origin is at this address, or at AWS if there is none.
+pub fn is_at(origin: &OriginBucket, url: Option<&str>) -> bool {
+    match url {
+        Some(url) => checked_url(url).is_ok_and(|url| url == origin.url),
+        None => origin.url == aws_endpoint(&origin.region),
+    }
+}
+
+/// At AWS, the address follows the region.
+fn in_region(origin: OriginBucket, region: Option<&str>) -> Result<OriginBucket, Error> {
+    let known = Some(origin.region.as_str()).filter(|region| !region.is_empty());
+    let region = region.or(known).unwrap_or(FIRST_REGION).to_owned();
+    if !is_plain(&region, REGION_LEN_MAX) {
+        return Err(Error::Usage(format!(
+            "{region:?} is not the name of a region, such as eu-central-1"
+        )));
+    }
+    let is_aws = origin.url.is_empty() || is_at(&origin, None);
+    let url = if is_aws { aws_endpoint(&region) } else { origin.url.clone() };
+    Ok(OriginBucket { url, region, ..origin })
+}
+
+fn check_name(name: &str) -> Result<(), Error> {
+    if name.ends_with("--x-s3") {
+        return Err(Error::Usage(format!(
+            "{name} is a directory bucket, which has another API and one storage class; only general purpose buckets can be adopted"
+        )));
+    }
+    match is_plain(name, NAME_LEN_MAX) && name.starts_with(char::is_alphanumeric) {
+        true => Ok(()),
+        false => Err(Error::Usage(format!("{name:?} is not the name of a bucket"))),
+    }
+}
+
+fn checked_url(text: &str) -> Result<String, Error> {
+    let example = "https://s3.example.com";
+    outside::check_url(text, example)?;
+    let url = Url::parse(text).ok().filter(|url| url.path() == "/");
+    let url = url.ok_or_else(|| {
+        Error::Usage(format!("{text:?} has a path; name the store alone, such as {example}"))
+    })?;
+    Ok(url.origin().ascii_serialization())
+}
+
+/// Looks at an origin, in the region that its store names. The error is for the operator.
+pub async fn find(
+    ctx: &AdminContext,
+    origin: OriginBucket,
+) -> Result<(OriginBucket, Survey), String> {
+    let origin = match survey(ctx, &origin).await {
+        Err(OriginError::Unfit { region: Some(region), .. }) if region != origin.region => {
+            in_region(origin, Some(&region)).map_err(|error| error.to_string())?
+        }
+        outcome => return judged(ctx, &origin, outcome).map(|survey| (origin, survey)),
+    };
+    look_at(ctx, &origin).await.map(|survey| (origin, survey))
+}
+
+pub async fn look_at(ctx: &AdminContext, origin: &OriginBucket) -> Result<Survey, String> {
+    judged(ctx, origin, survey(ctx, origin).await)
+}
+
+async fn survey(ctx: &AdminContext, origin: &OriginBucket) -> Result<Survey, OriginError> {
+    let unfit = |why: String| OriginError::Unfit { why, region: None };
+    let secret =
+        ctx.sealer.unseal_origin_secret(origin).map_err(|error| unfit(error.to_string()))?;
+    let cluster = ctx.proposer.catalog().cluster().cluster;
+    let client = OriginClient::new(cluster, origin.clone(), secret.as_ref().map(Secret::expose));
+    let client = client.map_err(|error| unfit(error.to_string()))?;
+    let late = format!("it has not answered within {} s", SURVEY_MAX.as_secs());
+    timeout(SURVEY_MAX, survey::of(&client)).await.unwrap_or(Err(OriginError::Unreachable(late)))
+}
+
+fn judged(
+    ctx: &AdminContext,
+    origin: &OriginBucket,
+    outcome: Result<Survey, OriginError>,
+) -> Result<Survey, String> {
+    let subject = format!("bucket {} at {}", origin.name, origin.url);
+    let survey = outcome.map_err(|error| match &error {
+        OriginError::Refused(refusal) if refusal.status == StatusCode::FORBIDDEN => format!(
+            "{subject} {error}; the key needs s3:ListBucket and s3:GetObject there, and where requesters pay, --requester-pays"
+        ),
+        _ => format!("{subject} {error}"),
+    })?;
+    let here = StoreLocation::new(&origin.url, &origin.name, "");
+    let own = ctx
+        .stores
+        .iter()
+        .find(|store| (&store.endpoint, &store.bucket) == (&here.endpoint, &here.bucket));
+    if let Some(place) = own.map(|store| format!("{}/", store.prefix)).or(survey.backend.clone()) {
+        return Err(format!(
+            "{subject} holds the blobs of a cluster ({place}), which clients must not see or delete; a backend needs a bucket of its own"
+        ));
+    }
+    if survey.requester_pays == Some(true) && !origin.requester_pays {
+        return Err(format!(
+            "requesters pay for {subject}, so this key would pay for all clients; agree with --requester-pays"
+        ));
+    }
+    Ok(survey)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    #[test]
+    fn only_the_address_of_aws_follows_the_region() {
+        let first = in_region(OriginBucket::default(), None).unwrap();
+        assert_eq!(first.url, "https://s3.us-east-1.amazonaws.com");
+        let moved = in_region(first.clone(), Some("eu-west-1")).unwrap();
+        assert_eq!(moved.url, "https://s3.eu-west-1.amazonaws.com");
+        let other = OriginBucket { url: "https://s3.example.com".into(), ..first.clone() };
+        assert_eq!(in_region(other.clone(), Some("eu-west-1")).unwrap().url, other.url);
+        assert!(in_region(first, Some("example.com/")).is_err());
+    }
+}

@@ -1,0 +1,116 @@
+//! Adopted buckets in the control group. A bucket is adopted from its first moment to its last, so a request
+//! that has read its row knows where its objects are.
+
+use crate::command::NewBucket;
+use crate::command::changes::BucketChange;
+use crate::id::{BucketId, UserId};
+use crate::name::BucketName;
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::Bucket;
+use crate::row::origin::{AdoptionMode, OriginBucket};
+use crate::row::rules::{BucketRules, ObjectOwnership};
+use crate::state::bucket;
+use crate::state::context::{Context, Outcome};
+
+/// Access control lists never count, since those of objects name accounts of the origin.
+pub(crate) fn adopt(
+    context: &mut Context<'_>,
+    (name, owner): (&BucketName, UserId),
+    origin: &OriginBucket,
+    mode: AdoptionMode,
+) -> Outcome {
+    let ownership = Some(ObjectOwnership::BucketOwnerEnforced);
+    let rules = BucketRules { adoption: Some(mode), ownership, ..BucketRules::default() };
+    let plain = NewBucket::plain(name.clone(), owner, origin.region.clone());
+    let created = bucket::add(context, &NewBucket { rules: Some((rules, None)), ..plain })?;
+    bucket::change_extras(context, created.id, |extras| extras.origin = Some(origin.clone()));
+    Ok(Response::Bucket(created))
+}
+
+/// The shards have nothing of it, so its deletion always succeeds.
+pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> Outcome {
+    let row = bucket::open_bucket(context, id)?;
+    row.rules.adoption.ok_or(Rejection::NotAdopted)?;
+    Ok(bucket::begin_deletion(context, row))
+}
+
+/// Refuses for an adopted bucket what only objects of the cluster's own can have.
+pub(crate) fn refuse_adopted(row: &Bucket) -> Result<(), Rejection> {
+    row.rules.adoption.map_or(Ok(()), |_| Err(Rejection::Adopted))
+}
+
+pub(crate) fn check_change(row: &Bucket, change: &BucketChange) -> Result<(), Rejection> {
+    match change {
+        BucketChange::Origin { .. } => row.rules.adoption.map(drop).ok_or(Rejection::NotAdopted),
+        BucketChange::Acl(_) | BucketChange::Website(_) | BucketChange::SwitchedOff(_) => Ok(()),
+        BucketChange::Encryption(_)
+        | BucketChange::EncryptionRule(_)
+        | BucketChange::Ownership(_)
+        | BucketChange::Lock(_)
+        | BucketChange::Lifecycle(_)
+        | BucketChange::TieringLifecycle(_)
+        | BucketChange::CheckLifecycle { .. }
+        | BucketChange::Quota(_)
+        | BucketChange::Events(_)
+        | BucketChange::Archive(_)
+        | BucketChange::Replication(_)
+        | BucketChange::HandOver(_) => refuse_adopted(row),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+    use crate::command::Operation;
+    use crate::row::Versioning;
+    use crate::state::tests::control::Control;
+    use crate::state::user;
+
+    /// Runs a command on a bucket, and settles it.
+    fn settled(control: &mut Control, operation: Operation) -> Option<BucketId> {
+        let mut answer = control.run(operation);
+        while let Response::Bucket(Bucket { id: bucket, generation, settled, .. }) = answer {
+            if settled {
+                return Some(bucket);
+            }
+            answer = control.run(Operation::SettleBucket { bucket, generation, empty: true });
+        }
+        None
+    }
+
+    #[test]
+    fn a_bucket_is_adopted_all_its_life_or_never() {
+        let mut control = Control::new();
+        control.run(Operation::CreateUser { name: "ann".into() });
+        let owner = user::by_name(&control.tables, "ann").unwrap().id;
+        let [name, own] = ["photos", "own"].map(|name| BucketName::parse(name).unwrap());
+        let (origin, mode) = (OriginBucket::default(), AdoptionMode::Shared);
+        let adopt = Operation::AdoptBucket { name, owner, origin: origin.clone(), mode };
+        let bucket = settled(&mut control, adopt.clone()).unwrap();
+        let own = NewBucket::plain(own, owner, String::new());
+        let own_id = settled(&mut control, Operation::CreateBucket(own.clone())).unwrap();
+        let rules = BucketRules { adoption: Some(mode), ..BucketRules::default() };
+        let change = |bucket, change| Operation::ChangeBucket { bucket, change };
+        let versioning = Versioning::Enabled;
+        for (operation, rejection) in [
+            (adopt.clone(), Rejection::BucketAlreadyOwnedByYou),
+            (Operation::DeleteBucket { bucket }, Rejection::Adopted),
+            (Operation::SetVersioning { bucket, versioning }, Rejection::Adopted),
+            (change(bucket, BucketChange::Lifecycle(Vec::new())), Rejection::Adopted),
+            (change(own_id, BucketChange::Origin { origin, mode }), Rejection::NotAdopted),
+            (Operation::ForgetOrigin { bucket: own_id }, Rejection::NotAdopted),
+            (
+                Operation::CreateBucket(NewBucket { rules: Some((rules, None)), ..own }),
+                Rejection::Malformed,
+            ),
+        ] {
+            assert_eq!(control.run(operation), Response::Rejected(rejection));
+        }
+        settled(&mut control, Operation::ForgetOrigin { bucket }).unwrap();
+        assert_eq!(bucket::extras(&control.tables, bucket).origin, None, "its key is gone");
+        assert_ne!(settled(&mut control, adopt).unwrap(), bucket);
+    }
+}

@@ -1,0 +1,147 @@
+//! Adopted buckets, whose objects stay at another store. The cluster's key there may reach more than any client
+//! should, so no request is passed on as it came: its rights are checked here, and a new one is made of the parts
+//! that are known. Nothing of the answer is kept, so nothing can be stale.
+
+pub mod table;
+pub mod clients;
+mod rights;
+mod request;
+mod answer;
+mod upload;
+mod documents;
+mod deletions;
+mod copy;
+
+use std::sync::Arc;
+
+use http::{HeaderMap, Method, StatusCode};
+use vaultaire_proto::ObjectKey;
+use vaultaire_proto::object::guards::Acl;
+use vaultaire_proto::row::Bucket;
+use vaultaire_storage::origin::refusal::LOOP;
+use vaultaire_storage::origin::{self, OriginRequest, VIA};
+
+use self::table::Way;
+use crate::access;
+use crate::accesses::AccessKind;
+use crate::call::{Call, Context};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::operation::Operation;
+use crate::ops::get_acl;
+use crate::reply::Reply;
+use crate::s3;
+
+/// False for most requests to other buckets, which so pay nothing for adoption.
+pub fn may_concern(call: &Call) -> bool {
+    let is_own = call.row.as_ref().is_some_and(|row| row.rules.adoption.is_none());
+    match table::way(call.operation) {
+        Way::Copy => true,
+        Way::Here => false,
+        Way::Read | Way::Write | Way::Refused(_) => !is_own,
+    }
+}
+
+pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
+    if call.row.is_none() {
+        call.row = access::read(ctx, call.bucket_name()?).await?;
+    }
+    let name = call.bucket_name()?.as_str();
+    let row = call
+        .row
+        .as_ref()
+        .ok_or_else(|| Error::new(Code::NoSuchBucket).detail("BucketName", name))?;
+    match table::way(call.operation) {
+        Way::Copy => Box::pin(copy::handle(ctx, call)).await,
+        _ if row.rules.adoption.is_none() => s3::serve_own(ctx, call).await,
+        Way::Here => s3::serve_own(ctx, call).await,
+        Way::Read => read(ctx, call).await,
+        Way::Write => Box::pin(write(ctx, call)).await,
+        Way::Refused(why) => {
+            access::bucket(ctx, &mut call).await?;
+            Err(why.error())
+        }
+    }
+}
+
+async fn read(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
+    let bucket = rights::to_read(ctx, &mut call).await?;
+    let origin = ctx.origins.of(ctx, &bucket).await?;
+    let shows_acl = call.operation == Operation::GetObjectAcl;
+    let is_head = shows_acl || call.operation == Operation::HeadObject;
+    let method = if is_head { Method::HEAD } else { Method::GET };
+    let mut request = request::of(&call, method);
+    if shows_acl {
+        request.query.retain(|(name, _)| *name != "acl");
+    }
+    let answer = match origin.send(request).await {
+        Ok(answer) => answer,
+        Err(error) => return Err(Box::pin(access::hide_absence(ctx, &call, &bucket, error)).await),
+    };
+    if shows_acl {
+        return get_acl::show(ctx, bucket.owner, &Acl::private(bucket.owner)).await;
+    }
+    if call.operation == Operation::GetObject
+        && let Some(read) = answer::access(&answer)
+    {
+        ctx.log_access(&bucket.name, call.object_key()?, read);
+    }
+    Ok(answer::reply(&call, &origin, answer))
+}
+
+async fn write(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
+    let retention = documents::retention(ctx, &mut call).await;
+    let bucket = rights::to_write(ctx, &mut call).await?;
+    let origin = ctx.origins.of(ctx, &bucket).await?;
+    let answer = match call.operation {
+        Operation::DeleteObjects => return deletions::handle(ctx, call, &bucket, &origin).await,
+        Operation::PutObject | Operation::UploadPart => {
+            upload::send(ctx, &mut call, &bucket, &origin).await?
+        }
+        Operation::DeleteObject
+        | Operation::DeleteObjectTagging
+        | Operation::AbortMultipartUpload => {
+            origin.send(request::of(&call, Method::DELETE)).await?
+        }
+        Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await?,
+        _ => origin.send(documents::request(ctx, &mut call, retention?).await?).await?,
+    };
+    if call.operation == Operation::DeleteObject {
+        ctx.log_access(&bucket.name, call.object_key()?, AccessKind::Delete);
+    }
+    Ok(answer::reply(&call, &origin, answer))
+}
+
+/// The tags of an object at its origin, for a policy that asks for them. One that is not there has none.
+pub async fn tags(
+    ctx: &Context,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    version: Option<&str>,
+) -> Result<Vec<(String, String)>, Error> {
+    // An odd key may lead out of the bucket, and has not been checked yet.
+    rights::other_readings(key.as_str())?;
+    let version = version.map(|id| ("versionId", id));
+    let query = [("tagging", "")].into_iter().chain(version).collect();
+    let request = OriginRequest { key: key.as_str(), query, ..OriginRequest::default() };
+    let origin = ctx.origins.of(ctx, bucket).await?;
+    match origin.send(request).await {
+        Ok(answer) => {
+            let document = origin::whole(answer.into_body()).await;
+            document.and_then(|document| origin::documents::tags(&document)).map_err(answer::error)
+        }
+        Err(error) if error.status() == StatusCode::NOT_FOUND => Ok(Vec::new()),
+        Err(error) if error.is(Code::MethodNotAllowed) => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Refuses a request that this cluster has sent to an origin itself.
+pub fn refuse_loop(ctx: &Context, headers: &HeaderMap) -> Result<(), Error> {
+    let mut passed = headers.get_all(VIA).iter().filter_map(|value| value.to_str().ok());
+    if !passed.any(|clusters| clusters.contains(&ctx.catalog.cluster().cluster.to_string())) {
+        return Ok(());
+    }
+    let message = "The address leads back to this very cluster, or to a copy of it.".to_owned();
+    Err(Error::foreign(LOOP, StatusCode::BAD_REQUEST, Some(message)))
+}

@@ -1,0 +1,207 @@
+//! Makes the answer to a client of an origin's. It is the same, but for the name of the bucket and for what is
+//! about the connection, the request's id, or the cluster's key.
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE};
+use http::{HeaderMap, Response, StatusCode};
+use http_body::Frame;
+use http_body_util::StreamBody;
+use quick_xml::escape::escape;
+use s3s::{Body, StdError};
+use vaultaire_storage::origin::refusal::{OriginError, Refusal};
+use vaultaire_storage::origin::{self, AnswerBody};
+
+use super::clients::Origin;
+use super::request::{self, OF_CONTENT};
+use crate::accesses::AccessKind;
+use crate::call::Call;
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::operation::Operation;
+use crate::reply::Reply;
+
+const HEADERS: [&str; 7] = [
+    "accept-ranges",
+    "allow",
+    "content-length",
+    "content-range",
+    "etag",
+    "last-modified",
+    "retry-after",
+];
+const OF_STORE: [&str; 4] =
+    ["x-amz-bucket-region", "x-amz-id-2", "x-amz-request-charged", "x-amz-request-id"];
+
+/// The elements of errors that are about the request. Others show how the cluster signs.
+const DETAILS: [&str; 17] = [
+    "AccessTier",
+    "ActualObjectSize",
+    "ArgumentName",
+    "ArgumentValue",
+    "Condition",
+    "ETag",
+    "Key",
+    "MaxSizeAllowed",
+    "Method",
+    "MinSizeAllowed",
+    "PartNumber",
+    "ProposedSize",
+    "RangeRequested",
+    "ResourceType",
+    "StorageClass",
+    "UploadId",
+    "VersionId",
+];
+
+pub fn reply(call: &Call, origin: &Origin, answer: Response<AnswerBody>) -> Reply {
+    let (head, mut body) = answer.into_parts();
+    let mut headers = shown(&head.headers);
+    let replacements = replacements(call, origin);
+    if !replacements.is_empty() {
+        headers.remove(CONTENT_LENGTH);
+        body = rewritten(body, replacements).boxed();
+    }
+    let frames = body.map_ok(Frame::data).map_err(StdError::from);
+    let mut reply = Reply::new(Body::http_body_unsync(StreamBody::new(frames)));
+    (*reply.status_mut(), *reply.headers_mut()) = (head.status, headers);
+    reply
+}
+
+fn shown(headers: &HeaderMap) -> HeaderMap {
+    request::kept(headers, |name| match name.starts_with("x-amz-") {
+        true => !OF_STORE.contains(&name),
+        false => HEADERS.contains(&name) || OF_CONTENT.contains(&name),
+    })
+}
+
+/// The elements of the answer that name the origin, with their texts here.
+fn replacements(call: &Call, origin: &Origin) -> Vec<(&'static str, String)> {
+    let name = origin.bucket.as_str();
+    let element = match (call.operation, &call.key) {
+        (Operation::CompleteMultipartUpload, Some(key)) => {
+            let place = call.address.url_of(&call.headers, &origin.bucket, key.as_str());
+            return vec![("Bucket", name.to_owned()), ("Location", escape(place).into_owned())];
+        }
+        (Operation::ListObjects | Operation::ListObjectsV2 | Operation::ListObjectVersions, _) => {
+            "Name"
+        }
+        (
+            Operation::ListMultipartUploads
+            | Operation::ListParts
+            | Operation::CreateMultipartUpload,
+            _,
+        ) => "Bucket",
+        _ => return Vec::new(),
+    };
+    Vec::from_iter((name != origin.client.origin().name).then(|| (element, name.to_owned())))
+}
+
+/// A store that takes long sends white space first, which keeps the client's connection alive too.
+fn rewritten(
+    body: AnswerBody,
+    replacements: Vec<(&'static str, String)>,
+) -> impl Stream<Item = Result<Bytes, OriginError>> {
+    stream::try_unfold(Some((body, replacements)), async |state| {
+        let Some((mut body, replacements)) = state else { return Ok(None) };
+        let Some(chunk) = body.try_next().await? else { return Ok(None) };
+        let text = chunk.trim_ascii();
+        if text.is_empty() || text.starts_with(b"<?") && text.ends_with(b"?>") {
+            return Ok(Some((chunk, Some((body, replacements)))));
+        }
+        let document = origin::whole(stream::iter([Ok(chunk)]).chain(body).boxed()).await?;
+        let mut text = String::from_utf8_lossy(&document).into_owned();
+        for (name, value) in replacements {
+            replace(&mut text, name, &value);
+        }
+        Ok(Some((Bytes::from(text), None)))
+    })
+}
+
+/// No key can be taken for the element, since its brackets are escaped.
+fn replace(document: &mut String, name: &str, value: &str) -> Option<()> {
+    let open = format!("<{name}>");
+    let start = document.find(&open)? + open.len();
+    let length = document.get(start..)?.find('<')?;
+    document.replace_range(start..start + length, value);
+    Some(())
+}
+
+/// What a GET has read.
+pub fn access<B>(answer: &Response<B>) -> Option<AccessKind> {
+    let text = |name| answer.headers().get(name)?.to_str().ok();
+    let sent_bytes = text(CONTENT_LENGTH).filter(|_| answer.status().is_success())?.parse().ok()?;
+    let whole = text(CONTENT_RANGE).and_then(|range| range.rsplit_once('/')?.1.parse().ok());
+    Some(AccessKind::Get { size_bytes: whole.unwrap_or(sent_bytes), sent_bytes })
+}
+
+pub fn error(error: OriginError) -> Error {
+    error_about("", error)
+}
+
+/// A key of the cluster that has expired is never a 403: the client's own rights are fine.
+pub fn error_about(key: &str, error: OriginError) -> Error {
+    match error {
+        OriginError::Refused(refusal) => refused(key, *refusal),
+        OriginError::Unreachable(_) | OriginError::Unfit { .. } => unavailable(),
+        OriginError::Unsendable(_) => Error::with(
+            Code::InvalidArgument,
+            "A header of the request is not UTF-8, or the request is too long.",
+        ),
+    }
+}
+
+pub fn unavailable() -> Error {
+    let message = "The store of this adopted bucket does not serve at the moment; try again. `vaultaire info` tells an operator why.";
+    Error::with(Code::ServiceUnavailable, message).retry_later()
+}
+
+fn refused(key: &str, Refusal { status, code, message, mut details, headers }: Refusal) -> Error {
+    let code = match status {
+        _ if !code.is_empty() => &code,
+        StatusCode::NOT_FOUND => Code::NoSuchKey.name(),
+        StatusCode::FORBIDDEN => Code::AccessDenied.name(),
+        StatusCode::PRECONDITION_FAILED => Code::PreconditionFailed.name(),
+        StatusCode::RANGE_NOT_SATISFIABLE => Code::InvalidRange.name(),
+        StatusCode::METHOD_NOT_ALLOWED => Code::MethodNotAllowed.name(),
+        _ => Code::BadRequest.name(),
+    };
+    // AWS names the account and the user that it refuses.
+    let message = match message.contains("arn:") {
+        true => "The store of this adopted bucket refuses this to the cluster's key.".to_owned(),
+        false => message,
+    };
+    if code == Code::NoSuchKey.name() && !key.is_empty() {
+        details.insert("Key".to_owned(), key.to_owned());
+    }
+    let mut headers = shown(&headers);
+    for name in ["content-length", "content-type", "content-encoding"] {
+        headers.remove(name);
+    }
+    let error = Error::relayed(code, status, message, headers);
+    let error = if status == StatusCode::SERVICE_UNAVAILABLE { error.retry_later() } else { error };
+    let details = DETAILS.into_iter().filter_map(|name| Some((name, details.remove(name)?)));
+    details.fold(error, |error, (name, value)| error.detail(name, value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn white_space_passes_at_once_and_only_the_name_changes() {
+        let chunks = [
+            "<?xml version=\"1.0\"?>\n",
+            " ",
+            "<R><Key>&lt;Bucket&gt;old</Key><Buc",
+            "ket>old</Bucket></R>",
+        ];
+        let body = stream::iter(chunks.map(|chunk| Ok(Bytes::from(chunk)))).boxed();
+        let replacements = vec![("Bucket", "new".to_owned()), ("Location", "none".to_owned())];
+        let sent: Vec<Bytes> = rewritten(body, replacements).try_collect().await.unwrap();
+        assert_eq!(
+            sent,
+            [chunks[0], chunks[1], "<R><Key>&lt;Bucket&gt;old</Key><Bucket>new</Bucket></R>"]
+        );
+    }
+}

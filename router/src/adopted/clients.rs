@@ -1,0 +1,101 @@
+//! The clients for origins, which keep their connections, and what went wrong with each of late.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Response;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::{BucketId, BucketName};
+use vaultaire_storage::origin::refusal::OriginError;
+use vaultaire_storage::origin::{AnswerBody, OriginClient, OriginRequest};
+
+use super::answer;
+use crate::access::rules;
+use crate::auth::Secret;
+use crate::call::Context;
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::limits;
+
+/// A node that gets no more requests does not learn that a fault was mended.
+const FAULT_TOLD_FOR: Duration = Duration::from_secs(300);
+
+/// By bucket, with the generation that each was checked against.
+#[derive(Debug, Default)]
+pub struct Origins(Mutex<HashMap<BucketId, (u64, Arc<Origin>)>>);
+
+#[derive(Debug)]
+pub struct Origin {
+    pub bucket: BucketName,
+    pub client: OriginClient,
+    /// Why the last request has failed, unless that was its own fault.
+    fault: Mutex<Option<(Instant, String)>>,
+}
+
+impl Origins {
+    pub async fn of(&self, ctx: &Context, bucket: &Bucket) -> Result<Arc<Origin>, Error> {
+        let former = match self.0.lock().get(&bucket.id).cloned() {
+            Some((generation, origin)) if generation >= bucket.generation => return Ok(origin),
+            other => other.map(|(_, origin)| origin),
+        };
+        let row = rules::extras(ctx, bucket.id).await?.origin;
+        let row = row.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
+        let origin = match former.filter(|former| *former.client.origin() == row) {
+            Some(unchanged) => unchanged,
+            None => {
+                let secret = ctx.secrets.unseal_origin(&row)?;
+                let secret = secret.as_ref().map(Secret::expose);
+                let client = OriginClient::new(ctx.catalog.cluster().cluster, row, secret);
+                let client = client.map_err(|error| {
+                    tracing::error!(bucket = %bucket.name, %error, "the store of an adopted bucket cannot be used");
+                    answer::unavailable()
+                })?;
+                Arc::new(Origin { bucket: bucket.name.clone(), client, fault: Mutex::default() })
+            }
+        };
+        let mut known = self.0.lock();
+        if known.len() >= limits::ORIGINS_CACHED_MAX {
+            known.clear();
+        }
+        known.insert(bucket.id, (bucket.generation, Arc::clone(&origin)));
+        Ok(origin)
+    }
+
+    /// A line for each bucket whose store has failed its last request.
+    pub fn problems(&self) -> Vec<String> {
+        let known = self.0.lock();
+        let faults = known.values().filter_map(|(_, origin)| origin.fault.lock().clone());
+        let recent = faults.filter(|(at, _)| at.elapsed() < FAULT_TOLD_FOR);
+        let mut problems: Vec<String> = recent.map(|(_, problem)| problem).collect();
+        problems.sort();
+        problems
+    }
+}
+
+impl Origin {
+    pub async fn send(&self, request: OriginRequest<'_>) -> Result<Response<AnswerBody>, Error> {
+        let key = request.key;
+        let answer = self.client.send(request).await;
+        let (name, url) = (&self.bucket, &self.client.origin().url);
+        let fault = match &answer {
+            Ok(_) | Err(OriginError::Refused(_) | OriginError::Unsendable(_)) => None,
+            Err(error @ OriginError::Unreachable(_)) => {
+                Some(format!("bucket {name}: {url} {error}"))
+            }
+            Err(error @ OriginError::Unfit { .. }) => Some(format!(
+                "bucket {name}: {url} {error}; another key is set with `vaultaire adopt {name} --access-key KEY --secret-key-file FILE`"
+            )),
+        };
+        let former = std::mem::replace(
+            &mut *self.fault.lock(),
+            fault.clone().map(|fault| (Instant::now(), fault)),
+        );
+        if let (None, Some(fault)) = (former, fault) {
+            tracing::warn!(fault, "the store of an adopted bucket fails");
+        }
+        answer.map_err(|error| answer::error_about(key, error))
+    }
+}

@@ -1,0 +1,204 @@
+//! Copies from or to an adopted bucket. A store copies by itself between buckets that one key reaches.
+//! Otherwise the bytes pass this node: as a GET and a PUT of the same sender, each with its own check of rights.
+
+use std::sync::Arc;
+
+use http::header::{CONTENT_LENGTH, ETAG};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use s3s::{Body, dto};
+use vaultaire_proto::row::Bucket;
+use vaultaire_storage::origin::VIA;
+
+use super::request::{self, OF_CONTENT};
+use super::{answer, rights};
+use crate::access::{self, Wanted, actions, facts};
+use crate::accesses::AccessKind;
+use crate::body::xml;
+use crate::call::{Call, Context};
+use crate::copy::{self, SOURCE, SourceName};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::markup::Markup;
+use crate::operation::Operation;
+use crate::ops::copy_object::replaces;
+use crate::query::Query;
+use crate::reply::{self, Reply};
+use crate::{attributes, checksum, headers, http_date, limits, s3};
+
+/// What the headers about the source begin with.
+const OF_SOURCE: &str = "x-amz-copy-source-";
+
+pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
+    let is_adopted = |row: Option<&Bucket>| row.is_some_and(|row| row.rules.adoption.is_some());
+    let named = copy::parse(call.header(SOURCE).unwrap_or_default());
+    let source = match &named {
+        Ok(named) if Some(&named.bucket) == call.bucket.as_ref() => call.row.clone(),
+        Ok(named) => access::read(ctx, &named.bucket).await?,
+        Err(_) => None,
+    };
+    let bucket = match is_adopted(call.row.as_ref()) {
+        true => rights::to_write(ctx, &mut call).await?,
+        false if is_adopted(source.as_ref()) => access::bucket(ctx, &mut call).await?,
+        false => return s3::serve_own(ctx, call).await,
+    };
+    let named = named?;
+    if let Some(source) =
+        source.filter(|source| is_adopted(Some(source)) && is_adopted(Some(&bucket)))
+    {
+        let (from, to) = (ctx.origins.of(ctx, &source).await?, ctx.origins.of(ctx, &bucket).await?);
+        if from.client.origin().is_beside(to.client.origin()) {
+            check_source(ctx, &call, &source, &named).await?;
+            let version =
+                named.version.iter().map(|id| format!("?versionId={}", attributes::url_encode(id)));
+            let place: String =
+                [from.client.place_of(named.key.as_str())].into_iter().chain(version).collect();
+            let mut request = request::of(&call, Method::PUT);
+            request
+                .headers
+                .insert(SOURCE, place.try_into().map_err(|_| Error::new(Code::InvalidArgument))?);
+            return Ok(answer::reply(&call, &to, to.send(request).await?));
+        }
+    }
+    through_node(ctx, call, &named).await
+}
+
+async fn check_source(
+    ctx: &Context,
+    call: &Call,
+    source: &Bucket,
+    named: &SourceName,
+) -> Result<(), Error> {
+    let version = named.version.as_deref();
+    rights::check_version(version)?;
+    let actions = actions::of(Operation::GetObject, version.is_some());
+    let wanted = Wanted { version, ..Wanted::of(call).with(actions, &named.key) };
+    access::check(ctx, source, wanted).await?;
+    rights::check_other_readings(ctx, source, wanted).await?;
+    access::check_source_owner(call, source)
+}
+
+async fn through_node(ctx: &Arc<Context>, call: Call, named: &SourceName) -> Result<Reply, Error> {
+    let (source, body) = read(ctx, &call, named).await?.into_parts();
+    let is_part = call.operation == Operation::UploadPartCopy;
+    let mut headers =
+        request::kept(&call.headers, |name| !name.starts_with(SOURCE) && name != "content-md5");
+    if !is_part && !replaces(&call, "x-amz-metadata-directive")? {
+        let describes = |name: &str| OF_CONTENT.contains(&name) || name.starts_with("x-amz-meta-");
+        headers = request::kept(&headers, |name| !describes(name));
+        headers.extend(request::kept(&source.headers, describes));
+    }
+    if !is_part && !replaces(&call, "x-amz-tagging-directive")? {
+        headers.remove("x-amz-tagging");
+        if source.headers.get("x-amz-tagging-count").is_some_and(|count| count != "0") {
+            let version = source.headers.get(headers::VERSION_ID).and_then(|id| id.to_str().ok());
+            headers.insert("x-amz-tagging", tags(ctx, &call, named, version).await?);
+        }
+    }
+    for name in
+        ["x-amz-metadata-directive", "x-amz-tagging-directive", "x-amz-decoded-content-length"]
+    {
+        headers.remove(name);
+    }
+    let size = source.headers.get(CONTENT_LENGTH).ok_or_else(answer::unavailable)?;
+    headers.insert(CONTENT_LENGTH, size.clone());
+    let operation = if is_part { Operation::UploadPart } else { Operation::PutObject };
+    let written =
+        s3::dispatch(ctx, Call { operation, headers, body, trailers: None, ..call }).await?;
+    let mut reply = describe(
+        ctx,
+        if is_part { "CopyPartResult" } else { "CopyObjectResult" },
+        written.headers(),
+    );
+    if let Some(version) = source.headers.get(headers::VERSION_ID) {
+        reply.headers_mut().insert("x-amz-copy-source-version-id", version.clone());
+    }
+    Ok(reply)
+}
+
+/// A request of the same sender about the source.
+fn about(call: &Call, named: &SourceName, operation: Operation, query: Query) -> Call {
+    let mut headers = request::kept(&call.headers, |name| name == "x-amz-date" || name == VIA);
+    facts::copy_headers(&call.headers, &mut headers, &facts::OF_SENDER);
+    if let Some(owner) = call.headers.get("x-amz-source-expected-bucket-owner") {
+        headers.insert("x-amz-expected-bucket-owner", owner.clone());
+    }
+    Call {
+        id: call.id.clone(),
+        operation,
+        bucket: Some(named.bucket.clone()),
+        key: Some(named.key.clone()),
+        query,
+        headers,
+        body: Body::empty(),
+        trailers: None,
+        identity: call.identity.clone(),
+        row: None,
+        address: call.address,
+    }
+}
+
+async fn read(ctx: &Arc<Context>, call: &Call, named: &SourceName) -> Result<Reply, Error> {
+    let query = named.version.iter().map(|id| ("versionId", id.as_str())).collect();
+    let mut get = about(call, named, Operation::GetObject, query);
+    for (name, value) in &call.headers {
+        let name = match name.as_str().strip_prefix(OF_SOURCE) {
+            Some(rest) if rest.starts_with("server-side-") => format!("x-amz-{rest}"),
+            Some("range") if call.operation != Operation::UploadPartCopy => continue,
+            Some(rest) => rest.to_owned(),
+            None => continue,
+        };
+        get.headers.extend(HeaderName::try_from(name).map(|name| (name, value.clone())));
+    }
+    let reply = match s3::dispatch(ctx, get).await {
+        Ok(reply) if reply.status() != StatusCode::NOT_MODIFIED => reply,
+        Err(error) if error.status() != StatusCode::NOT_MODIFIED => return Err(error),
+        Ok(_) | Err(_) => return Err(Error::new(Code::PreconditionFailed)),
+    };
+    // A GET ignores a range that it cannot read, and cuts one that is too long.
+    let Some(AccessKind::Get { size_bytes, sent_bytes }) = answer::access(&reply) else {
+        return Err(answer::unavailable());
+    };
+    let wanted = match call.operation == Operation::UploadPartCopy {
+        true => copy::part_range(call, size_bytes)?,
+        false => copy::check_size(size_bytes).map(|()| 0..size_bytes)?,
+    };
+    if wanted.end - wanted.start == sent_bytes { Ok(reply) } else { Err(answer::unavailable()) }
+}
+
+/// The tags of the source, as a header.
+async fn tags(
+    ctx: &Arc<Context>,
+    call: &Call,
+    named: &SourceName,
+    read_version: Option<&str>,
+) -> Result<HeaderValue, Error> {
+    let version = read_version.filter(|_| named.version.is_some()).map(|id| ("versionId", id));
+    let query = [("tagging", "")].into_iter().chain(version).collect();
+    let reply = s3::dispatch(ctx, about(call, named, Operation::GetObjectTagging, query)).await?;
+    let document = reply.into_body().store_all_limited(limits::XML_BODY_BYTES_MAX as usize).await;
+    let tagging: dto::Tagging = xml::parse(&document.map_err(|_| answer::unavailable())?)?;
+    let encoded = |text: Option<String>| attributes::url_encode(&text.unwrap_or_default());
+    let pairs = tagging
+        .tag_set
+        .into_iter()
+        .map(|tag| format!("{}={}", encoded(tag.key), encoded(tag.value)));
+    pairs.collect::<Vec<_>>().join("&").try_into().map_err(|_| answer::unavailable())
+}
+
+/// The answer to a copy, of that to its PUT.
+fn describe(ctx: &Context, root: &str, written: &HeaderMap) -> Reply {
+    let text = |name: &str| written.get(name).and_then(|value| value.to_str().ok());
+    let mut xml = Markup::new();
+    xml.open_root(root).element("ETag", text(ETAG.as_str()).unwrap_or_default());
+    xml.element("LastModified", &http_date::iso8601(ctx.clock.now()));
+    for algorithm in checksum::ALL {
+        if let Some(value) = text(checksum::header(algorithm)) {
+            xml.element(&format!("Checksum{}", checksum::name(algorithm)), value);
+        }
+    }
+    xml.close(root);
+    let mut reply = reply::raw_xml(xml.finish());
+    let is_shown = |name: &str| name.starts_with("x-amz-") && !name.starts_with("x-amz-checksum-");
+    reply.headers_mut().extend(request::kept(written, is_shown));
+    reply
+}

@@ -1,0 +1,85 @@
+//! DeleteObjects at an origin. It gets only the keys that the sender may delete; the others are added to its
+//! answer as errors.
+
+use http::Method;
+use s3s::dto;
+use vaultaire_proto::ObjectKey;
+use vaultaire_proto::row::Bucket;
+use vaultaire_storage::origin::{self, documents::texts};
+
+use super::clients::Origin;
+use super::{answer, documents, rights};
+use crate::access::{self, Wanted, actions};
+use crate::accesses::AccessKind;
+use crate::call::{Call, Context};
+use crate::error::Error;
+use crate::gate;
+use crate::markup::Markup;
+use crate::operation::Operation;
+use crate::ops::delete_objects;
+use crate::reply::{self, Reply};
+
+const ROOT: &str = "DeleteResult";
+
+pub async fn handle(
+    ctx: &Context,
+    mut call: Call,
+    bucket: &Bucket,
+    origin: &Origin,
+) -> Result<Reply, Error> {
+    let dto::Delete { objects, quiet } = delete_objects::read_request(ctx, &mut call).await?;
+    let (mut allowed, mut keys, mut refused) = (Vec::new(), Vec::new(), Vec::new());
+    for object in objects {
+        match check(ctx, &call, bucket, &object).await {
+            Ok(key) => {
+                keys.push(key);
+                allowed.push(object);
+            }
+            Err(error) => refused.push((object, error)),
+        }
+    }
+    let mut xml = Markup::new();
+    xml.open_root(ROOT);
+    if !allowed.is_empty() {
+        let document = reply::serialized(&dto::Delete { objects: allowed, quiet })?;
+        let answer =
+            origin.send(documents::with_document(&call, Method::POST, document.into())).await?;
+        let outcome = origin::whole(answer.into_body()).await.map_err(answer::error)?;
+        xml.verbatim(lines(&String::from_utf8_lossy(&outcome)).ok_or_else(answer::unavailable)?);
+        let failed = texts(&outcome, &["Error", "Key"]).map_err(answer::error)?;
+        for key in keys.iter().filter(|key| !failed.iter().any(|other| other == key.as_str())) {
+            ctx.log_access(&bucket.name, key, AccessKind::Delete);
+        }
+    }
+    for (object, error) in refused {
+        xml.open("Error").element("Key", &object.key);
+        if let Some(version) = &object.version_id {
+            xml.element("VersionId", version);
+        }
+        xml.element("Code", error.code()).element("Message", error.message()).close("Error");
+    }
+    xml.close(ROOT);
+    Ok(reply::raw_xml(xml.finish()))
+}
+
+async fn check(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    object: &dto::ObjectIdentifier,
+) -> Result<ObjectKey, Error> {
+    let (key, version) = (gate::object_key(&object.key)?, object.version_id.as_deref());
+    rights::check_version(version)?;
+    let actions = actions::of(Operation::DeleteObject, version.is_some());
+    let wanted = Wanted { version, ..Wanted::of(call).with(actions, &key) };
+    access::check(ctx, bucket, wanted).await?;
+    rights::check_other_readings(ctx, bucket, wanted).await?;
+    rights::check_bypass(ctx, bucket, wanted).await?;
+    Ok(key)
+}
+
+/// What stands inside the store's answer. None: that is another document, such as an error after a 200.
+fn lines(document: &str) -> Option<&str> {
+    let (_, inner) = document.split_once(&format!("<{ROOT}"))?.1.split_once('>')?;
+    Some(inner.rsplit_once(&format!("</{ROOT}")).map_or("", |(lines, _)| lines))
+}

@@ -1,0 +1,83 @@
+//! Requests to an origin that carry a document. One on which a right depends is written anew from what was
+//! checked, since the store's parser may read the client's in another way.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use bytes::Bytes;
+use http::header::CONTENT_LENGTH;
+use http::{HeaderMap, HeaderValue, Method};
+use vaultaire_proto::object::ChecksumAlgorithm;
+use vaultaire_proto::object::guards::Retention;
+use vaultaire_storage::origin::{OriginRequest, Payload};
+
+use super::request;
+use crate::body::xml;
+use crate::call::{Call, Context};
+use crate::error::Error;
+use crate::markup::Markup;
+use crate::operation::Operation;
+use crate::ops::{object_lock as lock_ops, restore_object};
+use crate::{checksum, http_date, object_lock, reply};
+
+/// Policies may ask how long a retention is, so that is read before rights are checked.
+pub async fn retention(ctx: &Context, call: &mut Call) -> Result<Option<Retention>, Error> {
+    match call.operation {
+        Operation::PutObjectRetention => lock_ops::read_retention(ctx, call).await,
+        _ => Ok(None),
+    }
+}
+
+pub async fn request<'a>(
+    ctx: &Context,
+    call: &'a mut Call,
+    retention: Option<Retention>,
+) -> Result<OriginRequest<'a>, Error> {
+    let (method, document) = match call.operation {
+        Operation::CompleteMultipartUpload => return completion(ctx, call).await,
+        Operation::PutObjectRetention => {
+            call.headers.remove(object_lock::UNTIL);
+            let mut xml = Markup::new();
+            xml.open_root("Retention");
+            if let Some(Retention { mode, until }) = retention {
+                xml.element("Mode", object_lock::mode_name(mode));
+                xml.element("RetainUntilDate", &http_date::iso8601(until));
+            }
+            xml.close("Retention");
+            (Method::PUT, xml.finish().into())
+        }
+        Operation::RestoreObject => (
+            Method::POST,
+            reply::serialized(&restore_object::read_request(ctx, call).await?)?.into(),
+        ),
+        _ => (Method::PUT, xml::bytes(ctx, call).await?),
+    };
+    Ok(with_document(call, method, document))
+}
+
+/// Its checksums are those of the object, and not of the document.
+async fn completion<'a>(ctx: &Context, call: &'a mut Call) -> Result<OriginRequest<'a>, Error> {
+    let of_object = take_checksums(&mut call.headers);
+    let document = xml::bytes(ctx, call).await?;
+    let mut request = with_document(call, Method::POST, document);
+    request.headers.extend(of_object);
+    Ok(request)
+}
+
+/// The client's checksums of its document were verified here. MD5 is the one that all stores know.
+pub fn with_document(call: &Call, method: Method, document: Bytes) -> OriginRequest<'_> {
+    let mut request = request::of(call, method);
+    take_checksums(&mut request.headers);
+    let md5 = checksum::of_bytes(ChecksumAlgorithm::Md5, &document).map(|md5| BASE64.encode(md5));
+    if let Some(md5) = md5.and_then(|md5| HeaderValue::try_from(md5).ok()) {
+        request.headers.insert("content-md5", md5);
+    }
+    request.headers.insert(CONTENT_LENGTH, document.len().into());
+    OriginRequest { payload: Payload::Document(document), ..request }
+}
+
+fn take_checksums(headers: &mut HeaderMap) -> HeaderMap {
+    let taken =
+        request::kept(headers, |name| name.starts_with("x-amz-") && name.contains("-checksum-"));
+    taken.keys().for_each(|name| _ = headers.remove(name));
+    taken
+}

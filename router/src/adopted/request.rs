@@ -1,0 +1,130 @@
+//! Makes the request to an origin of those parts of a client's that are listed here. A header or a parameter
+//! that a store adds later may need a right that nobody checks yet.
+
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
+use http::{HeaderMap, HeaderValue, Method};
+use vaultaire_storage::origin::{OriginRequest, Payload, VIA};
+
+use crate::attributes;
+use crate::call::Call;
+use crate::gate::table;
+
+/// The gate has checked that each belongs to its operation.
+const PARAMETERS: [&str; 40] = [
+    "acl",
+    "annotation",
+    "annotation-prefix",
+    "attributes",
+    "continuation-token",
+    "delete",
+    "delimiter",
+    "encoding-type",
+    "encryption",
+    "fetch-owner",
+    "key-marker",
+    "legal-hold",
+    "lifecycle",
+    "list-type",
+    "marker",
+    "max-annotation-results",
+    "max-keys",
+    "max-parts",
+    "max-uploads",
+    "object-lock",
+    "part-number-marker",
+    "partNumber",
+    "prefix",
+    "response-cache-control",
+    "response-content-disposition",
+    "response-content-encoding",
+    "response-content-language",
+    "response-content-type",
+    "response-expires",
+    "restore",
+    "retention",
+    "start-after",
+    "tagging",
+    "upload-id-marker",
+    "uploadId",
+    "uploads",
+    "version-id-marker",
+    "versionId",
+    "versioning",
+    "versions",
+];
+
+/// What a copy keeps of its source, beside the metadata.
+pub const OF_CONTENT: [&str; 6] = [
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-type",
+    "expires",
+];
+
+const HEADERS: [&str; 27] = [
+    "content-md5",
+    "if-match",
+    "if-modified-since",
+    "if-none-match",
+    "if-range",
+    "if-unmodified-since",
+    "range",
+    VIA,
+    "x-amz-acl",
+    "x-amz-bypass-governance-retention",
+    "x-amz-if-match-last-modified-time",
+    "x-amz-if-match-size",
+    "x-amz-max-parts",
+    "x-amz-metadata-directive",
+    "x-amz-mp-object-size",
+    "x-amz-object-annotation-directive",
+    "x-amz-object-attributes",
+    "x-amz-object-lock-legal-hold",
+    "x-amz-object-lock-mode",
+    "x-amz-object-lock-retain-until-date",
+    "x-amz-optional-object-attributes",
+    "x-amz-part-number-marker",
+    "x-amz-sdk-checksum-algorithm",
+    "x-amz-storage-class",
+    "x-amz-tagging",
+    "x-amz-tagging-directive",
+    "x-amz-website-redirect-location",
+];
+
+/// For writes, the gate has refused all of these kinds that it does not know.
+const HEADER_KINDS: [&str; 4] =
+    ["x-amz-checksum-", "x-amz-copy-source-", "x-amz-meta-", "x-amz-server-side-encryption"];
+
+/// The same operation, without a body.
+pub fn of(call: &Call, method: Method) -> OriginRequest<'_> {
+    let counts =
+        |name: &str| PARAMETERS.contains(&name) && !table::is_ignored(call.operation, name);
+    let mut headers = kept(&call.headers, |name| {
+        HEADERS.contains(&name)
+            || OF_CONTENT.contains(&name)
+            || HEADER_KINDS.iter().any(|kind| name.starts_with(kind))
+    });
+    if let Some(encoding) = headers.remove(CONTENT_ENCODING) {
+        let own = attributes::without_framing(&String::from_utf8_lossy(encoding.as_bytes()));
+        let own = own.and_then(|own| HeaderValue::try_from(own).ok());
+        headers.extend(own.map(|own| (CONTENT_ENCODING, own)));
+    }
+    if [Method::PUT, Method::POST].contains(&method) {
+        headers.insert(CONTENT_LENGTH, 0.into());
+    }
+    OriginRequest {
+        method,
+        key: call.key.as_ref().map_or("", |key| key.as_str()),
+        query: call.query.iter().filter(|(name, _)| counts(name)).collect(),
+        headers,
+        payload: Payload::Empty,
+    }
+}
+
+/// The headers with certain names.
+pub fn kept(headers: &HeaderMap, is_kept: impl Fn(&str) -> bool) -> HeaderMap {
+    let kept = headers.iter().filter(|(name, _)| is_kept(name.as_str()));
+    kept.map(|(name, value)| (name.clone(), value.clone())).collect()
+}

@@ -1,0 +1,192 @@
+//! The rights that a request needs beyond those of its operation, since another store carries it out.
+
+use std::collections::BTreeSet;
+
+use tokio::time::Instant;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::origin::AdoptionMode;
+
+use crate::access::{self, Wanted};
+use crate::call::{Call, Context};
+use crate::encryption::customer;
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::operation::Operation;
+use crate::{acl, gate, limits, object_lock};
+
+const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";
+
+pub async fn to_read(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
+    let bucket = access::bucket(ctx, call).await?;
+    let wanted = Wanted::of(call);
+    check_version(wanted.version)?;
+    check_other_readings(ctx, &bucket, wanted).await?;
+    if let Some((folder, rest)) =
+        call.query.get("prefix").and_then(|prefix| prefix.rsplit_once('/'))
+        && call.key.is_none()
+    {
+        for folder in readings(&format!("{folder}/")).ok_or_else(leaves_bucket)? {
+            let prefix = format!("{folder}{rest}");
+            access::check(ctx, &bucket, Wanted { fact: Some(("s3:prefix", &prefix)), ..wanted })
+                .await?;
+        }
+    }
+    for names in [&customer::OF_OBJECT, &customer::OF_SOURCE] {
+        customer::key(ctx, call, names)?;
+    }
+    Ok(bucket)
+}
+
+pub async fn to_write(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
+    let bucket = to_read(ctx, call).await?;
+    check_shared(&bucket)?;
+    acl::of_new(ctx, call, &bucket).await?;
+    let wanted = Wanted::of(call);
+    // The cluster's key may use any key of its account. Naming one is as much as choosing the bucket's.
+    if call.headers.contains_key(KEY_ID) {
+        let actions = &["s3:PutEncryptionConfiguration"];
+        access::check(ctx, &bucket, Wanted { actions, key: None, ..wanted }).await?;
+    }
+    if call.operation != Operation::DeleteObjects {
+        check_bypass(ctx, &bucket, wanted).await?;
+    }
+    Ok(bucket)
+}
+
+/// Checks again what a write may do whose body took long.
+pub async fn confirm(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    began: Instant,
+) -> Result<(), Error> {
+    if began.elapsed() < limits::ACCESS_GOOD_FOR {
+        return Ok(());
+    }
+    let now = access::reload(ctx, &bucket.name, Wanted::of(call)).await?;
+    if now.id != bucket.id {
+        return Err(Error::new(Code::NoSuchBucket));
+    }
+    check_shared(&now)?;
+    access::confirm(ctx, call, &now, began).await
+}
+
+fn check_shared(bucket: &Bucket) -> Result<(), Error> {
+    match bucket.rules.adoption {
+        Some(AdoptionMode::Shared) => Ok(()),
+        Some(AdoptionMode::ReadOnly) | None => Err(Error::with(
+            Code::AccessDenied,
+            format!(
+                "Access Denied: the bucket is adopted to be read only; an operator allows writes with `vaultaire adopt {} --mode shared`.",
+                bucket.name
+            ),
+        )),
+    }
+}
+
+/// A store may take an empty id for none, and the right to a version is not that to the current object.
+pub fn check_version(version: Option<&str>) -> Result<(), Error> {
+    match version.is_some_and(|id| id.trim().is_empty()) {
+        true => Err(Error::argument("versionId", "Version id cannot be the empty string")),
+        false => Ok(()),
+    }
+}
+
+/// Whatever the header says: stores differ in what they take for yes.
+pub async fn check_bypass(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result<(), Error> {
+    if wanted.call.header(object_lock::BYPASS).is_none_or(|text| text.eq_ignore_ascii_case("false"))
+    {
+        return Ok(());
+    }
+    let wanted = Wanted { actions: &["s3:BypassGovernanceRetention"], ..wanted };
+    access::check(ctx, bucket, wanted).await?;
+    check_other_readings(ctx, bucket, wanted).await
+}
+
+/// A store or a proxy may take `a/../b` for `b`, so the request needs the right to that too.
+pub async fn check_other_readings(
+    ctx: &Context,
+    bucket: &Bucket,
+    wanted: Wanted<'_>,
+) -> Result<(), Error> {
+    let Some(key) = wanted.key else { return Ok(()) };
+    for other in other_readings(key.as_str())? {
+        access::check(ctx, bucket, Wanted { key: Some(&gate::object_key(&other)?), ..wanted })
+            .await?;
+    }
+    Ok(())
+}
+
+/// Refuses a key that may be taken for the bucket itself, or for something outside it.
+pub fn other_readings(key: &str) -> Result<BTreeSet<String>, Error> {
+    readings(key).filter(|others| !others.contains("")).ok_or_else(leaves_bucket)
+}
+
+fn leaves_bucket() -> Error {
+    Error::with(
+        Code::InvalidArgument,
+        "In an adopted bucket, dots and slashes must not lead to its top or above; ask its store directly for such a key.",
+    )
+}
+
+/// What else a path may be taken for. None: one reading leaves the bucket.
+fn readings(path: &str) -> Option<BTreeSet<String>> {
+    let is_odd = |segment: &str| ["", ".", ".."].contains(&segment);
+    let mut others = BTreeSet::new();
+    if !path.strip_suffix('/').unwrap_or(path).split(['/', '\\']).any(is_odd) {
+        return Some(others);
+    }
+    for spelling in [path.to_owned(), path.replace('\\', "/")] {
+        let merged = without_empty_segments(&spelling);
+        let resolved = without_dots(&spelling)?;
+        others.extend([
+            without_empty_segments(&resolved),
+            without_dots(&merged)?,
+            resolved,
+            merged,
+        ]);
+    }
+    others.remove(path);
+    Some(others)
+}
+
+fn without_empty_segments(path: &str) -> String {
+    path.split_inclusive('/').filter(|segment| *segment != "/").collect()
+}
+
+fn without_dots(path: &str) -> Option<String> {
+    let mut kept = Vec::new();
+    for segment in path.split_inclusive('/') {
+        match segment.trim_end_matches('/') {
+            "." => {}
+            ".." => _ = kept.pop()?,
+            _ => kept.push(segment),
+        }
+    }
+    Some(kept.concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_has_every_reading_that_servers_give_it() {
+        for (key, others) in [
+            ("a/b", &[][..]),
+            ("a/", &[]),
+            ("a/.b/..c\\d", &[]),
+            ("/lead", &["lead"]),
+            ("a//b", &["a/b"]),
+            ("a/./b", &["a/b"]),
+            ("a/../b/", &["b/"]),
+            ("a//../b", &["a/../b", "a/b", "b"]),
+            ("a/..\\b", &["a/../b", "b"]),
+        ] {
+            assert_eq!(Vec::from_iter(other_readings(key).unwrap()), others, "{key}");
+        }
+        for key in ["/", ".", "..", "a/..", "../other/key", "a/../../other", "/../x", "..\\x"] {
+            assert!(other_readings(key).is_err(), "{key}");
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! What becomes of each operation in an adopted bucket. Who may use it is decided here, and all about its
+//! objects at the origin. No setting of the origin is ever written.
+
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::operation::Operation;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Way {
+    /// It is answered as for any other bucket.
+    Here,
+    /// The origin gets a GET or a HEAD.
+    Read,
+    /// It goes to the origin if the bucket is shared.
+    Write,
+    /// A write whose source may be adopted too, or alone.
+    Copy,
+    Refused(Reason),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    Setting,
+    Deletion,
+    AccessList,
+    Form,
+}
+
+pub fn way(operation: Operation) -> Way {
+    use Operation as Op;
+    match operation {
+        Op::GetObject
+        | Op::HeadObject
+        | Op::GetObjectAttributes
+        | Op::GetObjectAcl
+        | Op::GetObjectTagging
+        | Op::GetObjectLegalHold
+        | Op::GetObjectRetention
+        | Op::ListObjectAnnotations
+        | Op::ListObjects
+        | Op::ListObjectsV2
+        | Op::ListObjectVersions
+        | Op::ListMultipartUploads
+        | Op::ListParts
+        | Op::GetBucketVersioning
+        | Op::GetBucketEncryption
+        | Op::GetBucketLifecycleConfiguration
+        | Op::GetObjectLockConfiguration => Way::Read,
+        Op::PutObject
+        | Op::DeleteObject
+        | Op::DeleteObjects
+        | Op::PutObjectTagging
+        | Op::DeleteObjectTagging
+        | Op::PutObjectLegalHold
+        | Op::PutObjectRetention
+        | Op::RestoreObject
+        | Op::CreateMultipartUpload
+        | Op::UploadPart
+        | Op::CompleteMultipartUpload
+        | Op::AbortMultipartUpload => Way::Write,
+        Op::CopyObject | Op::UploadPartCopy => Way::Copy,
+        Op::PutBucketVersioning
+        | Op::PutBucketEncryption
+        | Op::DeleteBucketEncryption
+        | Op::PutBucketLifecycleConfiguration
+        | Op::DeleteBucketLifecycle
+        | Op::PutObjectLockConfiguration
+        | Op::PutBucketNotificationConfiguration
+        | Op::PutBucketReplication
+        | Op::DeleteBucketReplication => Way::Refused(Reason::Setting),
+        Op::DeleteBucket => Way::Refused(Reason::Deletion),
+        Op::PutObjectAcl | Op::PutBucketOwnershipControls | Op::DeleteBucketOwnershipControls => {
+            Way::Refused(Reason::AccessList)
+        }
+        Op::PostObject => Way::Refused(Reason::Form),
+        Op::ListBuckets
+        | Op::CreateBucket
+        | Op::HeadBucket
+        | Op::GetBucketLocation
+        | Op::GetBucketAcl
+        | Op::PutBucketAcl
+        | Op::GetBucketOwnershipControls
+        | Op::GetBucketPolicy
+        | Op::GetBucketPolicyStatus
+        | Op::PutBucketPolicy
+        | Op::DeleteBucketPolicy
+        | Op::GetPublicAccessBlock
+        | Op::PutPublicAccessBlock
+        | Op::DeletePublicAccessBlock
+        | Op::GetBucketCors
+        | Op::PutBucketCors
+        | Op::DeleteBucketCors
+        | Op::GetBucketTagging
+        | Op::PutBucketTagging
+        | Op::DeleteBucketTagging
+        | Op::GetBucketWebsite
+        | Op::PutBucketWebsite
+        | Op::DeleteBucketWebsite
+        | Op::GetBucketLogging
+        | Op::PutBucketLogging
+        | Op::GetBucketRequestPayment
+        | Op::PutBucketRequestPayment
+        | Op::GetBucketAccelerateConfiguration
+        | Op::PutBucketAccelerateConfiguration
+        | Op::GetBucketNotificationConfiguration
+        | Op::GetBucketReplication
+        | Op::Replicate
+        | Op::Sts => Way::Here,
+    }
+}
+
+impl Reason {
+    pub fn error(self) -> Error {
+        let (code, message) = match self {
+            Self::Setting => (
+                Code::NotImplemented,
+                "The bucket is adopted, so this setting is that of its store; change it there. Nothing was changed.",
+            ),
+            Self::Deletion => (
+                Code::InvalidBucketState,
+                "The bucket is adopted; an operator gives it back with `vaultaire unadopt`. Nothing was deleted.",
+            ),
+            Self::AccessList => (
+                Code::AccessControlListNotSupported,
+                "An adopted bucket has no ACLs here; use a policy.",
+            ),
+            Self::Form => (
+                Code::NotImplemented,
+                "An adopted bucket takes no forms, since its store must know the length first; use a presigned PUT.",
+            ),
+        };
+        Error::with(code, message)
+    }
+}

@@ -1,0 +1,183 @@
+//! Streams the body of a PUT or of a part to an origin. The last bytes wait until the client's signature has
+//! been verified to its end, so that no store ever has the whole of a body that is refused here. Checksums go
+//! along, in the header or the trailer in which they came, and the store verifies them.
+
+use bytes::Bytes;
+use futures::channel::mpsc::{self, Sender};
+use futures::{SinkExt, StreamExt, stream};
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
+use http::{HeaderMap, HeaderValue, Method, Response};
+use s3s::Body;
+use tokio::time::Instant;
+use vaultaire_proto::object::ChecksumAlgorithm;
+use vaultaire_proto::row::Bucket;
+use vaultaire_storage::origin::{AnswerBody, OriginRequest, Payload};
+
+use super::clients::Origin;
+use super::{request, rights};
+use crate::accesses::AccessKind;
+use crate::body::{store, verify};
+use crate::call::{Call, Context};
+use crate::checksum::{self, AnnouncedChecksum};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::operation::Operation;
+
+/// The size of the chunks before a trailer. MinIO takes none above 16 MiB.
+const CHUNK_BYTES: u64 = 1 << 20;
+
+/// Enough for all that an empty body becomes.
+const PIECES_WAITING_MAX: usize = 2;
+
+pub async fn send(
+    ctx: &Context,
+    call: &mut Call,
+    bucket: &Bucket,
+    origin: &Origin,
+) -> Result<Response<AnswerBody>, Error> {
+    let size_bytes = store::size(call)?.ok_or_else(|| Error::new(Code::MissingContentLength))?;
+    let trailer = match checksum::announced(&call.headers)? {
+        AnnouncedChecksum::Trailer(algorithm) => Some(algorithm),
+        _ => None,
+    };
+    let framing = Framing { size_bytes, trailer, sent_bytes: 0 };
+    let (body, (tx, rx)) = (call.take_body(), mpsc::channel(PIECES_WAITING_MAX));
+    let payload = if trailer.is_some() { Payload::Trailed } else { Payload::Plain };
+    let mut request =
+        OriginRequest { payload: payload(rx.boxed()), ..request::of(call, Method::PUT) };
+    framing.announce(&mut request.headers);
+    let (pump, answer) = (pump(ctx, call, bucket, body, framing, tx), origin.send(request));
+    let answer = match size_bytes {
+        // Its headers are the whole request.
+        0 => {
+            pump.await?;
+            answer.await?
+        }
+        // The store may refuse before it has all.
+        _ => tokio::select! {
+            biased;
+            Err(error) = pump => return Err(error),
+            answer = answer => answer?,
+        },
+    };
+    if call.operation == Operation::PutObject {
+        ctx.log_access(&bucket.name, call.object_key()?, AccessKind::Put { size_bytes });
+    }
+    Ok(answer)
+}
+
+/// If nobody takes the pieces any more, the store's answer says why.
+async fn pump(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    mut body: Body,
+    mut framing: Framing,
+    mut tx: Sender<Bytes>,
+) -> Result<(), Error> {
+    let (began, mut last) = (Instant::now(), Vec::new());
+    while let Some(chunk) = body.next().await {
+        let pieces = framing.pieces(chunk.map_err(|error| Error::from_body(error.as_ref()))?)?;
+        if framing.is_complete() {
+            last.extend(pieces);
+        } else if tx.send_all(&mut stream::iter(pieces).map(Ok)).await.is_err() {
+            return Ok(());
+        }
+    }
+    if !framing.is_complete() {
+        return Err(Error::new(Code::IncompleteBody));
+    }
+    if let Some(algorithm) = framing.trailer {
+        last.push(trailer(algorithm, &verify::trailing(call.trailers.as_ref(), algorithm)?).into());
+    }
+    rights::confirm(ctx, call, bucket, began).await?;
+    let _ = tx.send_all(&mut stream::iter(last).map(Ok)).await;
+    Ok(())
+}
+
+fn trailer(algorithm: ChecksumAlgorithm, value: &[u8]) -> String {
+    format!("0\r\n{}:{}\r\n\r\n", checksum::header(algorithm), checksum::encode_part(value))
+}
+
+/// How a body is sent: as it is, or in chunks before a trailer.
+struct Framing {
+    size_bytes: u64,
+    trailer: Option<ChecksumAlgorithm>,
+    sent_bytes: u64,
+}
+
+impl Framing {
+    fn announce(&self, headers: &mut HeaderMap) {
+        let Some(algorithm) = self.trailer else {
+            headers.insert(CONTENT_LENGTH, self.size_bytes.into());
+            return;
+        };
+        let around =
+            |size: u64| if size == 0 { 0 } else { format!("{size:x}\r\n\r\n").len() as u64 };
+        let frames = self.size_bytes / CHUNK_BYTES * around(CHUNK_BYTES)
+            + around(self.size_bytes % CHUNK_BYTES);
+        let end = trailer(algorithm, &vec![0; checksum::value_bytes(algorithm)]).len() as u64;
+        headers.insert(CONTENT_LENGTH, (self.size_bytes + frames + end).into());
+        headers.insert("x-amz-decoded-content-length", self.size_bytes.into());
+        headers.insert("x-amz-trailer", HeaderValue::from_static(checksum::header(algorithm)));
+        let own = headers.get(CONTENT_ENCODING).map(|own| [own.as_bytes(), b","].concat());
+        let both = HeaderValue::try_from([&own.unwrap_or_default()[..], b"aws-chunked"].concat());
+        headers.extend(both.map(|both| (CONTENT_ENCODING, both)));
+    }
+
+    fn is_complete(&self) -> bool {
+        self.sent_bytes == self.size_bytes
+    }
+
+    /// What is sent for the next bytes of the body.
+    fn pieces(&mut self, mut bytes: Bytes) -> Result<Vec<Bytes>, Error> {
+        if self.sent_bytes.saturating_add(bytes.len() as u64) > self.size_bytes {
+            return Err(Error::new(Code::IncompleteBody));
+        }
+        let mut pieces = Vec::new();
+        while !bytes.is_empty() {
+            let offset = self.sent_bytes % CHUNK_BYTES;
+            let room = (CHUNK_BYTES - offset).min(self.size_bytes - self.sent_bytes);
+            let piece = bytes.split_to(bytes.len().min(room as usize));
+            self.sent_bytes += piece.len() as u64;
+            let is_framed = self.trailer.is_some();
+            let head = (is_framed && offset == 0).then(|| Bytes::from(format!("{room:x}\r\n")));
+            let tail =
+                (is_framed && piece.len() as u64 == room).then(|| Bytes::from_static(b"\r\n"));
+            pieces.extend([head, Some(piece), tail].into_iter().flatten());
+        }
+        Ok(pieces)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_have_the_announced_length_however_the_bytes_arrive() {
+        const MIB: usize = CHUNK_BYTES as usize;
+        let algorithm = ChecksumAlgorithm::Crc32;
+        for size in [0, 1, 15, 16, MIB - 1, MIB, MIB + 1, 2 * MIB] {
+            let body: Vec<u8> = (0..size).map(|place| place as u8).collect();
+            let framed = |chunk: &[u8]| {
+                [format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat()
+            };
+            let expected: Vec<u8> = body.chunks(MIB).flat_map(framed).collect();
+            for step in [7001, MIB, 3 * MIB] {
+                let mut framing =
+                    Framing { size_bytes: size as u64, trailer: Some(algorithm), sent_bytes: 0 };
+                let mut headers = HeaderMap::new();
+                framing.announce(&mut headers);
+                let pieces = body
+                    .chunks(step)
+                    .flat_map(|bytes| framing.pieces(bytes.to_vec().into()).unwrap());
+                let sent = pieces.collect::<Vec<_>>().concat();
+                assert!(sent == expected && framing.is_complete(), "{size} in steps of {step}");
+                let length = sent.len() + trailer(algorithm, &[1, 2, 3, 4]).len();
+                assert_eq!(headers[CONTENT_LENGTH], length.to_string());
+                assert!(framing.pieces(Bytes::from_static(b"x")).is_err());
+            }
+        }
+    }
+}

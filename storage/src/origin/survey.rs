@@ -1,0 +1,87 @@
+//! Looks at a bucket before it is adopted, and whenever an operator asks. It only reads.
+
+use futures::future::join_all;
+use http::{Method, StatusCode};
+
+use super::documents::texts;
+use super::refusal::OriginError;
+use super::{OriginClient, OriginRequest};
+use crate::backends::identity;
+
+/// So many folders at the top are searched for a backend.
+const FOLDERS_MAX: usize = 32;
+
+/// What is in force at an origin. A setting is `None` if the key may not read it.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    /// None: there was no object to try.
+    pub may_read: Option<bool>,
+    /// As S3 has them. Empty: there is none.
+    pub versioning: Option<String>,
+    pub encryption: Option<String>,
+    pub lifecycle_rules: Option<usize>,
+    pub has_policy: Option<bool>,
+    pub requester_pays: Option<bool>,
+    /// The identity of a backend, of this cluster or of another.
+    pub backend: Option<String>,
+}
+
+/// Fails unless the key may list the bucket.
+pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
+    let first = client.read("", &[("list-type", "2"), ("max-keys", "1")]).await?;
+    if texts(&first, &["Name"])?.is_empty() {
+        return Err(OriginError::Unreachable("its answer is no list of a bucket".to_owned()));
+    }
+    let algorithm = ["Rule", "ApplyServerSideEncryptionByDefault", "SSEAlgorithm"];
+    let (versioning, encryption, rules, payer, policy) = futures::join!(
+        setting(client, "versioning", &["Status"]),
+        setting(client, "encryption", &algorithm),
+        setting(client, "lifecycle", &["Rule", "Status"]),
+        setting(client, "requestPayment", &["Payer"]),
+        document(client, "policy"),
+    );
+    let mut survey = Survey {
+        may_read: None,
+        versioning: versioning.map(|texts| texts.concat()),
+        encryption: encryption.map(|texts| texts.concat()),
+        lifecycle_rules: rules.map(|texts| texts.len()),
+        has_policy: policy.map(|policy| !policy.is_empty()),
+        requester_pays: payer.map(|texts| texts == ["Requester"]),
+        backend: backend(client).await?,
+    };
+    if let Some(key) = texts(&first, &["Contents", "Key"])?.first() {
+        let head = OriginRequest { method: Method::HEAD, key, ..OriginRequest::default() };
+        survey.may_read = match client.send(head).await {
+            Ok(_) => Some(true),
+            Err(error) => has_status(&error, StatusCode::FORBIDDEN).then_some(false),
+        };
+    }
+    Ok(survey)
+}
+
+fn has_status(error: &OriginError, status: StatusCode) -> bool {
+    matches!(error, OriginError::Refused(refusal) if refusal.status == status)
+}
+
+/// Empty: the bucket has no such setting.
+async fn document(client: &OriginClient, name: &str) -> Option<bytes::Bytes> {
+    match client.read("", &[(name, "")]).await {
+        Ok(document) => Some(document),
+        Err(error) => has_status(&error, StatusCode::NOT_FOUND).then(Default::default),
+    }
+}
+
+async fn setting(client: &OriginClient, name: &str, path: &[&str]) -> Option<Vec<String>> {
+    let document = document(client, name).await?;
+    if document.is_empty() { Some(Vec::new()) } else { texts(&document, path).ok() }
+}
+
+async fn backend(client: &OriginClient) -> Result<Option<String>, OriginError> {
+    let top = client.read("", &[("list-type", "2"), ("delimiter", "/")]).await?;
+    let folders = texts(&top, &["CommonPrefixes", "Prefix"])?.into_iter().take(FOLDERS_MAX);
+    let looks = [String::new()].into_iter().chain(folders).map(async |folder| {
+        let key = format!("{folder}{}", identity::NAME);
+        identity::is_identity(&client.read(&key, &[]).await.ok()?).then_some(key)
+    });
+    Ok(join_all(looks).await.into_iter().flatten().next())
+}

@@ -1,0 +1,141 @@
+"""The stores that buckets are adopted from, a witness in front of one, and requests that no SDK would send."""
+
+import http.client
+import http.server
+import posixpath
+import subprocess
+import sys
+import threading
+import types
+import typing
+import urllib.parse
+
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
+
+from case import client
+from cluster import REGION
+from harness import Endpoint, check
+
+# The name of the bucket at its store, and here.
+THERE, HERE = "originals", "photos"
+ANSWER_MAX_S = 120
+MOTO = """
+import logging
+from moto.server import DomainDispatcherApplication, create_backend_app
+from werkzeug.serving import make_server
+logging.disable()
+application = DomainDispatcherApplication(create_backend_app)
+server = make_server('127.0.0.1', 0, application, threaded=True)
+print(server.server_port, flush=True)
+server.serve_forever()
+"""
+
+
+def node(case, **options):
+    store = case.region("store", **options)
+    store.s3.create_bucket(Bucket=THERE)
+    return store
+
+
+def moto(case):
+    process = case.enter_context(subprocess.Popen([sys.executable, "-c", MOTO], stdout=subprocess.PIPE, text=True))
+    case.callback(process.kill)
+    endpoint = Endpoint(f"http://127.0.0.1:{int(process.stdout.readline())}", "testing", "testing")
+    store = types.SimpleNamespace(endpoint=endpoint, s3=client(endpoint))
+    store.s3.create_bucket(Bucket=THERE)
+    return store
+
+
+def first_user(region):
+    return client(region.endpoint, service="sts").get_caller_identity()["Arn"].rsplit("/", 1)[1]
+
+
+def key_options(here, endpoint):
+    return ["--access-key", endpoint.access_key, "--secret-key-file", here.file(f"{endpoint.access_key}.secret", f"{endpoint.secret_key}\r\n")]
+
+
+def adopt_line(here, endpoint, *more, bucket=THERE, name=HERE):
+    trust = ["--ca-file", endpoint.ca_file] if endpoint.ca_file else []
+    return ["adopt", f"s3://{bucket}", "--as", name, "--owner", first_user(here), "--endpoint", endpoint.url, *key_options(here, endpoint), *trust, *more]
+
+
+def front(case, endpoint, mode="shared", **options):
+    """A cluster that has adopted the bucket of a store."""
+    here = case.region("here", **options)
+    here.cli(*adopt_line(here, endpoint, "--mode", mode))
+    return here
+
+
+def user(here, name, policy):
+    """Makes a user with a policy, and returns its endpoint."""
+    key = here.cli("access-key", "create", "--name", name)
+    here.cli("user", "policy", name, "--file", here.file(f"{name}.json", policy))
+    return Endpoint(here.endpoint.url, key["access_key"], key["secret_key"])
+
+
+class Answer(typing.NamedTuple):
+    status: int
+    headers: dict
+    body: bytes
+
+
+def exchange(host, method, target, headers, body):
+    connection = http.client.HTTPConnection(host, timeout=ANSWER_MAX_S)
+    try:
+        connection.request(method, target, body, headers)
+        answer = connection.getresponse()
+        return Answer(answer.status, {name.lower(): value for name, value in answer.getheaders()}, answer.read())
+    finally:
+        connection.close()
+
+
+def send(endpoint, method, bucket, key="", query=(), headers=(), body=b""):
+    """A signed request, with its path as it is."""
+    target = f"/{bucket}" + (f"/{urllib.parse.quote(key)}" if key else "")
+    target += f"?{urllib.parse.urlencode(sorted(dict(query).items()), quote_via=urllib.parse.quote)}" if query else ""
+    request = AWSRequest(method, endpoint.url + target, {"host": endpoint.host, **dict(headers)}, body)
+    S3SigV4Auth(Credentials(endpoint.access_key, endpoint.secret_key), "s3", REGION).add_auth(request)
+    return exchange(endpoint.host, method, target, dict(request.headers), body)
+
+
+class Witness:
+    """Stands before a store, and notes each request. With `resolves` it treats paths as nginx does by default."""
+
+    def __init__(self, case, store, resolves=False):
+        self.seen, self.outage = [], None
+        witness = self
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                path, mark, query = self.path.partition("?")
+                path = posixpath.normpath(path) if resolves else path
+                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                witness.seen.append((self.command, urllib.parse.unquote(path), urllib.parse.parse_qs(query, True), self.headers, body))
+                answer = witness.outage or exchange(store.endpoint.host, self.command, path + mark + query, dict(self.headers), body)
+                self.send_response_only(answer.status)
+                for name, value in answer.headers.items():
+                    if name not in ("transfer-encoding", "connection"):
+                        self.send_header(name, value)
+                self.send_header("connection", "close")
+                self.end_headers()
+                self.wfile.write(answer.body)
+
+            do_HEAD = do_PUT = do_POST = do_DELETE = do_GET
+
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler, bind_and_activate=False)
+        server.request_queue_size = 128
+        server.server_bind()
+        server.server_activate()
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        case.callback(server.server_close)
+        case.callback(server.shutdown)
+        self.endpoint = Endpoint(f"http://127.0.0.1:{server.server_port}", store.endpoint.access_key, store.endpoint.secret_key)
+
+
+def contents(s3, bucket):
+    """Keys, ETags, dates, classes and tags of a bucket."""
+    entries = [entry for page in s3.get_paginator("list_objects_v2").paginate(Bucket=bucket) for entry in page.get("Contents", [])]
+    check(entries, f"{bucket} is empty")
+    return [{**entry, "Tags": s3.get_object_tagging(Bucket=bucket, Key=entry["Key"])["TagSet"]} for entry in entries]
