@@ -6,6 +6,7 @@
 
 pub mod refusal;
 pub mod survey;
+pub mod listing;
 pub mod documents;
 mod connector;
 

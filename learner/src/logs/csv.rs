@@ -44,6 +44,31 @@ pub fn join_tables(files: &[u8]) -> io::Result<Vec<u8>> {
     encoder.finish()
 }
 
+/// The lines of such a table for which `select` names a bucket, given their time and their own. None: there
+/// is no such line.
+pub fn select_lines(
+    table: &[u8],
+    select: &dyn Fn(u64, &str) -> Option<String>,
+) -> io::Result<Option<Vec<u8>>> {
+    let (mut reader, mut line, mut kept) =
+        (BufReader::new(MultiGzDecoder::new(table)), String::new(), String::new());
+    while reader.read_line(&mut line)? > 0 {
+        // A key may hold line breaks between its quotes.
+        if line.matches('"').count() % 2 == 1 {
+            continue;
+        }
+        let mut fields = line.splitn(3, ',');
+        if let (Some(Ok(at_s)), Some(bucket), Some(rest)) =
+            (fields.next().map(str::parse), fields.next(), fields.next())
+            && let Some(bucket) = select(at_s, bucket)
+        {
+            kept += &format!("{at_s},{bucket},{rest}");
+        }
+        line.clear();
+    }
+    (!kept.is_empty()).then(|| compress_table(kept.as_bytes())).transpose()
+}
+
 /// The places of the columns.
 #[derive(Clone, Copy, Debug)]
 struct Columns {
@@ -114,4 +139,25 @@ fn parsed<'a>(
         request: RequestId::default(),
         line: row.position().map_or(0, csv::Position::line),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    #[test]
+    fn a_line_is_selected_whole_whatever_its_key_holds() {
+        let odd = "\"a\"\"\n7,other,\",GET,1,1\n";
+        let table = compress_table(
+            format!("5,old,\"x\",GET,1,1\n6,old,{odd}7,other,\"y\",GET,1,1\n").as_bytes(),
+        )
+        .unwrap();
+        let select = |at_s, bucket: &str| (at_s > 5 && bucket == "old").then(|| "new".to_owned());
+        let selected = select_lines(&table, &select).unwrap().unwrap();
+        let text = io::read_to_string(MultiGzDecoder::new(&selected[..])).unwrap();
+        assert_eq!(text, format!("{HEADER}\n6,new,{odd}"));
+        assert_eq!(select_lines(&table, &|_, _| None).unwrap(), None);
+    }
 }

@@ -222,6 +222,7 @@ fn next_steps(adoption: &admin::Adoption) -> Vec<Line> {
             ),
         ),
     ];
+    lines.push(("saving", format!("vaultaire simulate --adopted {name}")));
     if adoption.mode() == admin::AdoptionMode::ReadOnly {
         lines.push(("writes", format!("vaultaire adopt {name} --mode shared")));
     }

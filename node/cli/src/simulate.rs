@@ -4,6 +4,7 @@
 mod advice;
 pub mod args;
 mod input;
+mod adopted;
 mod outputs;
 mod progress;
 mod table;
@@ -17,6 +18,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::advice::Advice;
+use vaultaire_learner::advice::actions::Invocation;
 use vaultaire_learner::advice::census::Census;
 use vaultaire_learner::bill::decisions::RecordingOptions;
 use vaultaire_learner::bill::pricing::Mover;
@@ -45,13 +47,25 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(50);
 
 pub fn run(args: &Args, output: Output) -> Result<(), Error> {
     args.check()?;
+    let invocation = args.invocation();
+    match &args.adopted {
+        Some(name) => {
+            let (args, _folder) = adopted::fetch(args, name)?;
+            simulate(&args, invocation, output)
+        }
+        None => simulate(args, invocation, output),
+    }
+}
+
+/// `invocation` is how the command was given, before any file was fetched for it.
+fn simulate(args: &Args, invocation: Invocation, output: Output) -> Result<(), Error> {
     let input = match (&args.log, args.cluster) {
         (Some(log), _) => Some(LogInput::of_files(log, &args.inventory)),
         (None, true) => Some(LogInput::of_cluster(&args.target)?),
         (None, false) => None,
     };
     let book = book(args, input.as_ref())?;
-    let options = options(args, &book)?;
+    let options = options(args, invocation, &book)?;
     let mut outputs = Outputs::new(args, &book)?;
     // Policies need every object by its name, and rules do not.
     let limits = ReadLimits { spills_unlogged: !args.compares(), ..ReadLimits::default() };
@@ -101,7 +115,7 @@ fn book(args: &Args, input: Option<&LogInput>) -> Result<Book, Error> {
     Ok(book)
 }
 
-fn options(args: &Args, book: &Book) -> Result<Options, Error> {
+fn options(args: &Args, invocation: Invocation, book: &Book) -> Result<Options, Error> {
     let present = args.lifecycle.as_deref().map(|path| LifecycleFile::read(path, book));
     // As in the cluster's ledger.
     let to_clients = terms::egress(book, terms::TO_CLIENTS).filter(|_| args.cluster);
@@ -114,7 +128,7 @@ fn options(args: &Args, book: &Book) -> Result<Options, Error> {
         versions_days: args.keep_versions,
         budget: args.risk,
         bills: args.bill.clone(),
-        invocation: args.invocation(),
+        invocation,
         egress: egress(book, args.egress_to.as_deref())?.or(to_clients),
         seed: args.seed,
         model: args.model.as_deref().map(load_model).transpose()?,

@@ -1,6 +1,7 @@
 //! Adopted buckets, whose objects stay at another store. The router serves them; here operators adopt them, look at
 //! them and give them back. `origin` finds the way to a store.
 
+pub mod files;
 mod origin;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -11,7 +12,7 @@ use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection};
+use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection, UserId};
 use vaultaire_storage::origin::survey::Survey;
 
 use crate::grpc::context::AdminContext;
@@ -25,6 +26,7 @@ const SURVEYS_AT_ONCE: usize = 16;
 handlers! {
     AdoptBucketRequest => adopt, |request| Effect::on(&request.name);
     ListAdoptionsRequest => list, reads;
+    ReadAdoptedBucketRequest => files::stream, reads;
     UnadoptBucketRequest => unadopt, |request| Effect::on(&request.name);
 }
 
@@ -38,10 +40,13 @@ async fn adopt(
     request: admin::AdoptBucketRequest,
 ) -> Result<admin::AdoptBucketResponse, Error> {
     ctx.ensure_groups()?;
-    let name = names::new_bucket(&request.name)?;
+    let name = names::new_bucket(&request.name).map_err(|error| match request.origin {
+        Some(_) => Error::Usage(format!("{error}; give it a name for here with --as NAME")),
+        None => error,
+    })?;
     let former = former(ctx, &name, &request).await?;
     let owner = match (&request.owner, &former) {
-        (Some(owner), _) => names::find_user(ctx, owner).await?,
+        (Some(owner), _) => find_owner(ctx, owner).await?,
         (None, Some(former)) => former.row.owner,
         (None, None) => {
             return Err(Error::Usage("say with --owner which user owns it here".to_owned()));
@@ -82,6 +87,16 @@ async fn adopt(
     let row = commit(ctx, &name, operation).await?;
     Ok(admin::AdoptBucketResponse {
         adoption: Some(shown(ctx, Adopted { row, origin }, Some(survey)).await?),
+    })
+}
+
+async fn find_owner(ctx: &AdminContext, name: &str) -> Result<UserId, Error> {
+    let name = names::user(name)?;
+    let found = queries::user_by_name(ctx.proposer.catalog(), name).await?;
+    found.map(|user| user.id).ok_or_else(|| {
+        Error::Unmet(format!(
+            "there is no user {name}; name one of `vaultaire access-key list` with --owner"
+        ))
     })
 }
 

@@ -64,13 +64,20 @@ pub fn texts(document: &[u8], path: &[&str]) -> Result<Vec<String>, OriginError>
     Ok(inside(document, path)?.into_iter().map(plain).collect())
 }
 
+/// The same for elements that hold others, each with the texts of these by their names.
+pub(super) fn records(
+    document: &[u8],
+    path: &[&str],
+) -> Result<Vec<BTreeMap<String, String>>, OriginError> {
+    Ok(inside(document, path)?.iter().map(|inner| elements(wrapped(inner).as_bytes())).collect())
+}
+
 /// The answer to GetObjectTagging.
 pub fn tags(document: &[u8]) -> Result<Vec<(String, String)>, OriginError> {
-    let pair = |inner: String| {
-        let mut tag = elements(wrapped(&inner).as_bytes());
-        (tag.remove("Key").unwrap_or_default(), tag.remove("Value").unwrap_or_default())
-    };
-    Ok(inside(document, &["TagSet", "Tag"])?.into_iter().map(pair).collect())
+    let tags = records(document, &["TagSet", "Tag"])?.into_iter();
+    Ok(tags
+        .map(|mut tag| ["Key", "Value"].map(|name| tag.remove(name).unwrap_or_default()).into())
+        .collect())
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ import json
 import stores
 from case import client, equal, eventually, refused
 from cluster import BUCKET
-from harness import Endpoint, check
+from harness import Endpoint, Failure, check
 from stores import HERE, THERE, Answer, adopt_line, send
 
 
@@ -83,7 +83,8 @@ def bad_input(case):
     there, witness = store.endpoint, stores.Witness(case, store)
     for bucket in ("blobs", "paid"):
         store.s3.create_bucket(Bucket=bucket)
-    store.s3.put_bucket_request_payment(Bucket="paid", RequestPaymentConfiguration={"Payer": "Requester"})
+    paid = stores.Witness(case, store)
+    paid.documents["requestPayment="] = Answer(200, {}, b"<RequestPaymentConfiguration><Payer>Requester</Payer></RequestPaymentConfiguration>")
     store.s3.put_object(Bucket=THERE, Key="a", Body=b"x")
 
     def backend(name, bucket, prefix):
@@ -101,19 +102,23 @@ def bad_input(case):
         (adopt_line(here, there, bucket="blobs"), ["blobs of a cluster"], 1),
         (adopt_line(here, witness.endpoint, bucket="blobs"), ["top/identity.json"], 1),
         (adopt_line(here, balancer, bucket=BUCKET), ["this very cluster"], 1),
-        (adopt_line(here, there, bucket="paid"), ["--requester-pays"], 1),
+        (adopt_line(here, paid.endpoint, bucket="paid"), ["--requester-pays"], 1),
         (adopt_line(here, there, bucket=f"{THERE}/2024"), ["whole buckets"], 2),
-        (adopt_line(here, there, bucket="fast--use1-az4--x-s3"), ["directory bucket"], 2),
-        (adopt_line(here, Endpoint(f"{there.url}/{THERE}", "a", "b")), ["has a path"], 2),
-        (["adopt", THERE], [f"s3://{THERE}"], 2),
+        (adopt_line(here, there, bucket="fast--use1-az4--x-s3"), ["directory bucket"], 1),
+        (adopt_line(here, Endpoint(f"{there.url}/{THERE}", "a", "b")), ["has a path"], 1),
+        (["adopt", THERE], [f"s3://{THERE}"], 1),
         (["adopt", BUCKET, "--mode", "shared"], ["not adopted"], 1),
         (["unadopt", BUCKET], ["not adopted"], 1),
     ):
         here.refuses(*line, saying=words, code=code)
     equal(here.cli("adopt", "status")["buckets"], [], "what is adopted")
-    here.cli(*adopt_line(here, witness.endpoint, "--requester-pays", bucket="paid", name="paid"))
-    equal(witness.seen[-1][3]["x-amz-request-payer"], "requester", "who pays")
+    here.cli(*adopt_line(here, paid.endpoint, "--requester-pays", bucket="paid", name="paid"))
+    equal(paid.seen[-1][3]["x-amz-request-payer"], "requester", "who pays")
     pasted = here.cli("adopt", f"{there.url}/{THERE}/", "--owner", stores.first_user(here), *stores.key_options(here, there))
     equal((pasted["name"], pasted["url"]), (THERE, there.url), "a bucket by its address")
-    here.configure("", backend("full", THERE, ""))
-    eventually(lambda: "vaultaire adopt s3://" in " ".join(here.cli("info")["nodes"][0]["problems"]), "the advice for a full bucket as a backend")
+    try:
+        here.configure("", backend("full", THERE, ""))
+    except RuntimeError as refusal:
+        check("run `vaultaire adopt s3://" in str(refusal), f"a full bucket as a backend: {refusal}")
+    else:
+        raise Failure("a full bucket was taken as a backend")

@@ -104,7 +104,8 @@ class Witness:
     """Stands before a store, and notes each request. With `resolves` it treats paths as nginx does by default."""
 
     def __init__(self, case, store, resolves=False):
-        self.seen, self.outage = [], None
+        # `documents` are answers by their query, for settings that the store does not keep.
+        self.seen, self.outage, self.documents = [], None, {}
         witness = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -113,7 +114,7 @@ class Witness:
                 path = posixpath.normpath(path) if resolves else path
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
                 witness.seen.append((self.command, urllib.parse.unquote(path), urllib.parse.parse_qs(query, True), self.headers, body))
-                answer = witness.outage or exchange(store.endpoint.host, self.command, path + mark + query, dict(self.headers), body)
+                answer = witness.outage or witness.documents.get(query) or exchange(store.endpoint.host, self.command, path + mark + query, dict(self.headers), body)
                 self.send_response_only(answer.status)
                 for name, value in answer.headers.items():
                     if name not in ("transfer-encoding", "connection"):

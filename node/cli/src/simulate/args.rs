@@ -47,13 +47,13 @@ What it needs:
   --decisions 36 for each move or renewal.
   With --policies none, objects that only an inventory names take no memory, and twice their key and 80 bytes in TMPDIR.";
 
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 #[command(after_help = help())]
 pub struct Args {
     /// The log, or a folder of logs, plain or gzip: access logs of Amazon S3 (also CloudTrail or
     /// CloudWatch), Google Cloud Storage, Azure, MinIO or Ceph, or a table with the header
     /// timestamp,bucket,key,operation,size,bytes.
-    #[arg(long, required_unless_present_any = ["cluster", "inventory"])]
+    #[arg(long, required_unless_present_any = ["cluster", "inventory", "adopted"])]
     pub log: Option<PathBuf>,
     /// What the buckets hold: an inventory of Amazon S3, Azure or Google Cloud (its manifest, a folder,
     /// or a file in CSV or Parquet), or what `aws s3 ls --recursive` or `aws s3api list-objects-v2` has
@@ -96,6 +96,10 @@ pub struct Args {
     /// The log of a running cluster, with an inventory of what it has.
     #[arg(help_heading = ADVICE, long, conflicts_with_all = ["log", "inventory"])]
     pub cluster: bool,
+    /// An adopted bucket: its requests through the cluster unless there is --log, and a listing of its store
+    /// unless there is --inventory.
+    #[arg(help_heading = ADVICE, long, value_name = "NAME", conflicts_with_all = ["cluster", "bucket"])]
+    pub adopted: Option<String>,
     /// Compare only these policies. With `none` there is only the list of what to do, which is quick.
     #[arg(help_heading = POLICIES, long, value_delimiter = ',')]
     pub policies: Vec<String>,
@@ -138,7 +142,7 @@ impl Args {
         };
         let of_models =
             self.records.is_some() || self.write_model.is_some() || self.model.is_some();
-        let has_log = self.log.is_some() || self.cluster;
+        let has_log = self.log.is_some() || self.cluster || self.adopted.is_some();
         let why = if !has_log
             && (of_models || self.decisions.is_some() || self.charge_from.is_some())
         {
@@ -165,6 +169,7 @@ impl Args {
             "vaultaire simulate".to_owned() + &option("--log", self.log.as_deref().map(shown));
         inputs.extend(self.inventory.iter().map(|path| option("--inventory", Some(shown(path)))));
         inputs += &option("--bucket", self.bucket.clone());
+        inputs += &option("--adopted", self.adopted.clone());
         let options = [
             option("--prices", self.prices.clone()),
             option("--lifecycle", self.lifecycle.as_deref().map(shown)),

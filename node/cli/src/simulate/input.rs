@@ -15,6 +15,7 @@ use vaultaire_learner::logs::{Log, csv};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::Tier;
 use vaultaire_server::admin;
+use vaultaire_server::grpc::method::Answers;
 use vaultaire_server::learning::log_files::{ClusterPrices, INVENTORY, MOVES, PRICES, PricedTier};
 use vaultaire_server::learning::moves::RecordedMoves;
 use vaultaire_server::learning::{book, stock};
@@ -50,12 +51,11 @@ impl LogInput {
     }
 
     pub fn of_cluster(target: &Target) -> Result<Self, Error> {
-        let folder = tempfile::tempdir();
-        let folder = folder
-            .map_err(|source| Error::file("make a folder in", &std::env::temp_dir(), source))?;
-        let log = folder.path().join("log");
-        fs::create_dir(&log).map_err(|source| Error::file("create", &log, source))?;
-        run_command(fetch(target, folder.path(), &log))?;
+        let (folder, log) = new_folder()?;
+        run_command(async {
+            let parts = target.connect().await?.call(admin::ReadAccessLogRequest {}).await?;
+            receive(parts, folder.path(), &log, INVENTORY).await
+        })?;
         let inventories = vec![folder.path().join(INVENTORY)];
         let mut moves = RecordedMoves::default();
         moves.add_lines(&read_if_sent(&log.join(MOVES))?.unwrap_or_default());
@@ -196,18 +196,31 @@ fn read_if_sent(path: &Path) -> Result<Option<String>, Error> {
     }
 }
 
-async fn fetch(target: &Target, folder: &Path, log: &Path) -> Result<(), Error> {
-    let client = target.connect().await?;
-    let request = admin::ReadAccessLogRequest {};
-    let mut parts = client.call(request).await?;
+/// A temporary folder, and one inside it for the parts of a log.
+pub fn new_folder() -> Result<(TempDir, PathBuf), Error> {
+    let folder = tempfile::tempdir();
+    let folder =
+        folder.map_err(|source| Error::file("make a folder in", &std::env::temp_dir(), source))?;
+    let log = folder.path().join("log");
+    fs::create_dir(&log).map_err(|source| Error::file("create", &log, source))?;
+    Ok((folder, log))
+}
+
+/// Writes the files that a node sends, which must end with the one named `last`.
+pub async fn receive(
+    mut parts: Answers<admin::ReadAccessLogResponse>,
+    folder: &Path,
+    log: &Path,
+    last: &str,
+) -> Result<(), Error> {
     let mut file: Option<(PathBuf, File)> = None;
     let mut is_complete = false;
     while let Some(part) = parts.message().await.map_err(refused)? {
         if !part.name.is_empty() {
-            is_complete = part.name == INVENTORY;
+            is_complete = part.name == last;
             // A name from another machine must not be used as a path.
             let name = part.name.replace(['/', '\\'], "-");
-            let path = if is_complete { folder.join(INVENTORY) } else { log.join(name) };
+            let path = if name == INVENTORY { folder.join(INVENTORY) } else { log.join(name) };
             let created = File::create(&path);
             let created = created.map_err(|source| Error::file("create", &path, source))?;
             file = Some((path, created));

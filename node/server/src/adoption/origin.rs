@@ -125,13 +125,17 @@ pub async fn look_at(ctx: &AdminContext, origin: &OriginBucket) -> Result<Survey
     judged(ctx, origin, survey(ctx, origin).await)
 }
 
-async fn survey(ctx: &AdminContext, origin: &OriginBucket) -> Result<Survey, OriginError> {
+pub fn client(ctx: &AdminContext, origin: &OriginBucket) -> Result<OriginClient, OriginError> {
     let unfit = |why: String| OriginError::Unfit { why, region: None };
     let secret =
         ctx.sealer.unseal_origin_secret(origin).map_err(|error| unfit(error.to_string()))?;
     let cluster = ctx.proposer.catalog().cluster().cluster;
     let client = OriginClient::new(cluster, origin.clone(), secret.as_ref().map(Secret::expose));
-    let client = client.map_err(|error| unfit(error.to_string()))?;
+    client.map_err(|error| unfit(error.to_string()))
+}
+
+async fn survey(ctx: &AdminContext, origin: &OriginBucket) -> Result<Survey, OriginError> {
+    let client = client(ctx, origin)?;
     let late = format!("it has not answered within {} s", SURVEY_MAX.as_secs());
     timeout(SURVEY_MAX, survey::of(&client)).await.unwrap_or(Err(OriginError::Unreachable(late)))
 }

@@ -1,13 +1,14 @@
 //! `ReadAccessLog`: all that `vaultaire simulate --cluster` needs, as a stream of files. These are the
-//! parts of the access log, the moves, the prices, and at last an inventory of all buckets.
+//! parts of the access log, the moves, the prices, and at last an inventory of all its own buckets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::terms::Terms;
+use vaultaire_learner::logs::csv;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketId, Consistency};
@@ -27,7 +28,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 
 /// Bytes of one message, and how many messages wait for a slow caller.
 const CHUNK_BYTES: usize = 256 << 10;
-const CHUNKS_MAX: usize = 8;
+pub const CHUNKS_MAX: usize = 8;
 
 /// Commands of older releases take every file but the inventory for a part of the log, unless its
 /// name begins with a dot. Nodes of older releases send no such files.
@@ -65,7 +66,7 @@ pub struct PricedTier {
     pub storage_class: String,
 }
 
-type Chunks = mpsc::Sender<Result<admin::ReadAccessLogResponse, Error>>;
+pub type Chunks = mpsc::Sender<Result<admin::ReadAccessLogResponse, Error>>;
 
 async fn stream(
     ctx: &Arc<AdminContext>,
@@ -75,16 +76,49 @@ async fn stream(
     Ok(streams::start(&ctx.stop, CHUNKS_MAX, |chunks| async move { send(&shared, &chunks).await }))
 }
 
+/// Chooses lines of the log by their time and bucket, and names their bucket.
+pub type Selection = Arc<dyn Fn(u64, &str) -> Option<String> + Send + Sync>;
+
+/// Sends the parts of the access log. Returns false if the caller has left.
+pub async fn send_log(
+    ctx: &AdminContext,
+    chunks: &Chunks,
+    selection: Option<Selection>,
+) -> Result<bool, Error> {
+    let objects = &ctx.planner.objects;
+    let Some(bucket) = objects.bucket().await? else { return Ok(true) };
+    for listed in upkeep::current(objects.all(&bucket, accesses::PREFIX).await?) {
+        let mut part = read(ctx, &bucket, &listed).await?;
+        if let Some(select) = selection.clone() {
+            let selected =
+                tokio::task::spawn_blocking(move || csv::select_lines(&part, &*select)).await;
+            let selected = selected.map_err(|error| Error::engine("the access log", error))?;
+            part = selected
+                .map_err(|error| Error::engine("the access log", error))?
+                .unwrap_or_default()
+                .into();
+        }
+        if !send_file(chunks, listed.key.as_str().replace('/', "-"), &part).await {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 async fn send(ctx: &AdminContext, chunks: &Chunks) -> Result<(), Error> {
     let (objects, clock) = (&ctx.planner.objects, ctx.planner.notes.clock);
+    // Adopted buckets cost what their stores ask, and nothing at the cluster's prices.
+    let all = crate::buckets::all(ctx).await?.into_iter();
+    let (adopted, buckets): (Vec<_>, Vec<_>) = all.partition(|row| row.rules.adoption.is_some());
+    let adopted: BTreeSet<String> = adopted.iter().map(|row| row.name.to_string()).collect();
+    let selection = (!adopted.is_empty()).then(|| -> Selection {
+        Arc::new(move |_, bucket| (!adopted.contains(bucket)).then(|| bucket.to_owned()))
+    });
+    if !send_log(ctx, chunks, selection).await? {
+        return Ok(());
+    }
     let mut moves = RecordedMoves::default();
     if let Some(bucket) = objects.bucket().await? {
-        for listed in upkeep::current(objects.all(&bucket, accesses::PREFIX).await?) {
-            let name = listed.key.as_str().replace('/', "-");
-            if !send_file(chunks, name, &read(ctx, &bucket, &listed).await?).await {
-                return Ok(());
-            }
-        }
         for listed in upkeep::current(objects.all(&bucket, accesses::MOVES).await?) {
             match read(ctx, &bucket, &listed).await {
                 // Plans go on without it too.
@@ -95,7 +129,6 @@ async fn send(ctx: &AdminContext, chunks: &Chunks) -> Result<(), Error> {
             }
         }
     }
-    let buckets = crate::buckets::all(ctx).await?;
     let names = buckets.iter().map(|row| (row.id, row.name.to_string())).collect();
     let stock = stock::take(ctx.proposer.catalog(), ctx.proposer.shards(), &names).await?;
     let prices = prices(ctx, &buckets, &stock).await?;
@@ -158,8 +191,8 @@ async fn prices(
     })
 }
 
-/// Returns false if the caller has left.
-async fn send_file(chunks: &Chunks, mut name: String, bytes: &[u8]) -> bool {
+/// Without a name, the last file goes on. Returns false if the caller has left.
+pub async fn send_file(chunks: &Chunks, mut name: String, bytes: &[u8]) -> bool {
     for chunk in bytes.chunks(CHUNK_BYTES) {
         let message =
             admin::ReadAccessLogResponse { name: std::mem::take(&mut name), chunk: chunk.to_vec() };

@@ -1,0 +1,81 @@
+//! `ReadAdoptedBucket`: what `vaultaire simulate --adopted` needs, as a stream of files. These are the bucket's
+//! lines of the access log, and an inventory made of a listing. Both name the bucket as its store does, since
+//! that is where rules are set. Neither is held in memory.
+
+use std::fmt::Write;
+use std::sync::Arc;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_storage::origin::listing::{ListedOriginal, Listing, Scope};
+use vaultaire_storage::origin::survey;
+
+use super::{Adopted, origin, with_origin};
+use crate::admin;
+use crate::grpc::context::AdminContext;
+use crate::grpc::method::Answers;
+use crate::grpc::{names, streams};
+use crate::learning::log_files::{CHUNKS_MAX, Chunks, INVENTORY, send_file, send_log};
+use crate::learning::stock::url_encoded;
+
+/// The last file. Without it, a node that stops would leave an inventory that seems whole.
+pub const END: &str = ".end";
+
+const HEADER: &str = "Bucket,Key,Size,LastModifiedDate,StorageClass,IsLatest\n";
+
+pub async fn stream(
+    ctx: &Arc<AdminContext>,
+    request: admin::ReadAdoptedBucketRequest,
+) -> Result<Answers<admin::ReadAccessLogResponse>, Error> {
+    let adopted = with_origin(ctx, names::find_any_bucket(ctx, &request.name).await?).await?;
+    let shared = Arc::clone(ctx);
+    Ok(streams::start(&ctx.stop, CHUNKS_MAX, |chunks| async move {
+        if request.with_log {
+            let Adopted { row, origin } = &adopted;
+            // An earlier bucket may have had the name.
+            let since_s = shared.planner.notes.clock.of(row.created).0 / 1000;
+            let (here, there) = (row.name.to_string(), origin.name.clone());
+            let select = move |at_s, bucket: &str| {
+                (at_s >= since_s && bucket == here).then(|| there.clone())
+            };
+            send_log(&shared, &chunks, Some(Arc::new(select))).await?;
+        }
+        if request.with_inventory {
+            send_inventory(&shared, &adopted, &chunks).await?;
+        }
+        send_file(&chunks, END.to_owned(), b"\n").await;
+        Ok(())
+    }))
+}
+
+async fn send_inventory(
+    ctx: &AdminContext,
+    Adopted { origin, .. }: &Adopted,
+    chunks: &Chunks,
+) -> Result<(), Error> {
+    let failed = |error| Error::Unmet(format!("bucket {} at {} {error}", origin.name, origin.url));
+    let client = origin::client(ctx, origin).map_err(failed)?;
+    let has_versions = survey::of(&client)
+        .await
+        .map_err(failed)?
+        .versioning
+        .is_some_and(|status| !status.is_empty());
+    let mut listing = Listing::new(
+        &client,
+        if has_versions { Scope::AllVersions } else { Scope::CurrentObjects },
+    );
+    let mut is_wanted = send_file(chunks, INVENTORY.to_owned(), HEADER.as_bytes()).await;
+    while is_wanted && let Some(page) = listing.next_page().await.map_err(failed)? {
+        let mut lines = String::new();
+        for ListedOriginal { key, size_bytes, modified, storage_class, is_latest } in page {
+            let (key, class) = (url_encoded(&key), url_encoded(&storage_class));
+            let modified = modified.replace([',', '"', '\n', '\r'], " ");
+            let _ = writeln!(
+                lines,
+                "{},{key},{size_bytes},{modified},{class},{is_latest}",
+                origin.name
+            );
+        }
+        is_wanted = !chunks.is_closed() && send_file(chunks, String::new(), lines.as_bytes()).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,148 @@
+//! Lists all objects of an origin, a page at a time.
+
+use std::time::Duration;
+
+use percent_encoding::percent_decode_str;
+
+use super::OriginClient;
+use super::documents::{records, texts};
+use super::refusal::OriginError;
+
+/// A listing of hours must not end with one hiccup.
+const ATTEMPTS_MAX: u32 = 6;
+const PAUSE_FIRST: Duration = Duration::from_millis(250);
+
+/// A version that has bytes.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ListedOriginal {
+    pub key: String,
+    pub size_bytes: u64,
+    /// As the store has written it.
+    pub modified: String,
+    pub storage_class: String,
+    pub is_latest: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    CurrentObjects,
+    AllVersions,
+}
+
+/// The parameters that a page begins after.
+type Markers = Vec<(&'static str, String)>;
+
+#[derive(Debug)]
+pub struct Listing<'a> {
+    client: &'a OriginClient,
+    scope: Scope,
+    /// None: it has ended.
+    next: Option<Markers>,
+}
+
+impl<'a> Listing<'a> {
+    pub fn new(client: &'a OriginClient, scope: Scope) -> Self {
+        Self { client, scope, next: Some(Vec::new()) }
+    }
+
+    pub async fn next_page(&mut self) -> Result<Option<Vec<ListedOriginal>>, OriginError> {
+        let Some(markers) = self.next.take() else { return Ok(None) };
+        let (page, next) = parse(&self.fetch(&markers).await?, self.scope)?;
+        if next.as_ref() == Some(&markers) {
+            return Err(garbled());
+        }
+        self.next = next;
+        Ok(Some(page))
+    }
+
+    async fn fetch(&self, markers: &Markers) -> Result<bytes::Bytes, OriginError> {
+        let kind = match self.scope {
+            Scope::CurrentObjects => ("list-type", "2"),
+            Scope::AllVersions => ("versions", ""),
+        };
+        // XML cannot hold every key.
+        let mut query = vec![kind, ("encoding-type", "url")];
+        query.extend(markers.iter().map(|(name, value)| (*name, value.as_str())));
+        for attempt in 1..ATTEMPTS_MAX {
+            match self.client.read("", &query).await {
+                Err(OriginError::Unreachable(_)) => {}
+                Err(OriginError::Refused(refusal)) if refusal.status.is_server_error() => {}
+                outcome => return outcome,
+            }
+            tokio::time::sleep(PAUSE_FIRST * (1 << attempt)).await;
+        }
+        self.client.read("", &query).await
+    }
+}
+
+fn garbled() -> OriginError {
+    OriginError::Unreachable("its list is not one of S3, or does not go on".to_owned())
+}
+
+fn parse(
+    document: &[u8],
+    scope: Scope,
+) -> Result<(Vec<ListedOriginal>, Option<Markers>), OriginError> {
+    let text = |name| texts(document, &[name]).map(|found| found.concat());
+    let is_encoded = text("EncodingType")? == "url";
+    let decoded = |key: String| match is_encoded {
+        true => percent_decode_str(&key.replace('+', " ")).decode_utf8_lossy().into_owned(),
+        false => key,
+    };
+    let entries =
+        records(document, &[if scope == Scope::AllVersions { "Version" } else { "Contents" }])?;
+    let page = entries.into_iter().map(|mut entry| {
+        Some(ListedOriginal {
+            key: decoded(entry.remove("Key")?),
+            size_bytes: entry.get("Size")?.parse().ok()?,
+            modified: entry.remove("LastModified")?,
+            storage_class: entry.remove("StorageClass").unwrap_or_default(),
+            is_latest: entry.get("IsLatest").is_none_or(|latest| latest == "true"),
+        })
+    });
+    let page = page.collect::<Option<_>>().ok_or_else(garbled)?;
+    let mut next = match (text("IsTruncated")?.as_str(), scope) {
+        ("false", _) => return Ok((page, None)),
+        ("true", Scope::CurrentObjects) => {
+            vec![("continuation-token", text("NextContinuationToken")?)]
+        }
+        ("true", Scope::AllVersions) => {
+            vec![
+                ("key-marker", decoded(text("NextKeyMarker")?)),
+                ("version-id-marker", text("NextVersionIdMarker")?),
+            ]
+        }
+        _ => return Err(garbled()),
+    };
+    next.retain(|(_, marker)| !marker.is_empty());
+    if next.is_empty() { Err(garbled()) } else { Ok((page, Some(next))) }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    #[test]
+    fn keys_are_decoded_if_the_store_says_so_and_a_page_tells_how_to_go_on() {
+        let page = |more: &str| {
+            let version = "<Version><Key>a+b%2B</Key><IsLatest>false</IsLatest><Size>3</Size><LastModified>T</LastModified></Version>";
+            let document =
+                format!("<R>{version}<DeleteMarker><Key>m</Key></DeleteMarker>{more}</R>");
+            parse(document.as_bytes(), Scope::AllVersions)
+        };
+        let (plain, next) = page("<IsTruncated>false</IsTruncated>").unwrap();
+        assert_eq!(
+            (plain.len(), plain[0].key.as_str(), plain[0].is_latest, next),
+            (1, "a+b%2B", false, None)
+        );
+        let more = "<EncodingType>url</EncodingType><IsTruncated>true</IsTruncated><NextKeyMarker>m+n</NextKeyMarker>";
+        let (encoded, next) = page(more).unwrap();
+        assert_eq!(
+            (encoded[0].key.as_str(), next),
+            ("a b+", Some(vec![("key-marker", "m n".to_owned())]))
+        );
+        assert!(page("<IsTruncated>true</IsTruncated>").is_err() && page("").is_err());
+    }
+}
