@@ -9,6 +9,16 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::{limits, tags};
 
+/// The headers of HTTP that are stored with an object.
+pub const CONTENT_HEADERS: [&str; 6] = [
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-type",
+    "expires",
+];
+
 const CLASSES: &[&str] = &[
     "STANDARD",
     "REDUCED_REDUNDANCY",

@@ -15,3 +15,5 @@ pub mod probe;
 pub mod region;
 pub mod registry;
 pub mod space;
+
+mod sigv4;

@@ -2,7 +2,7 @@
 //! backend. Answers are not interpreted, except that a fault of the store or of the cluster's key is told from
 //! the refusal of one request.
 //!
-//! It uses hyper itself, since the clients above that resolve the dots in a key such as `a/../b`.
+//! It uses hyper itself, since reqwest resolves the dots in a key such as `a/../b`.
 
 pub mod refusal;
 pub mod survey;
@@ -15,10 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use aws_credential_types::Credentials;
-use aws_sigv4::http_request::{
-    PayloadChecksumKind, PercentEncodingMode, SignableBody, SignableRequest, SigningSettings,
-    UriPathNormalizationMode, sign,
-};
+use aws_sigv4::http_request::{SignableBody, SignableRequest, sign};
 use aws_sigv4::sign::v4::SigningParams;
 use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream};
@@ -30,7 +27,7 @@ use hyper::body::Incoming;
 use object_store::StaticCredentialProvider;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
 use parking_lot::Mutex;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 use vaultaire_proto::ClusterId;
@@ -40,6 +37,7 @@ use self::connector::{HttpClient, RequestBody};
 use self::refusal::OriginError;
 use crate::backends::cloud::credentials;
 use crate::error::Source;
+use crate::sigv4::{self, ESCAPED, ESCAPED_IN_PATH};
 
 /// The clusters that a request has passed. One that finds itself there ends the loop.
 pub const VIA: &str = "x-vaultaire-via";
@@ -52,10 +50,6 @@ const WRITE_SILENCE_MAX: Duration = Duration::from_secs(90);
 const REQUESTS_MAX: usize = 2048;
 /// A page of a thousand long keys, each byte escaped.
 const DOCUMENT_BYTES_MAX: usize = 16 << 20;
-
-/// What Signature Version 4 escapes in a query, and in a path.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-const ESCAPED_IN_PATH: &AsciiSet = &ESCAPED.remove(b'/');
 
 pub struct OriginClient {
     origin: OriginBucket,
@@ -198,16 +192,10 @@ impl OriginClient {
         }
         let AwsCredential { key_id, secret_key, token } = credential;
         let identity = Credentials::from_keys(key_id, secret_key, token.clone()).into();
-        let mut settings = SigningSettings::default();
-        settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
-        settings.percent_encoding_mode = PercentEncodingMode::Single;
-        settings.uri_path_normalization_mode = UriPathNormalizationMode::Disabled;
         let params = SigningParams::builder().identity(&identity).region(&self.origin.region);
-        let params = params.name("s3").time(SystemTime::now()).settings(settings).build()?;
-        // Proxies may rewrite the others.
-        let covered = headers.iter().filter(|(name, _)| {
-            name.as_str().starts_with("x-amz-") || *name == "content-md5" || *name == "content-type"
-        });
+        let params =
+            params.name("s3").time(SystemTime::now()).settings(sigv4::settings()).build()?;
+        let covered = headers.iter().filter(|(name, _)| sigv4::covers(name.as_str()));
         let covered =
             covered.map(|(name, value)| Ok((name.as_str(), str::from_utf8(value.as_bytes())?)));
         let covered = covered.collect::<Result<Vec<_>, Source>>()?.into_iter();

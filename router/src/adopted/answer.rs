@@ -13,8 +13,9 @@ use vaultaire_storage::origin::refusal::{OriginError, Refusal};
 use vaultaire_storage::origin::{self, AnswerBody};
 
 use super::clients::Origin;
-use super::request::{self, OF_CONTENT};
+use super::request;
 use crate::accesses::AccessKind;
+use crate::attributes;
 use crate::call::Call;
 use crate::error::Error;
 use crate::error::code::Code;
@@ -71,7 +72,7 @@ pub fn reply(call: &Call, origin: &Origin, answer: Response<AnswerBody>) -> Repl
 fn shown(headers: &HeaderMap) -> HeaderMap {
     request::kept(headers, |name| match name.starts_with("x-amz-") {
         true => !OF_STORE.contains(&name),
-        false => HEADERS.contains(&name) || OF_CONTENT.contains(&name),
+        false => HEADERS.contains(&name) || attributes::CONTENT_HEADERS.contains(&name),
     })
 }
 

@@ -8,6 +8,7 @@ use http::Response;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::{BucketId, BucketName};
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::{AnswerBody, OriginClient, OriginRequest};
@@ -23,9 +24,13 @@ use crate::limits;
 /// A node that gets no more requests does not learn that a fault was mended.
 const FAULT_TOLD_FOR: Duration = Duration::from_secs(300);
 
-/// By bucket, with the generation that each was checked against.
 #[derive(Debug, Default)]
-pub struct Origins(Mutex<HashMap<BucketId, (u64, Arc<Origin>)>>);
+pub struct Origins {
+    /// With the generation of the bucket that each was checked against.
+    known: Mutex<HashMap<BucketId, (u64, Arc<Origin>)>>,
+    /// Otherwise each of the first requests would make a client of its own, with its own limit of requests.
+    turn: tokio::sync::Mutex<()>,
+}
 
 #[derive(Debug)]
 pub struct Origin {
@@ -37,26 +42,19 @@ pub struct Origin {
 
 impl Origins {
     pub async fn of(&self, ctx: &Context, bucket: &Bucket) -> Result<Arc<Origin>, Error> {
-        let former = match self.0.lock().get(&bucket.id).cloned() {
-            Some((generation, origin)) if generation >= bucket.generation => return Ok(origin),
-            other => other.map(|(_, origin)| origin),
-        };
+        let is_current = |(generation, _): &(u64, _)| *generation >= bucket.generation;
+        if let Some((_, origin)) = self.find(bucket.id).filter(is_current) {
+            return Ok(origin);
+        }
         let row = rules::extras(ctx, bucket.id).await?.origin;
         let row = row.ok_or_else(|| Error::new(Code::NoSuchBucket))?;
-        let origin = match former.filter(|former| *former.client.origin() == row) {
-            Some(unchanged) => unchanged,
-            None => {
-                let secret = ctx.secrets.unseal_origin(&row)?;
-                let secret = secret.as_ref().map(Secret::expose);
-                let client = OriginClient::new(ctx.catalog.cluster().cluster, row, secret);
-                let client = client.map_err(|error| {
-                    tracing::error!(bucket = %bucket.name, %error, "the store of an adopted bucket cannot be used");
-                    answer::unavailable()
-                })?;
-                Arc::new(Origin { bucket: bucket.name.clone(), client, fault: Mutex::default() })
-            }
+        let _turn = self.turn.lock().await;
+        let origin = match self.find(bucket.id) {
+            Some(found) if is_current(&found) => return Ok(found.1),
+            Some((_, former)) if *former.client.origin() == row => former,
+            Some(_) | None => Arc::new(Origin::new(ctx, bucket, row).await?),
         };
-        let mut known = self.0.lock();
+        let mut known = self.known.lock();
         if known.len() >= limits::ORIGINS_CACHED_MAX {
             known.clear();
         }
@@ -64,9 +62,13 @@ impl Origins {
         Ok(origin)
     }
 
+    fn find(&self, bucket: BucketId) -> Option<(u64, Arc<Origin>)> {
+        self.known.lock().get(&bucket).cloned()
+    }
+
     /// A line for each bucket whose store has failed its last request.
     pub fn problems(&self) -> Vec<String> {
-        let known = self.0.lock();
+        let known = self.known.lock();
         let faults = known.values().filter_map(|(_, origin)| origin.fault.lock().clone());
         let recent = faults.filter(|(at, _)| at.elapsed() < FAULT_TOLD_FOR);
         let mut problems: Vec<String> = recent.map(|(_, problem)| problem).collect();
@@ -76,6 +78,19 @@ impl Origins {
 }
 
 impl Origin {
+    async fn new(ctx: &Context, bucket: &Bucket, row: OriginBucket) -> Result<Self, Error> {
+        let (secret, cluster) = (ctx.secrets.unseal_origin(&row)?, ctx.catalog.cluster().cluster);
+        // It reads the system's certificates from the disk.
+        let connect = move || OriginClient::new(cluster, row, secret.as_ref().map(Secret::expose));
+        let client =
+            tokio::task::spawn_blocking(connect).await.unwrap_or_else(|error| Err(error.into()));
+        let client = client.map_err(|error| {
+            tracing::error!(bucket = %bucket.name, %error, "the store of an adopted bucket cannot be used");
+            answer::unavailable()
+        })?;
+        Ok(Self { bucket: bucket.name.clone(), client, fault: Mutex::default() })
+    }
+
     pub async fn send(&self, request: OriginRequest<'_>) -> Result<Response<AnswerBody>, Error> {
         let key = request.key;
         let answer = self.client.send(request).await;
@@ -86,7 +101,7 @@ impl Origin {
                 Some(format!("bucket {name}: {url} {error}"))
             }
             Err(error @ OriginError::Unfit { .. }) => Some(format!(
-                "bucket {name}: {url} {error}; another key is set with `vaultaire adopt {name} --access-key KEY --secret-key-file FILE`"
+                "bucket {name}: {url} {error}; if the key is at fault, set another with `vaultaire adopt {name} --access-key KEY --secret-key-file FILE`"
             )),
         };
         let former = std::mem::replace(

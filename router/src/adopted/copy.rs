@@ -9,7 +9,7 @@ use s3s::{Body, dto};
 use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::VIA;
 
-use super::request::{self, OF_CONTENT};
+use super::request;
 use super::{answer, rights};
 use crate::access::{self, Wanted, actions, facts};
 use crate::accesses::AccessKind;
@@ -83,7 +83,9 @@ async fn through_node(ctx: &Arc<Context>, call: Call, named: &SourceName) -> Res
     let mut headers =
         request::kept(&call.headers, |name| !name.starts_with(SOURCE) && name != "content-md5");
     if !is_part && !replaces(&call, "x-amz-metadata-directive")? {
-        let describes = |name: &str| OF_CONTENT.contains(&name) || name.starts_with("x-amz-meta-");
+        let describes = |name: &str| {
+            attributes::CONTENT_HEADERS.contains(&name) || name.starts_with("x-amz-meta-")
+        };
         headers = request::kept(&headers, |name| !describes(name));
         headers.extend(request::kept(&source.headers, describes));
     }

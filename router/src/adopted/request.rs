@@ -53,16 +53,6 @@ const PARAMETERS: [&str; 40] = [
     "versions",
 ];
 
-/// What a copy keeps of its source, beside the metadata.
-pub const OF_CONTENT: [&str; 6] = [
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
-];
-
 const HEADERS: [&str; 27] = [
     "content-md5",
     "if-match",
@@ -103,7 +93,7 @@ pub fn of(call: &Call, method: Method) -> OriginRequest<'_> {
         |name: &str| PARAMETERS.contains(&name) && !table::is_ignored(call.operation, name);
     let mut headers = kept(&call.headers, |name| {
         HEADERS.contains(&name)
-            || OF_CONTENT.contains(&name)
+            || attributes::CONTENT_HEADERS.contains(&name)
             || HEADER_KINDS.iter().any(|kind| name.starts_with(kind))
     });
     if let Some(encoding) = headers.remove(CONTENT_ENCODING) {

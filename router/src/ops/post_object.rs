@@ -27,15 +27,6 @@ use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged};
 use crate::{access, attributes, headers, limits};
 
-/// Fields that become headers of the same name.
-const HEADERS: &[&str] = &[
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
-];
 /// Fields of S3's own that say something about the object.
 const OBJECT_HEADERS: &[&str] =
     &["x-amz-acl", "x-amz-storage-class", "x-amz-website-redirect-location"];
@@ -115,7 +106,7 @@ fn asked(fields: &FormFields) -> Result<HeaderMap, Error> {
     for (name, value) in fields.iter() {
         let name = if name == "acl" { "x-amz-acl" } else { name };
         let amz = name.starts_with("x-amz-") && !SIGNATURE.contains(&name);
-        if !amz && !HEADERS.contains(&name) {
+        if !amz && !attributes::CONTENT_HEADERS.contains(&name) {
             continue;
         }
         let pair = (HeaderName::try_from(name), HeaderValue::from_bytes(value.as_bytes()));

@@ -5,10 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use aws_credential_types::Credentials;
-use aws_sigv4::http_request::{
-    PayloadChecksumKind, PercentEncodingMode, SignableBody, SignableRequest, SigningSettings,
-    UriPathNormalizationMode, sign,
-};
+use aws_sigv4::http_request::{SignableBody, SignableRequest, sign};
 use aws_sigv4::sign::v4::SigningParams;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
@@ -24,6 +21,7 @@ use vaultaire_proto::row::replication::Remote;
 use super::{Payload, RegionError};
 use crate::backend::ByteStream;
 use crate::error::{Error, Source};
+use crate::sigv4;
 
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -117,22 +115,14 @@ impl Connection {
         headers: &HeaderMap,
     ) -> Result<HeaderMap, Source> {
         let identity = self.credentials.clone().into();
-        let mut settings = SigningSettings::default();
-        settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
-        settings.percent_encoding_mode = PercentEncodingMode::Single;
-        settings.uri_path_normalization_mode = UriPathNormalizationMode::Disabled;
         let params = SigningParams::builder()
             .identity(&identity)
             .region(&self.region)
             .name("s3")
             .time(SystemTime::now())
-            .settings(settings)
+            .settings(sigv4::settings())
             .build()?;
-        // Proxies may rewrite the others.
-        let is_signed = |name: &str| {
-            name.starts_with("x-amz-") || ["content-md5", "content-type"].contains(&name)
-        };
-        let signed = headers.iter().filter(|(name, _)| is_signed(name.as_str()));
+        let signed = headers.iter().filter(|(name, _)| sigv4::covers(name.as_str()));
         let signed = signed.filter_map(|(name, value)| Some((name.as_str(), value.to_str().ok()?)));
         let request = SignableRequest::new(
             method.as_str(),

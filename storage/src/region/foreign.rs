@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{HeaderMap, Method, StatusCode};
 use parking_lot::Mutex;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use reqwest::Response;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -28,6 +28,7 @@ use super::connection::{Connection, refusal, whole};
 use super::{Payload, Region, RegionError};
 use crate::backend::ByteStream;
 use crate::error::Source;
+use crate::sigv4::ESCAPED;
 
 /// The code of a refusal that keeps all versions out of a bucket, as between regions.
 pub const UNFIT: &str = "InvalidBucketState";
@@ -39,9 +40,6 @@ const STILL_VERSIONED: Duration = Duration::from_secs(1);
 const LOOKS_AT_ONCE: usize = 16;
 /// The id of a bucket whose date of creation the key may not read.
 const UNDATED: u64 = 1;
-
-/// What Signature Version 4 escapes.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 #[derive(Debug)]
 pub struct ForeignStore {
