@@ -193,6 +193,8 @@ async fn a_shared_store_ends_former_nodes_that_do_not_reach_the_survivor() {
     cluster.run_cli(1, &[&recover[..], &["--give-up", "2,3"]].concat());
     cluster.start_node(1);
     cluster.stop(1);
+    // Alone, it never has a majority.
+    assert_all_end(&mut [spawned(&mut cluster.command(3))]).await;
     let mut former = [2, 3].map(|number| spawned(&mut cluster.command(number)));
     assert_all_end(&mut former).await;
     cluster.start_node(1);

@@ -11,6 +11,7 @@ use vaultaire_cluster::peer::seeds;
 use vaultaire_cluster::tables::Store;
 use vaultaire_proto::row::{BackendRow, ClusterRow, NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::state::{self, backend, dedupe, member};
+use vaultaire_proto::tables::Reader;
 use vaultaire_proto::{GroupId, NodeId, TimeMs};
 use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::error::Error as StorageError;
@@ -34,19 +35,27 @@ impl FormerCluster {
     /// Reads the rows of all groups. `None` if there are none.
     pub fn read(store: &Store) -> Result<Option<Self>, Error> {
         let control = store.table(GroupId::CONTROL)?.view();
-        let Some(cluster) = state::cluster(&control) else { return Ok(None) };
-        let mut changed = dedupe::clock(&control).0;
-        for shard in (1..=cluster.shards).map(GroupId) {
+        let Some(mut former) = Self::of_control(&control) else { return Ok(None) };
+        for shard in (1..=former.cluster.shards).map(GroupId) {
             let view = store.table(shard)?.view();
             if state::cluster(&view).is_none() {
                 return Err(Error::Found(format!(
                     "this node has received nothing of group {shard} yet, so it cannot go on alone: recover another one"
                 )));
             }
-            changed = changed.max(dedupe::clock(&view).0);
+            former.changed = former.changed.max(dedupe::clock(&view).0);
         }
-        let (nodes, backends) = (member::all(&control), backend::all(&control));
-        Ok(Some(Self { cluster, nodes, backends, changed }))
+        Ok(Some(former))
+    }
+
+    /// What the rows of the control group alone say.
+    pub fn of_control(control: &impl Reader) -> Option<Self> {
+        Some(Self {
+            cluster: state::cluster(control)?,
+            nodes: member::all(control),
+            backends: backend::all(control),
+            changed: dedupe::clock(control).0,
+        })
     }
 
     /// The members besides `node`.

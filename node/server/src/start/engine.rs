@@ -41,7 +41,7 @@ use crate::backends::trials::Trials;
 use crate::backends::write_to::WriteTo;
 use crate::config::settings::{NodeKind, SHARDS, Settings};
 use crate::garbage::brake::Brake;
-use crate::recovery::{put_back, survivor};
+use crate::recovery::{generations, put_back, survivor};
 use crate::start::bootstrap::{self, OpenedBackends};
 use crate::start::stopwatch::Stopwatch;
 use crate::{encryption, settle};
@@ -122,7 +122,7 @@ impl Engine {
         }
         let PeerState { pool, directory, about, registry, proposer: for_gateways, admitting } =
             peer_state;
-        let LocalIdentity { node, cluster, sealer, authority, .. } = local;
+        let LocalIdentity { node, cluster, sealer, authority, generation, .. } = local;
         let clock = NodeClock::system();
         let succession = data_dir.succession()?;
         let config = GroupsConfig {
@@ -132,13 +132,16 @@ impl Engine {
             cluster,
             origin,
             peers: Arc::clone(&pool) as _,
-            directory,
+            directory: Arc::clone(&directory),
             machine: Arc::new(ThisMachine),
             snapshot_bytes_per_second: settings.snapshot_bytes_per_second,
             succession: succession.map(|succession| succession.generation),
         };
-        let started = clones::unless_cloned(&pool, &about, Groups::start(config));
-        let StartedGroups { groups, cluster, report } = started.await?;
+        let ours = (node, succession.map_or(generation, |begun| begun.generation));
+        let StartedGroups { groups, cluster, report } = tokio::select! {
+            started = clones::unless_cloned(&pool, &about, Groups::start(config)) => started?,
+            why = generations::superseded_while_starting(&directory, settings, ours) => return Err(why),
+        };
         let catalog = Arc::new(RaftCatalog::new(cluster, &groups));
         if let Some(cut) = &report.journal.cut {
             tracing::warn!(
