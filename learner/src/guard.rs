@@ -67,7 +67,7 @@ pub fn budgets(all_hot: &Ledger<'_>, names: &Names) -> Result<Vec<i128>, Error> 
 
 /// Replays all events in time order.
 pub fn run<'a>(
-    (config, names): (ReplayConfig<'a>, &Names),
+    config: ReplayConfig<'a>,
     (empty, budgets): (&Ledger<'a>, &[i128]),
     mut logs: Vec<EventLog>,
     (resources, decision_log): (GuardResources<'_>, &DecisionLog<'_>),
@@ -80,7 +80,7 @@ pub fn run<'a>(
         logs.iter_mut().try_for_each(|log| log.drain_window(window, |event| sorter.push(event)))?;
         for event in sorter.finish()? {
             let event = event?;
-            let number = names.bucket_of(event.object);
+            let number = config.names.bucket_of(event.object);
             let new = || BucketReplay::new(number, config, empty.clone(), budgets[number as usize]);
             let bucket = buckets.entry(number).or_insert_with(new);
             bucket.replay(event)?;

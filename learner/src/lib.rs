@@ -4,6 +4,7 @@
 //! ```text
 //! logs      log files -> accesses                      traces    a seed -> a generated log
 //! spill     sorting and storage of records that do not fit into memory
+//! digest    the days of a log -> one file, sorted by object, that plans read as a stream
 //! objects   accesses -> versions of objects, and when a policy decides about them
 //! model     accesses before a time -> a network that predicts reads
 //! planner   a forecast and prices -> the best tier, in integer arithmetic
@@ -19,6 +20,7 @@
 
 pub mod advice;
 pub mod bill;
+pub mod digest;
 pub mod error;
 pub mod guard;
 pub mod invoice;

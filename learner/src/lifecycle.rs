@@ -10,6 +10,7 @@
 //! mod       rules, and what they do with a version       provider   who carries them out, and how
 //! file      the rules that buckets have                  commands   what fetches and sets them
 //! change    the rules to add and to drop                 json, terraform   the files that do so
+//! tags      the rules that move what a plan has tagged
 //! ```
 
 pub mod change;
@@ -17,6 +18,7 @@ pub mod commands;
 pub mod file;
 pub mod json;
 pub mod provider;
+pub mod tags;
 pub mod terraform;
 
 use vaultaire_proto::prices::Book;

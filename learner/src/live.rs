@@ -1,13 +1,16 @@
 //! Plans a day of a cluster: what its tiers have cost and saved until now, and what should move
-//! next. It uses no cluster, network or clock: the caller provides the log and the recorded moves.
+//! next. It uses no cluster, network or clock: the caller provides the objects, which are read
+//! as a stream: memory grows with neither their number nor the length of the log.
 //!
 //! ```text
 //! day         the input of a plan
 //! terms       copies, the speed of restores and egress -> the prices of one bucket
 //! placed      recorded moves -> the tier of an object, and its costs so far
 //! proposals   an object and its forecast -> a move; all moves -> those that the budgets cover
+//! in_place    the same for a bucket whose store makes the moves
 //! risk        what a move can lose
 //! compared    what simple policies would have cost, and the optimum
+//! totals      the costs and the stock of all objects -> the ledger
 //! savings     all results, as they are stored and shown
 //! quote       what one object would cost in each tier
 //! ```
@@ -17,103 +20,105 @@ pub mod terms;
 pub mod compared;
 pub mod placed;
 pub mod proposals;
+pub mod in_place;
 pub mod risk;
+mod totals;
 pub mod savings;
 pub mod quote;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
+use std::sync::{Mutex, PoisonError};
 
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::prices::calendar::{MONTH_TICKS, Ticks};
+use vaultaire_proto::prices::calendar::Ticks;
 use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
-use crate::bill::ledger::Ledger;
-use crate::bill::pricing::{Prices, TierStep};
-use crate::bill::report::Bill;
+use crate::bill::pricing::{Mover, Prices, TierStep};
 use crate::bill::simulation::{BATCH_ACCESSES, BATCH_POINTS};
 use crate::error::Error;
 use crate::live::compared::Rules;
 use crate::live::day::{BucketRules, Day};
+use crate::live::in_place::WayUp;
 use crate::live::placed::{Place, during, now};
-use crate::live::proposals::{Proposal, affordable};
-use crate::live::savings::{Move, OfBucket, OfTier, Savings, nano_usd};
+use crate::live::proposals::{Proposal, Proposals};
+use crate::live::savings::{MOVES_MAX, Savings};
 use crate::live::terms::Terms;
-use crate::logs::Renewal;
-use crate::logs::accesses::AccessShare;
+use crate::live::totals::{Stock, Totals};
+use crate::logs::{ObjectName, Renewal};
 use crate::model::forecaster::{Learnt, Training};
 use crate::model::{self, train, weights};
 use crate::objects::forecasts::{Forecaster, Object, Subject};
 use crate::objects::hazards::Forecast;
 use crate::objects::history::{self, Life, Window};
 use crate::objects::points::{self, Point};
+use crate::objects::source::{self, Handle, KnownObject, Standing};
 use crate::planner::profiles;
 use crate::policies::learned::Learned;
 use crate::policies::policy::{ObjectView, Policy, ReadTotals};
 use crate::progress::Progress;
-use crate::shares;
-
-/// The most moves that are listed. Totals include all of them.
-const MOVES_MAX: usize = 100;
+use crate::spill::spool::Spool;
 
 #[derive(Debug)]
 pub struct Planned {
     pub savings: Savings,
     /// Those that save most for their risk come first.
-    pub proposals: Vec<Proposal>,
-    /// The restored copies that should be kept longer, by the number of each object in the log.
-    pub renewals: Vec<(u32, Renewal)>,
+    pub proposals: Spool<Proposal>,
+    pub renewals: Vec<PlannedRenewal>,
     /// The weights of the network if one was trained. None: one was given, or the log is too short.
     pub model: Option<Vec<u8>>,
 }
 
+/// A restored copy that should be kept longer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedRenewal {
+    /// Its number in the log.
+    pub object: u32,
+    pub bucket: String,
+    pub key: String,
+    pub renewal: Renewal,
+}
+
 pub fn plan(day: &Day<'_>, progress: &Progress) -> Result<Planned, Error> {
-    let window = Window::until_now(day.log, day.from_s, day.now_s)?;
-    let decides_s = model::first_forecast_s(day.log);
-    let shares = day.log.accesses.shares(day.threads.get());
+    let window = Window::until_now(day.objects.times_s(), day.from_s, day.now_s)?;
+    let decides_s = model::first_forecast_s(day.objects.times_s().0);
     // Training uses only what happened before its window begins, so this window begins now.
     let known = Window { from_s: day.now_s, until_s: day.now_s };
-    let learnt = |given| {
-        let training = Training { seed: day.seed, given, train: &train::train };
-        Learnt::new(day.log, known, &shares, training, progress)
-    };
-    let trained = match day.model {
-        None if day.now_s >= decides_s => {
-            learnt(None)?.last().map(weights::to_bytes).transpose()?
-        }
-        _ => None,
-    };
-    let given = match &trained {
-        Some(bytes) => Some(Arc::new(weights::from_bytes(bytes)?)),
-        None => day.model.clone(),
-    };
-    let forecaster = given.map(|given| learnt(Some(given))).transpose()?;
-    let ticks = history::ticks(day.book, window);
-    let names = day.log.names.buckets.iter();
-    let books = day.books();
+    let training = Training { seed: day.seed, given: day.model.clone(), train: &train::train };
+    let forecaster =
+        (day.now_s >= decides_s).then(|| Learnt::new(day.objects, known, training, progress));
+    let forecaster = forecaster.transpose()?;
+    let trained = forecaster.as_ref().and_then(Learnt::last).filter(|_| day.model.is_none());
+    let (ticks, books) = (history::ticks(day.book, window), day.books());
     let task = Task {
         day,
         window,
         ticks: &ticks,
         decides_s,
-        forecaster: forecaster.as_ref().filter(|_| day.now_s >= decides_s),
-        buckets: names.map(|name| day.buckets.get(name)).collect(),
+        forecaster: forecaster.as_ref(),
+        buckets: day.objects.buckets().iter().map(|name| day.buckets.get(name)).collect(),
         books: &books,
         egress_byte: terms::client_byte(day.book),
         rules: if day.compare { Some(Rules::new(day, &books, window)?) } else { None },
         progress,
+        decided: Mutex::default(),
     };
-    let mut whole = task.nothing();
-    for part in shares::map_shares(&shares, |share| task.part(share))? {
-        whole.merge(part);
-    }
-    whole.all_hot.merge(whole.unmoved.clone());
-    whole.paid.merge(whole.unmoved.clone());
-    let proposals = affordable(std::mem::take(&mut whole.proposals), day.buckets);
-    let savings = task.savings(&whole, &proposals)?;
-    Ok(Planned { savings, proposals, renewals: whole.renewals, model: trained })
+    let mut totals = Totals::new(day, &ticks, window);
+    source::map_shares(day.objects, |share| task.share(share))?
+        .into_iter()
+        .for_each(|part| totals.merge(part));
+    let Decided { proposals, renewals } =
+        task.decided.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let (proposals, planned) = proposals.affordable(day.buckets)?;
+    let moves =
+        proposals.records().take(MOVES_MAX).map(|proposal| Ok(totals::shown(&proposal?, day.book)));
+    let moves = moves.collect::<Result<_, Error>>()?;
+    let savings = Savings { decides: decides_s, moves, planned, ..totals.savings(day, window)? };
+    Ok(Planned { savings, proposals, renewals, model: trained.map(weights::to_bytes).transpose()? })
 }
 
 /// What all threads share.
@@ -123,7 +128,7 @@ struct Task<'a> {
     ticks: &'a Ticks,
     decides_s: u64,
     /// None: the log is too short for forecasts.
-    forecaster: Option<&'a Learnt<'a>>,
+    forecaster: Option<&'a Learnt>,
     /// The rules of each bucket of the log. None: it is not tiered.
     buckets: Vec<Option<&'a BucketRules>>,
     /// The prices for the terms of each of these buckets.
@@ -133,119 +138,53 @@ struct Task<'a> {
     /// None: no comparison was asked for.
     rules: Option<Rules<'a>>,
     progress: &'a Progress,
+    decided: Mutex<Decided>,
 }
 
-/// What one thread computed.
-struct Part<'a> {
-    all_hot: Ledger<'a>,
-    paid: Ledger<'a>,
-    /// The charges of versions that never moved, which belong to both ledgers above.
-    unmoved: Ledger<'a>,
-    /// The fees for deleting everything now.
-    owed: ExactAmount,
-    /// One for each simple policy, and one for the optimum.
-    compared: Vec<Ledger<'a>>,
-    /// By bucket and tier.
-    stocks: BTreeMap<(u32, usize), Stock>,
-    proposals: Vec<Proposal>,
-    renewals: Vec<(u32, Renewal)>,
+#[derive(Default)]
+struct Decided {
+    proposals: Proposals,
+    renewals: Vec<PlannedRenewal>,
 }
 
-/// Totals of the objects in one tier.
-#[derive(Clone, Copy, Debug, Default)]
-struct Stock {
-    objects: u64,
-    size_bytes: u64,
-    /// Their storage cost per tick.
-    in_a_tick: ExactAmount,
+/// Objects that wait for their forecasts, which are made many at once.
+#[derive(Default)]
+struct Batch<'a> {
+    objects: Vec<Object>,
+    circumstances: Vec<Circumstances<'a>>,
+    accesses: usize,
 }
 
-impl Stock {
-    fn of(life: &Life, place: Place, card: &ObjectPrices) -> Self {
-        let accessed_s = life.reads.last().map_or(life.from_s, |read| read.at_s);
-        let idle_s = life.until_s.saturating_sub(accessed_s.max(place.entered_s));
-        let phase = card.phases.iter().rfind(|phase| phase.idle_s <= idle_s);
-        let storage = phase.map_or(ExactAmount::ZERO, |phase| phase.storage);
-        let in_a_tick = storage + card.monitoring;
-        Self { objects: 1, size_bytes: life.size_bytes, in_a_tick }
-    }
-
-    fn add(&mut self, other: Self) {
-        self.objects += other.objects;
-        self.size_bytes = self.size_bytes.saturating_add(other.size_bytes);
-        self.in_a_tick += other.in_a_tick;
-    }
-}
-
-impl Part<'_> {
-    fn merge(&mut self, other: Self) {
-        self.all_hot.merge(other.all_hot);
-        self.paid.merge(other.paid);
-        self.unmoved.merge(other.unmoved);
-        self.owed += other.owed;
-        for (own, theirs) in self.compared.iter_mut().zip(other.compared) {
-            own.merge(theirs);
-        }
-        for (place, stock) in other.stocks {
-            self.stocks.entry(place).or_default().add(stock);
-        }
-        self.proposals.extend(other.proposals);
-        self.renewals.extend(other.renewals);
-    }
+/// What a decision takes besides the forecast.
+#[derive(Clone, Copy)]
+struct Circumstances<'a> {
+    rules: &'a BucketRules,
+    place: Place,
+    has_moved: bool,
+    standing: Standing,
+    handle: Handle,
 }
 
 impl<'a> Task<'a> {
-    fn nothing(&self) -> Part<'a> {
-        let ledger = Ledger::new(self.day.book, self.ticks, self.window);
-        let compared = self.rules.as_ref().map_or(0, |_| compared::names().count() + 1);
-        Part {
-            compared: vec![ledger.clone(); compared],
-            all_hot: ledger.clone(),
-            paid: ledger.clone(),
-            unmoved: ledger,
-            owed: ExactAmount::ZERO,
-            stocks: BTreeMap::new(),
-            proposals: Vec::new(),
-            renewals: Vec::new(),
-        }
-    }
-
-    fn part(&self, share: &AccessShare<'_>) -> Result<Part<'a>, Error> {
-        let mut part = self.nothing();
-        let (mut due, mut accesses) = (Vec::new(), 0);
-        let mut share = share.objects();
-        while let Some(of_one) = share.next_object()? {
-            self.progress.accesses.fetch_add(of_one.len() as u64, Ordering::Relaxed);
-            let number = of_one[0].object;
-            let Some(rules) = self.rules_of(number) else { continue };
-            let mut lives = history::lives(self.day.log, self.day.now_s, of_one)?;
-            if self.day.gone.contains(&number) {
-                end_when_last_seen(&mut lives, self.placed(number), self.day.now_s);
+    fn share(&self, share: usize) -> Result<Totals<'a>, Error> {
+        let (mut totals, mut batch) =
+            (Totals::new(self.day, self.ticks, self.window), Batch::default());
+        self.day.objects.visit(share, self.day.now_s, &mut |mut object| {
+            self.progress.accesses.fetch_add(object.accesses.len() as u64, Ordering::Relaxed);
+            let Some(rules) = self.buckets[object.name.bucket as usize] else { return Ok(()) };
+            if object.standing == Standing::Gone {
+                end_when_last_seen(&mut object.lives, object.placed, self.day.now_s);
             }
-            self.charge((number, rules), &lives, &mut part);
-            if let Some(object) = self.due((number, rules), lives) {
-                due.push(object);
-                accesses += of_one.len();
+            totals.unpriced_objects += u64::from(object.standing == Standing::Unpriced);
+            if let Some(place) = self.charge(&object, rules, &mut totals) {
+                self.add_if_due(object, (rules, place), &mut batch);
             }
-            if due.len() >= BATCH_POINTS || accesses >= BATCH_ACCESSES {
-                self.propose(&std::mem::take(&mut due), &mut part)?;
-                accesses = 0;
+            match batch.objects.len() >= BATCH_POINTS || batch.accesses >= BATCH_ACCESSES {
+                true => self.propose(std::mem::take(&mut batch)),
+                false => Ok(()),
             }
-        }
-        self.propose(&due, &mut part)?;
-        Ok(part)
-    }
-
-    fn rules_of(&self, object: u32) -> Option<&'a BucketRules> {
-        self.buckets[self.day.log.names.bucket_of(object) as usize]
-    }
-
-    fn placed(&self, object: u32) -> &'a [TierStep] {
-        self.day.placed.get(&object).map_or(&[], Vec::as_slice)
-    }
-
-    fn renewals(&self, life: &Life) -> Vec<Renewal> {
-        self.day.log.facts(life.object).renewals_in(life.from_s..life.until_s)
+        })?;
+        self.propose(batch).map(|()| totals)
     }
 
     fn book(&self, rules: &BucketRules) -> &'a Book {
@@ -257,43 +196,77 @@ impl<'a> Task<'a> {
     }
 
     /// Charges all versions of an object, with its moves and without any, and counts it in its
-    /// present tier.
-    fn charge(&self, (number, rules): (u32, &BucketRules), lives: &[Life], part: &mut Part<'a>) {
-        let (placed, window) = (self.placed(number), self.window);
-        let bucket = self.day.log.names.bucket_of(number);
+    /// present tier. None: it does not exist.
+    fn charge(
+        &self,
+        object: &KnownObject<'_>,
+        rules: &BucketRules,
+        totals: &mut Totals<'a>,
+    ) -> Option<Place> {
+        let KnownObject { name, lives, placed, .. } = object;
+        let (window, bucket, mut present) = (self.window, name.bucket, None);
+        let mover = if rules.in_place.is_some() { Mover::Provider } else { Mover::Worker };
         for (version, life) in
             lives.iter().enumerate().filter(|(_, life)| life.until_s >= window.from_s)
         {
             let cards = self.book(rules).cards(life.size_bytes);
             let prices = self.prices(rules, &cards);
             let moves = during(placed, lives, version);
-            let renewals = self.renewals(life);
-            part.owed += if moves.is_empty() {
-                placed::charge(prices, life, (&[], &[]), (window, part.unmoved.for_bucket(bucket)))
+            let is_within =
+                |renewal: &&Renewal| (life.from_s..life.until_s).contains(&renewal.at_s);
+            let renewals: Vec<Renewal> =
+                object.renewals.iter().filter(is_within).copied().collect();
+            let charge =
+                |done, ledger| placed::charge((mover, prices), life, done, (window, ledger));
+            totals.owed += if moves.is_empty() {
+                charge((&[], &[]), totals.unmoved.for_bucket(bucket))
             } else {
-                placed::charge(prices, life, (&[], &[]), (window, part.all_hot.for_bucket(bucket)));
-                placed::charge(
-                    prices,
-                    life,
-                    (moves, &renewals),
-                    (window, part.paid.for_bucket(bucket)),
-                )
+                charge((&[], &[]), totals.all_hot.for_bucket(bucket));
+                charge((moves, &renewals), totals.paid.for_bucket(bucket))
             };
             if let Some(compared) = &self.rules {
-                let is_index = profiles::is_index(self.day.log.names.key(number));
-                let version = (life, is_index, bucket);
-                compared.charge(prices, rules, version, &mut part.compared);
+                compared.charge(prices, rules, (life, *name), &mut totals.compared);
             }
             if life.until_s == self.day.now_s {
-                let place = now(prices, (placed, &renewals), lives, version);
+                let place = *present.insert(now(prices, (placed, &renewals), lives, version));
                 let stock = Stock::of(life, place, &cards[place.tier]);
-                part.stocks.entry((bucket, place.tier)).or_default().add(stock);
+                totals.stocks.entry((bucket, place.tier)).or_default().add(stock);
             }
         }
+        present
     }
 
-    /// The object, if it exists and a decision about it is due.
-    fn due(&self, (number, rules): (u32, &BucketRules), mut lives: Vec<Life>) -> Option<Object> {
+    fn add_if_due(
+        &self,
+        object: KnownObject<'_>,
+        (rules, place): (&'a BucketRules, Place),
+        batch: &mut Batch<'a>,
+    ) {
+        let KnownObject { name, accesses, mut lives, placed, standing, handle, .. } = object;
+        if self.forecaster.is_none() || standing == Standing::Fixed {
+            return;
+        }
+        let Some(subject) = self.due(name, rules, &mut lives) else { return };
+        let has_moved = !during(placed, &lives, subject.place).is_empty();
+        let ObjectName { number, bucket, key } = name;
+        batch.objects.push(Object {
+            number,
+            bucket,
+            key: key.to_owned(),
+            lives,
+            subjects: vec![subject],
+        });
+        batch.circumstances.push(Circumstances { rules, place, has_moved, standing, handle });
+        batch.accesses += accesses.len();
+    }
+
+    /// The last version, if it exists and a decision about it is due.
+    fn due(
+        &self,
+        name: ObjectName<'_>,
+        rules: &BucketRules,
+        lives: &mut [Life],
+    ) -> Option<Subject> {
         // Plans for a bucket that is only watched were not carried out, and while the log was too
         // short nothing was decided.
         let has_decided = rules.live && self.day.planned_s >= self.decides_s;
@@ -309,16 +282,16 @@ impl<'a> Task<'a> {
         }
         let life = life.within(Window { from_s: now_s, until_s: now_s + 1 })?;
         let points = vec![Point { at_s: now_s, idle_since_s: life.idle_since_s, reads: 0 }];
-        let is_index = profiles::is_index(self.day.log.names.key(number));
-        let subjects = vec![Subject { place, is_index, life, points }];
-        Some(Object { number, lives, subjects })
+        Some(Subject { place, is_index: profiles::is_index(name.key), life, points })
     }
 
-    fn propose(&self, due: &[Object], part: &mut Part<'a>) -> Result<(), Error> {
+    fn propose(&self, Batch { objects, circumstances, .. }: Batch<'_>) -> Result<(), Error> {
         let Some(forecaster) = self.forecaster else { return Ok(()) };
-        for (object, forecasts) in due.iter().zip(forecaster.forecasts(due)?) {
+        let forecasts = forecaster.forecasts(&objects)?;
+        for ((object, circumstances), forecasts) in objects.iter().zip(circumstances).zip(forecasts)
+        {
             for (subject, forecast) in object.subjects.iter().zip(&forecasts) {
-                self.decide((object, subject), forecast.as_ref(), part)?;
+                self.decide((object, subject), circumstances, forecast.as_ref())?;
             }
         }
         Ok(())
@@ -328,21 +301,19 @@ impl<'a> Task<'a> {
     fn decide(
         &self,
         (object, subject): (&Object, &Subject),
+        Circumstances { rules, place, has_moved, standing, handle }: Circumstances<'_>,
         forecast: Option<&Forecast>,
-        part: &mut Part<'a>,
     ) -> Result<(), Error> {
-        let Some(rules) = self.rules_of(object.number) else { return Ok(()) };
-        let (now_s, names) = (self.day.now_s, &self.day.log.names);
+        let now_s = self.day.now_s;
         let cards = self.book(rules).cards(subject.life.size_bytes);
-        let prices = self.prices(rules, &cards);
-        let renewals = self.renewals(&object.lives[subject.place]);
-        let place =
-            now(prices, (self.placed(object.number), &renewals), &object.lives, subject.place);
+        let recent_s = place.entered_s.max(now_s.saturating_sub(in_place::RECENT_S));
+        let mut reads_there = ReadTotals::default();
+        let reads = object.lives[subject.place].reads.iter().rev();
+        reads.take_while(|read| read.at_s >= recent_s).for_each(|read| reads_there.add(*read));
         let view = ObjectView {
-            prices,
+            prices: self.prices(rules, &cards),
             allowed: &rules.allowed,
-            object: object.number,
-            bucket: names.bucket_of(object.number),
+            object: ObjectName { number: object.number, bucket: object.bucket, key: &object.key },
             size_bytes: subject.life.size_bytes,
             is_index: subject.is_index,
             at_s: now_s,
@@ -353,70 +324,40 @@ impl<'a> Task<'a> {
             bound_until_s: place.bound_until_s,
             readable_until_s: place.readable_until_s,
             idle_s: now_s - subject.life.idle_since_s,
-            // Only simple policies use them.
-            reads_there: ReadTotals::default(),
+            reads_there,
             forecast,
         };
-        // The risk of a move was charged when the object was sent.
-        let is_new = |proposal: &Proposal| match self.day.sent.get(&object.number) {
-            Some(tier) => tier.is_some_and(|tier| tier != proposal.to),
-            None => true,
+        let proposal = match rules.in_place {
+            None => Proposal::new(view)?,
+            // What somebody else has put into a colder class is not brought up.
+            Some(_) if place.tier != self.day.book.hot && !has_moved => {
+                in_place::proposal(view, WayUp::Closed)?
+            }
+            Some(way_up) => in_place::proposal(view, way_up)?,
         };
-        match Proposal::new(view, names)? {
-            Some(proposal) => part.proposals.extend(Some(proposal).filter(is_new)),
+        let bucket = || self.day.objects.buckets()[object.bucket as usize].clone();
+        let decided = || self.decided.lock().unwrap_or_else(PoisonError::into_inner);
+        match proposal {
+            // The risk of a move was charged when the object was sent.
+            Some(proposal)
+                if [Standing::Unpriced, Standing::Underway(proposal.to)].contains(&standing) => {}
+            Some(mut proposal) => {
+                (proposal.bucket, proposal.handle) = (bucket(), handle);
+                decided().proposals.add(proposal, rules)?;
+            }
             None => {
-                part.renewals.extend(Learned.renewal(view).map(|renewal| (object.number, renewal)))
+                if let Some(renewal) = Learned.renewal(view) {
+                    let (object, key) = (object.number, object.key.clone());
+                    decided().renewals.push(PlannedRenewal {
+                        object,
+                        bucket: bucket(),
+                        key,
+                        renewal,
+                    });
+                }
             }
         }
         Ok(())
-    }
-
-    fn savings(&self, whole: &Part<'_>, proposals: &[Proposal]) -> Result<Savings, Error> {
-        let (names, book) = (&self.day.log.names, self.day.book);
-        let (all_hot, paid) = (Bill::of(&whole.all_hot, names)?, Bill::of(&whole.paid, names)?);
-        let of_bucket = |bill: &Bill, name: &str| bill.by_bucket.get(name).copied().unwrap_or(0);
-        let buckets = self.day.buckets.iter().map(|(name, rules)| {
-            let BucketRules { live, budget, risked, .. } = *rules;
-            let all_hot = nano_usd(of_bucket(&all_hot, name))?;
-            let paid = nano_usd(of_bucket(&paid, name))?;
-            Ok((name.clone(), OfBucket { all_hot, paid, live, budget, risked }))
-        });
-        let compared =
-            whole.compared.iter().map(|ledger| nano_usd(Bill::of(ledger, names)?.total_nanousd));
-        let compared: Vec<i64> = compared.collect::<Result<_, Error>>()?;
-        let tiers = whole.stocks.iter().map(|((bucket, tier), stock)| {
-            let month = stock.in_a_tick.times(i128::from(MONTH_TICKS));
-            let (rules, tier) = (self.buckets[*bucket as usize], book.tiers[*tier].name.clone());
-            Ok(OfTier {
-                bucket: names.buckets[*bucket as usize].clone(),
-                copies: rules.map_or(1, |rules| rules.terms.copies_in(&tier)),
-                tier,
-                objects: stock.objects,
-                size_bytes: stock.size_bytes,
-                month: nano_usd(book.rounded(month).ok_or(Error::TooLarge)?.0)?,
-            })
-        });
-        let unpriced = self.day.sent.values().filter(|tier| tier.is_none());
-        let mut savings = Savings {
-            from: self.window.from_s,
-            until: self.window.until_s,
-            decides: self.decides_s,
-            owed: nano_usd(book.rounded(whole.owed).ok_or(Error::TooLarge)?.0)?,
-            book: book.name.clone(),
-            days: days(&all_hot, &paid)?,
-            buckets: buckets.collect::<Result<_, Error>>()?,
-            compared: if compared.is_empty() { 0 } else { self.window.until_s },
-            least: compared.last().copied(),
-            rules: compared::names().map(str::to_owned).zip(compared).collect(),
-            tiers: tiers.collect::<Result<_, Error>>()?,
-            moves: proposals.iter().take(MOVES_MAX).map(|proposal| shown(proposal, book)).collect(),
-            planned: all(proposals),
-            moved: Vec::new(),
-            unpriced_objects: unpriced.count() as u64,
-            demonstration: None,
-        };
-        savings.rules.retain(|name, _| compared::is_possible(name, book));
-        Ok(savings)
     }
 }
 
@@ -429,39 +370,3 @@ fn end_when_last_seen(lives: &mut [Life], placed: &[TierStep], now_s: u64) {
         last.has_ended = true;
     }
 }
-
-/// Each day on which something was charged.
-fn days(all_hot: &Bill, paid: &Bill) -> Result<Vec<savings::Day>, Error> {
-    let days: BTreeSet<&String> = all_hot.by_day.keys().chain(paid.by_day.keys()).collect();
-    let days = days.into_iter().map(|day| {
-        let of = |bill: &Bill| nano_usd(bill.by_day.get(day).copied().unwrap_or(0));
-        Ok(savings::Day { day: day.clone(), all_hot: of(all_hot)?, paid: of(paid)? })
-    });
-    days.collect()
-}
-
-fn shown(proposal: &Proposal, book: &Book) -> Move {
-    Move {
-        at: proposal.at_s,
-        bucket: proposal.bucket.clone(),
-        key: proposal.key.clone(),
-        from: book.tiers[proposal.from].name.clone(),
-        to: book.tiers[proposal.to].name.clone(),
-        size_bytes: proposal.size_bytes,
-        saves: proposal.saves,
-        risk: proposal.risk,
-        fee: Some(proposal.fee),
-    }
-}
-
-fn all(proposals: &[Proposal]) -> savings::Planned {
-    proposals.iter().fold(savings::Planned::default(), |sum, proposal| savings::Planned {
-        objects: sum.objects + 1,
-        size_bytes: sum.size_bytes.saturating_add(proposal.size_bytes),
-        saves: sum.saves.saturating_add(proposal.saves),
-        risk: sum.risk.saturating_add(proposal.risk),
-    })
-}
-
-#[cfg(test)]
-mod tests;

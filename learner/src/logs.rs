@@ -88,7 +88,19 @@ pub struct Names {
     pub objects: Vec<(u32, String)>,
 }
 
+/// An object by its number, and by bucket and key.
+#[derive(Clone, Copy, Debug)]
+pub struct ObjectName<'a> {
+    pub number: u32,
+    pub bucket: u32,
+    pub key: &'a str,
+}
+
 impl Names {
+    pub fn of(&self, object: u32) -> ObjectName<'_> {
+        ObjectName { number: object, bucket: self.bucket_of(object), key: self.key(object) }
+    }
+
     pub fn bucket_of(&self, object: u32) -> u32 {
         self.objects[object as usize].0
     }

@@ -29,15 +29,14 @@ pub mod weights;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
-use crate::logs::Log;
 
 /// The log must be this long before anything is forecast. A forecaster that has not seen each
 /// weekday twice takes a weekly pattern for the end of all reads.
 const WATCHED_S: u64 = 14 * DAY_S;
 
-/// The midnight from which a log is long enough for forecasts.
-pub fn first_forecast_s(log: &Log) -> u64 {
-    (log.first_s + WATCHED_S).next_multiple_of(DAY_S)
+/// The midnight from which a log that begins at this time is long enough for forecasts.
+pub fn first_forecast_s(first_s: u64) -> u64 {
+    (first_s + WATCHED_S).next_multiple_of(DAY_S)
 }
 
 /// A trained model: an ensemble of networks, or another one to compare with it.

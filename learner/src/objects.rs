@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! history    accesses -> versions, each from its PUT to its end, with its reads
+//! source     the objects of a log or a digest, one after the other
 //! points     when a policy decides about a version
 //! prefixes   the groups that an object belongs to
 //! gaps       accesses -> how long each group stayed unread, as known at a given time
@@ -14,3 +15,4 @@ pub mod hazards;
 pub mod history;
 pub mod points;
 pub mod prefixes;
+pub mod source;

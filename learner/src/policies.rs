@@ -13,10 +13,11 @@ use crate::bill::pricing::{Itinerary, Prices, TierStep, readable_after};
 use crate::error::Error;
 use crate::guard;
 use crate::lifecycle;
-use crate::logs::Log;
+use crate::logs::ObjectName;
 use crate::objects::forecasts::Subject;
 use crate::objects::hazards::Forecast;
 use crate::objects::history::Window;
+use crate::objects::source::ObjectSource;
 use crate::policies::policy::{ObjectView, Policy, ReadTotals};
 
 /// Never moves anything: the baseline for all others.
@@ -34,9 +35,9 @@ impl Policy for Stay {
 }
 
 /// What a policy may learn from. It must use only what lies before each decision.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct PolicyContext<'a> {
-    pub log: &'a Log,
+    pub objects: &'a dyn ObjectSource,
     pub book: &'a Book,
     pub window: Window,
     pub allowed: &'a [usize],
@@ -93,12 +94,12 @@ pub fn needs_forecasts(name: &str) -> bool {
 /// Creates a policy. None for `guarded`, which needs all objects at once, and for what the provider
 /// does by itself, which decides nothing.
 pub fn by_name(name: &str, world: PolicyContext<'_>) -> Result<Option<Box<dyn Policy>>, Error> {
-    let PolicyContext { log, book, window, allowed } = world;
+    let PolicyContext { objects, book, window, allowed } = world;
     Ok(Some(match name {
         "stay" => Box::new(Stay),
         idle::NAME => Box::new(idle::Idle),
         "intelligent-tiering" => Box::new(intelligent_tiering::IntelligentTiering),
-        "adaptive-ttl" => Box::new(adaptive_ttl::AdaptiveTtl::new(log, book, window, allowed)?),
+        "adaptive-ttl" => Box::new(adaptive_ttl::AdaptiveTtl::new(objects, book, window, allowed)?),
         "break-even" => Box::new(break_even::BreakEven),
         learned::NAME => Box::new(learned::Learned),
         _ => return Ok(None),
@@ -110,7 +111,7 @@ pub fn itinerary(
     policy: &dyn Policy,
     prices: Prices<'_>,
     allowed: &[usize],
-    (subject, bucket): (&Subject, u32),
+    (subject, object): (&Subject, ObjectName<'_>),
     forecasts: &[Option<Forecast>],
     decided: &mut dyn FnMut(ObjectView<'_>, TierStep),
 ) -> Itinerary {
@@ -121,8 +122,7 @@ pub fn itinerary(
     let mut view = ObjectView {
         prices,
         allowed,
-        object: life.object,
-        bucket,
+        object,
         size_bytes: life.size_bytes,
         is_index: subject.is_index,
         at_s: life.from_s,

@@ -3,15 +3,19 @@
 //!
 //! ```text
 //! file       writes records one after another and reads them from any record on
+//! fields     numbers and texts in records        spool   records that are read several times
 //! sorter     sorts records with a bounded number of them in memory
 //! ```
 
 pub mod file;
+pub mod fields;
+pub mod spool;
 pub mod sorter;
 
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Ordering;
 use std::fmt::Debug;
 use std::io::{self, Read};
 
@@ -23,6 +27,10 @@ pub trait Record: Sized {
     type Key: Ord + Debug;
 
     fn key(&self) -> Self::Key;
+    /// The order of the keys. Where these are dear to make, records are compared directly.
+    fn order(&self, other: &Self) -> Ordering {
+        self.key().cmp(&other.key())
+    }
     fn write(&self, out: &mut Vec<u8>);
     fn read(from: &mut impl Read) -> io::Result<Self>;
 }

@@ -7,6 +7,8 @@
 pub mod refusal;
 pub mod survey;
 pub mod listing;
+pub mod lifecycle;
+pub mod tags;
 pub mod documents;
 mod connector;
 
@@ -145,6 +147,12 @@ impl OriginClient {
         whole(self.send(request).await?.into_body()).await
     }
 
+    /// Reads an object that may be larger than a document.
+    pub async fn read_within(&self, key: &str, bytes_max: usize) -> Result<Bytes, OriginError> {
+        let request = OriginRequest { key, ..OriginRequest::default() };
+        whole_within(self.send(request).await?.into_body(), bytes_max).await
+    }
+
     async fn exchange(
         &self,
         request: OriginRequest<'_>,
@@ -249,11 +257,15 @@ fn chunks(body: Incoming, silence_max: Duration, slot: OwnedSemaphorePermit) -> 
 }
 
 /// The rest of an answer that is a document.
-pub async fn whole(mut body: AnswerBody) -> Result<Bytes, OriginError> {
+pub async fn whole(body: AnswerBody) -> Result<Bytes, OriginError> {
+    whole_within(body, DOCUMENT_BYTES_MAX).await
+}
+
+async fn whole_within(mut body: AnswerBody, bytes_max: usize) -> Result<Bytes, OriginError> {
     let mut document = BytesMut::new();
     while let Some(chunk) = body.try_next().await? {
         document.extend_from_slice(&chunk);
-        if document.len() > DOCUMENT_BYTES_MAX {
+        if document.len() > bytes_max {
             return Err(OriginError::Unreachable("its answer is too long".to_owned()));
         }
     }

@@ -25,6 +25,7 @@ use crate::model::network::Ensemble;
 use crate::model::{train, weights};
 use crate::objects::forecasts::Forecaster;
 use crate::objects::history::{self, Window};
+use crate::objects::source::LoggedObjects;
 use crate::policies::policy::Policy;
 use crate::policies::{self, PolicyContext, idle};
 use crate::progress::Progress;
@@ -117,10 +118,10 @@ pub fn run(
     let window = Window::of(log, options.charge_from_s)?;
     let learnt = match names.iter().any(|name| policies::needs_forecasts(name)) {
         true => {
-            let shares = log.accesses.shares(options.threads.get());
+            let objects = LoggedObjects::new(log, options.threads.get());
             let (seed, given) = (options.seed, options.model.clone());
             let training = Training { seed, given, train: &train::train };
-            Some(Learnt::new(log, window, &shares, training, progress)?)
+            Some(Learnt::new(&objects, window, training, progress)?)
         }
         false => None,
     };
@@ -141,7 +142,8 @@ pub fn run_with_forecaster(
 ) -> Result<Outcome, Error> {
     let window = Window::of(log, options.charge_from_s)?;
     let allowed = options.allowed(book);
-    let world = PolicyContext { log, book, window, allowed: &allowed };
+    let objects = LoggedObjects::new(log, 1);
+    let world = PolicyContext { objects: &objects, book, window, allowed: &allowed };
     let chosen = selected_policies(&options.policies)?;
     let is_guarded = chosen.contains(&guard::NAME);
     let tried = chosen.iter().filter_map(|name| policies::by_name(name, world).transpose());

@@ -94,6 +94,7 @@ impl<'a> Simulation<'a> {
         resources: GuardResources<'_>,
     ) -> Result<GuardOutcome<'a>, Error> {
         let config = ReplayConfig {
+            names: &self.log.names,
             book: self.book,
             ticks: self.ticks,
             from_s: self.window.from_s,
@@ -102,12 +103,7 @@ impl<'a> Simulation<'a> {
             recorded_as: self.decision_log.keep.decisions.then_some(self.names().count()),
         };
         let empty = Ledger::new(self.book, self.ticks, self.window);
-        guard::run(
-            (config, &self.log.names),
-            (&empty, budgets),
-            logs,
-            (resources, self.decision_log),
-        )
+        guard::run(config, (&empty, budgets), logs, (resources, self.decision_log))
     }
 
     fn empty_result(&self) -> ShareResult<'a> {
@@ -130,7 +126,7 @@ impl<'a> Simulation<'a> {
                 &mut lives,
                 self.window.from_s,
             ));
-            let object = Object::new((number, self.log.names.key(number)), lives, self.window);
+            let object = Object::new(self.log.names.of(number), lives, self.window);
             points += object.subjects.iter().map(|subject| subject.points.len() + 1).sum::<usize>();
             objects.push(object);
             accesses += object_accesses.len();
@@ -198,7 +194,7 @@ impl<'a> Simulation<'a> {
                     batch.records.extend(policy.record(view, step, &self.log.names));
                 }
             };
-            let of_life = (subject, bucket);
+            let of_life = (subject, self.log.names.of(life.object));
             let itinerary =
                 policies::itinerary(policy, prices, self.allowed, of_life, forecasts, &mut decided);
             let ledger = result.ledgers[index].for_bucket(bucket);

@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::guard::event_log::{Event, EventKind, LifeStart};
 use crate::guard::tracked::{Happening, TrackedObject};
 use crate::live::proposals::Stake;
+use crate::logs::Names;
 use crate::objects::hazards::Forecast;
 use crate::objects::history::Read;
 use crate::objects::points::end_of_day;
@@ -24,6 +25,7 @@ use crate::policies::policy::{ObjectView, Policy, ReadTotals};
 
 #[derive(Clone, Copy)]
 pub struct ReplayConfig<'a> {
+    pub names: &'a Names,
     pub book: &'a Book,
     pub ticks: &'a Ticks,
     /// When charging begins.
@@ -35,7 +37,6 @@ pub struct ReplayConfig<'a> {
 }
 
 pub struct BucketReplay<'a> {
-    number: u32,
     config: ReplayConfig<'a>,
     objects: HashMap<u32, TrackedObject>,
     /// The time of the last event.
@@ -64,7 +65,6 @@ impl<'a> BucketReplay<'a> {
     ) -> Self {
         ledger.for_bucket(number);
         Self {
-            number,
             config,
             objects: HashMap::new(),
             now_s: config.from_s,
@@ -166,8 +166,7 @@ impl<'a> BucketReplay<'a> {
         let view = ObjectView {
             prices: self.config.prices(&cards),
             allowed: self.config.allowed,
-            object,
-            bucket: self.number,
+            object: self.config.names.of(object),
             size_bytes: tracked.start.size_bytes,
             is_index: tracked.start.is_index,
             at_s: self.now_s,

@@ -15,7 +15,7 @@ use crate::bill::report::Report;
 use crate::bill::simulate::{Options, Outcome};
 use crate::error::Error;
 use crate::guard::event_log::{Event, EventKind, EventLog};
-use crate::logs::Log;
+use crate::logs::{Log, ObjectName};
 use crate::objects::forecasts::{Forecaster, Object, Subject};
 use crate::objects::hazards::{CERTAIN, Forecast, Hazards, SPANS};
 use crate::objects::history::{Life, Read, Window};
@@ -298,7 +298,11 @@ fn what_is_recorded_comes_back_window_by_window() {
     let window = Window { from_s: day(0), until_s: day(100) };
     let reads = (10..95).map(|at| Read { at_s: day(at), bytes: at, requests: 3 }).collect();
     let life = Life { object: 7, ..Life::lasting(1 << 40, (day(3) + 5, day(95)), reads) };
-    let object = Object::new((7, "index/x.parquet"), vec![life.clone()], window);
+    let object = Object::new(
+        ObjectName { number: 7, bucket: 0, key: "index/x.parquet" },
+        vec![life.clone()],
+        window,
+    );
     let subject = &object.subjects[0];
     let forecast = |place: usize| WrongForecaster::Random.about(place as u64, false);
     let moments = subject.moments(&life);

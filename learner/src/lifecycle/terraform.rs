@@ -145,7 +145,7 @@ fn google(change: &Change) -> String {
 }
 
 /// A string of Terraform's language, in which `${` and `%{` begin templates.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     let text = Value::from(text).to_string();
     text.replace("${", "$${").replace("%{", "%%{")
 }

@@ -13,10 +13,12 @@ use crate::error::Error;
 use crate::lifecycle;
 use crate::live::day::{BucketRules, Day};
 use crate::live::terms::Terms;
+use crate::logs::ObjectName;
 use crate::objects::forecasts::Subject;
 use crate::objects::history::{Life, Window};
 use crate::objects::points;
 use crate::optimum;
+use crate::planner::profiles;
 use crate::policies::intelligent_tiering::IntelligentTiering;
 use crate::policies::policy::Policy;
 use crate::policies::{self, PolicyContext};
@@ -53,7 +55,7 @@ impl<'a> Rules<'a> {
             let (allowed, terms) = (bucket.allowed.as_slice(), &bucket.terms);
             if let Entry::Vacant(entry) = of_tiers.entry((allowed, terms)) {
                 let book = books.get(terms).unwrap_or(day.book);
-                let world = PolicyContext { log: day.log, book, window, allowed };
+                let world = PolicyContext { objects: day.objects, book, window, allowed };
                 let each = names().filter_map(|name| policies::by_name(name, world).transpose());
                 entry.insert(each.collect::<Result<_, Error>>()?);
             }
@@ -66,10 +68,11 @@ impl<'a> Rules<'a> {
         &self,
         prices: Prices<'_>,
         of_bucket: &BucketRules,
-        (life, is_index, bucket): (&Life, bool, u32),
+        (life, object): (&Life, ObjectName<'_>),
         ledgers: &mut [Ledger<'_>],
     ) {
         let Some(life) = life.within(self.window) else { return };
+        let is_index = profiles::is_index(object.key);
         let subject = Subject { place: 0, is_index, points: points::of(&life), life };
         let allowed = of_bucket.allowed.as_slice();
         let rules =
@@ -79,7 +82,7 @@ impl<'a> Rules<'a> {
                     policy,
                     prices,
                     allowed,
-                    (&subject, bucket),
+                    (&subject, object),
                     &[],
                     &mut |_, _| {},
                 )
@@ -91,7 +94,7 @@ impl<'a> Rules<'a> {
                 prices,
                 &subject.life,
                 &itinerary,
-                ledger.for_bucket(bucket),
+                ledger.for_bucket(object.bucket),
             );
         }
     }

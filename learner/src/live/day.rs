@@ -1,15 +1,14 @@
 //! The input of a plan.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use vaultaire_proto::prices::Book;
 
-use crate::bill::pricing::TierStep;
+use crate::live::in_place::WayUp;
 use crate::live::terms::Terms;
-use crate::logs::Log;
 use crate::model::network::Ensemble;
+use crate::objects::source::ObjectSource;
 
 /// The settings for tiering a bucket, and what was risked in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,13 +21,15 @@ pub struct BucketRules {
     pub budget: i64,
     pub risked: i64,
     pub terms: Terms,
+    /// None: workers move its objects. Otherwise it is adopted, and its store does.
+    pub in_place: Option<WayUp>,
 }
 
 /// Times are in seconds since 1970.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Day<'a> {
-    /// It contains only accesses before `now_s`.
-    pub log: &'a Log,
+    /// They have only accesses before `now_s`.
+    pub objects: &'a dyn ObjectSource,
     /// Its tiers have the names of the cluster's. New objects go into the hot one. Each bucket's
     /// terms are applied to it.
     pub book: &'a Book,
@@ -39,20 +40,11 @@ pub struct Day<'a> {
     /// When the last plan was made. Objects without a decision point since then are skipped. Zero:
     /// none are.
     pub planned_s: u64,
-    /// The recorded moves of each object, oldest first, at least since its last PUT.
-    pub placed: &'a BTreeMap<u32, Vec<TierStep>>,
-    /// Objects that no longer exist, although the log lacks their DELETE, perhaps because of a
-    /// crash.
-    pub gone: &'a BTreeSet<u32>,
-    /// Objects that were sent to a tier and have not arrived. `None` is a tier without a price: such
-    /// objects are left alone.
-    pub sent: &'a BTreeMap<u32, Option<usize>>,
     /// The tiered buckets. Others are neither planned for nor charged.
     pub buckets: &'a BTreeMap<String, BucketRules>,
     /// The network to forecast with. None: one is trained on the whole log.
     pub model: Option<Arc<Ensemble>>,
     pub seed: u64,
-    pub threads: NonZeroUsize,
     /// Also compute what other policies would have cost. It takes many times as long as the rest.
     pub compare: bool,
 }

@@ -1,5 +1,6 @@
 //! What the recorded moves of an object mean: which version each of them moved, in which tier the
-//! last version is now, and what all of that has cost. New objects start in the hot tier.
+//! last version is now, and what all of that has cost. Versions start in the hot tier, unless
+//! they have another home.
 
 use std::ops::Range;
 
@@ -43,7 +44,7 @@ pub fn now(
     version: usize,
 ) -> Place {
     let life = &lives[version];
-    let put = TierStep { at_s: life.from_s, tier: prices.book.hot };
+    let put = put(prices, life);
     let last = since(placed, lives, version).last().copied();
     let TierStep { at_s, tier } = last.unwrap_or(put);
     // The minimum stay of an older version is unknown until it moves.
@@ -67,18 +68,22 @@ pub fn now(
 /// as its tier, minimum stay and idle time depend on what happened before the window. Returns the
 /// fee for deleting the version now: the rest of its minimum stay.
 pub fn charge(
-    prices: Prices<'_>,
+    (mover, prices): (Mover, Prices<'_>),
     life: &Life,
     (moves, renewals): (&[TierStep], &[Renewal]),
     (window, meter): (Window, &mut impl Meter),
 ) -> ExactAmount {
-    let put = life.is_new.then_some(TierStep { at_s: life.from_s, tier: prices.book.hot });
+    let put = life.is_new.then_some(put(prices, life));
     let mut steps: Vec<TierStep> = put.into_iter().chain(moves.iter().copied()).collect();
     // Steps are recorded by key, and several versions of one may arrive from another region.
     steps.dedup_by_key(|step| step.tier);
     let window = life.charged(window);
     let itinerary = Itinerary { steps, renewals: renewals.to_vec() };
-    pricing::charge_moves(Mover::Worker, prices, life, &itinerary, &mut Billed { window, meter })
+    pricing::charge_moves(mover, prices, life, &itinerary, &mut Billed { window, meter })
+}
+
+fn put(prices: Prices<'_>, life: &Life) -> TierStep {
+    TierStep { at_s: life.from_s, tier: life.present.unwrap_or(prices.book.hot) }
 }
 
 /// Passes on only charges within a window.

@@ -1,22 +1,34 @@
 //! Proposed moves: those that the policy `learned` plans and that the budgets of their buckets
 //! cover.
 
+mod stored;
+
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::MONTH_TICKS;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::error::Error;
 use crate::live::day::BucketRules;
 use crate::live::risk::{fee, risk};
-use crate::live::savings::nano_usd;
-use crate::logs::Names;
+use crate::live::savings::{Planned, rounded};
 use crate::objects::hazards::Forecast;
+use crate::objects::source::Handle;
 use crate::planner::record::{Record, Subject};
-use crate::planner::{Seat, Situation, plan};
+use crate::planner::{Plan, Seat, Situation, plan};
 use crate::policies::learned::{self, Learned};
 use crate::policies::policy::{ObjectView, Policy};
+use crate::spill;
+use crate::spill::sorter::Sorter;
+use crate::spill::spool::Spool;
+
+/// Of the moves in buckets that are only watched, so many are kept. Totals include all of them.
+pub const WATCHED_MAX: usize = 10_000;
+
+/// Some 30 MiB.
+const IN_MEMORY_MAX: usize = if cfg!(test) { 50 } else { 64 << 10 };
 
 /// The tier that an object should move to, and what that saves and risks, in nano-dollars.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,8 +53,7 @@ impl Stake {
         let saved = ExactAmount::of_units(i128::from(saved))
             .times(2_i128.saturating_pow(plan.dropped_bits));
         let book = view.prices.book;
-        let rounded = |amount| nano_usd(book.rounded(amount).ok_or(Error::TooLarge)?.0);
-        Ok(Some(Self { to, saves: rounded(saved)?, risk: rounded(risk(view, to))? }))
+        Ok(Some(Self { to, saves: rounded(book, saved)?, risk: rounded(book, risk(view, to))? }))
     }
 
     /// What saves more for its risk comes first. A risk of zero counts as one nano-dollar.
@@ -59,6 +70,7 @@ pub struct Proposal {
     pub object: u32,
     pub bucket: String,
     pub key: String,
+    pub handle: Handle,
     pub size_bytes: u64,
     /// Tiers of the book.
     pub from: usize,
@@ -69,6 +81,8 @@ pub struct Proposal {
     pub risk: i64,
     /// What the move itself costs, in nano-dollars.
     pub fee: i64,
+    /// How much less its storage costs in a month, if nobody reads it.
+    pub month: i64,
     /// When it was planned.
     pub at_s: u64,
     allowed: Vec<usize>,
@@ -78,22 +92,31 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// None: the object stays in its tier.
-    pub fn new(view: ObjectView<'_>, names: &Names) -> Result<Option<Self>, Error> {
-        let Some(Stake { to, saves, risk }) = Stake::of(view)? else { return Ok(None) };
-        let allowed = learned::allowed(view);
+    /// None: the object stays in its tier. The caller adds the name of its bucket and its handle.
+    pub fn new(view: ObjectView<'_>) -> Result<Option<Self>, Error> {
+        Stake::of(view)?.map_or(Ok(None), |stake| Self::of(view, stake))
+    }
+
+    pub(super) fn of(
+        view: ObjectView<'_>,
+        Stake { to, saves, risk }: Stake,
+    ) -> Result<Option<Self>, Error> {
+        let (book, allowed) = (view.prices.book, learned::allowed(view));
         let Some(situation) = learned::situation(view, &allowed) else { return Ok(None) };
         let (seat, forecast, renews) = (situation.seat, *situation.forecast, situation.renews);
+        let rent = |tier| ObjectView { tier, ..view }.least_storage() + view.card(tier).monitoring;
         Ok(Some(Self {
-            object: view.object,
-            bucket: names.bucket(view.object).to_owned(),
-            key: names.key(view.object).to_owned(),
+            object: view.object.number,
+            bucket: String::new(),
+            key: view.object.key.to_owned(),
+            handle: Handle::default(),
             size_bytes: view.size_bytes,
             from: view.tier,
             to,
             saves,
             risk,
-            fee: nano_usd(view.prices.book.rounded(fee(view, to)).ok_or(Error::TooLarge)?.0)?,
+            fee: rounded(book, fee(view, to))?,
+            month: rounded(book, (rent(view.tier) - rent(to)).times(i128::from(MONTH_TICKS)))?,
             at_s: view.at_s,
             allowed,
             seat,
@@ -115,31 +138,78 @@ impl Proposal {
             forecast: &self.forecast,
             renews: self.renews,
         };
-        Record::new(subject, book, &situation, &plan(&situation))
+        // A move in place has weighed more than the book says.
+        Record::new(subject, book, &situation, &Plan { tier: self.to, ..plan(&situation) })
+    }
+
+    fn totals(&self) -> Planned {
+        let Self { size_bytes, saves, risk, fee: fees, month, .. } = *self;
+        Planned { objects: 1, size_bytes, saves, risk, fees, month }
     }
 }
 
-/// Sorts proposals by savings for their risk, best first. A live bucket keeps only those that its
-/// budget covers. One that risks too much leaves the room to later ones.
-pub fn affordable(
-    mut proposals: Vec<Proposal>,
-    buckets: &BTreeMap<String, BucketRules>,
-) -> Vec<Proposal> {
-    proposals.sort_unstable_by(|one, other| {
-        let stake = |own: &Proposal| Stake { to: own.to, saves: own.saves, risk: own.risk };
-        stake(one).by_merit(stake(other)).then(one.object.cmp(&other.object))
-    });
-    let live = buckets.iter().filter(|(_, rules)| rules.live);
-    let room = |rules: &BucketRules| rules.budget.saturating_sub(rules.risked).max(0);
-    let mut rooms: BTreeMap<&str, i64> =
-        live.map(|(name, rules)| (name.as_str(), room(rules))).collect();
-    proposals.retain(|proposal| match rooms.get_mut(proposal.bucket.as_str()) {
-        Some(room) if proposal.risk > *room => false,
-        Some(room) => {
-            *room -= proposal.risk;
-            true
+/// Collects proposals, of which there may be more than fit into memory.
+#[derive(Debug)]
+pub struct Proposals {
+    sorter: Sorter<Proposal>,
+    watched: Vec<Proposal>,
+    /// Of those in watched buckets that were not kept.
+    dropped: Planned,
+}
+
+impl Default for Proposals {
+    fn default() -> Self {
+        Self {
+            sorter: Sorter::new(IN_MEMORY_MAX),
+            watched: Vec::new(),
+            dropped: Planned::default(),
         }
-        None => true,
-    });
-    proposals
+    }
+}
+
+impl Proposals {
+    pub fn add(&mut self, proposal: Proposal, rules: &BucketRules) -> Result<(), Error> {
+        if rules.live {
+            return self.sorter.push(proposal);
+        }
+        self.watched.push(proposal);
+        if self.watched.len() >= 2 * WATCHED_MAX {
+            self.drop_worst();
+        }
+        Ok(())
+    }
+
+    fn drop_worst(&mut self) {
+        self.watched.sort_unstable_by(spill::Record::order);
+        let worst = self.watched.drain(WATCHED_MAX.min(self.watched.len())..);
+        worst.for_each(|proposal| self.dropped.add(proposal.totals()));
+    }
+
+    /// Sorts them by savings for their risk, best first, and sums them up. A live bucket keeps only those that its
+    /// budget covers. One that risks too much leaves the room to later ones.
+    pub fn affordable(
+        mut self,
+        buckets: &BTreeMap<String, BucketRules>,
+    ) -> Result<(Spool<Proposal>, Planned), Error> {
+        self.drop_worst();
+        let Self { mut sorter, watched, dropped: mut totals } = self;
+        watched.into_iter().try_for_each(|proposal| sorter.push(proposal))?;
+        let live = buckets.iter().filter(|(_, rules)| rules.live);
+        let room = |rules: &BucketRules| rules.budget.saturating_sub(rules.risked).max(0);
+        let mut rooms: BTreeMap<&str, i64> =
+            live.map(|(name, rules)| (name.as_str(), room(rules))).collect();
+        let mut fits = |proposal: &Proposal| {
+            match rooms.get_mut(proposal.bucket.as_str()) {
+                Some(room) if proposal.risk > *room => return false,
+                Some(room) => *room -= proposal.risk,
+                None => {}
+            }
+            totals.add(proposal.totals());
+            true
+        };
+        let kept = Spool::of(
+            sorter.finish()?.filter(|proposal| proposal.as_ref().map_or(true, &mut fits)),
+        )?;
+        Ok((kept, totals))
+    }
 }

@@ -56,6 +56,7 @@ mod tests {
 
     use super::*;
     use crate::bill::pricing::{Prices, TierStep, Total, charge};
+    use crate::logs::ObjectName;
     use crate::objects::history::{self, Life, Read, Window};
     use crate::policies::policy::ReadTotals;
 
@@ -101,8 +102,7 @@ mod tests {
                     let view = ObjectView {
                         prices,
                         allowed: &[],
-                        object: 0,
-                        bucket: 0,
+                        object: ObjectName { number: 0, bucket: 0, key: "k" },
                         size_bytes,
                         is_index: false,
                         at_s: MOVES_S,

@@ -1,12 +1,20 @@
 //! What tiering has saved a cluster, as it is stored and shown. Money is in nano-dollars, times in
 //! seconds since 1970.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
+use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::error::Error;
+use crate::live::proposals::Stake;
+
+/// The most moves that are listed. Totals include all of them.
+pub const MOVES_MAX: usize = 100;
 
 /// The ledger of a cluster, as the learner wrote it last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,12 +81,70 @@ impl Savings {
         self.buckets.values().map(|bucket| bucket.all_hot - bucket.paid).sum()
     }
 
+    /// Adds to a bucket's bill what only the cluster has caused on some day since 1970, such as a listing.
+    pub fn charge(&mut self, bucket: &str, day: u64, amount: i64) {
+        let own = self.buckets.entry(bucket.to_owned()).or_default();
+        own.paid = own.paid.saturating_add(amount);
+        self.add_day(Day { day: Date::of_day(day).to_string(), all_hot: 0, paid: amount });
+    }
+
+    /// Adds the moves of a plan that is carried out to those before.
+    pub fn note_moves(&mut self, former: Vec<Move>) {
+        let is_live = |own: &&Move| self.buckets.get(&own.bucket).is_some_and(|bucket| bucket.live);
+        self.moved =
+            self.moves.iter().filter(is_live).cloned().chain(former).take(MOVES_MAX).collect();
+    }
+
+    /// Adds the ledger of other buckets, for which no policies were compared: these count as they were billed.
+    pub fn merge(&mut self, other: Self) {
+        let compared_day = Date::of_day(self.compared / DAY_S).to_string();
+        let billed: i64 =
+            other.days.iter().filter(|day| day.day < compared_day).map(|day| day.paid).sum();
+        self.rules
+            .values_mut()
+            .chain(&mut self.least)
+            .for_each(|cost| *cost = cost.saturating_add(billed));
+        (self.from, self.until) = (self.from.min(other.from), self.until.max(other.until));
+        self.decides = self.decides.min(other.decides);
+        if !self.book.split(", ").any(|book| book == other.book) {
+            self.book = format!("{}, {}", self.book, other.book);
+        }
+        other.days.into_iter().for_each(|day| self.add_day(day));
+        self.buckets.extend(other.buckets);
+        self.owed = self.owed.saturating_add(other.owed);
+        self.tiers.extend(other.tiers);
+        self.planned.add(other.planned);
+        self.moves.extend(other.moves);
+        self.moves.sort_by(|one, other| one.stake().by_merit(other.stake()));
+        self.moves.truncate(MOVES_MAX);
+        self.moved.extend(other.moved);
+        self.moved.sort_by_key(|moved| Reverse(moved.at));
+        self.moved.truncate(MOVES_MAX);
+    }
+
+    fn add_day(&mut self, new: Day) {
+        match self.days.binary_search_by(|known| known.day.cmp(&new.day)) {
+            Ok(place) => {
+                let known = &mut self.days[place];
+                known.all_hot = known.all_hot.saturating_add(new.all_hot);
+                known.paid = known.paid.saturating_add(new.paid);
+            }
+            Err(place) => self.days.insert(place, new),
+        }
+    }
+
     /// The same with every size and amount multiplied.
     #[must_use]
     pub fn enlarged(mut self, times: u32) -> Self {
         let planned = &mut self.planned;
         let mut sizes = vec![&mut planned.size_bytes];
-        let mut amounts = vec![&mut self.owed, &mut planned.saves, &mut planned.risk];
+        let mut amounts = vec![
+            &mut self.owed,
+            &mut planned.saves,
+            &mut planned.risk,
+            &mut planned.fees,
+            &mut planned.month,
+        ];
         amounts.extend(self.rules.values_mut().chain(&mut self.least));
         amounts.extend(self.days.iter_mut().flat_map(|day| [&mut day.all_hot, &mut day.paid]));
         for OfBucket { all_hot, paid, budget, risked, .. } in self.buckets.values_mut() {
@@ -161,6 +227,12 @@ pub struct Move {
     pub fee: Option<i64>,
 }
 
+impl Move {
+    fn stake(&self) -> Stake {
+        Stake { to: 0, saves: self.saves, risk: self.risk }
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Planned {
@@ -168,6 +240,24 @@ pub struct Planned {
     pub size_bytes: u64,
     pub saves: i64,
     pub risk: i64,
+    /// What the moves themselves cost, and how much less storage costs in a month once all have taken effect.
+    pub fees: i64,
+    pub month: i64,
+}
+
+impl Planned {
+    pub fn add(&mut self, other: Self) {
+        self.objects += other.objects;
+        self.size_bytes = self.size_bytes.saturating_add(other.size_bytes);
+        self.saves = self.saves.saturating_add(other.saves);
+        self.risk = self.risk.saturating_add(other.risk);
+        self.fees = self.fees.saturating_add(other.fees);
+        self.month = self.month.saturating_add(other.month);
+    }
+}
+
+pub fn rounded(book: &Book, amount: ExactAmount) -> Result<i64, Error> {
+    nano_usd(book.rounded(amount).ok_or(Error::TooLarge)?.0)
 }
 
 /// Money as it is stored. An amount that does not fit is an error.

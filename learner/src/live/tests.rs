@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex};
 
 use rand::rngs::ChaCha8Rng;
@@ -14,13 +13,13 @@ use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
-use super::{Planned, compared, plan};
+use super::{compared, plan};
 use crate::bill::decisions::{Decision, DecisionKind, RecordingOptions, TierMove};
 use crate::bill::pricing::TierStep;
 use crate::bill::simulate::{self, Options};
 use crate::error::Error;
 use crate::live::day::{BucketRules, Day};
-use crate::live::proposals::{Proposal, affordable};
+use crate::live::proposals::{Proposal, Proposals};
 use crate::live::quote::quotes;
 use crate::live::savings::Savings;
 use crate::live::terms::{TO_CLIENTS, TO_NODES, Terms};
@@ -30,6 +29,7 @@ use crate::model::features::COUNT;
 use crate::model::grid::STEP_S;
 use crate::model::network::{Ensemble, Network};
 use crate::objects::history;
+use crate::objects::source::LoggedObjects;
 use crate::planner::record::Record;
 use crate::policies::learned;
 use crate::progress::Progress;
@@ -40,14 +40,11 @@ use crate::traces::options::START_S;
 
 const DAYS: u32 = 150;
 
-static NONE: BTreeSet<u32> = BTreeSet::new();
-static NOT_SENT: BTreeMap<u32, Option<usize>> = BTreeMap::new();
-
 /// The midnight after the last day of the made-up log.
-const END_S: u64 = START_S + DAYS as u64 * DAY_S;
+pub const END_S: u64 = START_S + DAYS as u64 * DAY_S;
 
 /// A made-up log in which some objects become cold and some are used again.
-fn made_up() -> String {
+pub fn made_up() -> String {
     let options = traces::options::Options {
         classes: vec![Class::Documents, Class::Media, Class::Logs],
         objects: 600,
@@ -68,7 +65,7 @@ fn until(text: &str, at_s: u64) -> Log {
 }
 
 /// An untrained network whose forecasts depend on all features.
-fn network() -> Arc<Ensemble> {
+pub fn network() -> Arc<Ensemble> {
     let mut random = ChaCha8Rng::seed_from_u64(7);
     let network = Network::new(&[0.0; COUNT], &[1.0; COUNT], || random.sample(StandardNormal));
     Arc::new(Ensemble(vec![network.unwrap()]))
@@ -83,41 +80,55 @@ fn rules(log: &Log, rules: &BucketRules) -> BTreeMap<String, BucketRules> {
     log.names.buckets.iter().map(|name| (name.clone(), rules.clone())).collect()
 }
 
-fn watched(book: &Book) -> BucketRules {
+pub fn watched(book: &Book) -> BucketRules {
     BucketRules {
         allowed: allowed(book),
         live: false,
         budget: 0,
         risked: 0,
         terms: Terms::default(),
+        in_place: None,
     }
 }
 
-fn day<'a>(
+/// A plan with its proposals in memory.
+#[derive(Debug, PartialEq)]
+pub struct Planned {
+    pub savings: Savings,
+    pub proposals: Vec<Proposal>,
+    pub renewals: Vec<(u32, Renewal)>,
+    pub model: Option<Vec<u8>>,
+}
+
+pub fn day<'a>(
     (log, book): (&'a Log, &'a Book),
     buckets: &'a BTreeMap<String, BucketRules>,
     placed: &'a BTreeMap<u32, Vec<TierStep>>,
     now_s: u64,
 ) -> Day<'a> {
     Day {
-        log,
+        objects: Box::leak(Box::new(LoggedObjects::new(log, 2).moved(placed))),
         book,
         from_s: 0,
         now_s,
         planned_s: 0,
-        placed,
-        gone: &NONE,
-        sent: &NOT_SENT,
         buckets,
         model: Some(network()),
         seed: 1,
-        threads: NonZeroUsize::new(2).unwrap(),
         compare: false,
     }
 }
 
-fn planned(day: &Day<'_>) -> Planned {
-    plan(day, &Progress::default()).unwrap()
+pub fn planned(day: &Day<'_>) -> Planned {
+    let super::Planned { savings, proposals, renewals, model } =
+        plan(day, &Progress::default()).unwrap();
+    let renewals = renewals.into_iter().map(|own| (own.object, own.renewal)).collect();
+    Planned {
+        savings,
+        proposals: proposals.records().map(Result::unwrap).collect(),
+        renewals,
+        model,
+    }
 }
 
 /// The outcome of `simulate`, and all decisions.
@@ -321,8 +332,12 @@ fn a_bucket_moves_what_its_budget_has_room_for() {
     let rules = BucketRules { live: true, budget: 1, risked: 2, ..watched(&book) };
     let mut back: Proposal = all.proposals[0].clone();
     (back.to, back.risk) = (book.hot, 0);
-    let both = vec![all.proposals[0].clone(), back.clone()];
-    assert_eq!(affordable(both, &BTreeMap::from([(bucket.clone(), rules)])), [back]);
+    let mut both = Proposals::default();
+    [all.proposals[0].clone(), back.clone()]
+        .into_iter()
+        .for_each(|one| both.add(one, &rules).unwrap());
+    let (kept, _) = both.affordable(&BTreeMap::from([(bucket.clone(), rules)])).unwrap();
+    assert!(kept.records().map(Result::unwrap).eq([back]));
 }
 
 /// Restores are so dear here that any chance of a read is worth a copy.
@@ -422,26 +437,6 @@ fn what_a_short_log_left_undecided_is_decided_by_the_first_plan_that_can() {
     let all = after(0);
     assert_eq!(after(START_S + 14 * DAY_S), all);
     assert!(after(now_s - DAY_S) < all);
-}
-
-#[test]
-fn what_is_gone_is_no_longer_paid_for() {
-    let hour = |day: u64| START_S + day * DAY_S + 9;
-    let lines = [(0, "a", "PUT"), (0, "b", "PUT"), (3, "b", "GET")];
-    let lines = lines.map(|(day, key, done)| format!("{},b,{key},{done},50000000,\n", hour(day)));
-    // The last object only appears in a DELETE without a size.
-    let last = format!("{},b,c,DELETE,,\n", hour(4));
-    let log = read_text(&format!("{}\n{}{last}", csv::HEADER, lines.concat()));
-    let (book, placed) = (books::builtin(), BTreeMap::new());
-    let buckets = rules(&log, &watched(&book));
-    let whole = day((&log, &book), &buckets, &placed, START_S + 30 * DAY_S);
-    let gone = BTreeSet::from([1]);
-    let [all, left] =
-        [whole.clone(), Day { gone: &gone, ..whole }].map(|day| planned(&day).savings);
-    assert_eq!((all.tiers[0].objects, left.tiers[0].objects), (2, 1));
-    let paid = |savings: &Savings, day: usize| savings.days[day].paid;
-    assert_eq!(paid(&all, 1), paid(&left, 1));
-    assert!(paid(&left, 20) > 0 && paid(&left, 20) * 2 <= paid(&all, 20) + 1);
 }
 
 #[test]

@@ -75,6 +75,11 @@ impl Access {
         Self { size: ByteCount::new(size_bytes), sent: ByteCount::new(sent_bytes), ..self }
     }
 
+    #[must_use]
+    pub fn with_requests(self, requests: u16) -> Self {
+        Self { requests, ..self }
+    }
+
     /// Seconds since 1970.
     pub fn at_s(&self) -> u64 {
         u64::from(self.at_s)

@@ -1,14 +1,13 @@
 //! All accesses of a log, by object and then by time. Few are kept in memory, many in an unnamed
 //! temporary file. Each thread needs memory only for the accesses of one object.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::ops::Range;
 use std::sync::Arc;
 
 use crate::error::Error;
 use crate::logs::access::{Access, ByteCount, Operation};
-use crate::spill::file::{Reader, Writer};
+use crate::spill::file::{Reader, SealedFile, Writer};
 use crate::spill::{Record, read_array};
 
 /// More accesses than this (128 MiB) are written to a file.
@@ -24,7 +23,7 @@ const ACCESS_BYTES: u64 = 32;
 pub struct Accesses {
     memory: Vec<Access>,
     /// None: all accesses are in memory.
-    file: Option<Arc<File>>,
+    file: Option<Arc<SealedFile>>,
     len: u64,
     marks: ObjectMarks,
 }
@@ -205,7 +204,7 @@ impl AccessesBuilder {
 
     pub fn finish(self) -> Result<Accesses, Error> {
         let Self { memory, mut file, len, marks, .. } = self;
-        file.as_mut().map_or(Ok(()), Writer::flush)?;
+        file.as_mut().map(Writer::flush).transpose()?;
         Ok(Accesses { memory, file: file.map(|writer| writer.file), len, marks })
     }
 }

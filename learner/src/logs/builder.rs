@@ -20,7 +20,8 @@ use crate::logs::unlogged::{self, Unlogged, UnloggedObject};
 use crate::logs::versions::VersionSorter;
 use crate::logs::{Log, SIZE_MAX, Source, TIME_MAX_S};
 use crate::logs::{ranges, sizes, stored};
-use crate::spill::sorter::Sorter;
+use crate::spill::sorter::{Sorted, Sorter};
+use crate::spill::spool::Lookahead;
 
 /// How much of a bad line is quoted.
 const EXCERPT_CHARS_MAX: usize = 100;
@@ -221,6 +222,23 @@ impl LogBuilder {
         }
     }
 
+    /// Calls `each` with bucket, key and accesses of every object, as its lines have them.
+    pub fn into_objects(
+        self,
+        mut each: impl FnMut(&str, &str, &[Access]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let (names, mut sorted) = (self.index.names, Lookahead::new(self.accesses.finish()?)?);
+        let (mut accesses, mut copies) = (Vec::new(), CopyFinder::default());
+        for object in 0..next_number(&names.objects) {
+            take_object(&mut sorted, object, &mut copies, &mut accesses)?;
+            if self.dialect == LogDialect::Provider {
+                ranges::fold(&mut accesses);
+            }
+            each(names.bucket(object), names.key(object), &accesses)?;
+        }
+        Ok(())
+    }
+
     /// Adds to the accesses of every object, in the log or in the inventory, what their lines do not
     /// contain. `path` is what the log was read from, for errors.
     pub fn finish(mut self, path: String) -> Result<Log, Error> {
@@ -245,19 +263,12 @@ impl LogBuilder {
             stored::InventoryObjects::new(listed, &names, (first_s, last_s), &mut stats.inventory);
         classes.set_all(stored.classes());
         classes.sort_steps();
-        let mut sorted = accesses.finish()?;
-        let mut next = sorted.next().transpose()?;
+        let mut sorted = Lookahead::new(accesses.finish()?)?;
         let mut builder = AccessesBuilder::new(bounds.in_memory_max);
         let (mut accesses, mut vanished, mut copies) =
             (Vec::new(), Vec::new(), CopyFinder::default());
         for object in 0..next_number(&names.objects) {
-            accesses.clear();
-            copies.begin_object();
-            while let Some(one) = next.filter(|one: &IdentifiedAccess| one.access.object == object)
-            {
-                copies.add(one, &mut accesses);
-                next = sorted.next().transpose()?;
-            }
+            take_object(&mut sorted, object, &mut copies, &mut accesses)?;
             classes.add_object(object, (names.bucket(object), names.key(object)));
             stored.add(object, &mut accesses);
             let is_unsized = |first: &Access| {
@@ -348,6 +359,21 @@ impl Listings for LogBuilder {
     fn check_room(&mut self) -> Result<(), Error> {
         LogBuilder::check_room(self)
     }
+}
+
+/// Replaces `accesses` with those of the next object, each request once.
+fn take_object(
+    sorted: &mut Lookahead<IdentifiedAccess, Sorted<IdentifiedAccess>>,
+    object: u32,
+    copies: &mut CopyFinder,
+    accesses: &mut Vec<Access>,
+) -> Result<(), Error> {
+    accesses.clear();
+    copies.begin_object();
+    while let Some(one) = sorted.next_if(|one| one.access.object == object)? {
+        copies.add(one, accesses);
+    }
+    Ok(())
 }
 
 /// The time that covers two others.

@@ -2,13 +2,14 @@
 //! if there are some.
 
 use std::fs;
+use std::io::Cursor;
 use std::path::{Path, PathBuf};
 
 use crate::error::Error;
 use crate::logs::builder::{LogBuilder, excerpt};
 use crate::logs::copies::Tables;
 use crate::logs::formats::Format;
-use crate::logs::input::{FileOpener, Input};
+use crate::logs::input::{FileOpener, Input, Origin};
 use crate::logs::read_options::{LogDialect, ReadLimits};
 use crate::logs::{Log, csv, folders, inventory};
 
@@ -99,6 +100,26 @@ pub fn read_all<'a>(
         .iter()
         .try_for_each(|inventory| inventory::read(inventory, bucket.as_deref(), &mut builder))?;
     builder.finish(path.display().to_string())
+}
+
+/// Reads one file of a log by itself. None: it is empty.
+pub fn read_part(file: Vec<u8>) -> Result<Option<LogBuilder>, Error> {
+    let origin = Origin { path: "a part of the log".to_owned(), is_compressed: false };
+    let input = Input::new(origin, Cursor::new(file))?;
+    if input.beginning.trim_ascii().is_empty() {
+        return Ok(None);
+    }
+    let Some(format) = Format::of(&input) else {
+        return Err(Error::Format {
+            found: first_line(&input),
+            path: input.origin.path,
+            wanted: csv::HEADER,
+        });
+    };
+    let bounds = ReadLimits { buckets_max: usize::MAX, ..ReadLimits::default() };
+    let mut builder = LogBuilder::new(format.dialect(), bounds);
+    format.read_into(input, &mut builder, &mut || {})?;
+    builder.check_room().map(|()| Some(builder))
 }
 
 fn first_line(input: &Input) -> String {

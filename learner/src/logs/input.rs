@@ -56,6 +56,18 @@ pub struct Input {
 }
 
 impl Input {
+    pub fn new(mut origin: Origin, mut reader: impl BufRead + 'static) -> Result<Self, Error> {
+        let first = reader.fill_buf().map_err(|source| origin.failed(source))?;
+        origin.is_compressed = first.starts_with(&GZIP_MAGIC);
+        let reader: Box<dyn BufRead> = match origin.is_compressed {
+            true => Box::new(BufReader::with_capacity(BUFFER_BYTES, MultiGzDecoder::new(reader))),
+            false => Box::new(reader),
+        };
+        let Text { beginning, reader } =
+            encodings::text(reader).map_err(|source| origin.failed(source))?;
+        Ok(Self { origin, reader, beginning })
+    }
+
     /// The part of the beginning that is valid UTF-8.
     pub(crate) fn first_text(&self) -> &str {
         let valid = match std::str::from_utf8(&self.beginning) {
@@ -82,19 +94,10 @@ impl<F: FnMut(u64)> FileOpener<F> {
     }
 
     pub fn open(&mut self, path: &Path) -> Result<Input, Error> {
-        let mut origin = Origin { path: path.display().to_string(), is_compressed: false };
+        let origin = Origin { path: path.display().to_string(), is_compressed: false };
         let file = File::open(path).map_err(|source| origin.failed(source))?;
         let counted = CountedFile { file, read: Rc::clone(&self.read) };
-        let mut reader = BufReader::with_capacity(BUFFER_BYTES, counted);
-        let first = reader.fill_buf().map_err(|source| origin.failed(source))?;
-        origin.is_compressed = first.starts_with(&GZIP_MAGIC);
-        let reader: Box<dyn BufRead> = match origin.is_compressed {
-            true => Box::new(BufReader::with_capacity(BUFFER_BYTES, MultiGzDecoder::new(reader))),
-            false => Box::new(reader),
-        };
-        let Text { beginning, reader } =
-            encodings::text(reader).map_err(|source| origin.failed(source))?;
-        Ok(Input { origin, reader, beginning })
+        Input::new(origin, BufReader::with_capacity(BUFFER_BYTES, counted))
     }
 }
 

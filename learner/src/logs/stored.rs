@@ -54,16 +54,11 @@ impl InventoryObjects {
         self.listed(object).map(|listed| listed.size_bytes)
     }
 
-    /// Adds a first access for a listed object whose PUT is not in the log. It has existed since it
-    /// was written, or since the log began if it was used before that time.
+    /// Adds a first access for a listed object whose PUT is not in the log.
     pub fn add(&mut self, object: u32, accesses: &mut Vec<Access>) {
-        let is_written = accesses.iter().any(|access| access.operation == Operation::Put);
-        let Some(listed) = self.listed(object).filter(|_| !is_written) else { return };
-        let first_access_s = accesses.first().map_or(u64::MAX, Access::at_s);
-        let written_s = listed.written_s.filter(|written_s| *written_s <= first_access_s);
-        let seen = Access::new(written_s.unwrap_or(self.first_s), object, Operation::Listed, 0);
-        accesses.insert(0, seen.with_bytes(Some(listed.size_bytes), None));
-        self.added += 1;
+        let Some(ListedObject { size_bytes, written_s, .. }) = self.listed(object) else { return };
+        self.added +=
+            u64::from(add_listed(object, (size_bytes, written_s), self.first_s, accesses));
     }
 
     /// The storage class of each object.
@@ -74,4 +69,22 @@ impl InventoryObjects {
     fn listed(&self, object: u32) -> Option<ListedObject> {
         self.known.get(object as usize).copied().flatten()
     }
+}
+
+/// Adds a first access unless the log has a PUT, and returns whether it did. The object has existed since it
+/// was written, or since the log began at `first_s` if it was used before that time.
+pub fn add_listed(
+    object: u32,
+    (size_bytes, written_s): (u64, Option<u64>),
+    first_s: u64,
+    accesses: &mut Vec<Access>,
+) -> bool {
+    if accesses.iter().any(|access| access.operation == Operation::Put) {
+        return false;
+    }
+    let first_access_s = accesses.first().map_or(u64::MAX, Access::at_s);
+    let written_s = written_s.filter(|written_s| *written_s <= first_access_s);
+    let seen = Access::new(written_s.unwrap_or(first_s), object, Operation::Listed, 0);
+    accesses.insert(0, seen.with_bytes(Some(size_bytes), None));
+    true
 }

@@ -2,7 +2,6 @@
 //! by sums, so such objects need no number and no memory: they wait in a temporary file.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, Read};
 use std::num::NonZeroU8;
 use std::ops::Range;
@@ -11,7 +10,7 @@ use std::sync::Arc;
 use crate::error::Error;
 use crate::logs::classes::ClassNumber;
 use crate::logs::inventory_stats::InventoryStats;
-use crate::spill::file::{Reader, Writer};
+use crate::spill::file::{Reader, SealedFile, Writer};
 use crate::spill::sorter::Sorter;
 use crate::spill::{Record, read_array};
 
@@ -36,7 +35,7 @@ pub struct UnloggedObject {
 #[derive(Debug, Default)]
 pub struct Unlogged {
     /// None: there are none.
-    file: Option<Arc<File>>,
+    file: Option<Arc<SealedFile>>,
     /// Positions at which an object begins, and at last the end of the file.
     marks: Vec<u64>,
     pub objects: u64,
@@ -46,7 +45,7 @@ pub struct Unlogged {
 
 #[derive(Clone, Debug)]
 pub struct UnloggedShare<'a> {
-    file: Option<&'a Arc<File>>,
+    file: Option<&'a Arc<SealedFile>>,
     bytes: Range<u64>,
 }
 
@@ -76,8 +75,7 @@ impl Unlogged {
         }
         all.add(newest, &mut writer)?;
         if let Some(mut writer) = writer {
-            writer.flush()?;
-            all.marks.push(writer.position());
+            all.marks.push(writer.flush()?);
             all.file = Some(writer.file);
         }
         Ok(all)

@@ -22,6 +22,10 @@ impl<T: Default> ByGroup<T> {
         (0..).zip(&self.0)
     }
 
+    pub fn into_groups(self) -> impl Iterator<Item = (u32, T)> {
+        (0..).zip(self.0)
+    }
+
     pub fn map<U>(self, change: impl FnMut(T) -> U) -> ByGroup<U> {
         ByGroup(self.0.into_iter().map(change).collect())
     }

@@ -1,53 +1,88 @@
-//! How many objects each group has on each day, and how many of them are read.
-
-use std::collections::BTreeMap;
+//! How many objects each group has on each day, and how many of them are read. Thousands of groups have
+//! hundreds of days each, so a day takes few bytes.
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::model::by_group::ByGroup;
 
+/// Values by day, in order. Days without one take no room.
+#[derive(Debug, Default)]
+struct ByDay<T>(Vec<(u32, T)>);
+
+impl<T: Default> ByDay<T> {
+    fn on(&mut self, day: u32) -> &mut T {
+        let place = self.0.binary_search_by_key(&day, |(day, _)| *day).unwrap_or_else(|place| {
+            if self.0.len() == self.0.capacity() {
+                self.0.reserve_exact(self.0.len() / 8 + 1);
+            }
+            self.0.insert(place, (day, T::default()));
+            place
+        });
+        &mut self.0[place].1
+    }
+}
+
+fn day_of(at_s: u64) -> u32 {
+    u32::try_from(at_s / DAY_S).unwrap_or(u32::MAX)
+}
+
 /// What changed in a group on one day.
 #[derive(Clone, Copy, Debug, Default)]
 struct Change {
-    born: u64,
-    gone: u64,
-    read: u64,
-    sent: [Sent; HABITS],
+    born: u32,
+    gone: u32,
+    read: u32,
 }
 
-impl Change {
-    fn add(&mut self, other: &Self) {
-        self.born += other.born;
-        self.gone += other.gone;
-        self.read += other.read;
-        for (own, other) in self.sent.iter_mut().zip(other.sent) {
-            *own = own.and(other);
-        }
-    }
+#[derive(Debug, Default)]
+struct Counted {
+    changes: ByDay<Change>,
+    sent: ByDay<[Sent; HABITS]>,
+}
 
-    fn live(&self) -> u64 {
-        self.born.saturating_sub(self.gone)
+impl Counted {
+    fn add(&mut self, other: &Self) {
+        for (day, change) in &other.changes.0 {
+            let own = self.changes.on(*day);
+            own.born = own.born.saturating_add(change.born);
+            own.gone = own.gone.saturating_add(change.gone);
+            own.read = own.read.saturating_add(change.read);
+        }
+        other.sent.0.iter().for_each(|(day, sent)| add_sent(self.sent.on(*day), sent));
     }
+}
+
+fn add_sent(own: &mut [Sent; HABITS], other: &[Sent; HABITS]) {
+    own.iter_mut().zip(other).for_each(|(own, other)| *own = own.and(*other));
 }
 
 /// A group at the end of a day.
 #[derive(Clone, Copy, Debug, Default)]
 struct Until {
-    day: u64,
-    /// The sum of all changes.
-    sum: Change,
-    /// The last days on which any object was read, and on which the group was crawled.
-    read_day: Option<u64>,
-    crawl_day: Option<u64>,
+    day: u32,
+    live: u32,
+    /// Sums of all days. Only differences are used, so the first one may wrap around.
+    born: u32,
+    read: u64,
+    /// Days since any object was read, and since the group was crawled, up to [`LONG_AGO_DAYS`].
+    idle_days: u16,
+    crawl_days: u16,
 }
 
 /// Counts what changes in each group, day by day.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Counter {
-    groups: ByGroup<BTreeMap<u64, Change>>,
+    /// What was sent is needed for forecasts only, so all days before the first of them are one.
+    sent_day_min: u32,
+    groups: ByGroup<Counted>,
 }
 
 impl Counter {
+    /// For forecasts from this time on.
+    pub fn new(from_s: u64) -> Self {
+        Self { sent_day_min: day_of(from_s).saturating_sub(1), groups: ByGroup::default() }
+    }
+
     /// An object exists from this time on.
     pub fn born(&mut self, group: u32, at_s: u64) {
         self.of(group, at_s).born += 1;
@@ -59,37 +94,37 @@ impl Counter {
 
     /// An object is read on this day, after `days_before` earlier days with reads.
     pub fn read(&mut self, group: u32, at_s: u64, days_before: u64, sent: Sent) {
-        let day = self.of(group, at_s);
-        day.read += sent.days;
-        let of_habit = &mut day.sent[habit(days_before)];
-        *of_habit = of_habit.and(sent);
+        self.of(group, at_s).read += 1;
+        let day = self.groups.get_or_default(group).sent.on(day_of(at_s).max(self.sent_day_min));
+        day[habit(days_before)] = day[habit(days_before)].and(sent);
     }
 
     fn of(&mut self, group: u32, at_s: u64) -> &mut Change {
-        self.groups.get_or_default(group).entry(at_s / DAY_S).or_default()
+        self.groups.get_or_default(group).changes.on(day_of(at_s))
     }
 
     pub fn merge(&mut self, other: &Self) {
-        for (group, days) in other.groups.iter() {
-            add(self.groups.get_or_default(group), days);
+        for (group, counted) in other.groups.iter() {
+            self.groups.get_or_default(group).add(counted);
         }
     }
 
     /// Adds the changes in each group to the larger groups around it, too.
     pub fn roll_up(&mut self, parent: impl Fn(u32) -> Option<u32>) {
-        self.groups.roll_up(parent, add);
-    }
-}
-
-fn add(days: &mut BTreeMap<u64, Change>, others: &BTreeMap<u64, Change>) {
-    for (day, change) in others {
-        days.entry(*day).or_default().add(change);
+        self.groups.roll_up(parent, Counted::add);
     }
 }
 
 #[derive(Debug, Default)]
 pub struct Days {
-    groups: ByGroup<Vec<Until>>,
+    groups: ByGroup<Summed>,
+}
+
+#[derive(Debug, Default)]
+struct Summed {
+    days: Vec<Until>,
+    /// The totals at the end of each day.
+    sent: ByDay<[Sent; HABITS]>,
 }
 
 /// What is known of a group at a midnight.
@@ -101,8 +136,6 @@ pub struct Glance {
     /// Days since any object was read, and since the group was crawled.
     pub idle_days: f32,
     pub crawl_days: f32,
-    /// Totals over all days with reads of an object, by its [`habit`] on that day.
-    pub sent: [Sent; HABITS],
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -139,61 +172,82 @@ pub fn habit(days_before: u64) -> usize {
 }
 
 /// The periods for which recent reads are counted.
-const BACK_DAYS: [u64; 4] = [1, 7, 30, 90];
+const BACK_DAYS: [u32; 4] = [1, 7, 30, 90];
 
 /// The highest `idle_days` and `crawl_days`, also if there was no such day.
-const LONG_AGO_DAYS: u64 = 540;
+const LONG_AGO_DAYS: u16 = 540;
 
 /// A group is crawled on a day if at least this share of its objects is read.
 const CRAWLED: f32 = 0.3;
 
 impl Days {
     pub fn new(counter: Counter) -> Self {
-        let groups = counter.groups.map(|days| {
-            let mut until = Until::default();
-            let sums = days.into_iter().map(|(day, change)| {
-                until.day = day;
-                until.sum.add(&change);
-                if change.read > 0 {
-                    until.read_day = Some(day);
-                }
-                if change.read as f32 >= CRAWLED * until.sum.live().max(1) as f32 {
-                    until.crawl_day = Some(day);
-                }
-                until
-            });
-            sums.collect()
-        });
-        Self { groups }
+        Self { groups: counter.groups.map(Summed::of) }
     }
 
     /// Objects created between the days of two times, per live object.
     pub fn born(&self, group: u32, (from_s, to_s): (u64, u64)) -> f32 {
-        let Some(days) = self.groups.get(group) else { return 0.0 };
-        let before = |at_s: u64| {
-            let known = days.partition_point(|until| until.day < at_s / DAY_S);
-            known.checked_sub(1).map(|last| days[last].sum).unwrap_or_default()
-        };
+        let before = |at_s| self.before(group, at_s).last().copied().unwrap_or_default();
         let (from, to) = (before(from_s + DAY_S), before(to_s));
-        to.born.saturating_sub(from.born) as f32 / to.live().max(1) as f32
+        let born = if from.day <= to.day { to.born.wrapping_sub(from.born) } else { 0 };
+        born as f32 / to.live.max(1) as f32
     }
 
     /// What was known at the last midnight up to this time.
     pub fn at(&self, group: u32, at_s: u64) -> Glance {
-        let today = at_s / DAY_S;
-        let Some(days) = self.groups.get(group) else { return Glance::default() };
-        let known = &days[..days.partition_point(|until| until.day < today)];
+        let (today, known) = (day_of(at_s), self.before(group, at_s));
         let Some(last) = known.last() else { return Glance::default() };
-        let live = last.sum.live() as f32;
-        let before = |days: u64| {
+        let live = last.live as f32;
+        let before = |days: u32| {
             let place = known.partition_point(|until| until.day + days < today);
-            place.checked_sub(1).map_or(0, |place| known[place].sum.read)
+            place.checked_sub(1).map_or(0, |place| known[place].read)
         };
-        let read = BACK_DAYS.map(|back| (last.sum.read - before(back)) as f32 / live.max(1.0));
-        let ago = |day: Option<u64>| {
-            day.map_or(LONG_AGO_DAYS, |day| (today - 1 - day).min(LONG_AGO_DAYS)) as f32
-        };
-        let (idle_days, crawl_days) = (ago(last.read_day), ago(last.crawl_day));
-        Glance { live, read, idle_days, crawl_days, sent: last.sum.sent }
+        let read = BACK_DAYS.map(|back| (last.read - before(back)) as f32 / live.max(1.0));
+        let ago = |days| f32::from(later(days, today - 1 - last.day));
+        Glance { live, read, idle_days: ago(last.idle_days), crawl_days: ago(last.crawl_days) }
     }
+
+    /// Totals over all days with reads of objects that had this [`habit`] then, until the last midnight.
+    pub fn sent(&self, group: u32, at_s: u64, habit: usize) -> Sent {
+        let days = self.groups.get(group).map_or(&[][..], |summed| &summed.sent.0);
+        let known = &days[..days.partition_point(|(day, _)| *day < day_of(at_s))];
+        known.last().map(|(_, sent)| sent[habit]).unwrap_or_default()
+    }
+
+    fn before(&self, group: u32, at_s: u64) -> &[Until] {
+        let days = self.groups.get(group).map_or(&[][..], |summed| &summed.days);
+        &days[..days.partition_point(|until| until.day < day_of(at_s))]
+    }
+}
+
+impl Summed {
+    fn of(Counted { changes, mut sent }: Counted) -> Self {
+        let mut until =
+            Until { idle_days: LONG_AGO_DAYS, crawl_days: LONG_AGO_DAYS, ..Until::default() };
+        let mut live = 0_i64;
+        let days = changes.0.iter().map(|&(day, Change { born, gone, read })| {
+            live += i64::from(born) - i64::from(gone);
+            let live = u32::try_from(live.max(0)).unwrap_or(u32::MAX);
+            let ago = |is_today, days| if is_today { 0 } else { later(days, day - until.day) };
+            until = Until {
+                day,
+                live,
+                born: until.born.wrapping_add(born),
+                read: until.read + u64::from(read),
+                idle_days: ago(read > 0, until.idle_days),
+                crawl_days: ago(read as f32 >= CRAWLED * live.max(1) as f32, until.crawl_days),
+            };
+            until
+        });
+        let mut total = [Sent::default(); HABITS];
+        for (_, of_day) in &mut sent.0 {
+            add_sent(&mut total, of_day);
+            *of_day = total;
+        }
+        Self { days: days.collect(), sent }
+    }
+}
+
+fn later(days: u16, more: u32) -> u16 {
+    days.saturating_add(u16::try_from(more).unwrap_or(u16::MAX)).min(LONG_AGO_DAYS)
 }

@@ -6,7 +6,7 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use crate::model::days::Glance;
 use crate::model::memory::Memory;
-use crate::model::rates::Kind;
+use crate::model::rates::counter::Kind;
 use crate::model::statistics::{Statistics, times_q8};
 use crate::objects::hazards::SPANS;
 

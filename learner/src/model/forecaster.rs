@@ -10,26 +10,24 @@ use rayon::{ThreadPool, ThreadPoolBuilder};
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
-use crate::logs::Log;
-use crate::logs::accesses::AccessShare;
 use crate::model::days::habit;
 use crate::model::features::{self, COUNT, Scene};
 use crate::model::memory::Memory;
 use crate::model::mixture::mixed;
 use crate::model::network::Ensemble;
-use crate::model::samples::{OUTPUTS, Sample, Sampler, remember};
+use crate::model::samples::{Lots, OUTPUTS, Sample, Sampler, remember};
 use crate::model::statistics::{Statistics, times_q8};
 use crate::model::train::Example;
 use crate::model::{Model, first_forecast_s};
 use crate::objects::forecasts::{Forecaster, Object};
 use crate::objects::hazards::{Forecast, Hazards, SPANS};
 use crate::objects::history::{Life, Window};
+use crate::objects::source::ObjectSource;
 use crate::progress::Progress;
 use crate::shares;
 
 /// Statistics and networks of a log.
-pub struct Learnt<'a, M = Ensemble> {
-    log: &'a Log,
+pub struct Learnt<M = Ensemble> {
     /// There are no forecasts before.
     from_s: u64,
     statistics: Statistics,
@@ -54,25 +52,25 @@ pub struct Training<'a, M = Ensemble> {
 /// Trains a network on examples, with a seed.
 pub type Train<'a, M> = dyn Fn(&[Example<'_>], u64) -> Result<M, Error> + Sync + 'a;
 
-impl<'a, M: Model> Learnt<'a, M> {
+impl<M: Model> Learnt<M> {
     pub fn new(
-        log: &'a Log,
+        source: &dyn ObjectSource,
         window: Window,
-        shares: &[AccessShare<'_>],
         training: Training<'_, M>,
         progress: &Progress,
     ) -> Result<Self, Error> {
-        let statistics = Statistics::new(log, window, shares)?;
-        let networks = match &training.given {
-            Some(given) => vec![given.clone()],
-            None => {
-                let sampler = Sampler::new(log, window, &statistics, training.seed);
-                let samples = sampler.take(shares)?;
-                let trainer = Trainer { sampler, samples: &samples, training, progress };
-                trainer.networks(shares.len())?
-            }
-        };
-        Ok(Self { log, from_s: first_forecast_s(log), statistics, networks })
+        let from_s = first_forecast_s(source.times_s().0);
+        if let Some(given) = &training.given {
+            let statistics = Statistics::new(source, window, window.from_s)?;
+            return Ok(Self { from_s, statistics, networks: vec![given.clone()] });
+        }
+        let mut statistics = Statistics::new(source, window, 0)?;
+        let sampler = Sampler::new(source, window, &statistics, training.seed);
+        let (samples, lots) = (sampler.take()?, sampler.lots);
+        statistics.rates.forget_before(statistics.grid.step(window.from_s));
+        let networks =
+            Trainer { lots, samples: &samples, training, progress }.networks(source.shares())?;
+        Ok(Self { from_s, statistics, networks })
     }
 
     /// The network with the latest training data.
@@ -87,7 +85,7 @@ impl<'a, M: Model> Learnt<'a, M> {
 }
 
 struct Trainer<'a, M> {
-    sampler: Sampler<'a>,
+    lots: Lots,
     samples: &'a [Sample],
     training: Training<'a, M>,
     progress: &'a Progress,
@@ -96,7 +94,7 @@ struct Trainer<'a, M> {
 impl<M: Model> Trainer<'_, M> {
     /// Trains all networks, each on one thread.
     fn networks(&self, threads: usize) -> Result<Vec<Arc<M>>, Error> {
-        let models = self.sampler.models();
+        let models = self.lots.models();
         self.progress.networks_of.store(models as u64, Ordering::Relaxed);
         let next = AtomicUsize::new(0);
         let work = |_: &usize| {
@@ -118,8 +116,8 @@ impl<M: Model> Trainer<'_, M> {
     }
 
     fn network(&self, model: usize) -> Result<M, Error> {
-        let known_s = self.sampler.known_s(model);
-        let taken: Vec<&Sample> = self.sampler.of_model(model, self.samples).collect();
+        let known_s = self.lots.known_s(model);
+        let taken: Vec<&Sample> = self.lots.of_model(model, self.samples).collect();
         let examples = examples(&taken, known_s);
         on_one_thread(|| (self.training.train)(&examples, self.training.seed))
     }
@@ -167,7 +165,7 @@ struct Question {
     sent_q8: u32,
 }
 
-impl<M: Model> Forecaster for Learnt<'_, M> {
+impl<M: Model> Forecaster for Learnt<M> {
     fn forecasts(&self, objects: &[Object]) -> Result<Vec<Vec<Option<Forecast>>>, Error> {
         let mut asked = Asked::default();
         let mut counts = Vec::new();
@@ -179,26 +177,31 @@ impl<M: Model> Forecaster for Learnt<'_, M> {
     }
 }
 
-impl<M: Model> Learnt<'_, M> {
+impl<M: Model> Learnt<M> {
     fn object(&self, object: &Object, asked: &mut Asked, counts: &mut Vec<usize>) {
         let mut memory = Memory::default();
+        let groups = (object.bucket, self.statistics.prefixes.of(object.bucket, &object.key));
         let mut subjects = object.subjects.iter().peekable();
         for (place, life) in object.lives.iter().enumerate() {
             let subject = subjects.next_if(|subject| subject.place == place);
             let moments = subject.map(|subject| subject.moments(life)).unwrap_or_default();
             counts.extend(subject.map(|_| moments.len()));
             remember(&mut memory, life, &moments, |memory, moment| {
-                self.ask(object.number, life, (memory, moment.at_s), asked);
+                self.ask(groups, life, (memory, moment.at_s), asked);
             });
         }
     }
 
-    fn ask(&self, object: u32, life: &Life, (memory, at_s): (&Memory, u64), asked: &mut Asked) {
-        let (bucket, prefix) =
-            (self.log.names.bucket_of(object), self.statistics.prefixes.of(object));
+    fn ask(
+        &self,
+        (bucket, prefix): (u32, u32),
+        life: &Life,
+        (memory, at_s): (&Memory, u64),
+        asked: &mut Asked,
+    ) {
         let scene = Scene { memory, size_bytes: life.size_bytes, at_s, bucket, prefix };
         asked.seen.extend(features::of(scene, &self.statistics));
-        let group = self.statistics.days.at(prefix, at_s).sent[habit(u64::from(memory.days))];
+        let group = self.statistics.days.sent(prefix, at_s, habit(u64::from(memory.days)));
         let mean = |own: u64, all: u64| {
             let general = all.checked_div(group.days).unwrap_or(256);
             let mean = (own + HABIT_DAYS * general) / (u64::from(memory.days) + HABIT_DAYS);
@@ -213,7 +216,7 @@ impl<M: Model> Learnt<'_, M> {
 }
 
 impl Asked {
-    fn answers<M: Model>(&self, learnt: &Learnt<'_, M>) -> Result<Vec<Option<Forecast>>, Error> {
+    fn answers<M: Model>(&self, learnt: &Learnt<M>) -> Result<Vec<Option<Forecast>>, Error> {
         let mut answers = vec![None; self.asked.len()];
         for model in 0..learnt.statistics.grid.models() {
             let places: Vec<usize> = (0..self.asked.len())
@@ -262,8 +265,9 @@ mod tests {
     use super::*;
     use crate::bill::decisions::Decision;
     use crate::bill::simulate::{Options, Outcome};
+    use crate::logs::Log;
     use crate::model::train::train;
-    use crate::objects::history::Window;
+    use crate::objects::source::LoggedObjects;
     use crate::policies::learned;
     use crate::tests::{forecast, read_text, run};
     use crate::traces;
@@ -304,9 +308,9 @@ mod tests {
     fn report<M: Model>(log: &Log, train: &Train<'_, M>) -> String {
         let (options, progress) = (options(), Progress::default());
         let window = Window::of(log, options.charge_from_s).unwrap();
-        let shares = log.accesses.shares(1);
+        let objects = LoggedObjects::new(log, 1);
         let training = Training { seed: options.seed, given: None, train };
-        let learnt = Learnt::new(log, window, &shares, training, &progress).unwrap();
+        let learnt = Learnt::new(&objects, window, training, &progress).unwrap();
         let outcome = forecast(log, &books::builtin(), &options, &learnt);
         serde_json::to_string(&outcome.report).unwrap()
     }

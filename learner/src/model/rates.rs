@@ -8,22 +8,17 @@
 //! buckets together. A group in which less happened than around it is expected to stay so, also
 //! for durations that none of its objects has reached.
 
+pub mod counter;
+
 use std::collections::HashMap;
+use std::ops::Range;
 use std::rc::Rc;
 
 use vaultaire_proto::prices::calendar::DAY_S;
 
-use crate::model::by_group::ByGroup;
-use crate::model::grid::Grid;
+use crate::error::Error;
+use crate::model::rates::counter::{Counted, Counter, EDGES_DAYS, KINDS, Kind, LENGTHS};
 use crate::objects::hazards::{BOUNDS_DAYS, SPANS};
-
-/// The bounds of the durations: those of a forecast's spans, except 30 days, and days around common
-/// expiry times.
-const EDGES_DAYS: [u64; LENGTHS] = [
-    0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 14, 16, 21, 28, 31, 35, 45, 60, 75, 90, 93, 120, 180, 270, 365,
-    540,
-];
-const LENGTHS: usize = 26;
 
 /// The weight of data that is ten days older.
 const FADES: f64 = 0.9;
@@ -44,127 +39,13 @@ const LONGER: f64 = 0.7;
 /// Before the first duration, one event in this many days is assumed.
 const SELDOM_DAYS: f64 = 100.0;
 
-/// An event, and what its duration is measured from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// The first read after a PUT.
-    ReadAfterPut,
-    /// The first read on a later day than the last one.
-    ReadAfterRead,
-    /// Any day with reads, by age.
-    ReadByAge,
-    /// A DELETE or an overwriting PUT, by age.
-    EndByAge,
-}
-
-const KINDS: usize = 4;
-
-/// What was counted in one step.
-#[derive(Clone, Debug, Default)]
-struct Counted {
-    events: [[u32; LENGTHS]; KINDS],
-    seconds: [[u64; LENGTHS]; KINDS],
-    /// The days of the step with events, one bit each.
-    days: [u16; KINDS],
-    /// The days on which an event could have happened to some object, one bit each.
-    watched: [u16; KINDS],
-}
-
-/// None: nothing was counted in the step.
-type Steps = Vec<Option<Box<Counted>>>;
-
-/// Counts the events of each group, step by step.
-#[derive(Debug)]
-pub struct Counter {
-    grid: Grid,
-    groups: ByGroup<Steps>,
-}
-
-impl Counter {
-    pub fn new(grid: Grid) -> Self {
-        Self { grid, groups: ByGroup::default() }
-    }
-
-    /// Counts the time in which an event could have happened to an object of this group, and the
-    /// event, if it happened at the end of that time.
-    pub fn lasted(
-        &mut self,
-        group: u32,
-        kind: Kind,
-        since_s: u64,
-        from_to_s: (u64, u64),
-        happened: bool,
-    ) {
-        let grid = self.grid;
-        let (from_s, to_s) = (from_to_s.0, from_to_s.1.min(grid.until_s));
-        let mut now = from_s;
-        while now < to_s {
-            let step = grid.step(now);
-            let length = length(now - since_s);
-            let edge = EDGES_DAYS.get(length + 1).map_or(u64::MAX, |days| since_s + days * DAY_S);
-            let next = to_s.min(edge).min(grid.begins(step + 1));
-            let day = |at_s: u64| (at_s - grid.begins(step)) / DAY_S;
-            let counted = self.of(group, step);
-            counted.seconds[kind as usize][length] += next - now;
-            counted.watched[kind as usize] |= (2 << day(next - 1)) - (1 << day(now));
-            now = next;
-        }
-        if happened && from_to_s.1 < grid.until_s {
-            let (step, length) = (grid.step(to_s), length((to_s - since_s).saturating_sub(1)));
-            let day = to_s.saturating_sub(grid.begins(step)) / DAY_S;
-            let counted = self.of(group, step);
-            counted.events[kind as usize][length] += 1;
-            counted.days[kind as usize] |= 1 << day;
-        }
-    }
-
-    fn of(&mut self, group: u32, step: usize) -> &mut Counted {
-        counted_in(self.groups.get_or_default(group), step)
-    }
-
-    pub fn merge(&mut self, other: &Self) {
-        for (group, steps) in other.groups.iter() {
-            add(self.groups.get_or_default(group), steps);
-        }
-    }
-
-    /// Also adds the counts of each group to the larger groups around it.
-    pub fn roll_up(&mut self, parent: impl Fn(u32) -> Option<u32>) {
-        self.groups.roll_up(parent, add);
-    }
-}
-
-fn counted_in(steps: &mut Steps, step: usize) -> &mut Counted {
-    if steps.len() <= step {
-        steps.resize(step + 1, None);
-    }
-    steps[step].get_or_insert_default()
-}
-
-fn add(steps: &mut Steps, others: &Steps) {
-    for (step, other) in others.iter().enumerate() {
-        let Some(other) = other else { continue };
-        let own = counted_in(steps, step);
-        for kind in 0..KINDS {
-            own.days[kind] |= other.days[kind];
-            own.watched[kind] |= other.watched[kind];
-            for length in 0..LENGTHS {
-                own.events[kind][length] += other.events[kind][length];
-                own.seconds[kind][length] += other.seconds[kind][length];
-            }
-        }
-    }
-}
-
-fn length(seconds: u64) -> usize {
-    EDGES_DAYS.partition_point(|days| days * DAY_S <= seconds) - 1
-}
-
 /// For one group and step: the expected number of events up to each edge, for each kind.
 type Known = [[f32; LENGTHS]; KINDS];
 
 #[derive(Debug, Default)]
 pub struct Rates {
+    /// Nothing is known of earlier steps.
+    first_step: usize,
     known: HashMap<u32, Vec<Known>>,
 }
 
@@ -184,41 +65,58 @@ const EVERYTHING: u32 = u32::MAX;
 
 impl Rates {
     /// `parent` returns the next larger group. None: the group is a bucket.
-    pub fn new(counter: &Counter, parent: impl Fn(u32) -> Option<u32>) -> Self {
-        let steps = counter.grid.steps();
+    pub fn new(
+        mut counter: Counter,
+        parent: impl Fn(u32) -> Option<u32>,
+        first_step: usize,
+    ) -> Result<Self, Error> {
+        let steps = first_step..counter.grid.steps();
         let mut within: HashMap<Option<u32>, Vec<u32>> = HashMap::new();
-        for (group, _) in counter.groups.iter().filter(|(_, steps)| !steps.is_empty()) {
+        for group in counter.groups() {
             within.entry(parent(group)).or_default().push(group);
         }
-        let faded = |group| faded(counter.groups.get(group).map_or(&[], Vec::as_slice), steps);
-        let mut everything = vec![Sums::default(); steps];
+        let mut everything = vec![Sums::default(); steps.len()];
         // In the order of their numbers, because floating-point sums depend on it.
-        let buckets = within.remove(&None).unwrap_or_default();
-        for bucket in &buckets {
-            let sums = faded(*bucket);
+        let mut buckets = Vec::new();
+        for bucket in within.remove(&None).unwrap_or_default() {
+            let counted = counter.take(bucket)?;
+            let sums = faded(&counted, steps.clone());
             everything.iter_mut().zip(&sums).for_each(|(all, own)| all.add(own));
+            buckets.push((bucket, counted));
         }
-        let general: Vec<Often> = everything.iter().map(in_general).collect();
+        let general: Rc<Vec<Often>> = Rc::new(everything.iter().map(in_general).collect());
         let mut known = HashMap::from([(EVERYTHING, general.iter().map(until_edges).collect())]);
         // The rates of a group depend on those of the group around it.
-        let mut open: Vec<(u32, Rc<Vec<Often>>)> = Vec::new();
-        let general = Rc::new(general);
-        open.extend(buckets.into_iter().map(|bucket| (bucket, general.clone())));
-        while let Some((group, around)) = open.pop() {
-            let sums = faded(group);
+        let open =
+            buckets.into_iter().map(|(bucket, counted)| (bucket, Some(counted), general.clone()));
+        let mut open: Vec<_> = open.collect();
+        while let Some((group, taken, around)) = open.pop() {
+            let sums = faded(&taken.map_or_else(|| counter.take(group), Ok)?, steps.clone());
             let own: Vec<Often> =
                 around.iter().zip(&sums).map(|(around, sums)| doubted(around, sums)).collect();
             known.insert(group, own.iter().map(until_edges).collect());
             let (own, smaller) = (Rc::new(own), within.remove(&Some(group)).unwrap_or_default());
-            open.extend(smaller.into_iter().map(|smaller| (smaller, own.clone())));
+            open.extend(smaller.into_iter().map(|smaller| (smaller, None, own.clone())));
         }
-        Self { known }
+        Ok(Self { first_step, known })
+    }
+
+    /// Frees what only samples need.
+    pub fn forget_before(&mut self, step: usize) {
+        let count = step.saturating_sub(self.first_step);
+        for steps in self.known.values_mut() {
+            *steps = steps.split_off(count.min(steps.len()));
+        }
+        self.first_step += count;
     }
 
     /// The chance of an event in each span from now on, if its duration so far is `seconds`.
     pub fn chances(&self, group: u32, step: usize, kind: Kind, seconds: u64) -> [f32; SPANS] {
         let steps = self.known.get(&group).or_else(|| self.known.get(&EVERYTHING));
-        let Some(known) = steps.and_then(|steps| steps.get(step)) else { return [0.0; SPANS] };
+        let Some(known) = steps.and_then(|steps| steps.get(step.checked_sub(self.first_step)?))
+        else {
+            return [0.0; SPANS];
+        };
         let known = &known[kind as usize];
         let days = seconds as f32 / DAY_S as f32;
         let bounds = BOUNDS_DAYS.map(|bound| until(known, days + bound as f32));
@@ -234,11 +132,13 @@ fn until(known: &[f32; LENGTHS], days: f32) -> f32 {
 }
 
 /// The totals before each step, older ones with less weight.
-fn faded(counted: &[Option<Box<Counted>>], steps: usize) -> Vec<Sums> {
+fn faded(counted: &[Option<Box<Counted>>], steps: Range<usize>) -> Vec<Sums> {
     let mut sums = Sums::default();
-    let mut each = Vec::with_capacity(steps);
-    for step in 0..steps {
-        each.push(sums);
+    let mut each = Vec::with_capacity(steps.len());
+    for step in 0..steps.end {
+        if step >= steps.start {
+            each.push(sums);
+        }
         sums.fade();
         if let Some(counted) = counted.get(step).and_then(Option::as_ref) {
             sums.count(counted);
@@ -348,7 +248,10 @@ fn until_edges(often: &Often) -> Known {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
     use super::*;
+    use crate::model::grid::Grid;
     use crate::objects::history::Window;
 
     const DAYS: u64 = 60;
@@ -368,7 +271,7 @@ mod tests {
         }
         let parent = |own| (own == group).then_some(bucket);
         counter.roll_up(parent);
-        let rates = Rates::new(&counter, parent);
+        let rates = Rates::new(counter, parent, 0).unwrap();
         let spans = rates.chances(group, grid.step(to_s), Kind::ReadAfterPut, 0);
         1.0 - spans[..3].iter().map(|chance| 1.0 - chance).product::<f32>()
     }
@@ -397,7 +300,7 @@ mod tests {
         }
         let parent = |own| (own == group).then_some(bucket);
         counter.roll_up(parent);
-        let rates = Rates::new(&counter, parent);
+        let rates = Rates::new(counter, parent, 0).unwrap();
         let soon = |group| {
             let spans = rates.chances(group, grid.step(now_s), Kind::ReadAfterPut, 10 * DAY_S);
             1.0 - spans[..3].iter().map(|chance| 1.0 - chance).product::<f32>()

@@ -4,16 +4,15 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::error::Error;
-use crate::logs::Log;
-use crate::logs::accesses::AccessShare;
 use crate::model::features::{self, Features, Scene};
+use crate::model::grid::Grid;
 use crate::model::memory::Memory;
 use crate::model::statistics::{ReadDay, Statistics};
 use crate::objects::forecasts::Moment;
 use crate::objects::hazards::{BOUNDS_DAYS, SPANS};
-use crate::objects::history::{self, Life, Window};
+use crate::objects::history::{Life, Window};
 use crate::objects::points::{self, end_of_day};
-use crate::shares;
+use crate::objects::source::{self, KnownObject, ObjectSource};
 
 /// The next read, the object's end, and both again after that read.
 pub const HEADS: usize = 4;
@@ -111,43 +110,22 @@ impl Labels {
     }
 }
 
-/// Takes samples for every network that will be trained.
+/// Which samples each network is trained on.
 #[derive(Debug)]
-pub struct Sampler<'a> {
-    log: &'a Log,
-    window: Window,
-    statistics: &'a Statistics,
-    seed: u64,
+pub struct Lots {
+    grid: Grid,
     /// For each network, the limit below which lots are selected.
     below: Vec<u64>,
 }
 
-impl<'a> Sampler<'a> {
-    pub fn new(log: &'a Log, window: Window, statistics: &'a Statistics, seed: u64) -> Self {
-        let below = (0..statistics.grid.models()).map(|model| {
-            let known = statistics.points_before(statistics.grid.trained(model));
-            if SAMPLES_MAX >= known { u64::MAX } else { u64::MAX / known * SAMPLES_MAX }
-        });
-        let below = below.collect();
-        Self { log, window, statistics, seed, below }
-    }
-
-    /// All samples that any network needs, ordered by lot.
-    pub fn take(&self, shares: &[AccessShare<'_>]) -> Result<Vec<Sample>, Error> {
-        let mut samples: Vec<Sample> =
-            shares::map_shares(shares, |share| self.share(share))?.into_iter().flatten().collect();
-        samples.sort_unstable_by_key(|sample| (sample.lot, sample.at_s));
-        Ok(samples)
-    }
-
+impl Lots {
     pub fn models(&self) -> usize {
         self.below.len()
     }
 
     /// The end of the training data of a network.
     pub fn known_s(&self, model: usize) -> u64 {
-        let grid = &self.statistics.grid;
-        grid.begins(grid.trained(model))
+        self.grid.begins(self.grid.trained(model))
     }
 
     /// Selects the samples of one network.
@@ -162,23 +140,57 @@ impl<'a> Sampler<'a> {
             .take_while(move |sample| sample.lot < below)
             .filter(move |sample| sample.at_s < known_s)
     }
+}
 
-    fn share(&self, share: &AccessShare<'_>) -> Result<Vec<Sample>, Error> {
-        let mut samples = Vec::new();
-        let mut objects = share.objects();
-        while let Some(accesses) = objects.next_object()? {
-            let lives = history::lives(self.log, self.window.until_s, accesses)?;
-            self.object(&lives, &mut samples);
-        }
+/// Takes samples for every network that will be trained.
+pub struct Sampler<'a> {
+    source: &'a dyn ObjectSource,
+    window: Window,
+    statistics: &'a Statistics,
+    seed: u64,
+    pub lots: Lots,
+}
+
+impl<'a> Sampler<'a> {
+    pub fn new(
+        source: &'a dyn ObjectSource,
+        window: Window,
+        statistics: &'a Statistics,
+        seed: u64,
+    ) -> Self {
+        let below = (0..statistics.grid.models()).map(|model| {
+            let known = statistics.points_before(statistics.grid.trained(model));
+            if SAMPLES_MAX >= known { u64::MAX } else { u64::MAX / known * SAMPLES_MAX }
+        });
+        let lots = Lots { grid: statistics.grid, below: below.collect() };
+        Self { source, window, statistics, seed, lots }
+    }
+
+    /// All samples that any network needs, ordered by lot.
+    pub fn take(&self) -> Result<Vec<Sample>, Error> {
+        let mut samples: Vec<Sample> = source::map_shares(self.source, |share| self.share(share))?
+            .into_iter()
+            .reduce(joined)
+            .unwrap_or_default();
+        samples.sort_unstable_by_key(|sample| (sample.lot, sample.at_s));
         Ok(samples)
     }
 
-    fn object(&self, lives: &[Life], samples: &mut Vec<Sample>) {
-        let Some(object) = lives.first().map(|life| life.object) else { return };
-        let names = &self.log.names;
+    fn share(&self, share: usize) -> Result<Vec<Sample>, Error> {
+        let mut samples = Vec::new();
+        self.source.visit(share, self.window.until_s, &mut |object| {
+            self.object(&object, &mut samples);
+            Ok(())
+        })?;
+        Ok(samples)
+    }
+
+    fn object(&self, object: &KnownObject<'_>, samples: &mut Vec<Sample>) {
+        let (bucket, key, lives) = (object.name.bucket, object.name.key, &object.lives);
         // The same key in another bucket is another object.
-        let bucket_lot = xxh3_64_with_seed(names.bucket(object).as_bytes(), self.seed);
-        let object_lot = xxh3_64_with_seed(names.key(object).as_bytes(), bucket_lot);
+        let bucket_lot =
+            xxh3_64_with_seed(self.source.buckets()[bucket as usize].as_bytes(), self.seed);
+        let object_lot = xxh3_64_with_seed(key.as_bytes(), bucket_lot);
         let mut memory = Memory::default();
         for life in lives {
             let ends_s = (life.until_s < self.window.until_s).then_some(life.until_s);
@@ -194,13 +206,13 @@ impl<'a> Sampler<'a> {
                     _ => return,
                 };
                 let lot = lot(object_lot, at_s);
-                if lot >= self.below[model] {
+                if lot >= self.lots.below[model] {
                     return;
                 }
                 let next = next_day(&days, life, reads);
-                let prefix = self.statistics.prefixes.of(object);
+                let prefix = self.statistics.prefixes.of(bucket, key);
                 let group_lot = self.statistics.prefixes.group_hash(prefix);
-                let (bucket, size_bytes) = (names.bucket_of(object), life.size_bytes);
+                let size_bytes = life.size_bytes;
                 let scene = Scene { memory, size_bytes, at_s, bucket, prefix };
                 samples.push(Sample {
                     lot,
@@ -219,6 +231,11 @@ impl<'a> Sampler<'a> {
             });
         }
     }
+}
+
+fn joined(mut samples: Vec<Sample>, more: Vec<Sample>) -> Vec<Sample> {
+    samples.extend(more);
+    samples
 }
 
 /// The day that contains the next read after the first `reads`, even if some of these were on it.

@@ -3,15 +3,14 @@
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
-use crate::logs::Log;
-use crate::logs::accesses::AccessShare;
 use crate::model::days::{self, Days, Sent};
 use crate::model::grid::Grid;
-use crate::model::rates::{self, Kind, Rates};
-use crate::objects::history::{self, Life, Read, Window};
+use crate::model::rates::Rates;
+use crate::model::rates::counter::{self, Kind};
+use crate::objects::history::{Life, Read, Window};
 use crate::objects::points;
 use crate::objects::prefixes::PrefixGroups;
-use crate::shares;
+use crate::objects::source::{self, ObjectSource};
 
 #[derive(Debug)]
 pub struct Statistics {
@@ -52,31 +51,32 @@ pub fn times_q8(bytes: u64, size_bytes: u64) -> u64 {
 }
 
 impl Statistics {
-    pub fn new(log: &Log, window: Window, shares: &[AccessShare<'_>]) -> Result<Self, Error> {
-        let grid = Grid::new(log.first_s, window);
-        let prefixes = PrefixGroups::new(&log.names);
-        let count = |share: &AccessShare<'_>| -> Result<Counters, Error> {
-            let mut counters = Counters::new(grid);
-            let mut objects = share.objects();
-            while let Some(accesses) = objects.next_object()? {
-                for life in history::lives(log, window.until_s, accesses)? {
-                    counters.life(&life, prefixes.of(life.object));
-                }
-            }
+    /// Rates are known from the step that contains `rates_from_s` on.
+    pub fn new(
+        source: &dyn ObjectSource,
+        window: Window,
+        rates_from_s: u64,
+    ) -> Result<Self, Error> {
+        let grid = Grid::new(source.times_s().0, window);
+        let prefixes = source.groups()?;
+        let parent = |group| prefixes.parent(group);
+        let count = |share| -> Result<Counters, Error> {
+            let mut counters = Counters::new(grid, window);
+            source.visit(share, window.until_s, &mut |object| {
+                let group = prefixes.of(object.name.bucket, object.name.key);
+                object.lives.iter().for_each(|life| counters.life(life, group));
+                if source.is_ordered() { counters.rates.make_room(parent) } else { Ok(()) }
+            })?;
             Ok(counters)
         };
-        let mut all = Counters::new(grid);
-        for part in shares::map_shares(shares, count)? {
-            all.rates.merge(&part.rates);
-            all.days.merge(&part.days);
-            all.points.iter_mut().zip(part.points).for_each(|(own, theirs)| *own += theirs);
-        }
-        all.rates.roll_up(|group| prefixes.parent(group));
-        all.days.roll_up(|group| prefixes.parent(group));
+        let parts = source::map_shares(source, count)?.into_iter();
+        let mut all = parts.reduce(Counters::merged).unwrap_or_else(|| Counters::new(grid, window));
+        all.rates.roll_up(parent);
+        all.days.roll_up(parent);
         for step in 1..all.points.len() {
             all.points[step] += all.points[step - 1];
         }
-        let rates = Rates::new(&all.rates, |group| prefixes.parent(group));
+        let rates = Rates::new(all.rates, parent, grid.step(rates_from_s))?;
         Ok(Self { grid, rates, days: Days::new(all.days), prefixes, points: all.points })
     }
 
@@ -87,15 +87,22 @@ impl Statistics {
 
 struct Counters {
     grid: Grid,
-    rates: rates::Counter,
+    rates: counter::Counter,
     days: days::Counter,
     points: Vec<u64>,
 }
 
 impl Counters {
-    fn new(grid: Grid) -> Self {
-        let (rates, days) = (rates::Counter::new(grid), days::Counter::default());
+    fn new(grid: Grid, window: Window) -> Self {
+        let (rates, days) = (counter::Counter::new(grid), days::Counter::new(window.from_s));
         Self { grid, rates, days, points: vec![0; grid.steps()] }
+    }
+
+    fn merged(mut self, other: Self) -> Self {
+        self.rates.merge(other.rates);
+        self.days.merge(&other.days);
+        self.points.iter_mut().zip(other.points).for_each(|(own, theirs)| *own += theirs);
+        self
     }
 
     /// Counts a life in the smallest group of its object.

@@ -2,6 +2,7 @@
 //! forecast for each decision point.
 
 use crate::error::Error;
+use crate::logs::ObjectName;
 use crate::objects::hazards::Forecast;
 use crate::objects::history::{Life, Window};
 use crate::objects::points::{self, Point};
@@ -11,6 +12,8 @@ use crate::planner::profiles;
 #[derive(Debug)]
 pub struct Object {
     pub number: u32,
+    pub bucket: u32,
+    pub key: String,
     /// All of its versions in the log.
     pub lives: Vec<Life>,
     /// Those within the window.
@@ -37,13 +40,14 @@ pub struct Moment {
 }
 
 impl Object {
-    pub fn new((number, key): (u32, &str), lives: Vec<Life>, window: Window) -> Self {
+    pub fn new(name: ObjectName<'_>, lives: Vec<Life>, window: Window) -> Self {
+        let ObjectName { number, bucket, key } = name;
         let is_index = profiles::is_index(key);
         let within = lives.iter().enumerate().filter_map(|(place, life)| {
             let life = life.within(window)?;
             Some(Subject { place, is_index, points: points::of(&life), life })
         });
-        Self { number, subjects: within.collect(), lives }
+        Self { number, bucket, key: key.to_owned(), subjects: within.collect(), lives }
     }
 }
 

@@ -7,11 +7,11 @@ use std::collections::HashMap;
 use vaultaire_proto::prices::calendar::DAY_S;
 
 use crate::error::Error;
-use crate::logs::Log;
-use crate::logs::access::{Access, Operation};
+use crate::logs::access::Operation;
 use crate::objects::history::Window;
 use crate::objects::points::IDLE_DAYS;
 use crate::objects::prefixes::PrefixGroups;
+use crate::objects::source::{KnownObject, ObjectSource};
 
 /// How often the statistics are updated.
 pub const PERIOD_S: u64 = 30 * DAY_S;
@@ -87,11 +87,17 @@ pub fn period(window: Window, at_s: u64) -> u32 {
 }
 
 impl Gaps {
-    pub fn new(log: &Log, window: Window, prefixes: &PrefixGroups) -> Result<Self, Error> {
+    pub fn new(
+        source: &dyn ObjectSource,
+        window: Window,
+        prefixes: &PrefixGroups,
+    ) -> Result<Self, Error> {
         let mut gaps = Self::default();
-        let mut objects = log.accesses.whole().objects();
-        while let Some(accesses) = objects.next_object()? {
-            gaps.object(window, prefixes, accesses);
+        for share in 0..source.shares() {
+            source.visit(share, window.until_s, &mut |object| {
+                gaps.object(window, prefixes, &object);
+                Ok(())
+            })?;
         }
         Ok(gaps)
     }
@@ -114,9 +120,10 @@ impl Gaps {
         groups.into_iter()
     }
 
-    fn object(&mut self, window: Window, prefixes: &PrefixGroups, accesses: &[Access]) {
+    fn object(&mut self, window: Window, prefixes: &PrefixGroups, object: &KnownObject<'_>) {
+        let prefix = prefixes.of(object.name.bucket, object.name.key);
         let mut open: Option<Gap> = None;
-        for access in accesses {
+        for access in object.accesses {
             let former = open.take();
             let is_read = access.operation == Operation::Get;
             if let Some(gap) = former {
@@ -124,8 +131,7 @@ impl Gaps {
             }
             let size_bytes = access.size_bytes().or(former.map(|gap| gap.size_bytes)).unwrap_or(0);
             if access.operation != Operation::Delete {
-                let (prefix, from_s) = (prefixes.of(access.object), access.at_s());
-                open = Some(Gap { prefix, size_bytes, from_s, after_read: is_read });
+                open = Some(Gap { prefix, size_bytes, from_s: access.at_s(), after_read: is_read });
             }
         }
         if let Some(gap) = open {

@@ -32,10 +32,14 @@ impl Window {
 
     /// The window of a log that goes on. It ends at the midnight `now_s`, however long ago the last
     /// access was. Nothing is known of the time before the log.
-    pub fn until_now(log: &Log, from_s: u64, now_s: u64) -> Result<Self, Error> {
-        let from_s = from_s.max(log.first_s);
-        if !now_s.is_multiple_of(DAY_S) || log.last_s >= now_s || from_s > now_s {
-            return Err(Error::Now { now: now_s, last: log.last_s, from: from_s });
+    pub fn until_now(
+        (first_s, last_s): (u64, u64),
+        from_s: u64,
+        now_s: u64,
+    ) -> Result<Self, Error> {
+        let from_s = from_s.max(first_s);
+        if !now_s.is_multiple_of(DAY_S) || last_s >= now_s || from_s > now_s {
+            return Err(Error::Now { now: now_s, last: last_s, from: from_s });
         }
         Self { from_s, until_s: now_s }.checked()
     }
@@ -163,6 +167,28 @@ impl Life {
 
 /// All versions of one object in the log, in order. One that has not ended lasts until `until_s`.
 pub fn lives(log: &Log, until_s: u64, accesses: &[Access]) -> Result<Vec<Life>, Error> {
+    let arrived_s = accesses.first().and_then(|first| log.arrivals.get(&first.object)).copied();
+    lives_within((log.first_s, until_s), accesses, arrived_s).map_err(|access| Error::NoSize {
+        bucket: log.names.bucket(access.object).to_owned(),
+        key: log.names.key(access.object).to_owned(),
+        place: log.place(access.line),
+        operation: access.operation.name(),
+    })
+}
+
+/// The same for a log that begins at `first_s`. `arrived_s` is when the first copy came from another region.
+/// The error is an access that begins a version and has no size.
+pub fn lives_within(
+    (first_s, until_s): (u64, u64),
+    accesses: &[Access],
+    arrived_s: Option<u64>,
+) -> Result<Vec<Life>, Access> {
+    // A version whose PUT is not in the log existed when the log began. After a DELETE without a new
+    // PUT, it exists from this access on.
+    let unseen = |access: &Access| {
+        let is_first = accesses.first() == Some(access);
+        existing(access, (if is_first { first_s } else { access.at_s() }, until_s))
+    };
     let mut lives = Vec::new();
     let mut open: Option<Life> = None;
     for access in accesses {
@@ -172,15 +198,15 @@ pub fn lives(log: &Log, until_s: u64, accesses: &[Access]) -> Result<Vec<Life>, 
                 lives.extend(open.take().map(|life| life.ending(at_s)));
                 open = Some(Life {
                     // An object that is listed at the beginning of the log existed before it.
-                    is_new: access.operation == Operation::Put || at_s > log.first_s,
-                    seen_s: at_s.max(log.first_s),
-                    ..existing(log, access, (at_s, until_s))?
+                    is_new: access.operation == Operation::Put || at_s > first_s,
+                    seen_s: at_s.max(first_s),
+                    ..existing(access, (at_s, until_s))?
                 });
             }
             Operation::Get => {
                 let life = match &mut open {
                     Some(life) => life,
-                    None => open.insert(unseen(log, access, accesses, until_s)?),
+                    None => open.insert(unseen(access)?),
                 };
                 let bytes = access.sent_bytes().unwrap_or(life.size_bytes);
                 life.reads.push(Read { at_s, bytes, requests: access.requests() });
@@ -189,7 +215,7 @@ pub fn lives(log: &Log, until_s: u64, accesses: &[Access]) -> Result<Vec<Life>, 
                 let life = match open.take() {
                     Some(life) => life,
                     None if accesses.first() == Some(access) && access.size_bytes().is_some() => {
-                        unseen(log, access, accesses, until_s)?
+                        unseen(access)?
                     }
                     // S3 accepts a DELETE of an object that is gone. An object of unknown size from
                     // before the log cannot be priced.
@@ -201,10 +227,10 @@ pub fn lives(log: &Log, until_s: u64, accesses: &[Access]) -> Result<Vec<Life>, 
     }
     lives.extend(open);
     let unwritten = accesses.first().filter(|first| first.operation != Operation::Put);
-    if let Some(at_s) = unwritten.and_then(|first| log.arrivals.get(&first.object))
+    if let Some(at_s) = unwritten.and(arrived_s)
         && let Some(first) = lives.first_mut()
     {
-        first.arrive(*at_s);
+        first.arrive(at_s);
     }
     Ok(lives)
 }
@@ -221,21 +247,9 @@ pub fn unlogged_life(log: &Log, until_s: u64, object: &UnloggedObject) -> Life {
     }
 }
 
-/// A version whose PUT is not in the log existed when the log began. After a DELETE without a new
-/// PUT, it exists from this access on.
-fn unseen(log: &Log, access: &Access, accesses: &[Access], until_s: u64) -> Result<Life, Error> {
-    let is_first = accesses.first() == Some(access);
-    existing(log, access, (if is_first { log.first_s } else { access.at_s() }, until_s))
-}
-
 /// A version that has existed since `from_s`.
-fn existing(log: &Log, access: &Access, (from_s, until_s): (u64, u64)) -> Result<Life, Error> {
-    let size_bytes = access.size_bytes().ok_or_else(|| Error::NoSize {
-        bucket: log.names.bucket(access.object).to_owned(),
-        key: log.names.key(access.object).to_owned(),
-        place: log.place(access.line),
-        operation: access.operation.name(),
-    })?;
+fn existing(access: &Access, (from_s, until_s): (u64, u64)) -> Result<Life, Access> {
+    let size_bytes = access.size_bytes().ok_or(*access)?;
     Ok(Life {
         object: access.object,
         size_bytes,

@@ -4,10 +4,12 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::logs::Names;
+use crate::logs::names::next_number;
 
 /// How many leading folders of a key form groups.
 const FOLDERS_MAX: usize = 2;
@@ -19,39 +21,48 @@ const EXTENSION_BYTES_MAX: usize = 8;
 /// created in the order of the log, so later entries never change earlier groups.
 const GROUPS_MAX: usize = 8_192;
 
-/// The groups of every object. The lowest numbers are the buckets themselves.
+/// The groups of a log. The lowest numbers are the buckets themselves.
 #[derive(Debug)]
 pub struct PrefixGroups {
-    of_object: Vec<u32>,
     /// The enclosing group of each group that is not a bucket.
     parents: Vec<u32>,
     first: u32,
     /// A hash of each group, buckets included.
     hashes: Vec<u64>,
+    numbers: HashMap<u64, u32>,
 }
 
 impl PrefixGroups {
-    pub fn new<'a>(names: &'a Names) -> Self {
-        let mut known: HashMap<(u32, Cow<'a, str>), u32> = HashMap::new();
-        let first = u32::try_from(names.buckets.len()).unwrap_or(u32::MAX);
-        let mut parents = Vec::new();
-        let mut hashes: Vec<u64> =
-            names.buckets.iter().map(|name| xxh3_64(name.as_bytes())).collect();
-        let mut subgroup = |group: u32, part: Cow<'a, str>| {
-            if parents.len() >= GROUPS_MAX {
-                return known.get(&(group, part)).copied();
+    pub fn new(names: &Names) -> Self {
+        let mut groups = Self::of_buckets(&names.buckets);
+        for (bucket, key) in &names.objects {
+            if groups.parents.len() >= GROUPS_MAX {
+                break;
             }
-            Some(*known.entry((group, part)).or_insert_with_key(|(group, part)| {
-                hashes.push(xxh3_64_with_seed(part.as_bytes(), hashes[*group as usize]));
-                parents.push(*group);
-                first.saturating_add(u32::try_from(parents.len() - 1).unwrap_or(u32::MAX))
-            }))
-        };
-        let of_object = names.objects.iter().map(|(bucket, key)| {
-            group_names(key).try_fold(*bucket, |group, part| subgroup(group, part).ok_or(group))
-        });
-        let of_object = of_object.map(|group| group.unwrap_or_else(|last| last)).collect();
-        Self { of_object, parents, first, hashes }
+            let hashes = nested(groups.group_hash(*bucket), key);
+            hashes.fold(*bucket, |parent, hash| groups.add(parent, hash));
+        }
+        groups
+    }
+
+    fn of_buckets(buckets: &[String]) -> Self {
+        let hashes: Vec<u64> = buckets.iter().map(|name| xxh3_64(name.as_bytes())).collect();
+        let numbers = hashes.iter().copied().zip(0..).collect();
+        Self { parents: Vec::new(), first: next_number(buckets), hashes, numbers }
+    }
+
+    /// Returns the number of a group, or that of the one around it if there is no room.
+    fn add(&mut self, parent: u32, hash: u64) -> u32 {
+        match self.numbers.entry(hash) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(_) if self.parents.len() >= GROUPS_MAX => parent,
+            Entry::Vacant(new) => {
+                let number = next_number(&self.hashes);
+                self.hashes.push(hash);
+                self.parents.push(parent);
+                *new.insert(number)
+            }
+        }
     }
 
     /// The enclosing group. None: it is a bucket.
@@ -60,8 +71,9 @@ impl PrefixGroups {
     }
 
     /// The innermost group of an object.
-    pub fn of(&self, object: u32) -> u32 {
-        self.of_object[object as usize]
+    pub fn of(&self, bucket: u32, key: &str) -> u32 {
+        let groups = nested(self.group_hash(bucket), key).map_while(|hash| self.numbers.get(&hash));
+        groups.last().copied().unwrap_or(bucket)
     }
 
     /// A hash of the group's names. Unlike its number, it does not depend on other groups.
@@ -73,6 +85,67 @@ impl PrefixGroups {
     pub fn around(&self, group: u32) -> impl Iterator<Item = u32> {
         std::iter::successors(Some(group), |group| self.parent(*group))
     }
+}
+
+/// Finds the oldest groups among objects that do not come in the order of the log.
+#[derive(Debug)]
+pub struct GroupCensus {
+    buckets: PrefixGroups,
+    candidates: HashMap<u64, Candidate>,
+}
+
+/// In this order, a group comes after the one around it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    first_s: u64,
+    depth: u8,
+    hash: u64,
+    parent_hash: u64,
+}
+
+impl GroupCensus {
+    pub fn new(buckets: &[String]) -> Self {
+        Self { buckets: PrefixGroups::of_buckets(buckets), candidates: HashMap::new() }
+    }
+
+    /// Counts an object that is known since some time.
+    pub fn add(&mut self, bucket: u32, key: &str, first_s: u64) {
+        let mut parent_hash = self.buckets.group_hash(bucket);
+        for (depth, hash) in (0..).zip(nested(parent_hash, key)) {
+            let found = Candidate { first_s, depth, hash, parent_hash };
+            let known = self.candidates.entry(hash).or_insert(found);
+            (*known, parent_hash) = (found.min(*known), hash);
+        }
+        // A group that is dropped here can only get in by an older object, which brings it back.
+        if self.candidates.len() > 4 * GROUPS_MAX {
+            self.candidates = self.oldest().into_iter().map(|group| (group.hash, group)).collect();
+        }
+    }
+
+    pub fn finish(self) -> PrefixGroups {
+        let (oldest, mut groups) = (self.oldest(), self.buckets);
+        for Candidate { hash, parent_hash, .. } in oldest {
+            if let Some(parent) = groups.numbers.get(&parent_hash) {
+                groups.add(*parent, hash);
+            }
+        }
+        groups
+    }
+
+    fn oldest(&self) -> Vec<Candidate> {
+        let mut all: Vec<Candidate> = self.candidates.values().copied().collect();
+        all.sort_unstable();
+        all.truncate(GROUPS_MAX);
+        all
+    }
+}
+
+/// The hashes of the nested groups of a key, outermost first.
+fn nested(bucket_hash: u64, key: &str) -> impl Iterator<Item = u64> {
+    group_names(key).scan(bucket_hash, |hash, part| {
+        *hash = xxh3_64_with_seed(part.as_bytes(), *hash);
+        Some(*hash)
+    })
 }
 
 /// The names of the nested groups of a key, outermost first: its extension, then its first folders.
@@ -108,7 +181,7 @@ mod tests {
             objects: (0..2 * GROUPS_MAX).map(key).collect(),
         };
         let prefixes = PrefixGroups::new(&names);
-        let of = |number: usize| prefixes.of(number as u32);
+        let of = |number: usize| prefixes.of(key(number).0, &key(number).1);
         let around = |number: usize| prefixes.around(of(number)).collect::<Vec<_>>();
         assert_ne!(of(0), of(2));
         assert_eq!(around(0).len(), 4);
@@ -117,6 +190,22 @@ mod tests {
         assert_eq!(around(last), [around(1)[2], 1]);
         assert_eq!(around(last - 1), [around(0)[2], 0]);
         assert_eq!(prefixes.parent(1), None);
+    }
+
+    #[test]
+    fn the_oldest_groups_are_found_in_any_order() {
+        let (buckets, count) = (["a".to_owned()], 10 * GROUPS_MAX as u64);
+        let key = |number: u64| format!("{number}/k");
+        let mut census = GroupCensus::new(&buckets);
+        // The factor has no divisor in common with the count, so each number comes once.
+        for number in (0..count).map(|place| place * 7_919 % count) {
+            census.add(0, &key(number), number + 1);
+        }
+        census.add(0, &key(count - 1), 0);
+        let groups = census.finish();
+        let has_own = |number: &u64| groups.around(groups.of(0, &key(*number))).count() == 3;
+        let expected = (0..GROUPS_MAX as u64 - 2).chain([count - 1]);
+        assert!((0..count).filter(has_own).eq(expected));
     }
 
     #[test]

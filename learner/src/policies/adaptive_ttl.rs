@@ -11,11 +11,11 @@ use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::error::Error;
-use crate::logs::Log;
 use crate::objects::gaps::{Gaps, Group, Shape, Sum, period};
 use crate::objects::history::Window;
 use crate::objects::points::IDLE_DAYS;
 use crate::objects::prefixes::PrefixGroups;
+use crate::objects::source::ObjectSource;
 use crate::policies::policy::{ObjectView, Policy};
 
 /// A group with fewer gaps than this has no rule of its own; the enclosing group may have one.
@@ -42,9 +42,14 @@ pub struct AdaptiveTtl {
 }
 
 impl AdaptiveTtl {
-    pub fn new(log: &Log, book: &Book, window: Window, allowed: &[usize]) -> Result<Self, Error> {
-        let prefixes = PrefixGroups::new(&log.names);
-        let gaps = Gaps::new(log, window, &prefixes)?;
+    pub fn new(
+        source: &dyn ObjectSource,
+        book: &Book,
+        window: Window,
+        allowed: &[usize],
+    ) -> Result<Self, Error> {
+        let prefixes = source.groups()?;
+        let gaps = Gaps::new(source, window, &prefixes)?;
         let candidates = candidate_rules(book, allowed);
         let last = period(window, window.until_s);
         let mut rules = HashMap::new();
@@ -62,7 +67,7 @@ impl AdaptiveTtl {
     fn rule(&self, view: ObjectView<'_>) -> Option<TtlRule> {
         let period = period(self.window, view.at_s);
         let of = |prefix| self.rules.get(&(Group::of(prefix, view.size_bytes), period));
-        *self.prefixes.around(self.prefixes.of(view.object)).find_map(of)?
+        *self.prefixes.around(self.prefixes.of(view.object.bucket, view.object.key)).find_map(of)?
     }
 }
 

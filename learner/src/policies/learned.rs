@@ -38,7 +38,7 @@ impl Policy for Learned {
     fn record(&self, view: ObjectView<'_>, step: TierStep, names: &Names) -> Option<Record> {
         let allowed = allowed(view);
         let situation = situation(view, &allowed)?;
-        let (bucket, key) = (names.bucket(view.object), names.key(view.object));
+        let (bucket, key) = (names.bucket(view.object.number), view.object.key);
         let subject = Subject { timestamp: step.at_s, bucket, key };
         Some(Record::new(subject, view.prices.book, &situation, &plan(&situation)))
     }

@@ -4,7 +4,7 @@ use vaultaire_proto::prices::card::ObjectPrices;
 use vaultaire_proto::prices::exact::ExactAmount;
 
 use crate::bill::pricing::{Mover, Prices, TierStep};
-use crate::logs::{Names, Renewal};
+use crate::logs::{Names, ObjectName, Renewal};
 use crate::objects::hazards::Forecast;
 use crate::objects::history::Read;
 use crate::planner::record::Record;
@@ -15,8 +15,7 @@ pub struct ObjectView<'a> {
     pub prices: Prices<'a>,
     /// The tiers that the object may use, including the hot one.
     pub allowed: &'a [usize],
-    pub object: u32,
-    pub bucket: u32,
+    pub object: ObjectName<'a>,
     pub size_bytes: u64,
     /// Other objects are found through this one.
     pub is_index: bool,

@@ -4,14 +4,13 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
-use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
 use std::vec;
 
 use crate::error::Error;
 use crate::spill::Record;
-use crate::spill::file::{Reader, Writer};
+use crate::spill::file::{Reader, SealedFile, Writer};
 
 /// The most runs to merge at once, as each needs a buffer. Further runs are merged before.
 pub const RUNS_MAX: usize = 256;
@@ -55,7 +54,7 @@ impl<R: Record> Sorter<R> {
         match self.spilled {
             Some(runs) => Merge::new(&runs.writer.file, &runs.runs).map(Sorted::Spilled),
             None => {
-                self.recent.sort_by_key(Record::key);
+                self.recent.sort_by(Record::order);
                 Ok(Sorted::Memory(self.recent.into_iter()))
             }
         }
@@ -67,7 +66,7 @@ impl<R: Record> Sorter<R> {
             Some(runs) => runs,
             None => Runs { writer: Writer::new()?, runs: Vec::new() },
         };
-        self.recent.sort_by_key(Record::key);
+        self.recent.sort_by(Record::order);
         runs.add(self.recent.drain(..).map(Ok))?;
         self.spilled = Some(runs);
         Ok(())
@@ -80,8 +79,7 @@ impl Runs {
         for record in run {
             self.writer.write(&record?)?;
         }
-        self.writer.flush()?;
-        self.runs.push(begins..self.writer.position());
+        self.runs.push(begins..self.writer.flush()?);
         Ok(())
     }
 
@@ -127,7 +125,7 @@ struct Run<R> {
 }
 
 impl<R: Record> Merge<R> {
-    fn new(file: &Arc<File>, runs: &[Range<u64>]) -> Result<Self, Error> {
+    fn new(file: &Arc<SealedFile>, runs: &[Range<u64>]) -> Result<Self, Error> {
         let mut merge = Self { runs: Vec::new(), next: BinaryHeap::new() };
         for (index, bytes) in runs.iter().enumerate() {
             let mut reader = Reader::new(file, bytes.clone());

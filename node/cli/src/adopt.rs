@@ -1,6 +1,8 @@
 //! `vaultaire adopt` and `unadopt`: buckets that are served here and stay at their store.
 
 mod source;
+mod planning;
+pub mod saving;
 
 use std::path::PathBuf;
 
@@ -10,9 +12,10 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::{BUCKETS, USERS};
 
+use self::planning::PlanningArgs;
 use self::source::Source;
 use crate::client::Target;
-use crate::output::{Output, bare, time};
+use crate::output::{Output, bare, line, print_note, time};
 use crate::remote::read_text;
 
 #[derive(Debug, clap::Args)]
@@ -51,13 +54,22 @@ pub struct Args {
     #[arg(long)]
     requester_pays: bool,
     #[command(flatten)]
+    planning: PlanningArgs,
+    #[command(flatten)]
     target: Target,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show adopted buckets, and ask their stores.
+    /// Show adopted buckets and what they save or would save, and ask their stores.
     Status { name: Option<String> },
+    /// Print the lifecycle rules that move what plans have tagged, with the bucket's present ones.
+    Rule {
+        name: String,
+        /// Print the new rules alone, for the bucket's aws_s3_bucket_lifecycle_configuration.
+        #[arg(long)]
+        terraform: bool,
+    },
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -71,13 +83,28 @@ enum Mode {
 #[derive(Debug, clap::Args)]
 pub struct UnadoptArgs {
     name: String,
+    /// Leave the tags of plans on their objects, as when the store or the key is gone.
+    #[arg(long)]
+    keep_tags: bool,
     #[command(flatten)]
     target: Target,
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    if let Some(Command::Status { name }) = &args.command {
-        return status(&args.target, name.as_deref(), output).await;
+    match &args.command {
+        Some(Command::Status { name }) => {
+            return status(&args.target, name.as_deref(), output).await;
+        }
+        Some(Command::Rule { name, terraform }) => {
+            let request = admin::GetAdoptionRulesRequest { name: format!("{BUCKETS}{name}") };
+            let rules = args.target.connect().await?.call(request).await?;
+            return if *terraform {
+                line(rules.terraform.trim_end())
+            } else {
+                print_rules(name, &rules)
+            };
+        }
+        None => {}
     }
     let target = args.target.clone();
     let request = request(args)?;
@@ -97,6 +124,18 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         }
         block(&format!("{first} Nothing in it was changed."), lines)
     })
+}
+
+/// It is JSON with or without `--json`, and the rest goes where no file gets it.
+fn print_rules(name: &str, rules: &admin::GetAdoptionRulesResponse) -> Result<(), Error> {
+    line(&rules.input_json)?;
+    print_note(&match rules.are_set {
+        true => "note: the store has these rules already".to_owned(),
+        false => format!(
+            "note: save this as rules.json, and set it with `aws s3api put-bucket-lifecycle-configuration --cli-input-json file://rules.json`. If Terraform keeps the bucket's rules, it would remove these: add what `vaultaire adopt rule {name} --terraform` prints there instead"
+        ),
+    });
+    Ok(())
 }
 
 fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
@@ -124,6 +163,7 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
         secret_key: args.secret_key_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
         authority: args.ca_file.as_deref().map(read_text).transpose()?,
         requester_pays: args.requester_pays.then_some(true),
+        planning: Some(args.planning.request()?),
     })
 }
 
@@ -139,7 +179,7 @@ async fn status(target: &Target, name: Option<&str>, output: Output) -> Result<(
                     (bare(&adoption.name), mode_name(adoption), time(adoption.since_ms));
                 block(
                     &format!("{name}: {mode}, adopted {since}, owned by {}", bare(&adoption.owner)),
-                    facts(adoption),
+                    [facts(adoption), saving::lines(adoption)].concat(),
                 )
             };
             match adoptions.is_empty() {
@@ -155,23 +195,30 @@ async fn status(target: &Target, name: Option<&str>, output: Output) -> Result<(
 }
 
 pub async fn unadopt(
-    UnadoptArgs { name, target }: UnadoptArgs,
+    UnadoptArgs { name, keep_tags, target }: UnadoptArgs,
     output: Output,
 ) -> Result<(), Error> {
-    let request = admin::UnadoptBucketRequest { name: format!("{BUCKETS}{name}") };
-    let adoption = target.connect().await?.call(request).await?.adoption.unwrap_or_default();
-    output.print(&to_json(&adoption), || {
-        let admin::Adoption { origin, url, .. } = &adoption;
-        format!("{name} is no longer served here. All its objects are in bucket {origin} at {url}.")
-    })
+    let request = admin::UnadoptBucketRequest { name: format!("{BUCKETS}{name}"), keep_tags };
+    let answer = target.connect().await?.call(request).await?;
+    let mut value = to_json(&answer.adoption.clone().unwrap_or_default());
+    value["removed_tags"] = answer.removed_tags.into();
+    output.print(&value, || given_back(&name, &answer))
 }
 
-type Line = (&'static str, String);
+pub fn given_back(name: &str, answer: &admin::UnadoptBucketResponse) -> String {
+    let admin::Adoption { origin, url, .. } = answer.adoption.clone().unwrap_or_default();
+    let first = format!(
+        "{name} is no longer served here. All its objects are in bucket {origin} at {url}."
+    );
+    block(&first, saving::left_behind(answer))
+}
 
-fn block(first: &str, lines: Vec<Line>) -> String {
+pub type Line = (&'static str, String);
+
+pub fn block(first: &str, lines: Vec<Line>) -> String {
     lines
         .into_iter()
-        .fold(first.to_owned(), |text, (label, line)| format!("{text}\n  {label:8} {line}"))
+        .fold(first.to_owned(), |text, (label, line)| format!("{text}\n  {label:11} {line}"))
 }
 
 fn facts(adoption: &admin::Adoption) -> Vec<Line> {
@@ -222,13 +269,21 @@ fn next_steps(adoption: &admin::Adoption) -> Vec<Line> {
             ),
         ),
     ];
-    lines.push(("saving", format!("vaultaire simulate --adopted {name}")));
+    lines.push(match adoption.saving {
+        Some(_) => {
+            ("saving", format!("it is listed each night; see `vaultaire adopt status {name}`"))
+        }
+        None => (
+            "saving",
+            format!("name the store's prices: vaultaire adopt {name} --prices NAME|FILE"),
+        ),
+    });
     if adoption.mode() == admin::AdoptionMode::ReadOnly {
         lines.push(("writes", format!("vaultaire adopt {name} --mode shared")));
     }
     if adoption.url.contains(".amazonaws.com") {
         let region = &adoption.region;
-        lines.push(("costs", format!("AWS bills all that is read through here as transfer, unless the nodes run in {region}")));
+        lines.push(("costs", format!("AWS bills all that is read through here as transfer, unless the nodes run in {region}; elsewhere, leave programs as they are and name the store's access log with --log")));
     }
     lines
 }
@@ -243,14 +298,21 @@ fn mode_name(adoption: &admin::Adoption) -> &'static str {
 
 fn to_json(adoption: &admin::Adoption) -> Value {
     let survey = adoption.survey.as_ref().map(|survey| {
-        let admin::OriginSurvey { may_read, versioning, encryption, lifecycle_rules, has_policy } =
-            survey;
+        let admin::OriginSurvey {
+            may_read,
+            versioning,
+            encryption,
+            lifecycle_rules,
+            has_policy,
+            tag_listeners,
+        } = survey;
         json!({
             "may_read": may_read,
             "versioning": versioning,
             "encryption": encryption,
             "lifecycle_rules": lifecycle_rules,
             "has_policy": has_policy,
+            "tag_listeners": tag_listeners,
         })
     });
     json!({
@@ -264,6 +326,8 @@ fn to_json(adoption: &admin::Adoption) -> Value {
         "access_key": Some(&adoption.access_key).filter(|key| !key.is_empty()),
         "requester_pays": adoption.requester_pays,
         "there": survey,
+        "planning": adoption.planning.as_ref().map(planning::to_json),
+        "saving": adoption.saving.as_ref().map(saving::to_json),
         "problems": adoption.problems,
     })
 }

@@ -1,6 +1,7 @@
 //! `vaultaire dev`: one node with everything embedded. It creates credentials, a bucket, and three
 //! local directories as backends; then it is the same node as `server`.
 
+mod adoption_demo;
 mod cluster;
 pub mod demo;
 mod node_files;
@@ -28,6 +29,7 @@ use vaultaire_server::start::notify;
 use vaultaire_server::start::stopwatch::Timing;
 use vaultaire_storage::config::{BackendConfig, DiskConfig};
 
+use crate::dev::adoption_demo::AdoptionDemo;
 use crate::dev::demo::Demo;
 use crate::output::Output;
 use crate::run::{Overrides, Signals, run_until_stopped, start};
@@ -83,6 +85,9 @@ pub struct Args {
     /// Let the simulated objects go to an archive too, where they must be restored before reading.
     #[arg(long, requires = "demo")]
     archives: bool,
+    /// Watch a bucket at a simulated provider being adopted, saving, and being given back, in two minutes.
+    #[arg(long, conflicts_with_all = ["nodes", "learners", "gateways", "regions", "demo"])]
+    demo_adopt: bool,
     #[command(flatten)]
     overrides: Overrides,
 }
@@ -143,7 +148,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         return Err(Error::Usage(why.to_owned()));
     }
     let data_dir = DataDir::lock(&path)?;
-    if args.demo && data_dir.identity()?.is_some() {
+    if (args.demo || args.demo_adopt) && data_dir.identity()?.is_some() {
         return Err(demo::existing_node_error(&path));
     }
     refuse_other_kind(&path, &data_dir, &args)?;
@@ -159,8 +164,9 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     }
     settings.first.user = Some(first_user(credentials.clone()));
     let since = demo::start_time(1);
-    if args.demo {
+    if args.demo || args.demo_adopt {
         demo::speed_up_log(&mut settings, since);
+        settings.log_haste.iter_mut().for_each(|haste| haste.is_enlarged = args.demo);
     }
     let backends = path.join(BACKENDS_FOLDER);
     files::create_private_dir(&backends)
@@ -181,6 +187,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         };
         tokio::spawn(demo.run())
     });
+    let adopting = AdoptionDemo { since, data_dir: path };
+    let demo = demo.or_else(|| args.demo_adopt.then(|| tokio::spawn(adopting.run())));
     let stopped = run_until_stopped(node, signals).await;
     if let Some(demo) = demo {
         demo.abort();

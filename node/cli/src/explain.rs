@@ -95,6 +95,7 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
             tier => format!(", and on its way to {tier} since {since}\n"),
         };
         text += &match &record {
+            None if !found.without_record.is_empty() => format!("{}\n", found.without_record),
             None if was_sent => {
                 "no plan on record sent it there: `vaultaire transition` and lifecycle rules move objects too\n".to_owned()
             }

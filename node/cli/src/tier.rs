@@ -156,13 +156,7 @@ async fn set_book(
     book: &str,
     prices: &[String],
 ) -> Result<(), Error> {
-    let path = PathBuf::from(book);
-    let text = match path.exists() {
-        true => {
-            std::fs::read_to_string(&path).map_err(|source| Error::file("read", &path, source))?
-        }
-        false => format!("builtin/{book}"),
-    };
+    let text = book_text(book)?;
     let lines: String = prices.iter().map(|price| format!("{TIERS}{price}\n")).collect();
     let request = admin::SetPriceBookRequest { text: lines + &text };
     let name = client.call(request).await?.name;
@@ -179,4 +173,13 @@ async fn pause(client: Client, output: Output, paused: bool) -> Result<(), Error
         Some(since) => paused_text(since),
         None => "objects move between tiers again".to_owned(),
     })
+}
+
+/// A file's content, or else the name of a built-in book as a node takes it.
+pub fn book_text(book: &str) -> Result<String, Error> {
+    let path = PathBuf::from(book);
+    match path.exists() {
+        true => std::fs::read_to_string(&path).map_err(|source| Error::file("read", &path, source)),
+        false => Ok(format!("builtin/{book}")),
+    }
 }

@@ -1,8 +1,23 @@
 //! Adopted buckets, whose objects stay at another store. The router serves them; here operators adopt them, look at
-//! them and give them back. `origin` finds the way to a store.
+//! them and give them back.
+//!
+//! In reading order: `origin` (the way to a store), `files` (for `simulate --adopted`), `store` (its prices and
+//! rules), `inventory` (its objects), `store_log` (its own access log), `journal` (every tag), `review` (what came
+//! of tags), `tags` (sets and removes them), `ledger` (what plans have found), `night` (one plan, with all of
+//! these), `tiering` and `status` (what operators ask about it).
 
-pub mod files;
 mod origin;
+pub mod files;
+mod store;
+mod inventory;
+pub mod store_log;
+pub mod journal;
+mod review;
+mod tags;
+pub mod ledger;
+pub mod night;
+pub mod tiering;
+mod status;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::catalog::commands::rejected;
@@ -15,6 +30,7 @@ use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection, UserId};
 use vaultaire_storage::origin::survey::Survey;
 
+use self::ledger::AdoptionLedger;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
@@ -27,10 +43,11 @@ handlers! {
     AdoptBucketRequest => adopt, |request| Effect::on(&request.name);
     ListAdoptionsRequest => list, reads;
     ReadAdoptedBucketRequest => files::stream, reads;
+    GetAdoptionRulesRequest => tiering::rules, reads;
     UnadoptBucketRequest => unadopt, |request| Effect::on(&request.name);
 }
 
-struct Adopted {
+pub struct Adopted {
     row: Bucket,
     origin: OriginBucket,
 }
@@ -65,6 +82,8 @@ async fn adopt(
         }
     };
     let mode = mode.unwrap_or(AdoptionMode::ReadOnly);
+    let copies_up =
+        request.planning.as_ref().is_some_and(|planning| planning.copies_up == Some(true));
     let asked = origin::asked(ctx, former.as_ref().map(|former| &former.origin), request)?;
     // Writes can be stopped while the store is down.
     let only_stops = mode == AdoptionMode::ReadOnly
@@ -74,6 +93,14 @@ async fn adopt(
         Err(why) if only_stops => (asked, Err(why)),
         Err(why) => return Err(Error::Unmet(format!("{why}; nothing was changed"))),
     };
+    origin::check_places(ctx, &origin, former.as_ref().map(|former| &former.origin)).await?;
+    let has_versions = survey.as_ref().is_ok_and(|survey| survey.versioning.as_deref() != Some(""));
+    if copies_up && (mode == AdoptionMode::ReadOnly || has_versions) {
+        return Err(Error::Unmet(
+            "--copy-up needs --mode shared, and a bucket that is known to have no versions, since the cold one would stay; nothing was changed"
+                .to_owned(),
+        ));
+    }
     let operation = match former {
         Some(Adopted { row, .. }) => {
             let bucket = settle_bucket(ctx.proposer.catalog(), row).await?.id;
@@ -84,10 +111,9 @@ async fn adopt(
         }
         None => Operation::AdoptBucket { name: name.clone(), owner, origin: origin.clone(), mode },
     };
-    let row = commit(ctx, &name, operation).await?;
-    Ok(admin::AdoptBucketResponse {
-        adoption: Some(shown(ctx, Adopted { row, origin }, Some(survey)).await?),
-    })
+    let adopted = Adopted { row: commit(ctx, &name, operation).await?, origin };
+    tiering::watch(ctx, &adopted).await?;
+    Ok(admin::AdoptBucketResponse { adoption: Some(shown(ctx, adopted, Some(survey)).await?) })
 }
 
 async fn find_owner(ctx: &AdminContext, name: &str) -> Result<UserId, Error> {
@@ -160,12 +186,33 @@ async fn unadopt(
 ) -> Result<admin::UnadoptBucketResponse, Error> {
     ctx.ensure_groups()?;
     let adopted = with_origin(ctx, names::find_any_bucket(ctx, &request.name).await?).await?;
+    let saving = status::saving(ctx, &adopted).await?.0;
+    tiering::stop(ctx, &adopted.row).await?;
+    let removed_tags = match request.keep_tags {
+        true => 0,
+        false => tiering::remove_tags(ctx, &adopted).await.map_err(|error| {
+            Error::Unmet(format!(
+                "its tags were not all taken off: {error}. It is still served, and nothing more is planned for it; try again, or leave them with --keep-tags"
+            ))
+        })?,
+    };
+    let moved = AdoptionLedger::read(&ctx.planner, adopted.row.id).await?.census.moved;
+    let book = store::book(&adopted.origin)?;
+    let left = moved.into_iter().map(|(class, objects)| {
+        let tier = book.as_ref().and_then(|book| book.tiers.get(book.tier(&class)?));
+        let read_gigabyte_nano_usd =
+            tier.and_then(|tier| tier.retrieval.0.try_into().ok()).unwrap_or(0);
+        admin::MovedObjects { storage_class: class, objects, read_gigabyte_nano_usd }
+    });
+    let left = left.collect();
     let row = settle_bucket(ctx.proposer.catalog(), adopted.row.clone()).await?;
     // An earlier attempt may have been cut off.
     if row.phase != BucketPhase::Deleted {
         commit(ctx, &row.name, Operation::ForgetOrigin { bucket: row.id }).await?;
     }
-    Ok(admin::UnadoptBucketResponse { adoption: Some(shown(ctx, adopted, None).await?) })
+    ledger::forget(&ctx.planner, row.id).await?;
+    let adoption = admin::Adoption { saving, ..shown(ctx, adopted, None).await? };
+    Ok(admin::UnadoptBucketResponse { adoption: Some(adoption), removed_tags, left })
 }
 
 async fn commit(
@@ -188,9 +235,14 @@ async fn with_origin(ctx: &AdminContext, row: Bucket) -> Result<Adopted, Error> 
 
 async fn shown(
     ctx: &AdminContext,
-    Adopted { row, origin }: Adopted,
+    adopted: Adopted,
     survey: Option<Result<Survey, String>>,
 ) -> Result<admin::Adoption, Error> {
+    // The bucket is served, and its mode can be changed, while the cluster's own backends are down.
+    let (saving, of_plans) = status::saving(ctx, &adopted)
+        .await
+        .unwrap_or_else(|error| (None, vec![format!("its ledger cannot be read: {error}")]));
+    let Adopted { row, origin } = adopted;
     let mode = match row.rules.adoption {
         Some(AdoptionMode::ReadOnly) => admin::AdoptionMode::ReadOnly,
         Some(AdoptionMode::Shared) => admin::AdoptionMode::Shared,
@@ -205,7 +257,18 @@ async fn shown(
             "the key may list, but not read the first object; allow it s3:GetObject".to_owned(),
         );
     }
+    problems.extend(of_plans);
+    let url_of = |place: String| (!place.is_empty()).then(|| format!("s3://{place}"));
     Ok(admin::Adoption {
+        saving,
+        planning: Some(admin::AdoptionPlanning {
+            prices: None,
+            log: url_of(origin.log),
+            inventory: url_of(origin.inventory),
+            sees_all_reads: Some(origin.sees_all_reads),
+            copies_up: Some(origin.copies_up),
+            nodes_in: Some(origin.nodes_in).filter(|place| !place.is_empty()),
+        }),
         name: format!("{}{}", names::BUCKETS, row.name),
         owner: buckets::owner(ctx, row.owner).await?,
         mode: mode.into(),
@@ -221,6 +284,7 @@ async fn shown(
             encryption: survey.encryption,
             lifecycle_rules: survey.lifecycle_rules.map(|count| count as u64),
             has_policy: survey.has_policy,
+            tag_listeners: survey.tag_listeners.iter().map(|name| (*name).to_owned()).collect(),
         }),
         problems,
     })

@@ -3,22 +3,28 @@
 //! as the state machine finds room in the budget. The learner's `live` does the computing; this
 //! module gathers its input and carries out the result.
 //!
-//! In reading order: `book` (prices of the cluster's tiers), `budgets` (what moves may lose),
-//! `stock` (objects and their tiers), `moves` (where they went, and when), `gather` (all input of
-//! a plan), `planner` (makes, stores and carries out a plan), `records` (why objects were moved),
-//! `renewals` (keeps restored copies), `schedule` (when to plan, and on which node), `log_files` (all
-//! that `simulate --cluster` needs). This file answers operators: how buckets use tiers, what that has
-//! saved, and why an object is where it is.
+//! In reading order: `book` (prices of the cluster's tiers), `budgets` (what moves may lose), `gather` (the
+//! settings that plans follow), `blocking` (work off the runtime), `stock` (objects and their tiers), `moves`
+//! (where they went, and when), `digests` (the log, sorted by object), `models` (networks that plans keep),
+//! `planner` (all plans of a night), `nightly` (the one for the cluster's own buckets), `sends` (carries it out),
+//! `records` (why objects were moved), `renewals` (keeps restored copies), `schedule` (when to plan, and on which
+//! node), `log_files` (all that `simulate --cluster` needs). This file answers operators: how buckets use tiers,
+//! what that has saved, and why an object is where it is.
 
 pub mod book;
 pub mod budgets;
 pub mod gather;
+pub mod blocking;
+pub mod stock;
 pub mod moves;
+pub mod digests;
+pub mod models;
 pub mod planner;
+mod nightly;
+mod sends;
 pub mod records;
 pub mod renewals;
 pub mod schedule;
-pub mod stock;
 pub mod log_files;
 
 use std::sync::Arc;
@@ -29,17 +35,18 @@ use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::live::quote::{Quote, quotes};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::SetTiering;
-use vaultaire_proto::object::{TierAssignment, VersionEntry};
+use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::prices::{Book, Tier as Priced};
 use vaultaire_proto::row::{Bucket, Tiering};
 use vaultaire_proto::{Consistency, ObjectKey, Operation, Rejection};
 
+use crate::adoption::ledger::AdoptionLedger;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::learning::planner::{PlanOptions, Planner};
+use crate::learning::planner::PlanOptions;
 use crate::tiers::transfer;
-use crate::{admin, handlers};
+use crate::{admin, adoption, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -56,16 +63,25 @@ handlers! {
     ExplainObjectRequest => explain, reads;
 }
 
-/// The tiers that a bucket uses: none if nothing was set.
 async fn tiering(ctx: &AdminContext, bucket: &Bucket) -> Result<Tiering, Error> {
-    let all = queries::tierings(ctx.proposer.catalog(), FRESH).await?;
-    let found = all.into_iter().find(|(id, _)| *id == bucket.id);
-    Ok(found.map(|(_, tiering)| tiering).unwrap_or_default())
+    gather::tiering(&ctx.planner.objects, bucket.id).await
 }
 
 async fn to_proto(ctx: &AdminContext, bucket: &Bucket) -> Result<admin::Tiering, Error> {
     let Tiering { tiers, live, budget_nano_usd, .. } = tiering(ctx, bucket).await?;
-    let shares = ctx.planner.shares(bucket.id).await?;
+    let risked_nano_usd = match bucket.rules.adoption {
+        Some(_) => {
+            u64::try_from(AdoptionLedger::read(&ctx.planner, bucket.id).await?.census.risked)
+                .unwrap_or(0)
+        }
+        None => ctx
+            .planner
+            .shares(bucket.id)
+            .await?
+            .values()
+            .map(|share| share.risked)
+            .fold(0, u64::saturating_add),
+    };
     let savings = ctx.planner.savings().await?.unwrap_or_default();
     let saved = planner::saved(&savings, bucket.name.as_str());
     Ok(admin::Tiering {
@@ -73,7 +89,7 @@ async fn to_proto(ctx: &AdminContext, bucket: &Bucket) -> Result<admin::Tiering,
         tiers: tiers.iter().map(|tier| format!("{}{tier}", names::TIERS)).collect(),
         live,
         budget_nano_usd,
-        risked_nano_usd: shares.values().map(|share| share.risked).fold(0, u64::saturating_add),
+        risked_nano_usd,
         allowed_nano_usd: budget_nano_usd.saturating_add(saved),
     })
 }
@@ -82,7 +98,7 @@ async fn get_tiering(
     ctx: &AdminContext,
     request: admin::GetTieringRequest,
 ) -> Result<admin::GetTieringResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_any_bucket(ctx, &request.bucket).await?;
     Ok(admin::GetTieringResponse { tiering: Some(to_proto(ctx, &bucket).await?) })
 }
 
@@ -91,10 +107,13 @@ async fn set_tiering(
     ctx: &AdminContext,
     request: admin::SetTieringRequest,
 ) -> Result<admin::SetTieringResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_any_bucket(ctx, &request.bucket).await?;
     let former = tiering(ctx, &bucket).await?;
     let (tiers, budget_nano_usd) = match request.off {
         true => (Vec::new(), former.budget_nano_usd),
+        false if bucket.rules.adoption.is_some() => {
+            adoption::tiering::wanted(ctx, &bucket, &request, &former).await?
+        }
         false => {
             ctx.refresh_targets().await?;
             let book = gather::bucket_book(&ctx.planner.objects, &bucket).await?;
@@ -103,9 +122,14 @@ async fn set_tiering(
             for tier in &tiers {
                 transfer::ensure_archive_allowed(ctx, &bucket, tier).await?;
             }
-            (tiers, budget(ctx, &bucket, &request, &former, &book).await?)
+            (tiers, budget(&request, &former, &book, size_bytes(ctx, &bucket).await?)?)
         }
     };
+    if request.off && AdoptionLedger::read(&ctx.planner, bucket.id).await?.open_tags() > 0 {
+        return Err(Error::Unmet(
+            "some of its objects have tags, which nobody would take off: say --shadow first, and run `vaultaire learner run`".to_owned(),
+        ));
+    }
     let live = request.live && !request.off;
     if live {
         refuse_transitions(ctx, &bucket).await?;
@@ -179,12 +203,11 @@ fn wanted_tiers(
 }
 
 /// The most that moving may lose: an amount, or months of the bucket's cost in the hot tier.
-async fn budget(
-    ctx: &AdminContext,
-    bucket: &Bucket,
+pub fn budget(
     request: &admin::SetTieringRequest,
     former: &Tiering,
     book: &Book,
+    size_bytes: u64,
 ) -> Result<u64, Error> {
     let months = match (request.risk_nano_usd, request.risk_millimonths) {
         (Some(amount), _) => return check_budget(request, amount),
@@ -192,15 +215,18 @@ async fn budget(
         (None, 0) => RISK_MILLIMONTHS,
         (None, months) => months,
     };
-    let catalog = ctx.proposer.catalog();
-    let mut size_bytes = 0_u64;
-    for shard in ctx.proposer.shards() {
-        let row = queries::shard_bucket(catalog, FRESH, shard, bucket.id).await?;
-        size_bytes = size_bytes.saturating_add(row.map_or(0, |row| row.size_bytes));
-    }
     let month = month_nano_usd(book, book.hot_tier(), size_bytes);
     let amount = i128::from(month) * i128::from(months) / 1000;
     check_budget(request, u64::try_from(amount).unwrap_or(0))
+}
+
+async fn size_bytes(ctx: &AdminContext, bucket: &Bucket) -> Result<u64, Error> {
+    let mut size_bytes = 0_u64;
+    for shard in ctx.proposer.shards() {
+        let row = queries::shard_bucket(ctx.proposer.catalog(), FRESH, shard, bucket.id).await?;
+        size_bytes = size_bytes.saturating_add(row.map_or(0, |row| row.size_bytes));
+    }
+    Ok(size_bytes)
 }
 
 fn check_budget(request: &admin::SetTieringRequest, budget: u64) -> Result<u64, Error> {
@@ -237,14 +263,14 @@ async fn savings(
     ctx: &AdminContext,
     _: admin::GetSavingsRequest,
 ) -> Result<admin::GetSavingsResponse, Error> {
-    let found = ctx.planner.read(planner::SAVINGS).await?;
+    let found = ctx.planner.savings().await?;
     let found = found.ok_or_else(|| {
         Error::Unmet(
             "nothing was planned yet: `vaultaire bucket tiering BUCKET` watches a bucket, and `vaultaire learner run` plans at once"
                 .to_owned(),
         )
     })?;
-    Ok(admin::GetSavingsResponse { savings_json: to_text(&found) })
+    Ok(admin::GetSavingsResponse { savings_json: to_text(&planner::json(&found)?) })
 }
 
 fn to_text(bytes: &[u8]) -> String {
@@ -255,9 +281,12 @@ async fn explain(
     ctx: &AdminContext,
     request: admin::ExplainObjectRequest,
 ) -> Result<admin::ExplainObjectResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_any_bucket(ctx, &request.bucket).await?;
     let key =
         ObjectKey::parse(&request.key).map_err(|invalid| Error::Usage(invalid.to_string()))?;
+    if bucket.rules.adoption.is_some() {
+        return adoption::tiering::explain(ctx, bucket, key.as_str()).await;
+    }
     let catalog = ctx.proposer.catalog();
     let found = queries::version(catalog, FRESH, bucket.id, key.clone(), None).await?;
     let Some(VersionEntry::Object(version)) = found else {
@@ -284,18 +313,23 @@ async fn explain(
         let now_s = in_log(ctx.proposer.clock().now());
         costs(&book, quotes(&book, version.size_bytes, entered, now_s))
     });
+    let until_s = ctx.planner.own_savings().await?.map_or(0, |savings| savings.until);
+    let (name, times_s) =
+        ((bucket.name.as_str(), key.as_str()), (sent.map(|sent| in_log(sent.since)), until_s));
     Ok(admin::ExplainObjectResponse {
         size_bytes: version.size_bytes,
         tiers: held.iter().map(|tier| format!("{}{tier}", names::TIERS)).collect(),
         since_ms: since.0,
         moves_to: moves_to
             .map_or_else(String::new, |sent| format!("{}{}", names::TIERS, sent.tier)),
-        record_json: find_record(&ctx.planner, (bucket.name.as_str(), key.as_str()), sent).await?,
+        record_json: records::json_of(&ctx.planner.objects, records::OF_CLUSTER, name, times_s)
+            .await?,
         costs: costs.unwrap_or_default(),
+        without_record: String::new(),
     })
 }
 
-fn costs(book: &Book, quotes: Vec<Quote>) -> Vec<admin::TierCost> {
+pub fn costs(book: &Book, quotes: Vec<Quote>) -> Vec<admin::TierCost> {
     let costs = book.tiers.iter().zip(quotes).map(|(tier, quote)| admin::TierCost {
         tier: format!("{}{}", names::TIERS, tier.name),
         month_nano_usd: quote.month,
@@ -303,22 +337,4 @@ fn costs(book: &Book, quotes: Vec<Quote>) -> Vec<admin::TierCost> {
         read_nano_usd: quote.read,
     });
     costs.collect()
-}
-
-/// The decision that sent the object to its tier, or else what the last plan decided about it.
-async fn find_record(
-    planner: &Planner,
-    object: (&str, &str),
-    sent: Option<&TierAssignment>,
-) -> Result<String, Error> {
-    let until_s = planner.savings().await?.map_or(0, |savings| savings.until);
-    let sent_s = sent.map(|sent| planner.notes.clock.of(sent.since).0 / 1000);
-    let mut found = None;
-    if sent_s.is_some() {
-        found = records::find(&planner.objects, object, (sent_s, until_s)).await?;
-    }
-    if found.is_none() {
-        found = records::find(&planner.objects, object, (None, until_s)).await?;
-    }
-    Ok(found.and_then(|record| serde_json::to_string(&record).ok()).unwrap_or_default())
 }

@@ -214,7 +214,7 @@ fn split_prices(mut text: &str) -> (Vec<(&str, &str)>, &str) {
 }
 
 /// The text of a book that is given, or named.
-fn book_text(given: &str) -> Result<String, Error> {
+pub fn book_text(given: &str) -> Result<String, Error> {
     let text = match given.strip_prefix(BUILTIN) {
         None => given,
         Some(name) => books::text(name).ok_or_else(|| {

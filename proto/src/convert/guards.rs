@@ -87,7 +87,7 @@ record!(
 );
 record!(
     OriginBucket, "origin of a bucket",
-    { url, region, name, access_key, sealed_secret, authority, requester_pays }
+    { url, region, name, access_key, sealed_secret, authority, requester_pays, prices, log, inventory, sees_all_reads, copies_up, nodes_in }
 );
 record!(Website, "website", { redirect_all, index_suffix, error_key, rules });
 record!(RoutingRule, "routing rule", { prefix, error_status, redirect });

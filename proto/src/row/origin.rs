@@ -9,7 +9,8 @@ pub enum AdoptionMode {
     Shared,
 }
 
-/// A bucket at another store, and the way to it. It is no backend, so no worker ever sees it.
+/// A bucket at another store, the way to it, and what plans need to know of it. It is no backend, so nothing
+/// that sweeps, drains or deletes ever sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OriginBucket {
     /// Scheme, host and port.
@@ -25,6 +26,17 @@ pub struct OriginBucket {
     pub authority: String,
     /// Whether the cluster's key pays for requests, and not the bucket's owner.
     pub requester_pays: bool,
+    /// Its price book, as text or as `builtin/NAME`. Empty: that of its region at AWS.
+    pub prices: String,
+    /// Where the store delivers its access log and its inventories, as `bucket/prefix`. Empty: nowhere.
+    pub log: String,
+    pub inventory: String,
+    /// The operator has said that nobody reads at the store directly.
+    pub sees_all_reads: bool,
+    /// Objects may be copied onto themselves, to bring them back into the default class.
+    pub copies_up: bool,
+    /// Where the nodes are, as a destination of the book's egress. Empty: nobody has said.
+    pub nodes_in: String,
 }
 
 impl OriginBucket {

@@ -12,7 +12,7 @@ use super::refusal::OriginError;
 type Element = (String, String);
 
 /// The children of the outermost element. None: it is no XML, or it was cut off.
-fn children(document: &[u8]) -> Option<Vec<Element>> {
+pub(super) fn children(document: &[u8]) -> Option<Vec<Element>> {
     let text = str::from_utf8(document).ok()?;
     let (mut reader, mut found, mut is_inside) = (Reader::from_str(text), Vec::new(), false);
     loop {
@@ -25,6 +25,12 @@ fn children(document: &[u8]) -> Option<Vec<Element>> {
             }
             Event::Start(_) => is_inside = true,
             Event::Empty(_) if !is_inside => return Some(found),
+            Event::Empty(empty) => {
+                found.push((
+                    String::from_utf8_lossy(empty.local_name().as_ref()).into_owned(),
+                    String::new(),
+                ));
+            }
             Event::End(_) => return Some(found),
             Event::Eof => return None,
             _ => {}
@@ -38,9 +44,12 @@ pub(super) fn elements(document: &[u8]) -> BTreeMap<String, String> {
     texts.filter_map(|(name, inner)| Some((name, unescape(&inner).ok()?.into_owned()))).collect()
 }
 
+pub(super) fn garbled() -> OriginError {
+    OriginError::Unreachable("its answer is not the XML of S3".to_owned())
+}
+
 /// What stands in all elements at the end of a path of names.
 fn inside(document: &[u8], path: &[&str]) -> Result<Vec<String>, OriginError> {
-    let garbled = || OriginError::Unreachable("its answer is not the XML of S3".to_owned());
     let Some((first, rest)) = path.split_first() else { return Ok(Vec::new()) };
     let named =
         children(document).ok_or_else(garbled)?.into_iter().filter(|(name, _)| name == first);
@@ -54,7 +63,7 @@ fn inside(document: &[u8], path: &[&str]) -> Result<Vec<String>, OriginError> {
     Ok(found)
 }
 
-fn wrapped(inner: &str) -> String {
+pub(super) fn wrapped(inner: &str) -> String {
     format!("<a>{inner}</a>")
 }
 

@@ -24,9 +24,17 @@ pub struct ListedOriginal {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    CurrentObjects,
+pub enum Scope<'a> {
+    CurrentObjects(KeyRange<'a>),
     AllVersions,
+}
+
+/// The keys with a prefix that come after one key, up to and including another.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyRange<'a> {
+    pub prefix: &'a str,
+    pub after: Option<&'a str>,
+    pub last: Option<&'a str>,
 }
 
 /// The parameters that a page begins after.
@@ -35,33 +43,40 @@ type Markers = Vec<(&'static str, String)>;
 #[derive(Debug)]
 pub struct Listing<'a> {
     client: &'a OriginClient,
-    scope: Scope,
+    scope: Scope<'a>,
     /// None: it has ended.
     next: Option<Markers>,
 }
 
 impl<'a> Listing<'a> {
-    pub fn new(client: &'a OriginClient, scope: Scope) -> Self {
+    pub fn new(client: &'a OriginClient, scope: Scope<'a>) -> Self {
         Self { client, scope, next: Some(Vec::new()) }
     }
 
     pub async fn next_page(&mut self) -> Result<Option<Vec<ListedOriginal>>, OriginError> {
         let Some(markers) = self.next.take() else { return Ok(None) };
-        let (page, next) = parse(&self.fetch(&markers).await?, self.scope)?;
+        let (mut page, mut next) = parse(&self.fetch(&markers).await?, self.scope)?;
         if next.as_ref() == Some(&markers) {
             return Err(garbled());
+        }
+        if let Scope::CurrentObjects(KeyRange { last: Some(last), .. }) = self.scope {
+            next = next.filter(|_| page.last().is_none_or(|listed| listed.key.as_str() < last));
+            page.retain(|listed| listed.key.as_str() <= last);
         }
         self.next = next;
         Ok(Some(page))
     }
 
     async fn fetch(&self, markers: &Markers) -> Result<bytes::Bytes, OriginError> {
-        let kind = match self.scope {
-            Scope::CurrentObjects => ("list-type", "2"),
-            Scope::AllVersions => ("versions", ""),
-        };
         // XML cannot hold every key.
-        let mut query = vec![kind, ("encoding-type", "url")];
+        let mut query = vec![("encoding-type", "url")];
+        match self.scope {
+            Scope::CurrentObjects(KeyRange { prefix, after, .. }) => {
+                query.extend([("list-type", "2"), ("prefix", prefix)]);
+                query.extend(after.filter(|_| markers.is_empty()).map(|key| ("start-after", key)));
+            }
+            Scope::AllVersions => query.push(("versions", "")),
+        }
         query.extend(markers.iter().map(|(name, value)| (*name, value.as_str())));
         for attempt in 1..ATTEMPTS_MAX {
             match self.client.read("", &query).await {
@@ -81,7 +96,7 @@ fn garbled() -> OriginError {
 
 fn parse(
     document: &[u8],
-    scope: Scope,
+    scope: Scope<'_>,
 ) -> Result<(Vec<ListedOriginal>, Option<Markers>), OriginError> {
     let text = |name| texts(document, &[name]).map(|found| found.concat());
     let is_encoded = text("EncodingType")? == "url";
@@ -103,7 +118,7 @@ fn parse(
     let page = page.collect::<Option<_>>().ok_or_else(garbled)?;
     let mut next = match (text("IsTruncated")?.as_str(), scope) {
         ("false", _) => return Ok((page, None)),
-        ("true", Scope::CurrentObjects) => {
+        ("true", Scope::CurrentObjects(_)) => {
             vec![("continuation-token", text("NextContinuationToken")?)]
         }
         ("true", Scope::AllVersions) => {

@@ -43,6 +43,12 @@ pub enum OriginError {
     Unsendable(String),
 }
 
+impl OriginError {
+    pub fn has_status(&self, status: StatusCode) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.status == status)
+    }
+}
+
 /// An error of S3, as the store has sent it.
 #[derive(Debug)]
 pub struct Refusal {

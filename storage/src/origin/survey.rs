@@ -22,6 +22,8 @@ pub struct Survey {
     pub lifecycle_rules: Option<usize>,
     pub has_policy: Option<bool>,
     pub requester_pays: Option<bool>,
+    /// What a tag sets off there, as far as the key may see.
+    pub tag_listeners: Vec<&'static str>,
     /// The identity of a backend, of this cluster or of another.
     pub backend: Option<String>,
 }
@@ -47,33 +49,42 @@ pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
         lifecycle_rules: rules.map(|texts| texts.len()),
         has_policy: policy.map(|policy| !policy.is_empty()),
         requester_pays: payer.map(|texts| texts == ["Requester"]),
+        tag_listeners: tag_listeners(client).await,
         backend: backend(client).await?,
     };
     if let Some(key) = texts(&first, &["Contents", "Key"])?.first() {
         let head = OriginRequest { method: Method::HEAD, key, ..OriginRequest::default() };
         survey.may_read = match client.send(head).await {
             Ok(_) => Some(true),
-            Err(error) => has_status(&error, StatusCode::FORBIDDEN).then_some(false),
+            Err(error) => error.has_status(StatusCode::FORBIDDEN).then_some(false),
         };
     }
     Ok(survey)
-}
-
-fn has_status(error: &OriginError, status: StatusCode) -> bool {
-    matches!(error, OriginError::Refused(refusal) if refusal.status == status)
 }
 
 /// Empty: the bucket has no such setting.
 async fn document(client: &OriginClient, name: &str) -> Option<bytes::Bytes> {
     match client.read("", &[(name, "")]).await {
         Ok(document) => Some(document),
-        Err(error) => has_status(&error, StatusCode::NOT_FOUND).then(Default::default),
+        Err(error) => error.has_status(StatusCode::NOT_FOUND).then(Default::default),
     }
 }
 
 async fn setting(client: &OriginClient, name: &str, path: &[&str]) -> Option<Vec<String>> {
     let document = document(client, name).await?;
     if document.is_empty() { Some(Vec::new()) } else { texts(&document, path).ok() }
+}
+
+async fn tag_listeners(client: &OriginClient) -> Vec<&'static str> {
+    let (events, replication) =
+        futures::join!(document(client, "notification"), setting(client, "replication", &["Rule"]));
+    let events = String::from_utf8_lossy(&events.unwrap_or_default()).into_owned();
+    let listeners = [
+        (events.contains("EventBridgeConfiguration"), "events to EventBridge"),
+        (events.contains("s3:ObjectTagging"), "notifications"),
+        (replication.is_some_and(|rules| !rules.is_empty()), "replication"),
+    ];
+    listeners.into_iter().filter_map(|(listens, name)| listens.then_some(name)).collect()
 }
 
 async fn backend(client: &OriginClient) -> Result<Option<String>, OriginError> {

@@ -1,7 +1,6 @@
 //! Measures what loss budgets save, and lose at worst. Simulated clusters replay one log.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroUsize;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -18,6 +17,7 @@ use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, files};
 use vaultaire_learner::model::network::Ensemble;
 use vaultaire_learner::model::weights;
+use vaultaire_learner::objects::source::LoggedObjects;
 use vaultaire_learner::progress::Progress;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_proto::prices::{Book, books};
@@ -79,7 +79,7 @@ fn measure(args: &Args) -> Result<Value, Error> {
             if let Some(bytes) = &planned.model {
                 trained = Some((now_s, Arc::new(weights::from_bytes(bytes)?)));
             }
-            cluster.carry_out(planned, now_s);
+            cluster.carry_out(planned, now_s)?;
         }
     }
     Ok(clusters.iter().map(Cluster::to_json).collect())
@@ -100,19 +100,15 @@ fn night(
 ) -> Result<Planned, Error> {
     let (buckets, until_s) = (cluster.rules(log, book), cluster.savings.until);
     let day = Day {
-        log,
+        objects: &LoggedObjects::new(log, 1).moved(&cluster.placed),
         book,
         from_s: 0,
         now_s,
         // As in a cluster, everything is planned again each month.
         planned_s: if month(until_s) == month(now_s) { until_s } else { 0 },
-        placed: &cluster.placed,
-        gone: &BTreeSet::new(),
-        sent: &BTreeMap::new(),
         buckets: &buckets,
         model,
         seed,
-        threads: NonZeroUsize::MIN,
         compare: false,
     };
     Ok(live::plan(&day, &Progress::default())?)
@@ -147,19 +143,24 @@ impl Cluster {
             let budget = of(&self.budgets).saturating_add(saved);
             let allowed = allowed.clone();
             let (risked, terms) = (of(&self.risked), Terms::default());
-            (name.clone(), BucketRules { allowed, live: true, budget, risked, terms })
+            (
+                name.clone(),
+                BucketRules { allowed, live: true, budget, risked, terms, in_place: None },
+            )
         };
         log.names.buckets.iter().map(rules).collect()
     }
 
-    fn carry_out(&mut self, planned: Planned, now_s: u64) {
-        for proposal in planned.proposals {
+    fn carry_out(&mut self, planned: Planned, now_s: u64) -> Result<(), Error> {
+        for proposal in planned.proposals.records() {
+            let proposal = proposal?;
             let step = TierStep { at_s: now_s, tier: proposal.to };
             self.placed.entry(proposal.object).or_default().push(step);
             *self.risked.entry(proposal.bucket).or_default() += proposal.risk;
             self.moves += 1;
         }
         self.savings = planned.savings;
+        Ok(())
     }
 
     fn to_json(&self) -> Value {

@@ -8,8 +8,6 @@
 //! RAYON_NUM_THREADS=1 taskset -c 0 target/release/vaultaire-one-core --log large.csv
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -26,6 +24,7 @@ use vaultaire_learner::model::forecaster::{Learnt, Training};
 use vaultaire_learner::model::{train, weights};
 use vaultaire_learner::objects::forecasts::{Forecaster, Object};
 use vaultaire_learner::objects::history::{self, Window};
+use vaultaire_learner::objects::source::LoggedObjects;
 use vaultaire_learner::progress::Progress;
 use vaultaire_proto::prices::books;
 use vaultaire_proto::prices::calendar::DAY_S;
@@ -48,7 +47,7 @@ fn main() -> ExitCode {
 /// Seconds to plan a night with an existing model.
 fn time_plan(log: &Log, model: Option<Vec<u8>>, seed: u64) -> Result<f64, Error> {
     let model = model.map(|bytes| weights::from_bytes(&bytes)).transpose()?.map(Arc::new);
-    let (book, placed) = (books::builtin(), BTreeMap::new());
+    let book = books::builtin();
     let instant = (0..book.tiers.len()).filter(|tier| book.tiers[*tier].restore.is_none());
     let rules = BucketRules {
         allowed: instant.collect(),
@@ -56,22 +55,19 @@ fn time_plan(log: &Log, model: Option<Vec<u8>>, seed: u64) -> Result<f64, Error>
         budget: i64::MAX,
         risked: 0,
         terms: Terms::default(),
+        in_place: None,
     };
     let buckets = log.names.buckets.iter().map(|name| (name.clone(), rules.clone())).collect();
     let now_s = (log.last_s / DAY_S + 1) * DAY_S;
     let day = Day {
-        log,
+        objects: &LoggedObjects::new(log, 1),
         book: &book,
         from_s: 0,
         now_s,
         planned_s: now_s - DAY_S,
-        placed: &placed,
-        gone: &BTreeSet::new(),
-        sent: &BTreeMap::new(),
         buckets: &buckets,
         model,
         seed,
-        threads: NonZeroUsize::MIN,
         compare: false,
     };
     let begun = Instant::now();
@@ -89,7 +85,7 @@ fn measure(args: &Args) -> Result<Value, Error> {
     let progress = Progress::default();
     let begun = Instant::now();
     let training = |given| Training { seed: args.seed, given, train: &train::train };
-    let learnt = Learnt::new(&log, window, &shares, training(None), &progress)?;
+    let learnt = Learnt::new(&LoggedObjects::new(&log, 1), window, training(None), &progress)?;
     let learnt_s = begun.elapsed().as_secs_f64();
     let (mut asking, mut objects, mut forecasts) = (Duration::ZERO, Vec::new(), 0_usize);
     let mut ask = |objects: &[Object]| -> Result<(), Error> {
@@ -103,7 +99,7 @@ fn measure(args: &Args) -> Result<Value, Error> {
         while let Some(accesses) = all.next_object()? {
             let lives = history::lives(&log, window.until_s, accesses)?;
             let number = accesses[0].object;
-            objects.push(Object::new((number, log.names.key(number)), lives, window));
+            objects.push(Object::new(log.names.of(number), lives, window));
             if objects.len() == OBJECTS_AT_ONCE {
                 ask(&std::mem::take(&mut objects))?;
             }

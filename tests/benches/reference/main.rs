@@ -26,6 +26,7 @@ use vaultaire_learner::model::Model;
 use vaultaire_learner::model::forecaster::{Learnt, Train, Training};
 use vaultaire_learner::model::train;
 use vaultaire_learner::objects::history::Window;
+use vaultaire_learner::objects::source::LoggedObjects;
 use vaultaire_learner::policies::learned;
 use vaultaire_learner::progress::Progress;
 use vaultaire_proto::prices::books;
@@ -81,9 +82,9 @@ impl Comparison<'_> {
     fn train_and_report<M: Model>(&self, train: &Train<'_, M>) -> Result<Value, Error> {
         let begun = Instant::now();
         let window = Window::of(self.log, self.args.charge_from)?;
-        let shares = self.log.accesses.shares(self.threads.get());
+        let objects = LoggedObjects::new(self.log, self.threads.get());
         let training = Training { seed: self.args.seed, given: None, train };
-        let learnt = Learnt::new(self.log, window, &shares, training, &Progress::default())?;
+        let learnt = Learnt::new(&objects, window, training, &Progress::default())?;
         let learnt_s = begun.elapsed().as_secs_f64();
         let mut reports: BTreeMap<&str, Report> = BTreeMap::new();
         reports.insert("instant tiers", self.report(&learnt, false)?);
@@ -94,7 +95,7 @@ impl Comparison<'_> {
         Ok(json!({ "learnt_s": learnt_s, "all_s": all_s, "reports": reports }))
     }
 
-    fn report<M: Model>(&self, learnt: &Learnt<'_, M>, archives: bool) -> Result<Report, Error> {
+    fn report<M: Model>(&self, learnt: &Learnt<M>, archives: bool) -> Result<Report, Error> {
         let options = Options {
             charge_from_s: self.args.charge_from,
             policies: vec![learned::NAME.to_owned()],

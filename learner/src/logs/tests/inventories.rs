@@ -11,6 +11,7 @@ use super::*;
 use crate::objects::gaps::Gaps;
 use crate::objects::history::{self, Life, Window};
 use crate::objects::prefixes::PrefixGroups;
+use crate::objects::source::LoggedObjects;
 
 /// As S3 delivers it (Amazon S3 User Guide, "Locating your inventory list").
 const MANIFEST: &str = r#"{
@@ -86,7 +87,8 @@ fn what_nobody_read_lives_from_when_it_was_written() {
     // Objects of the inventory do not extend the time of the log.
     assert_eq!((log.first_s, log.last_s), (START_S, START_S + 90_000));
     let window = Window::of(&log, None).unwrap();
-    let gaps = Gaps::new(&log, window, &PrefixGroups::new(&log.names)).unwrap();
+    let gaps =
+        Gaps::new(&LoggedObjects::new(&log, 1), window, &PrefixGroups::new(&log.names)).unwrap();
     let known = |group| gaps.known(group, 0).into_values().map(|sum| sum.seconds).sum::<u128>();
     let of_all = gaps.groups().map(known).max().unwrap();
     assert_eq!(of_all, 2 * u128::from(START_S - june), "both gaps have lasted since June");

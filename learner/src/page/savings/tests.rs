@@ -70,6 +70,7 @@ fn savings() -> Savings {
             size_bytes: 3_977 * GIB,
             saves: 612 * DOLLAR,
             risk: 71 * DOLLAR,
+            ..Planned::default()
         },
     }
 }

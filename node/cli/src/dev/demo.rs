@@ -25,11 +25,11 @@ use crate::client::{Client, Target, refused};
 use crate::output::dollars;
 
 /// The length of the demonstration, on the clock of the log and in real time.
-const SIMULATED_DAYS: u64 = 60;
-const REAL_DURATION: Duration = Duration::from_secs(120);
+pub const SIMULATED_DAYS: u64 = 60;
+pub const REAL_DURATION: Duration = Duration::from_secs(120);
 
 /// How often the terminal is told how far it has come. More lines would push the credentials out of sight.
-const REPORT_EVERY_DAYS: u64 = 10;
+pub const REPORT_EVERY_DAYS: u64 = 10;
 
 /// Half a simulated day, so that no day lacks more than its end.
 const ACCESS_LOG_EVERY: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ const ACCESS_LOG_EVERY: Duration = Duration::from_secs(1);
 const FORMING_TIME_PER_NODE: Duration = Duration::from_secs(3);
 
 /// The AWS prices that the tiers of `dev` have.
-const BOOK: &str = "builtin/aws-us-east-1";
+pub const BOOK: &str = "builtin/aws-us-east-1";
 const PRICES: [(&str, &str); 3] =
     [("hot", "STANDARD"), ("warm", "STANDARD_IA"), ("cold", "GLACIER_IR")];
 
@@ -94,6 +94,7 @@ pub fn speed_up_log(settings: &mut Settings, since: TimeMs) {
         since,
         speed: SIMULATED_DAYS * DAY_S / REAL_DURATION.as_secs(),
         lasts: REAL_DURATION,
+        is_enlarged: true,
     });
 }
 

@@ -19,6 +19,8 @@ pub struct TimeLapse {
     pub since: TimeMs,
     pub speed: u64,
     pub lasts: Duration,
+    /// Its objects are tiny, so pages say that they show sizes and amounts enlarged.
+    pub is_enlarged: bool,
 }
 
 /// Converts the cluster's time to the time of the log.
@@ -32,7 +34,7 @@ impl LogClock {
     pub const TRUE: Self = Self { haste: None };
 
     pub fn of(self, time: TimeMs) -> TimeMs {
-        let Some(TimeLapse { since, speed, lasts }) = self.haste else { return time };
+        let Some(TimeLapse { since, speed, lasts, .. }) = self.haste else { return time };
         let lasts_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
         let hasty_ms = time.0.saturating_sub(since.0).min(lasts_ms);
         TimeMs(time.0.saturating_add(hasty_ms.saturating_mul(speed.saturating_sub(1))))
@@ -46,7 +48,7 @@ impl LogClock {
 
     /// The day that a demonstration has reached, which is its last one once it is over.
     pub fn demonstration(self, time: TimeMs) -> Option<Demonstration> {
-        let TimeLapse { since, speed, lasts } = self.haste?;
+        let TimeLapse { since, speed, lasts, .. } = self.haste.filter(|haste| haste.is_enlarged)?;
         let days = (lasts.as_secs().saturating_mul(speed) / DAY_S).max(1);
         let past = self.of(time).0.saturating_sub(since.0) / 1000 / DAY_S;
         Some(Demonstration { day: (past + 1).min(days), days })
@@ -67,7 +69,8 @@ mod tests {
     #[test]
     fn time_runs_faster_for_a_while() {
         let (since, lasts) = (TimeMs(1000), Duration::from_millis(5));
-        let fast = LogClock { haste: Some(TimeLapse { since, speed: 10, lasts }) };
+        let fast =
+            LogClock { haste: Some(TimeLapse { since, speed: 10, lasts, is_enlarged: true }) };
         let told = [500, 1000, 1002, 1005, 1006].map(|at| fast.of(TimeMs(at)).0);
         assert_eq!(told, [500, 1000, 1020, 1050, 1051]);
         assert_eq!(LogClock::TRUE.of(TimeMs(77)), TimeMs(77));

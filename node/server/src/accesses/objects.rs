@@ -8,14 +8,14 @@ use vaultaire_cluster::catalog::commands::{Proposer, accepted};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListItem, ListObjects, queries};
 use vaultaire_proto::command::{
-    DeleteMode, DeleteVersion, Preconditions, PutVersion, Target, shard_of,
+    DeleteMode, DeleteVersion, ETagCondition, Preconditions, PutVersion, Target, shard_of,
 };
 use vaultaire_proto::etag::ETag;
 use vaultaire_proto::object::guards::{Encryption, Guards};
 use vaultaire_proto::object::{Attributes, Blob, Body, Location, VersionEntry};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Consistency, GroupId, ObjectKey, Operation, Response, UserId};
+use vaultaire_proto::{Consistency, GroupId, ObjectKey, Operation, Rejection, Response, UserId};
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::Epochs;
 use vaultaire_router::targets::BackendSelector;
@@ -68,18 +68,42 @@ impl InternalBucket {
 
     /// Writes an object, or replaces it. If a backend fails, others are tried.
     pub async fn put(&self, bucket: &Bucket, name: &str, bytes: Bytes) -> Result<(), Error> {
+        self.put_if(bucket, (name, Preconditions::default()), bytes).await
+    }
+
+    /// Writes an object. Returns false if there is one of this name.
+    pub async fn put_new(&self, bucket: &Bucket, name: &str, bytes: Bytes) -> Result<bool, Error> {
+        let condition =
+            Preconditions { if_none_match: Some(ETagCondition::Any), ..Preconditions::default() };
+        match self.put_if(bucket, (name, condition), bytes).await {
+            Err(Error::Rejected { rejection: Rejection::PreconditionFailed, .. }) => Ok(false),
+            put => put.map(|()| true),
+        }
+    }
+
+    async fn put_if(
+        &self,
+        bucket: &Bucket,
+        (name, condition): (&str, Preconditions),
+        bytes: Bytes,
+    ) -> Result<(), Error> {
         for _ in 1..PUT_ATTEMPTS {
-            match self.try_put(bucket, name, bytes.clone()).await {
+            match self.try_put(bucket, (name, condition.clone()), bytes.clone()).await {
                 Err(Error::Storage(error)) => {
                     tracing::info!(name, %error, "an object of the log is written elsewhere");
                 }
                 result => return result,
             }
         }
-        self.try_put(bucket, name, bytes).await
+        self.try_put(bucket, (name, condition), bytes).await
     }
 
-    async fn try_put(&self, bucket: &Bucket, name: &str, bytes: Bytes) -> Result<(), Error> {
+    async fn try_put(
+        &self,
+        bucket: &Bucket,
+        (name, condition): (&str, Preconditions),
+        bytes: Bytes,
+    ) -> Result<(), Error> {
         let (key, shard, target) = self.target(bucket, name)?;
         let copies = bucket.copies.unwrap_or_default();
         let (md5, crc64nvme) = sums(&bytes);
@@ -115,7 +139,7 @@ impl InternalBucket {
                 ..Attributes::default()
             },
             blob: Blob { size_bytes, crc64nvme, copies: copies.collect(), sealing },
-            condition: Preconditions::default(),
+            condition,
             digest: md5,
         };
         let put = self.proposer.commit(shard, Operation::PutVersion(put)).await?;

@@ -24,7 +24,7 @@ const WHOLE: &str = "whole";
 const MERGED_AFTER_S: u64 = 2 * DAY_S;
 
 /// How many days with entries are kept. Their age does not count, as a clock may be wrong.
-const DAYS_MAX: usize = 540;
+pub const DAYS_MAX: usize = 540;
 
 /// The newest days are never merged, whatever the clock says.
 const UNMERGED_DAYS: usize = 2;

@@ -6,10 +6,10 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use vaultaire_cluster::error::Error;
-use vaultaire_storage::origin::listing::{ListedOriginal, Listing, Scope};
+use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
 use vaultaire_storage::origin::survey;
 
-use super::{Adopted, origin, with_origin};
+use super::{Adopted, origin, store, with_origin};
 use crate::admin;
 use crate::grpc::context::AdminContext;
 use crate::grpc::method::Answers;
@@ -52,8 +52,8 @@ async fn send_inventory(
     Adopted { origin, .. }: &Adopted,
     chunks: &Chunks,
 ) -> Result<(), Error> {
-    let failed = |error| Error::Unmet(format!("bucket {} at {} {error}", origin.name, origin.url));
-    let client = origin::client(ctx, origin).map_err(failed)?;
+    let failed = |error| store::failure(origin, &error);
+    let client = origin::client(&ctx.planner, origin).map_err(failed)?;
     let has_versions = survey::of(&client)
         .await
         .map_err(failed)?
@@ -61,7 +61,7 @@ async fn send_inventory(
         .is_some_and(|status| !status.is_empty());
     let mut listing = Listing::new(
         &client,
-        if has_versions { Scope::AllVersions } else { Scope::CurrentObjects },
+        if has_versions { Scope::AllVersions } else { Scope::CurrentObjects(KeyRange::default()) },
     );
     let mut is_wanted = send_file(chunks, INVENTORY.to_owned(), HEADER.as_bytes()).await;
     while is_wanted && let Some(page) = listing.next_page().await.map_err(failed)? {

@@ -13,9 +13,11 @@ use vaultaire_storage::origin::OriginClient;
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::survey::{self, Survey};
 
-use crate::admin::AdoptBucketRequest;
+use super::store::{self, Store};
+use crate::admin::{AdoptBucketRequest, AdoptionPlanning};
 use crate::grpc::context::AdminContext;
 use crate::grpc::names::is_plain;
+use crate::learning::planner::Planner;
 use crate::outside;
 
 /// AWS answers there for buckets of all regions, if only with the name of the right one.
@@ -38,6 +40,7 @@ pub fn asked(
         secret_key,
         authority,
         requester_pays,
+        planning,
         ..
     } = request;
     let new = || OriginBucket { name: name.unwrap_or_default(), ..OriginBucket::default() };
@@ -60,7 +63,69 @@ pub fn asked(
         origin.sealed_secret = ctx.sealer.seal_origin_secret(&access_key, &Secret::new(secret_key));
         origin.access_key = access_key;
     }
+    with_planning(origin, planning.unwrap_or_default())
+}
+
+fn with_planning(
+    mut origin: OriginBucket,
+    planning: AdoptionPlanning,
+) -> Result<OriginBucket, Error> {
+    let AdoptionPlanning { prices, log, inventory, sees_all_reads, copies_up, nodes_in } = planning;
+    origin.prices = prices.unwrap_or(origin.prices);
+    origin.log = log.as_deref().map(checked_place).transpose()?.unwrap_or(origin.log);
+    origin.inventory =
+        inventory.as_deref().map(checked_place).transpose()?.unwrap_or(origin.inventory);
+    origin.sees_all_reads = sees_all_reads.unwrap_or(origin.sees_all_reads);
+    origin.copies_up = copies_up.unwrap_or(origin.copies_up);
+    origin.nodes_in = nodes_in.unwrap_or(origin.nodes_in);
+    store::book(&origin)?;
+    if !origin.nodes_in.is_empty() {
+        let known: Vec<String> =
+            store::needed_book(&origin)?.egress.into_iter().map(|(name, _)| name).collect();
+        if !known.contains(&origin.nodes_in) {
+            let (said, known) = (&origin.nodes_in, known.join(", "));
+            return Err(Error::Usage(format!(
+                "the price book has no transfer to {said:?}; it has: {known}"
+            )));
+        }
+    }
     Ok(origin)
+}
+
+/// `bucket/prefix`, or nothing.
+fn checked_place(url: &str) -> Result<String, Error> {
+    if url.is_empty() {
+        return Ok(String::new());
+    }
+    let place = url.strip_prefix("s3://").ok_or_else(|| {
+        Error::Usage(format!("{url:?} is no place at the store, such as s3://company-logs/photos/"))
+    })?;
+    check_name(place.split('/').next().unwrap_or_default()).map(|()| place.to_owned())
+}
+
+/// Fails if the key may not list where the log or the inventories are.
+pub async fn check_places(
+    ctx: &AdminContext,
+    origin: &OriginBucket,
+    former: Option<&OriginBucket>,
+) -> Result<(), Error> {
+    let known = former.into_iter().flat_map(|former| [&former.log, &former.inventory]);
+    let known: Vec<&String> = known.collect();
+    for place in [&origin.log, &origin.inventory] {
+        if !place.is_empty() && !known.contains(&place) {
+            let store = Store::open(&ctx.planner, origin)?;
+            let (client, prefix) = store.beside(place)?;
+            let listed =
+                client.read("", &[("list-type", "2"), ("max-keys", "1"), ("prefix", prefix)]).await;
+            listed.map_err(|error| {
+                Error::Unmet(format!(
+                    "{}; nothing was changed",
+                    store::failure(client.origin(), &error)
+                ))
+            })?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether an origin is at this address, or at AWS if there is none.
@@ -125,17 +190,20 @@ pub async fn look_at(ctx: &AdminContext, origin: &OriginBucket) -> Result<Survey
     judged(ctx, origin, survey(ctx, origin).await)
 }
 
-pub fn client(ctx: &AdminContext, origin: &OriginBucket) -> Result<OriginClient, OriginError> {
+pub fn client(planner: &Planner, origin: &OriginBucket) -> Result<OriginClient, OriginError> {
     let unfit = |why: String| OriginError::Unfit { why, region: None };
-    let secret =
-        ctx.sealer.unseal_origin_secret(origin).map_err(|error| unfit(error.to_string()))?;
-    let cluster = ctx.proposer.catalog().cluster().cluster;
+    let secret = planner
+        .digests
+        .sealer
+        .unseal_origin_secret(origin)
+        .map_err(|error| unfit(error.to_string()))?;
+    let cluster = planner.objects.proposer.catalog().cluster().cluster;
     let client = OriginClient::new(cluster, origin.clone(), secret.as_ref().map(Secret::expose));
     client.map_err(|error| unfit(error.to_string()))
 }
 
 async fn survey(ctx: &AdminContext, origin: &OriginBucket) -> Result<Survey, OriginError> {
-    let client = client(ctx, origin)?;
+    let client = client(&ctx.planner, origin)?;
     let late = format!("it has not answered within {} s", SURVEY_MAX.as_secs());
     timeout(SURVEY_MAX, survey::of(&client)).await.unwrap_or(Err(OriginError::Unreachable(late)))
 }

@@ -4,14 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures::TryStreamExt;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use vaultaire_cluster::error::Error;
+use vaultaire_learner::digest::stock::StockedObject;
 use vaultaire_learner::live::terms::Terms;
 use vaultaire_learner::logs::csv;
+use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{BucketId, Consistency};
 
 use crate::accesses::objects::{ListedObject, is_lost};
 use crate::accesses::{self, upkeep};
@@ -20,8 +22,7 @@ use crate::grpc::handler::reads;
 use crate::grpc::method::Answers;
 use crate::grpc::streams;
 use crate::learning::moves::RecordedMoves;
-use crate::learning::stock::{self, StoredObjects};
-use crate::learning::{gather, planner};
+use crate::learning::{blocking, gather, planner, stock};
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -29,6 +30,9 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// Bytes of one message, and how many messages wait for a slow caller.
 const CHUNK_BYTES: usize = 256 << 10;
 pub const CHUNKS_MAX: usize = 8;
+
+/// So many objects of the stock are in memory at once.
+const BATCH: usize = 10_000;
 
 /// Commands of older releases take every file but the inventory for a part of the log, unless its
 /// name begins with a dot. Nodes of older releases send no such files.
@@ -129,17 +133,36 @@ async fn send(ctx: &AdminContext, chunks: &Chunks) -> Result<(), Error> {
             }
         }
     }
-    let names = buckets.iter().map(|row| (row.id, row.name.to_string())).collect();
-    let stock = stock::take(ctx.proposer.catalog(), ctx.proposer.shards(), &names).await?;
-    let prices = prices(ctx, &buckets, &stock).await?;
-    moves.complete((&stock, &names), &prices.hot, clock);
-    let (mut lines, mut inventory) = (Vec::new(), Vec::new());
+    let stock =
+        stock::take(&ctx.proposer, &buckets.iter().map(|row| row.id).zip(0..).collect(), clock)
+            .await?;
+    let name = |object: &StockedObject| buckets[object.bucket as usize].name.as_str();
+    let (hot, mut sizes) = (gather::hot_tier(objects), vec![0_u64; buckets.len()]);
+    let mut batches = blocking::batches(&stock, BATCH);
+    while let Some(batch) = batches.try_next().await? {
+        for object in batch {
+            moves.complete(name(&object), &object, &hot);
+            sizes[object.bucket as usize] =
+                sizes[object.bucket as usize].saturating_add(object.size_bytes);
+        }
+    }
+    let mut lines = Vec::new();
     moves.write(&mut lines).map_err(|error| Error::engine("the moves", error))?;
-    let written = stock::inventory(&stock, &names, clock, &mut inventory);
-    written.map_err(|error| Error::engine("the inventory", error))?;
-    let prices = planner::json(&prices)?;
-    for (name, bytes) in [(MOVES, &lines[..]), (PRICES, &prices[..]), (INVENTORY, &inventory[..])] {
+    let prices = planner::json(&prices(ctx, &buckets, &sizes).await?)?;
+    for (name, bytes) in [
+        (MOVES, &lines[..]),
+        (PRICES, &prices[..]),
+        (INVENTORY, stock::INVENTORY_HEADER.as_bytes()),
+    ] {
         send_file(chunks, name.to_owned(), bytes).await;
+    }
+    let mut batches = blocking::batches(&stock, BATCH);
+    while let Some(batch) = batches.try_next().await? {
+        let lines: String =
+            batch.iter().map(|object| stock::inventory_line(name(object), object)).collect();
+        if !send_file(chunks, String::new(), lines.as_bytes()).await {
+            break;
+        }
     }
     Ok(())
 }
@@ -157,19 +180,14 @@ async fn read(
 async fn prices(
     ctx: &AdminContext,
     buckets: &[Bucket],
-    stock: &StoredObjects,
+    sizes: &[u64],
 ) -> Result<ClusterPrices, Error> {
     let objects = &ctx.planner.objects;
-    let mut sizes: BTreeMap<BucketId, u64> = BTreeMap::new();
-    for ((bucket, _), object) in stock {
-        let size_bytes = sizes.entry(*bucket).or_default();
-        *size_bytes = size_bytes.saturating_add(object.size_bytes);
-    }
     let mut by_terms: BTreeMap<Terms, (u64, Vec<String>)> = BTreeMap::new();
-    for bucket in buckets {
+    for (bucket, own_bytes) in buckets.iter().zip(sizes) {
         let (size_bytes, names) =
             by_terms.entry(gather::terms(objects, bucket).await?).or_default();
-        *size_bytes = size_bytes.saturating_add(sizes.get(&bucket.id).copied().unwrap_or(0));
+        *size_bytes = size_bytes.saturating_add(*own_bytes);
         names.push(bucket.name.to_string());
     }
     let most = by_terms.iter().max_by_key(|(_, (size_bytes, _))| *size_bytes);

@@ -1,67 +1,39 @@
-//! Makes a plan: gathers its input, computes and stores it, and sends objects to their tiers.
+//! Makes all plans of a night, one after the other, and reads what they have stored.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroUsize;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tokio::sync::Mutex;
-use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::error::Error;
-use vaultaire_learner::live;
-use vaultaire_learner::live::day::{BucketRules, Day};
-use vaultaire_learner::live::proposals::Proposal;
-use vaultaire_learner::live::savings::{Move, Savings};
-use vaultaire_learner::model::weights;
-use vaultaire_learner::progress::Progress;
+use vaultaire_learner::live::savings::Savings;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::{ConfigureTiering, SendToTier, Target};
-use vaultaire_proto::prices::Book;
-use vaultaire_proto::prices::calendar::{DAY_S, Date};
-use vaultaire_proto::row::{Bucket, Tiering, TransitionTotals};
-use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection, Response, TimeMs};
+use vaultaire_proto::command::ConfigureTiering;
+use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_proto::row::{Tiering, TransitionTotals};
+use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, TimeMs};
 
-use super::budgets::{Budget, Share};
-use super::gather::{self, PlanInputs};
-use super::{records, renewals};
+use super::budgets::Share;
+use super::digests::{self, Digests};
+use super::gather;
+use super::nightly::NightlyPlan;
 use crate::accesses::notes::AccessLogBuffer;
 use crate::accesses::objects::{InternalBucket, is_lost, parse_key};
+use crate::adoption::ledger::AdoptionLedger;
+use crate::adoption::night::AdoptedNight;
+use crate::adoption::{journal, store_log};
 
-/// Objects in the internal bucket: the last savings, their model, and the last plan carried out.
+/// The ledger of the cluster's own buckets, in the internal bucket.
 pub const SAVINGS: &str = "learner/savings.json";
-const MODEL: &str = "learner/model";
-const CARRIED_OUT: &str = "learner/carried-out.json";
-
-/// A model is used this long at most, and no longer than half of the time it was trained on.
-const MODEL_AGE_S_MAX: u64 = 30 * DAY_S;
-
-const SEED: u64 = 1;
-
-/// How many past moves are reported.
-const PAST_MOVES_MAX: usize = 100;
-
-const SENDS_IN_FLIGHT: usize = 32;
 
 #[derive(Debug)]
 pub struct Planner {
     pub objects: InternalBucket,
     pub notes: Arc<AccessLogBuffer>,
-    /// The cache for log files.
-    pub folder: PathBuf,
+    pub digests: Digests,
     /// Held while a plan is made or the log is tidied up.
     pub lock: Mutex<()>,
-}
-
-/// The last plan that was carried out completely. The next one considers only objects that have
-/// changed since.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-struct CarriedOut {
-    until_s: u64,
-    /// Sum of the generations of all tierings. If it changes, all objects are considered again.
-    settings: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -70,15 +42,43 @@ pub struct PlanOptions {
     pub compare: bool,
     /// Consider all objects, not only those that have changed since the last plan.
     pub all: bool,
-    /// The midnight to plan for. `None` is the next one.
+    /// The midnight to plan for, where no plan has reached it. `None` is the next one, for all buckets.
     pub until_s: Option<u64>,
 }
 
 impl Planner {
-    pub async fn savings(&self) -> Result<Option<Savings>, Error> {
+    pub async fn own_savings(&self) -> Result<Option<Savings>, Error> {
         let Some(bytes) = self.read(SAVINGS).await? else { return Ok(None) };
         // A later release may have written a format that this one cannot read.
         Ok(serde_json::from_slice(&bytes).ok())
+    }
+
+    /// The ledger of all buckets, adopted ones included. None: nothing was planned yet.
+    pub async fn savings(&self) -> Result<Option<Savings>, Error> {
+        let mut all = self.own_savings().await?;
+        for bucket in
+            gather::planned_buckets(&self.objects, Consistency::Stale).await?.1.into_keys()
+        {
+            match (AdoptionLedger::read(self, bucket).await?.savings, &mut all) {
+                (Some(more), Some(all)) => all.merge(more),
+                (Some(first), None) => all = Some(first),
+                (None, _) => {}
+            }
+        }
+        Ok(all)
+    }
+
+    /// The midnight of the last plan for the cluster's own buckets if there are any, and for each adopted one.
+    pub async fn midnights(&self) -> Result<Vec<u64>, Error> {
+        let ((own, adopted), mut midnights) =
+            (gather::planned_buckets(&self.objects, Consistency::Stale).await?, Vec::new());
+        if !own.is_empty() {
+            midnights.push(self.own_savings().await?.map_or(0, |savings| savings.until));
+        }
+        for bucket in adopted.into_keys() {
+            midnights.push(AdoptionLedger::read(self, bucket).await?.tried_s);
+        }
+        Ok(midnights)
     }
 
     /// Sums up the objects on their way between tiers.
@@ -112,85 +112,46 @@ impl Planner {
         }
     }
 
-    /// Makes and carries out a plan. `now` is the cluster's time, the midnights are those of the
+    /// Makes and carries out the plans. `now` is the cluster's time, the midnights are those of the
     /// log.
     pub async fn run(&self, now: TimeMs, wanted: PlanOptions) -> Result<Savings, Error> {
         let _one_at_a_time = self.lock.lock().await;
-        let former = self.savings().await?.unwrap_or_default();
-        let clock = self.notes.clock;
-        let next_s = (clock.of(now).0 / 1000 + 1).next_multiple_of(DAY_S);
+        let (own, adopted) =
+            gather::planned_buckets(&self.objects, Consistency::Linearizable).await?;
+        if own.is_empty() && adopted.is_empty() {
+            gather::cluster_book(&self.objects).await?;
+            return Err(Error::Unmet(
+                "no bucket uses tiers: `vaultaire bucket tiering BUCKET` watches one and moves nothing".to_owned(),
+            ));
+        }
+        let of_adopted =
+            adopted.keys().flat_map(|id| [journal::digest_name(*id), store_log::digest_name(*id)]);
+        self.digests.keep_only(&of_adopted.chain([digests::OF_CLUSTER.to_owned()]).collect());
+        let digest = self.digests.of_cluster(&self.objects).await?;
+        let in_log = |time| self.notes.clock.of(time).0 / 1000;
+        let next_s = (in_log(now) + 1).next_multiple_of(DAY_S);
         let now_s = wanted.until_s.unwrap_or(next_s);
-        let inputs = gather::gather(&self.objects, &self.folder, self.notes.clock, now_s).await?;
-        let rules = self.rules(&inputs, &former).await?;
-        let model = self.read(MODEL).await?;
-        let before = self.read(CARRIED_OUT).await?.unwrap_or_default();
-        let before: CarriedOut = serde_json::from_slice(&before).unwrap_or_default();
-        let settings = inputs.buckets.values().map(|(_, tiering)| tiering.generation).sum();
         // A plan from the future was made with a wrong clock.
-        let is_future = former.until > now_s;
-        // Once a month all objects are considered again, including those that no budget had room
-        // for, until such a plan was carried out completely.
-        let is_month_open = month(before.until_s) != month(now_s);
-        let plans_all = wanted.all || is_month_open || is_future || before.settings != settings;
-        let planned_s = if plans_all { 0 } else { before.until_s };
-        let compare = wanted.compare || month(former.until) != month(now_s);
-        let work = tokio::task::spawn_blocking(move || {
-            let planned = plan(&inputs, &rules, model, (now_s, planned_s), compare);
-            planned.map(|planned| (planned, inputs, rules))
-        });
-        let (planned, inputs, rules) = work
-            .await
-            .map_err(|error| Error::Engine { what: "the learner", why: error.to_string() })??;
-        let live::Planned { mut savings, proposals, renewals, model } = planned;
-        if !compare && !is_future {
-            (savings.rules, savings.least) = (former.rules, former.least);
-            savings.compared = former.compared;
-            savings.rules.retain(|name, _| live::compared::is_possible(name, &inputs.book));
+        let is_due = |planned_s| wanted.until_s.is_none() || !(now_s..=next_s).contains(&planned_s);
+        let mut outcome = Ok(());
+        if !own.is_empty() && is_due(self.own_savings().await?.map_or(0, |savings| savings.until)) {
+            outcome = NightlyPlan { planner: self, buckets: own, digest: digest.clone(), now_s }
+                .run(now, wanted)
+                .await;
         }
-        savings.demonstration = clock.demonstration(now);
-        let is_live =
-            |of_plan: &&Move| savings.buckets.get(&of_plan.bucket).is_some_and(|own| own.live);
-        let moved: Vec<Move> = savings.moves.iter().filter(is_live).cloned().collect();
-        savings.moved = moved.into_iter().chain(former.moved).take(PAST_MOVES_MAX).collect();
-        let bucket = self.objects.make_bucket().await?;
-        if let Some(model) = model {
-            self.objects.put(&bucket, MODEL, with_timestamp(now_s, &model)).await?;
+        for (bucket, tiering) in adopted.values() {
+            if is_due(AdoptionLedger::read(self, bucket.id).await?.tried_s) {
+                // A store's log comes hours late, and a day without its reads would mislead the forecasts.
+                let now_s = now_s.min(next_s - DAY_S);
+                AdoptedNight { planner: self, bucket, tiering, digest: &digest, now_s }
+                    .run()
+                    .await?;
+            }
         }
-        let books = rules.iter().map(|(name, own)| (name, own.terms.applied_to(&inputs.book)));
-        let books: BTreeMap<&String, Book> = books.collect();
-        let reasons = proposals.iter().filter_map(|own| Some(own.record(books.get(&own.bucket)?)));
-        records::store(&self.objects, &bucket, now_s, reasons).await?;
-        renewals::ask(&self.objects, &inputs, &renewals).await?;
-        if self.carry_out(&inputs, &savings, &proposals).await? {
-            let carried_out = json(&CarriedOut { until_s: now_s, settings })?;
-            self.objects.put(&bucket, CARRIED_OUT, carried_out).await?;
-        }
-        // Stored last, so that the plan is made again if anything before fails.
-        self.objects.put(&bucket, SAVINGS, json(&savings)?).await?;
-        Ok(savings)
-    }
-
-    async fn rules(
-        &self,
-        inputs: &PlanInputs,
-        former: &Savings,
-    ) -> Result<BTreeMap<String, BucketRules>, Error> {
-        let mut rules = BTreeMap::new();
-        for (bucket, tiering) in inputs.buckets.values() {
-            let shares = self.shares(bucket.id).await?;
-            let risked = shares.values().map(|share| share.risked).fold(0, u64::saturating_add);
-            let saved = saved(former, bucket.name.as_str());
-            let tiers = tiering.tiers.iter().filter_map(|tier| inputs.book.tier(tier));
-            let of_one = BucketRules {
-                allowed: tiers.collect(),
-                live: tiering.live,
-                budget: to_i64(tiering.budget_nano_usd.saturating_add(saved)),
-                risked: to_i64(risked),
-                terms: gather::terms(&self.objects, bucket).await?,
-            };
-            rules.insert(bucket.name.to_string(), of_one);
-        }
-        Ok(rules)
+        outcome?;
+        self.savings().await?.ok_or_else(|| {
+            Error::Unmet("no plan was completed: `vaultaire adopt status` says why".to_owned())
+        })
     }
 
     /// Reads what moves of a bucket have risked and may risk in each shard.
@@ -227,79 +188,6 @@ impl Planner {
         }
         Ok(())
     }
-
-    /// Sends objects to their tiers. Returns false if some could not be sent.
-    async fn carry_out(
-        &self,
-        inputs: &PlanInputs,
-        savings: &Savings,
-        proposals: &[Proposal],
-    ) -> Result<bool, Error> {
-        let mut sends = Vec::new();
-        for (bucket, tiering) in inputs.buckets.values().filter(|(_, tiering)| tiering.live) {
-            let total = tiering.budget_nano_usd;
-            let total = total.saturating_add(saved(savings, bucket.name.as_str()));
-            let mut budget = Budget::new(total, self.shares(bucket.id).await?);
-            for proposal in proposals.iter().filter(|own| own.bucket == bucket.name.as_str()) {
-                let Some(send) = self.send(inputs, bucket, proposal)? else { continue };
-                if budget.take(send.0, send.1.risk_nano_usd.unwrap_or(0)) {
-                    sends.push(send);
-                }
-            }
-            self.configure(bucket.id, tiering, &budget.shares).await?;
-        }
-        let sends: Vec<_> =
-            sends.into_iter().map(|(shard, send)| self.commit(shard, send)).collect();
-        let outcomes: Vec<Result<(), Error>> =
-            stream::iter(sends).buffer_unordered(SENDS_IN_FLIGHT).collect().await;
-        let failed = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
-        let Some(error) = failed.clone().next() else { return Ok(true) };
-        tracing::warn!(%error, objects = failed.count(), "some objects are not sent to their tier; the next plan has them again");
-        Ok(false)
-    }
-
-    /// Builds the command for a proposal. Returns `None` if the object has changed since the log.
-    fn send(
-        &self,
-        inputs: &PlanInputs,
-        bucket: &Bucket,
-        proposal: &Proposal,
-    ) -> Result<Option<(GroupId, SendToTier)>, Error> {
-        let object_key = (bucket.id, parse_key(&proposal.key)?);
-        let Some(object) = inputs.stock.get(&object_key) else { return Ok(None) };
-        let written = TimeMs(object.written_s.saturating_mul(1000));
-        if self.notes.clock.of(written).0 / 1000 >= proposal.at_s {
-            return Ok(None);
-        }
-        let Some(tier) = inputs.book.tiers.get(proposal.to) else { return Ok(None) };
-        let target =
-            Target { bucket: bucket.id, bucket_generation: bucket.generation, key: object_key.1 };
-        let send = SendToTier {
-            target,
-            version: object.version,
-            tier: tier.name.clone(),
-            after: object.sent.as_ref().map(|(_, transition, _)| *transition),
-            risk_nano_usd: Some(u64::try_from(proposal.risk).unwrap_or(0)),
-        };
-        Ok(Some((object.shard, send)))
-    }
-
-    async fn commit(&self, shard: GroupId, send: SendToTier) -> Result<(), Error> {
-        let key = send.target.key.clone();
-        match self
-            .objects
-            .proposer
-            .commit(shard, Operation::SendToTier { send, rule: None })
-            .await?
-        {
-            // The object has changed meanwhile. The next plan considers its new state.
-            Response::SentToTier { .. }
-            | Response::Rejected(
-                Rejection::Superseded | Rejection::NoSuchVersion | Rejection::NoSuchBucket,
-            ) => Ok(()),
-            other => Err(unexpected(key.as_str(), "send to tier", other)),
-        }
-    }
 }
 
 /// What moves have saved a bucket so far. This may be risked again.
@@ -309,55 +197,7 @@ pub fn saved(savings: &Savings, bucket: &str) -> u64 {
     u64::try_from(saved).unwrap_or(0)
 }
 
-fn plan(
-    inputs: &PlanInputs,
-    rules: &BTreeMap<String, BucketRules>,
-    model: Option<Bytes>,
-    (now_s, planned_s): (u64, u64),
-    compare: bool,
-) -> Result<live::Planned, Error> {
-    let first_s = inputs.log.first_s;
-    let model =
-        model.and_then(|bytes| usable_model((first_s, now_s), &bytes).map(weights::from_bytes));
-    // A model that cannot be read is trained again.
-    let model = model.and_then(Result::ok).map(Arc::new);
-    let day = Day {
-        log: &inputs.log,
-        book: &inputs.book,
-        from_s: first_s,
-        now_s,
-        planned_s,
-        placed: &inputs.placed,
-        gone: &inputs.gone,
-        sent: &inputs.sent,
-        buckets: rules,
-        model,
-        seed: SEED,
-        threads: NonZeroUsize::MIN,
-        compare,
-    };
-    live::plan(&day, &Progress::default()).map_err(Error::simulation)
-}
-
-fn month(at_s: u64) -> (u32, u8) {
-    let date = Date::of_day(at_s / DAY_S);
-    (date.year, date.month)
-}
-
-/// Puts the time of training before a model.
-fn with_timestamp(now_s: u64, model: &[u8]) -> Bytes {
-    Bytes::from([&now_s.to_be_bytes(), model].concat())
-}
-
-/// Returns the model, or `None` if it is too old.
-fn usable_model((first_s, now_s): (u64, u64), bytes: &[u8]) -> Option<&[u8]> {
-    let (trained_s, model) = bytes.split_first_chunk::<8>()?;
-    let trained_s = u64::from_be_bytes(*trained_s);
-    let serves_s = (trained_s.saturating_sub(first_s) / 2).min(MODEL_AGE_S_MAX);
-    (trained_s..trained_s.saturating_add(serves_s)).contains(&now_s).then_some(model)
-}
-
-fn to_i64(amount: u64) -> i64 {
+pub fn to_i64(amount: u64) -> i64 {
     i64::try_from(amount).unwrap_or(i64::MAX)
 }
 

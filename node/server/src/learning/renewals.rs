@@ -3,15 +3,17 @@
 
 use futures::{StreamExt, stream};
 use vaultaire_cluster::error::Error;
+use vaultaire_learner::live::PlannedRenewal;
 use vaultaire_learner::logs::Renewal;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::Target;
 use vaultaire_proto::command::archives::RequestRestore;
+use vaultaire_proto::command::{Target, shard_of};
+use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::archived::Restore;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 
-use super::gather::PlanInputs;
+use super::gather::TieredBuckets;
 use crate::accesses::objects::{InternalBucket, parse_key};
 
 const IN_FLIGHT: usize = 32;
@@ -22,16 +24,15 @@ const LEFT_MS_MIN: u64 = 60 * 60 * 1000;
 /// Renews the copies in live buckets, unless moves are paused. One that fails only expires as it would have.
 pub async fn ask(
     objects: &InternalBucket,
-    inputs: &PlanInputs,
-    renewals: &[(u32, Renewal)],
+    buckets: &TieredBuckets,
+    renewals: &[PlannedRenewal],
 ) -> Result<(), Error> {
     let status = queries::cluster_status(objects.proposer.catalog(), Consistency::Stale).await?;
     if status.transitions_paused_at.is_some() {
         return Ok(());
     }
-    let renew = async |&(object, renewal): &(u32, Renewal)| {
-        let now = objects.proposer.clock().now();
-        let Some((shard, request)) = request(inputs, (object, renewal), now) else { return };
+    let renew = async |planned: &PlannedRenewal| {
+        let Some((shard, request)) = request(objects, buckets, planned).await else { return };
         // A rejection means that the object or its restore has changed since the plan.
         if let Err(error) = objects.proposer.commit(shard, Operation::RequestRestore(request)).await
         {
@@ -43,25 +44,26 @@ pub async fn ask(
     Ok(())
 }
 
-fn request(
-    inputs: &PlanInputs,
-    (number, renewal): (u32, Renewal),
-    now: TimeMs,
+async fn request(
+    objects: &InternalBucket,
+    buckets: &TieredBuckets,
+    planned: &PlannedRenewal,
 ) -> Option<(GroupId, RequestRestore)> {
-    let names = &inputs.log.names;
-    let mut buckets = inputs.buckets.values();
-    let (bucket, _) =
-        buckets.find(|(row, tiering)| tiering.live && row.name.as_str() == names.bucket(number))?;
-    let key = parse_key(names.key(number)).ok()?;
-    let object = inputs.stock.get(&(bucket.id, key.clone()))?;
-    let restore = object.restore.as_deref()?;
-    let days = days(restore, renewal, now)?;
+    let (bucket, _) = buckets
+        .values()
+        .find(|(row, tiering)| tiering.live && row.name.as_str() == planned.bucket)?;
+    let (catalog, key) = (objects.proposer.catalog(), parse_key(&planned.key).ok()?);
+    let found = queries::version(catalog, Consistency::Stale, bucket.id, key.clone(), None).await;
+    let VersionEntry::Object(version) = found.ok()?? else { return None };
+    let restore = version.archived?.restore?;
+    let days = days(&restore, planned.renewal, objects.proposer.clock().now())?;
+    let shard = shard_of(bucket.id, &key, catalog.cluster().shards);
     let target = Target { bucket: bucket.id, bucket_generation: bucket.generation, key };
     Some((
-        object.shard,
+        shard,
         RequestRestore {
             target,
-            version: object.version,
+            version: version.id,
             days,
             speed: restore.speed,
             renews: true,

@@ -80,12 +80,14 @@ impl DailyPlanner {
             return Ok(None);
         }
         let midnight = now_s.saturating_sub(GRACE_S) / DAY_S * DAY_S;
-        let planned = self.planner.savings().await?.map_or(0, |savings| savings.until);
+        let planned = self.planner.midnights().await?;
         // A plan from the future was made with a wrong clock.
-        if planned < midnight || planned > now_s + DAY_S {
+        if planned.iter().any(|planned| !(midnight..=now_s + DAY_S).contains(planned)) {
             return Ok(Some(midnight));
         }
-        self.rests_until_s.store(planned + DAY_S + GRACE_S, Ordering::Relaxed);
+        // A bucket that is adopted meanwhile gets its first inventory before the next midnight.
+        let next_s = planned.into_iter().min().unwrap_or(midnight) + DAY_S + GRACE_S;
+        self.rests_until_s.store(next_s.min(now_s + RETRY_AFTER_S), Ordering::Relaxed);
         Ok(None)
     }
 
@@ -118,7 +120,7 @@ impl DailyPlanner {
             Some(first) if first == self.node => true,
             // If the Raft learner is down, the leader takes over a day later.
             Some(_) if leads() => {
-                let planned = self.planner.savings().await?.map_or(0, |savings| savings.until);
+                let planned = self.planner.midnights().await?.into_iter().max().unwrap_or(0);
                 planned + 2 * DAY_S + GRACE_S < self.now_s()
             }
             Some(_) => false,

@@ -1,83 +1,100 @@
 //! The objects in buckets that use tiers, and the tiers that hold them, read from all shards.
 
 use std::collections::{BTreeMap, HashMap};
-use std::io::Write;
 
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
+use vaultaire_learner::digest::stock::{Stock, StockSorter, StockedObject};
+use vaultaire_learner::objects::source::Handle;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::object::archived::Restore;
-use vaultaire_proto::object::{Blob, Body, VersionEntry};
-use vaultaire_proto::{
-    BackendId, BucketId, Catalog, Consistency, GroupId, ObjectKey, TimeMs, VersionId,
-};
+use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
+use vaultaire_proto::{BackendId, BucketId, Consistency, TimeMs, VersionId};
 
+use super::blocking;
 use crate::accesses::clock::LogClock;
 
-#[derive(Clone, Debug)]
-pub struct StoredObject {
-    pub shard: GroupId,
+pub const INVENTORY_HEADER: &str = "Bucket,Key,Size,LastModifiedDate\n";
+
+/// The version that a plan has seen, as it travels through the learner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PlannedVersion {
     pub version: VersionId,
-    pub size_bytes: u64,
+    /// The one that sent it to a tier last.
+    pub transition: Option<u64>,
+    /// In the time of the log.
     pub written_s: u64,
-    /// The tier that it was sent to last, by which transition, and when in seconds since 1970.
-    pub sent: Option<(String, u64, u64)>,
-    /// The tier of all its bytes. `None` if there are several, or if its parts were not read.
-    pub tier: Option<String>,
-    /// Its last restore, if it is in an archive.
-    pub restore: Option<Box<Restore>>,
 }
 
-pub type StoredObjects = BTreeMap<(BucketId, ObjectKey), StoredObject>;
+impl PlannedVersion {
+    fn handle(self) -> Handle {
+        let VersionId { generation, index, sub } = self.version;
+        let transition = self.transition.map_or(0, |transition| transition + 1);
+        [self.written_s, u64::from(generation) << 32 | u64::from(sub), index, transition]
+    }
 
-/// Reads all current objects of these buckets.
+    pub fn of([written_s, halves, index, transition]: Handle) -> Self {
+        let version = VersionId { generation: (halves >> 32) as u32, index, sub: halves as u32 };
+        Self { version, transition: transition.checked_sub(1), written_s }
+    }
+}
+
+/// Reads all current objects of these buckets, each of which has a number in the stock.
 pub async fn take(
-    catalog: &dyn Catalog,
-    shards: impl Iterator<Item = GroupId>,
-    buckets: &BTreeMap<BucketId, String>,
-) -> Result<StoredObjects, Error> {
+    proposer: &Proposer,
+    buckets: &BTreeMap<BucketId, u32>,
+    clock: LogClock,
+) -> Result<Stock, Error> {
+    let catalog = proposer.catalog();
     let rows = queries::backends(catalog, Consistency::Linearizable).await?;
     let tiers: HashMap<BackendId, String> =
         rows.into_iter().map(|row| (row.id, row.name)).collect();
-    let mut stock = StoredObjects::new();
-    for shard in shards {
-        let mut after = None;
-        'pages: loop {
-            // The first page waits until this node has applied all that was committed before.
-            let consistency = match &after {
-                None => Consistency::Linearizable,
-                Some(_) => Consistency::Stale,
-            };
+    let mut sorter = StockSorter::default();
+    for shard in proposer.shards() {
+        // The first page waits until this node has applied all that was committed before.
+        let (mut after, mut consistency) = (None, Consistency::Linearizable);
+        loop {
             let page = queries::versions(catalog, consistency, shard, after, queries::PAGE).await?;
-            let Some((last, _)) = page.last() else { break };
-            after = Some(last.clone());
-            for (position, entry) in page {
-                // The current versions of all keys come first; the rows after them are not needed.
-                if position.version.is_some() {
-                    break 'pages;
-                }
-                if let VersionEntry::Object(version) = entry
-                    && buckets.contains_key(&position.bucket)
-                {
-                    let object = StoredObject {
-                        shard,
-                        version: version.id,
-                        size_bytes: version.size_bytes,
-                        written_s: version.modified.0 / 1000,
-                        tier: common_tier(&version.body, &tiers),
-                        restore: version
-                            .archived
-                            .and_then(|archived| archived.restore)
-                            .map(Box::new),
-                        sent: version
-                            .tiered
-                            .map(|sent| (sent.tier, sent.transition, sent.since.0 / 1000)),
-                    };
-                    stock.insert((position.bucket, position.key), object);
-                }
+            // The current versions of all keys come first; the rows after them are not needed.
+            after = page.last().map(|(last, _)| last.clone()).filter(|last| last.version.is_none());
+            consistency = Consistency::Stale;
+            let current = page.into_iter().filter(|(position, _)| position.version.is_none());
+            let objects = current.filter_map(|(position, entry)| {
+                let VersionEntry::Object(version) = entry else { return None };
+                let (bucket, key) =
+                    (*buckets.get(&position.bucket)?, position.key.as_str().to_owned());
+                Some(StockedObject { bucket, key, ..stocked(version, &tiers, clock) })
+            });
+            let objects: Vec<_> = objects.collect();
+            sorter = blocking::change(sorter, |sorter| {
+                objects.into_iter().try_for_each(|one| sorter.add(one))
+            })
+            .await?;
+            if after.is_none() {
+                break;
             }
         }
     }
-    Ok(stock)
+    blocking::run(|| sorter.finish()).await
+}
+
+fn stocked(version: Version, tiers: &HashMap<BackendId, String>, clock: LogClock) -> StockedObject {
+    let in_log = |time: TimeMs| clock.of(TimeMs(time.0 / 1000 * 1000)).0 / 1000;
+    let (written_s, transition) =
+        (in_log(version.modified), version.tiered.as_ref().map(|sent| sent.transition));
+    let restore = version
+        .archived
+        .and_then(|archived| archived.restore)
+        .filter(|restore| !restore.is_underway);
+    StockedObject {
+        size_bytes: version.size_bytes,
+        written_s,
+        tier: common_tier(&version.body, tiers).unwrap_or_default(),
+        sent: version.tiered.map(|sent| (in_log(sent.since), sent.tier)),
+        restored: restore
+            .and_then(|restore| Some(clock.renewal(restore.requested..restore.readable_until?))),
+        handle: PlannedVersion { version: version.id, transition, written_s }.handle(),
+        ..StockedObject::default()
+    }
 }
 
 fn common_tier(body: &Body, tiers: &HashMap<BackendId, String>) -> Option<String> {
@@ -92,23 +109,12 @@ fn common_tier(body: &Body, tiers: &HashMap<BackendId, String>) -> Option<String
     held.all(|tier| tier == Some(first)).then(|| first.clone())
 }
 
-/// Writes the objects as an inventory that the learner reads.
-pub fn inventory(
-    stock: &StoredObjects,
-    buckets: &BTreeMap<BucketId, String>,
-    clock: LogClock,
-    out: &mut impl Write,
-) -> std::io::Result<()> {
-    writeln!(out, "Bucket,Key,Size,LastModifiedDate")?;
-    for ((bucket, key), object) in stock {
-        let Some(bucket) = buckets.get(bucket) else { continue };
-        let written = clock.of(TimeMs(object.written_s.saturating_mul(1000))).0 / 1000;
-        let written = i64::try_from(written).unwrap_or_default();
-        let written = chrono::DateTime::from_timestamp(written, 0).unwrap_or_default();
-        let written = written.format("%Y-%m-%dT%H:%M:%SZ");
-        writeln!(out, "{bucket},{},{},{written}", url_encoded(key.as_str()), object.size_bytes)?;
-    }
-    Ok(())
+/// An object as a line of an inventory that the learner reads.
+pub fn inventory_line(bucket: &str, object: &StockedObject) -> String {
+    let written = i64::try_from(object.written_s).unwrap_or_default();
+    let written = chrono::DateTime::from_timestamp(written, 0).unwrap_or_default();
+    let written = written.format("%Y-%m-%dT%H:%M:%SZ");
+    format!("{bucket},{},{},{written}\n", url_encoded(&object.key), object.size_bytes)
 }
 
 /// The bucket and the encoded key of each object in such an inventory.
@@ -136,6 +142,15 @@ pub fn url_encoded(key: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_version_comes_back_from_its_handle() {
+        for transition in [None, Some(0), Some(9)] {
+            let version = VersionId { generation: u32::MAX, index: 7, sub: 3 };
+            let planned = PlannedVersion { version, transition, written_s: 5 };
+            assert_eq!(PlannedVersion::of(planned.handle()), planned);
+        }
+    }
 
     #[test]
     fn keys_are_encoded_as_inventories_have_them() {

@@ -31,6 +31,7 @@ use crate::config::tls::{self, ServerTls};
 use crate::encryption::unsealer::SecretUnsealer;
 use crate::grpc::context::AdminContext;
 use crate::grpc::recent_requests::RecentRequests;
+use crate::learning::digests::Digests;
 use crate::learning::planner::Planner;
 use crate::observe::http::page_guard::PageGuard;
 use crate::observe::http::{self, HttpState};
@@ -227,7 +228,10 @@ impl Node {
         let planner = Arc::new(Planner {
             objects,
             notes: Arc::clone(&notes),
-            folder: self.data_dir.path().join("learner"),
+            digests: Digests {
+                folder: self.data_dir.path().join("learner"),
+                sealer: Arc::clone(&engine.sealer),
+            },
             lock: Mutex::default(),
         });
         // Nothing else sets this cell, so the call cannot fail.

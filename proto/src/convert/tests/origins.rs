@@ -17,6 +17,16 @@ pub fn check(golden: &mut Golden, bucket: Bucket) {
     golden.check("bucket.adopted", &Bucket { rules, ..bucket });
     let extras = BucketExtras { origin: Some(origin()), ..BucketExtras::default() };
     golden.check("bucket_extras.origin", &extras);
+    let planned = OriginBucket {
+        prices: "builtin/wasabi".into(),
+        log: "logs/a/".into(),
+        inventory: "lists/".into(),
+        sees_all_reads: true,
+        copies_up: true,
+        nodes_in: "internet".into(),
+        ..origin()
+    };
+    golden.check("bucket_extras.planned_origin", &BucketExtras { origin: Some(planned), ..extras });
 }
 
 #[test]
@@ -45,5 +55,6 @@ fn origin() -> OriginBucket {
         sealed_secret: vec![1, 2],
         authority: "PEM".into(),
         requester_pays: true,
+        ..OriginBucket::default()
     }
 }

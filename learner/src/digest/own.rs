@@ -1,0 +1,122 @@
+//! What a digest and the stock mean for a cluster's own objects. All writes are in the log, and all new objects
+//! are in the hot tier.
+
+use vaultaire_proto::prices::Book;
+
+use crate::bill::pricing::TierStep;
+use crate::digest::events::Note;
+use crate::digest::joined::{Interpretation, Interpreter, JoinedObject};
+use crate::digest::stock::StockedObject;
+use crate::logs::read_options::LogDialect;
+use crate::logs::read_stats::ReadStats;
+use crate::logs::{Renewal, sizes, stored};
+use crate::objects::history;
+use crate::objects::source::Standing;
+
+#[derive(Debug)]
+pub struct OwnObjects<'a> {
+    pub book: &'a Book,
+    /// All tiers of the cluster, with a price or without.
+    pub tiers: &'a [String],
+    pub times_s: (u64, u64),
+    /// For each bucket, when it was created. The log knows only names, and an earlier bucket may have had this one.
+    pub created_s: Vec<u64>,
+}
+
+/// What was done with an object, as the workers noted it. Times are those of the log.
+#[derive(Clone, Debug, Default)]
+pub struct MoveNotes {
+    /// The second, and the new tier.
+    pub steps: Vec<(u64, String)>,
+    pub renewals: Vec<Renewal>,
+    /// When the first copy came from another region.
+    pub arrived_s: Option<u64>,
+}
+
+impl MoveNotes {
+    pub fn add(&mut self, at_s: u64, note: &Note) {
+        match note {
+            Note::Moved(tier) => self.steps.push((at_s, tier.clone())),
+            Note::Restored(until_s) => self.renewals.push(Renewal { at_s, until_s: *until_s }),
+            Note::Arrived => {
+                self.arrived_s = Some(self.arrived_s.map_or(at_s, |first_s| first_s.min(at_s)))
+            }
+            Note::Tagged(_) | Note::Untagged | Note::HasOwnTags | Note::Ended => {}
+        }
+    }
+
+    pub fn sort(&mut self) {
+        self.steps.sort();
+        self.renewals.sort_unstable();
+    }
+
+    /// Puts them in order, and adds the last move and restore where only the object tells them: notes are stored
+    /// some minutes late, and a crash loses them.
+    pub fn complete(&mut self, stocked: Option<&StockedObject>, hot: &str) {
+        let restored = stocked.and_then(|object| object.restored);
+        self.renewals.extend(restored.filter(|last| !self.renewals.contains(last)));
+        self.sort();
+        let Some(StockedObject { sent: Some((since_s, sent)), tier, written_s, .. }) = stocked
+        else {
+            return;
+        };
+        // Moves of earlier versions do not count, and an object on its way has not moved yet.
+        let last = self.steps.last().filter(|(at_s, _)| at_s >= written_s);
+        if tier == sent && last.map_or(hot, |(_, tier)| tier) != sent {
+            let at_s = self.steps.last().map_or(0, |(at_s, _)| *at_s).max(*since_s);
+            self.steps.push((at_s, sent.clone()));
+        }
+    }
+}
+
+impl OwnObjects<'_> {
+    fn standing(&self, stocked: Option<&StockedObject>) -> Standing {
+        let Some(object) = stocked else { return Standing::Gone };
+        let Some((_, sent)) = &object.sent else { return Standing::Free };
+        match self.book.tier(sent) {
+            Some(tier) if object.tier != *sent => Standing::Underway(tier),
+            None if self.tiers.contains(sent) => Standing::Unpriced,
+            Some(_) | None => Standing::Free,
+        }
+    }
+}
+
+impl Interpreter for OwnObjects<'_> {
+    fn times_s(&self) -> (u64, u64) {
+        self.times_s
+    }
+
+    fn interpret(&self, object: &JoinedObject<'_>, until_s: u64) -> Interpretation {
+        let ((first_s, last_s), created_s) =
+            (self.times_s, self.created_s[object.name.bucket as usize]);
+        let mut accesses = object.accesses((created_s, until_s));
+        let listed = object.stocked.filter(|stocked| stocked.written_s <= last_s);
+        if let Some(StockedObject { size_bytes, written_s, .. }) = listed {
+            stored::add_listed(
+                object.name.number,
+                (*size_bytes, Some(*written_s)),
+                first_s,
+                &mut accesses,
+            );
+        }
+        let size_bytes = listed.map(|listed| listed.size_bytes);
+        sizes::fill_in(&mut accesses, size_bytes, LogDialect::Contract, &mut ReadStats::default());
+        let mut notes = MoveNotes::default();
+        for event in object.events.iter().filter(|event| event.at_s >= created_s) {
+            event.note().into_iter().for_each(|note| notes.add(event.at_s, note));
+        }
+        notes.complete(object.stocked, &self.book.hot_tier().name);
+        let priced = |(at_s, tier): &(u64, String)| {
+            Some(TierStep { at_s: *at_s, tier: self.book.tier(tier)? })
+        };
+        Interpretation {
+            // Nodes log every size.
+            lives: history::lives_within((first_s, until_s), &accesses, notes.arrived_s)
+                .unwrap_or_default(),
+            accesses,
+            placed: notes.steps.iter().filter_map(priced).collect(),
+            renewals: notes.renewals,
+            standing: self.standing(object.stocked),
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Sums up what objects have cost and where they are, and makes a ledger of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{MONTH_TICKS, Ticks};
+use vaultaire_proto::prices::card::ObjectPrices;
+use vaultaire_proto::prices::exact::ExactAmount;
+
+use crate::bill::ledger::Ledger;
+use crate::bill::report::Bill;
+use crate::error::Error;
+use crate::live::compared;
+use crate::live::day::{BucketRules, Day};
+use crate::live::placed::Place;
+use crate::live::proposals::Proposal;
+use crate::live::savings::{self, Move, OfBucket, OfTier, Savings, nano_usd, rounded};
+use crate::logs::Names;
+use crate::objects::history::{Life, Window};
+
+pub struct Totals<'a> {
+    pub all_hot: Ledger<'a>,
+    pub paid: Ledger<'a>,
+    /// The charges of versions that never moved, which belong to both ledgers above.
+    pub unmoved: Ledger<'a>,
+    /// The fees for deleting everything now.
+    pub owed: ExactAmount,
+    /// One for each simple policy, and one for the optimum.
+    pub compared: Vec<Ledger<'a>>,
+    /// By bucket and tier.
+    pub stocks: BTreeMap<(u32, usize), Stock>,
+    pub unpriced_objects: u64,
+}
+
+impl<'a> Totals<'a> {
+    pub fn new(day: &Day<'a>, ticks: &'a Ticks, window: Window) -> Self {
+        let ledger = Ledger::new(day.book, ticks, window);
+        let compared = if day.compare { compared::names().count() + 1 } else { 0 };
+        Self {
+            compared: vec![ledger.clone(); compared],
+            all_hot: ledger.clone(),
+            paid: ledger.clone(),
+            unmoved: ledger,
+            owed: ExactAmount::ZERO,
+            stocks: BTreeMap::new(),
+            unpriced_objects: 0,
+        }
+    }
+
+    pub fn merge(&mut self, other: Self) {
+        self.all_hot.merge(other.all_hot);
+        self.paid.merge(other.paid);
+        self.unmoved.merge(other.unmoved);
+        self.owed += other.owed;
+        for (own, theirs) in self.compared.iter_mut().zip(other.compared) {
+            own.merge(theirs);
+        }
+        for (place, stock) in other.stocks {
+            self.stocks.entry(place).or_default().add(stock);
+        }
+        self.unpriced_objects += other.unpriced_objects;
+    }
+
+    /// The ledger, without what is planned.
+    pub fn savings(mut self, day: &Day<'_>, window: Window) -> Result<Savings, Error> {
+        let names = &Names { buckets: day.objects.buckets().to_vec(), objects: Vec::new() };
+        self.all_hot.merge(self.unmoved.clone());
+        self.paid.merge(self.unmoved);
+        let (all_hot, paid) = (Bill::of(&self.all_hot, names)?, Bill::of(&self.paid, names)?);
+        let of_bucket = |bill: &Bill, name: &str| bill.by_bucket.get(name).copied().unwrap_or(0);
+        let buckets = day.buckets.iter().map(|(name, rules)| {
+            let BucketRules { live, budget, risked, .. } = *rules;
+            let all_hot = nano_usd(of_bucket(&all_hot, name))?;
+            let paid = nano_usd(of_bucket(&paid, name))?;
+            Ok((name.clone(), OfBucket { all_hot, paid, live, budget, risked }))
+        });
+        let compared =
+            self.compared.iter().map(|ledger| nano_usd(Bill::of(ledger, names)?.total_nanousd));
+        let compared: Vec<i64> = compared.collect::<Result<_, Error>>()?;
+        let tiers = self.stocks.iter().map(|((bucket, tier), stock)| {
+            let (bucket, tier) =
+                (names.buckets[*bucket as usize].clone(), day.book.tiers[*tier].name.clone());
+            Ok(OfTier {
+                copies: day.buckets.get(&bucket).map_or(1, |rules| rules.terms.copies_in(&tier)),
+                bucket,
+                tier,
+                objects: stock.objects,
+                size_bytes: stock.size_bytes,
+                month: rounded(day.book, stock.in_a_tick.times(i128::from(MONTH_TICKS)))?,
+            })
+        });
+        let mut savings = Savings {
+            from: window.from_s,
+            until: window.until_s,
+            owed: rounded(day.book, self.owed)?,
+            book: day.book.name.clone(),
+            days: days(&all_hot, &paid)?,
+            buckets: buckets.collect::<Result<_, Error>>()?,
+            compared: if compared.is_empty() { 0 } else { window.until_s },
+            least: compared.last().copied(),
+            rules: compared::names().map(str::to_owned).zip(compared).collect(),
+            tiers: tiers.collect::<Result<_, Error>>()?,
+            unpriced_objects: self.unpriced_objects,
+            ..Savings::default()
+        };
+        savings.rules.retain(|name, _| compared::is_possible(name, day.book));
+        Ok(savings)
+    }
+}
+
+/// Totals of the objects in one tier.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Stock {
+    objects: u64,
+    size_bytes: u64,
+    /// Their storage cost per tick.
+    in_a_tick: ExactAmount,
+}
+
+impl Stock {
+    pub fn of(life: &Life, place: Place, card: &ObjectPrices) -> Self {
+        let accessed_s = life.reads.last().map_or(life.from_s, |read| read.at_s);
+        let idle_s = life.until_s.saturating_sub(accessed_s.max(place.entered_s));
+        let phase = card.phases.iter().rfind(|phase| phase.idle_s <= idle_s);
+        let storage = phase.map_or(ExactAmount::ZERO, |phase| phase.storage);
+        let in_a_tick = storage + card.monitoring;
+        Self { objects: 1, size_bytes: life.size_bytes, in_a_tick }
+    }
+
+    pub fn add(&mut self, other: Self) {
+        self.objects += other.objects;
+        self.size_bytes = self.size_bytes.saturating_add(other.size_bytes);
+        self.in_a_tick += other.in_a_tick;
+    }
+}
+
+/// Each day on which something was charged.
+fn days(all_hot: &Bill, paid: &Bill) -> Result<Vec<savings::Day>, Error> {
+    let days: BTreeSet<&String> = all_hot.by_day.keys().chain(paid.by_day.keys()).collect();
+    let days = days.into_iter().map(|day| {
+        let of = |bill: &Bill| nano_usd(bill.by_day.get(day).copied().unwrap_or(0));
+        Ok(savings::Day { day: day.clone(), all_hot: of(all_hot)?, paid: of(paid)? })
+    });
+    days.collect()
+}
+
+pub fn shown(proposal: &Proposal, book: &Book) -> Move {
+    Move {
+        at: proposal.at_s,
+        bucket: proposal.bucket.clone(),
+        key: proposal.key.clone(),
+        from: book.tiers[proposal.from].name.clone(),
+        to: book.tiers[proposal.to].name.clone(),
+        size_bytes: proposal.size_bytes,
+        saves: proposal.saves,
+        risk: proposal.risk,
+        fee: Some(proposal.fee),
+    }
+}

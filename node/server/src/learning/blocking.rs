@@ -1,0 +1,35 @@
+//! The learner computes and reads files without ever waiting, so all of its work runs off the runtime.
+
+use futures::stream::{self, BoxStream};
+use vaultaire_cluster::error::Error;
+use vaultaire_learner::error::Error as LearnerError;
+use vaultaire_learner::spill::Record;
+use vaultaire_learner::spill::spool::Spool;
+
+pub async fn run<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, LearnerError> + Send + 'static,
+) -> Result<T, Error> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|error| Error::engine("the learner", error))?.map_err(Error::simulation)
+}
+
+/// Changes a value, and hands it back.
+pub async fn change<T: Send + 'static>(
+    mut value: T,
+    work: impl FnOnce(&mut T) -> Result<(), LearnerError> + Send + 'static,
+) -> Result<T, Error> {
+    run(move || work(&mut value).map(|()| value)).await
+}
+
+/// The records of a file, so many at a time.
+pub fn batches<R: Record + Send + 'static>(
+    spool: &Spool<R>,
+    count: usize,
+) -> BoxStream<'static, Result<Vec<R>, Error>> {
+    Box::pin(stream::try_unfold(spool.records(), move |mut records| {
+        run(move || {
+            let batch: Vec<R> = records.by_ref().take(count).collect::<Result<_, _>>()?;
+            Ok((!batch.is_empty()).then_some((batch, records)))
+        })
+    }))
+}
