@@ -1,4 +1,4 @@
-//! The origin of an adopted bucket: a bucket at an S3 service, which gets requests for its own keys. It is no
+//! The origin of an adopted bucket: a bucket at an S3 service or a container of Azure, which gets requests for its own keys. It is no
 //! backend. Answers are not interpreted, except that a fault of the store or of the cluster's key is told from
 //! the refusal of one request.
 //!
@@ -9,6 +9,7 @@ pub mod survey;
 pub mod listing;
 pub mod lifecycle;
 pub mod tags;
+pub mod azure;
 pub mod documents;
 mod connector;
 
@@ -28,6 +29,7 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Incoming;
 use object_store::StaticCredentialProvider;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
+use object_store::azure::AzureCredentialProvider;
 use parking_lot::Mutex;
 use percent_encoding::utf8_percent_encode;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -35,6 +37,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use vaultaire_proto::ClusterId;
 use vaultaire_proto::row::origin::OriginBucket;
 
+use self::azure::Container;
 use self::connector::{HttpClient, RequestBody};
 use self::refusal::OriginError;
 use crate::backends::cloud::credentials;
@@ -56,9 +59,14 @@ const DOCUMENT_BYTES_MAX: usize = 16 << 20;
 pub struct OriginClient {
     origin: OriginBucket,
     via: HeaderValue,
-    credentials: AwsCredentialProvider,
+    dialect: Dialect,
     http: HttpClient,
     slots: Arc<Semaphore>,
+}
+
+enum Dialect {
+    S3(AwsCredentialProvider),
+    Azure(AzureCredentialProvider),
 }
 
 #[derive(Default)]
@@ -92,16 +100,19 @@ impl OriginClient {
         origin: OriginBucket,
         secret: Option<&str>,
     ) -> Result<Self, Source> {
-        let credentials: AwsCredentialProvider = match secret {
-            Some(secret) => Arc::new(StaticCredentialProvider::new(AwsCredential {
+        let dialect = match secret {
+            _ if !origin.azure_account.is_empty() => {
+                Dialect::Azure(azure::credentials(&origin, secret)?)
+            }
+            Some(secret) => Dialect::S3(Arc::new(StaticCredentialProvider::new(AwsCredential {
                 key_id: origin.access_key.clone(),
                 secret_key: secret.to_owned(),
                 token: None,
-            })),
-            None => credentials::looked_up(&origin.name, None, &origin.region)?,
+            }))),
+            None => Dialect::S3(credentials::looked_up(&origin.name, None, &origin.region)?),
         };
         let (via, http) = (HeaderValue::try_from(from.to_string())?, connector::client(&origin)?);
-        Ok(Self { origin, via, credentials, http, slots: Arc::new(Semaphore::new(REQUESTS_MAX)) })
+        Ok(Self { origin, via, dialect, http, slots: Arc::new(Semaphore::new(REQUESTS_MAX)) })
     }
 
     pub fn origin(&self) -> &OriginBucket {
@@ -157,20 +168,35 @@ impl OriginClient {
         &self,
         request: OriginRequest<'_>,
     ) -> Result<Response<AnswerBody>, OriginError> {
+        let credentials = match &self.dialect {
+            Dialect::S3(credentials) => credentials,
+            // Boxed, so that requests to S3 do not carry its size.
+            Dialect::Azure(credentials) => {
+                return Box::pin(Container { client: self, credentials }.answer(request)).await;
+            }
+        };
+        let key = credentials.get_credential().await.map_err(|error| refusal::keyless(&error))?;
+        let progress = Arc::new(Mutex::new(Instant::now()));
+        let signed = self.signed(request, &key, Arc::clone(&progress));
+        self.transmit(
+            signed.map_err(|error| OriginError::Unsendable(error.to_string()))?,
+            Some(progress),
+        )
+        .await
+    }
+
+    /// `progress` is when the request's body has last given bytes.
+    async fn transmit(
+        &self,
+        signed: Request<RequestBody>,
+        progress: Option<Arc<Mutex<Instant>>>,
+    ) -> Result<Response<AnswerBody>, OriginError> {
         let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| {
             OriginError::Unreachable(format!("{REQUESTS_MAX} requests wait for it already"))
         })?;
-        let key = self.credentials.get_credential().await.map_err(|error| OriginError::Unfit {
-            why: format!("this node finds no key for it: {}", refusal::cause(&error)),
-            region: None,
-        })?;
-        let silence_max = match request.method.is_safe() {
-            true => READ_SILENCE_MAX,
-            false => WRITE_SILENCE_MAX,
-        };
-        let progress = Arc::new(Mutex::new(Instant::now()));
-        let signed = self.signed(request, &key, Arc::clone(&progress));
-        let signed = signed.map_err(|error| OriginError::Unsendable(error.to_string()))?;
+        let silence_max =
+            if signed.method().is_safe() { READ_SILENCE_MAX } else { WRITE_SILENCE_MAX };
+        let progress = progress.unwrap_or_else(|| Arc::new(Mutex::new(Instant::now())));
         let mut answer = self.http.request(signed);
         let answer = loop {
             let seen = *progress.lock();

@@ -23,7 +23,7 @@ use crate::remote::read_text;
 pub struct Args {
     #[command(subcommand)]
     command: Option<Command>,
-    /// s3://BUCKET, its ARN or its address. Or the name of an adopted bucket, to change how it is served.
+    /// s3://BUCKET, gs://BUCKET, az://CONTAINER, an ARN or an address. Or the name of an adopted bucket, to change how it is served.
     #[arg(required = true)]
     bucket: Option<String>,
     /// What clients may do through here [default: read-only].
@@ -41,7 +41,7 @@ pub struct Args {
     /// Its region [default: the one that the store names].
     #[arg(long)]
     region: Option<String>,
-    /// A key at the store [default: each node looks where AWS's tools do, for its role too].
+    /// A key at the store, or the account at Azure [default: each node looks where AWS's tools do, for its role too].
     #[arg(long, requires = "secret_key_file")]
     access_key: Option<String>,
     /// A file with the secret of that key.
@@ -145,7 +145,10 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
         return Err(Error::Usage(format!("--as names a bucket of a store; write s3://{text}")));
     }
     let owner = args.owner.or_else(|| source.as_ref().map(|_| "dev".to_owned()));
-    let Source { bucket, endpoint, region } = source.unwrap_or_default();
+    let Source { bucket, endpoint, region, is_azure } = source.unwrap_or_default();
+    let endpoint = args.endpoint.or(endpoint);
+    let azure = is_azure.then(|| Source::azure(endpoint.clone(), args.access_key.as_deref()));
+    let (azure_url, azure_account) = azure.transpose().map_err(Error::Usage)?.unzip();
     let origin = Some(bucket).filter(|bucket| !bucket.is_empty());
     let mode = match args.mode {
         None => admin::AdoptionMode::Unspecified,
@@ -157,7 +160,8 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
         origin,
         owner: owner.map(|owner| format!("{USERS}{owner}")),
         mode: mode.into(),
-        url: args.endpoint.or(endpoint),
+        url: azure_url.or(endpoint),
+        azure_account,
         region: args.region.or(region),
         access_key: args.access_key,
         secret_key: args.secret_key_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
@@ -269,6 +273,11 @@ fn next_steps(adoption: &admin::Adoption) -> Vec<Line> {
             ),
         ),
     ];
+    if !adoption.azure_account.is_empty() {
+        lines
+            .push(("saving", format!("vaultaire simulate --adopted {name} --prices azure-eastus")));
+        return lines;
+    }
     lines.push(match adoption.saving {
         Some(_) => {
             ("saving", format!("it is listed each night; see `vaultaire adopt status {name}`"))
@@ -321,6 +330,7 @@ fn to_json(adoption: &admin::Adoption) -> Value {
         "mode": mode_name(adoption),
         "since_ms": adoption.since_ms,
         "url": adoption.url,
+        "azure_account": Some(&adoption.azure_account).filter(|account| !account.is_empty()),
         "region": adoption.region,
         "origin": adoption.origin,
         "access_key": Some(&adoption.access_key).filter(|key| !key.is_empty()),

@@ -85,6 +85,11 @@ async fn adopt(
     let copies_up =
         request.planning.as_ref().is_some_and(|planning| planning.copies_up == Some(true));
     let asked = origin::asked(ctx, former.as_ref().map(|former| &former.origin), request)?;
+    if mode == AdoptionMode::Shared && !asked.azure_account.is_empty() {
+        return Err(Error::Unmet(
+            "a container of Azure is served to read only; nothing was changed".to_owned(),
+        ));
+    }
     // Writes can be stopped while the store is down.
     let only_stops = mode == AdoptionMode::ReadOnly
         && former.as_ref().is_some_and(|former| former.origin == asked);
@@ -274,6 +279,7 @@ async fn shown(
         mode: mode.into(),
         since_ms: row.created.0,
         url: origin.url,
+        azure_account: origin.azure_account,
         region: origin.region,
         origin: origin.name,
         access_key: origin.access_key,

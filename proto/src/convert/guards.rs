@@ -87,7 +87,7 @@ record!(
 );
 record!(
     OriginBucket, "origin of a bucket",
-    { url, region, name, access_key, sealed_secret, authority, requester_pays, prices, log, inventory, sees_all_reads, copies_up, nodes_in }
+    { url, region, name, access_key, sealed_secret, authority, requester_pays, prices, log, inventory, sees_all_reads, copies_up, nodes_in, azure_account }
 );
 record!(Website, "website", { redirect_all, index_suffix, error_key, rules });
 record!(RoutingRule, "routing rule", { prefix, error_status, redirect });

@@ -37,6 +37,8 @@ pub struct OriginBucket {
     pub copies_up: bool,
     /// Where the nodes are, as a destination of the book's egress. Empty: nobody has said.
     pub nodes_in: String,
+    /// It is a container of this account at Azure. Empty: its store speaks S3.
+    pub azure_account: String,
 }
 
 impl OriginBucket {

@@ -102,6 +102,13 @@ fn classify(status: StatusCode, headers: HeaderMap, document: &[u8]) -> OriginEr
     }
 }
 
+pub(super) fn keyless(error: &(dyn std::error::Error + 'static)) -> OriginError {
+    OriginError::Unfit {
+        why: format!("this node finds no key for it: {}", cause(error)),
+        region: None,
+    }
+}
+
 pub(super) fn silent(time: Duration) -> OriginError {
     OriginError::Unreachable(format!("it took and sent nothing for {} s", time.as_secs()))
 }
@@ -111,7 +118,7 @@ pub(super) fn unreachable(error: &(dyn std::error::Error + 'static)) -> OriginEr
 }
 
 /// The innermost cause says most: a refused connection, an unknown certificate.
-pub(super) fn cause(error: &(dyn std::error::Error + 'static)) -> String {
+fn cause(error: &(dyn std::error::Error + 'static)) -> String {
     std::iter::successors(Some(error), |cause| cause.source()).last().unwrap_or(error).to_string()
 }
 

@@ -10,6 +10,9 @@ const CENT: i64 = 10_000_000;
 
 pub fn lines(adoption: &Adoption) -> Vec<Line> {
     let name = bare(&adoption.name);
+    if !adoption.azure_account.is_empty() {
+        return Vec::new();
+    }
     let Some(saving) = &adoption.saving else {
         return vec![(
             "saving",

@@ -6,7 +6,12 @@ pub struct Source {
     /// None: AWS, or what the options say.
     pub endpoint: Option<String>,
     pub region: Option<String>,
+    pub is_azure: bool,
 }
+
+/// Google's store speaks S3 there, with an HMAC key.
+const GOOGLE: &str = "https://storage.googleapis.com";
+const AZURE: &str = ".blob.core.";
 
 impl Source {
     /// None: it is a bare name.
@@ -21,12 +26,27 @@ impl Source {
         let Some((scheme, rest)) = text.split_once("://") else { return Ok(None) };
         let source = match scheme.to_ascii_lowercase().as_str() {
             "s3" | "s3a" => Self::at(rest, None, None),
+            "gs" => Self::at(rest, Some(GOOGLE.to_owned()), Some("auto")),
+            "az" => Self::at(rest, None, None).map(|source| Self { is_azure: true, ..source }),
             scheme @ ("http" | "https") => Self::of_address(scheme, rest),
             _ => Err(format!(
-                "only stores that speak S3 can be adopted, not {scheme}://; write s3://BUCKET --endpoint URL"
+                "{scheme}:// cannot be adopted; write s3://BUCKET, gs://BUCKET or az://CONTAINER"
             )),
         };
         source.map(Some)
+    }
+
+    /// For a container, its account and its address: from the address that was named, or else from the account.
+    pub fn azure(
+        endpoint: Option<String>,
+        account: Option<&str>,
+    ) -> Result<(String, String), String> {
+        let host = endpoint.as_deref().and_then(|url| url.split_once("://")).map(|(_, host)| host);
+        let account = host.and_then(|host| Some(host.split_once(AZURE)?.0)).or(account).ok_or(
+            "name the account: https://ACCOUNT.blob.core.windows.net/CONTAINER, or --access-key ACCOUNT with the file of its key",
+        )?;
+        let account = account.to_owned();
+        Ok((endpoint.unwrap_or_else(|| format!("https://{account}{AZURE}windows.net")), account))
     }
 
     fn of_address(scheme: &str, rest: &str) -> Result<Self, String> {
@@ -43,7 +63,8 @@ impl Source {
         let Some(front) =
             host.strip_suffix(".amazonaws.com").or(host.strip_suffix(".amazonaws.com.cn"))
         else {
-            return Self::at(path, Some(format!("{scheme}://{host}")), None);
+            let source = Self::at(path, Some(format!("{scheme}://{host}")), None)?;
+            return Ok(Self { is_azure: host.contains(AZURE), ..source });
         };
         let labels: Vec<&str> = front.split('.').collect();
         let service = labels.iter().rposition(|label| *label == "s3" || label.starts_with("s3-"));
@@ -63,9 +84,12 @@ impl Source {
                 Err("no bucket is named; write s3://BUCKET, and --endpoint URL unless it is at AWS"
                     .to_owned())
             }
-            (bucket, "" | "*") => {
-                Ok(Self { bucket: bucket.to_owned(), endpoint, region: region.map(str::to_owned) })
-            }
+            (bucket, "" | "*") => Ok(Self {
+                bucket: bucket.to_owned(),
+                endpoint,
+                region: region.map(str::to_owned),
+                is_azure: false,
+            }),
             (bucket, _) => Err(format!(
                 "only whole buckets are adopted; write s3://{bucket}, and limit users to a prefix by a policy"
             )),
@@ -84,6 +108,7 @@ mod tests {
             ("s3://my.photos", None, None),
             (" S3://my.photos/ ", None, None),
             ("arn:aws:s3:::my.photos/*", None, None),
+            ("gs://my.photos", Some(GOOGLE), Some("auto")),
             ("https://my.photos.s3.amazonaws.com", None, None),
             ("https://my.photos.s3.eu-central-1.amazonaws.com/", None, eu),
             ("https://s3.dualstack.eu-central-1.amazonaws.com/my.photos", None, eu),
@@ -102,15 +127,21 @@ mod tests {
                 ("my.photos".into(), endpoint.map(Into::into), region.map(Into::into));
             assert_eq!(
                 Source::parse(text),
-                Ok(Some(Source { bucket, endpoint, region })),
+                Ok(Some(Source { bucket, endpoint, region, is_azure: false })),
                 "{text}"
             );
         }
         assert_eq!(Source::parse("photos"), Ok(None));
+        let url = "https://company.blob.core.windows.net".to_owned();
+        let source = Source::parse(&format!("{url}/photos")).ok().flatten().unwrap_or_default();
+        assert!(source.is_azure && source.bucket == "photos");
+        for (endpoint, account) in [(source.endpoint, None), (None, Some("company"))] {
+            assert_eq!(Source::azure(endpoint, account), Ok((url.clone(), "company".to_owned())));
+        }
         for text in [
             "s3://",
             "s3://photos/2024/",
-            "gs://photos",
+            "ftp://photos",
             "arn:aws:s3:eu-west-1:1:accesspoint/a",
             "https://store.example.com",
         ] {

@@ -4,6 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 use vaultaire_cluster::error::Error;
+use vaultaire_learner::lifecycle::provider::Provider;
 use vaultaire_server::admin;
 use vaultaire_server::adoption::files::END;
 use vaultaire_server::grpc::names::BUCKETS;
@@ -52,10 +53,12 @@ fn check_present_rules(args: &Args, adoption: &admin::Adoption) -> Result<(), Er
     if args.lifecycle.is_some() || count == Some(0) {
         return Ok(());
     }
+    let provider =
+        if adoption.azure_account.is_empty() { Provider::Amazon } else { Provider::Azure };
     let advice = format!(
-        "the bucket {} lifecycle rules: save what `aws s3api get-bucket-lifecycle-configuration --bucket {}` prints, and name that file with --lifecycle",
+        "the bucket {} lifecycle rules: save what `{}` prints, and name that file with --lifecycle",
         if count.is_some() { "has" } else { "may have" },
-        adoption.origin
+        provider.fetch_command(&adoption.origin)
     );
     match args.rules {
         Some(_) => Err(Error::Usage(format!("--rules would replace them all, and {advice}"))),

@@ -6,6 +6,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use vaultaire_cluster::error::Error;
+use vaultaire_storage::origin::azure::objects::tier_of;
 use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
 use vaultaire_storage::origin::survey;
 
@@ -67,7 +68,12 @@ async fn send_inventory(
     while is_wanted && let Some(page) = listing.next_page().await.map_err(failed)? {
         let mut lines = String::new();
         for ListedOriginal { key, size_bytes, modified, storage_class, is_latest } in page {
-            let (key, class) = (url_encoded(&key), url_encoded(&storage_class));
+            let class = if origin.azure_account.is_empty() {
+                &storage_class
+            } else {
+                tier_of(&storage_class)
+            };
+            let (key, class) = (url_encoded(&key), url_encoded(class));
             let modified = modified.replace([',', '"', '\n', '\r'], " ");
             let _ = writeln!(
                 lines,

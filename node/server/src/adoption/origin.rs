@@ -41,6 +41,7 @@ pub fn asked(
         authority,
         requester_pays,
         planning,
+        azure_account,
         ..
     } = request;
     let new = || OriginBucket { name: name.unwrap_or_default(), ..OriginBucket::default() };
@@ -48,6 +49,17 @@ pub fn asked(
     check_name(&origin.name)?;
     if let Some(url) = url {
         origin.url = checked_url(&url)?;
+    }
+    if let Some(account) = azure_account {
+        if !account.bytes().all(|letter| letter.is_ascii_alphanumeric())
+            || account.is_empty()
+            || is_at(&origin, None)
+        {
+            return Err(Error::Usage(format!(
+                "{account:?} is no account of Azure with an address"
+            )));
+        }
+        origin.azure_account = account;
     }
     if let Some(authority) = authority {
         outside::check_authority(&authority)?;
@@ -78,6 +90,9 @@ fn with_planning(
     origin.sees_all_reads = sees_all_reads.unwrap_or(origin.sees_all_reads);
     origin.copies_up = copies_up.unwrap_or(origin.copies_up);
     origin.nodes_in = nodes_in.unwrap_or(origin.nodes_in);
+    if !origin.azure_account.is_empty() && !origin.prices.is_empty() {
+        return Err(store::no_plans());
+    }
     store::book(&origin)?;
     if !origin.nodes_in.is_empty() {
         let known: Vec<String> =
@@ -215,6 +230,9 @@ fn judged(
 ) -> Result<Survey, String> {
     let subject = format!("bucket {} at {}", origin.name, origin.url);
     let survey = outcome.map_err(|error| match &error {
+        _ if error.has_status(StatusCode::FORBIDDEN) && !origin.azure_account.is_empty() => {
+            format!("{subject} {error}; it takes the account's key, or a signature that may read and list")
+        }
         OriginError::Refused(refusal) if refusal.status == StatusCode::FORBIDDEN => format!(
             "{subject} {error}; the key needs s3:ListBucket and s3:GetObject there, and where requesters pay, --requester-pays"
         ),

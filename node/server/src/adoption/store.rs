@@ -36,7 +36,17 @@ pub fn book(origin: &OriginBucket) -> Result<Option<Book>, Error> {
         .map_err(|error| Error::Usage(error.to_string()))
 }
 
+pub fn no_plans() -> Error {
+    Error::Unmet(
+        "no plan moves the blobs of a container: `vaultaire simulate --adopted NAME --prices azure-eastus` tells which of Azure's own rules would pay"
+            .to_owned(),
+    )
+}
+
 pub fn needed_book(origin: &OriginBucket) -> Result<Book, Error> {
+    if !origin.azure_account.is_empty() {
+        return Err(no_plans());
+    }
     book(origin)?.ok_or_else(|| {
         Error::Unmet(
             "the prices of its store are not known: name them with `vaultaire adopt BUCKET --prices NAME|FILE`; `vaultaire prices show` has the names"

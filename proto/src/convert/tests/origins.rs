@@ -24,6 +24,7 @@ pub fn check(golden: &mut Golden, bucket: Bucket) {
         sees_all_reads: true,
         copies_up: true,
         nodes_in: "internet".into(),
+        azure_account: "company".into(),
         ..origin()
     };
     golden.check("bucket_extras.planned_origin", &BucketExtras { origin: Some(planned), ..extras });
