@@ -70,3 +70,27 @@ async fn sixty_days_in_two_minutes_fill_every_tier_and_save_money() {
     }
     tokio::task::block_in_place(|| on(&server, &["verify"]).done());
 }
+
+#[test]
+fn an_adopted_bucket_saves_what_its_provider_bills_less() {
+    let extra_args = vec!["--demo-adopt".to_owned()];
+    let (server, began) =
+        (Server::start(Options { extra_args, ..Options::default() }), Instant::now());
+    let last = loop {
+        let log = server.log_tail();
+        if let Some(last) = log.lines().find(|line| line.contains("The provider has billed")) {
+            break last.to_owned();
+        }
+        assert!(began.elapsed() < 2 * WITHIN && !log.contains("ends early"), "{log}");
+        std::thread::sleep(Duration::from_secs(1));
+    };
+    let amounts = last.split('$').skip(1).map(|rest| rest.split(' ').next().unwrap_or_default());
+    let amounts: Vec<f64> =
+        amounts.filter_map(|text| text.trim_end_matches('.').parse().ok()).collect();
+    // A busy machine plans later, so the two are only asked to be savings of some hundred dollars.
+    assert!(
+        amounts.len() == 2 && amounts.iter().all(|amount| (100.0..700.0).contains(amount)),
+        "{last}"
+    );
+    assert_eq!(ask(&server, &["adopt", "status"]), Some(serde_json::json!({ "buckets": [] })));
+}

@@ -60,8 +60,11 @@ fn as_by_a_worker(view: ObjectView<'_>, way_up: WayUp) -> Result<Option<Proposal
         let mut allowed: Vec<usize> = [book.hot, view.tier].into_iter().chain(below).collect();
         allowed.dedup();
         let view = ObjectView { allowed: &allowed, ..view };
-        let stake = if is_idle { None } else { regret(view)? };
-        return stake.map_or_else(|| Proposal::new(view), |stake| Proposal::of(view, stake));
+        let stake = match is_idle {
+            true => Stake::of(view)?.filter(|stake| stake.to != book.hot),
+            false => regret(view)?,
+        };
+        return stake.map_or(Ok(None), |stake| Proposal::of(view, stake));
     }
     let mut below: Vec<usize> = below.collect();
     // A class that tiers by itself charges nothing for reads, and brings objects up by itself.
@@ -93,8 +96,8 @@ fn is_clearly_dead(view: ObjectView<'_>) -> bool {
     view.idle_s >= u64::from(DEAD_DAYS) * DAY_S && 1.0 - unread < DEAD_CHANCE_MAX
 }
 
-/// Forecasts are slow to believe that an object of a dead folder has come to life. So it also goes up once a
-/// month of its reads has cost more than its storage saves in that time and the copy costs.
+/// Programs notice a copy, so no forecast is reason enough for one. An object goes up once a month of its reads
+/// has cost more than its storage saves in that time and the copy costs.
 fn regret(view: ObjectView<'_>) -> Result<Option<Stake>, Error> {
     let (book, reads) = (view.prices.book, view.reads_there);
     let month = |card: &ObjectPrices| {

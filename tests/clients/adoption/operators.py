@@ -23,7 +23,7 @@ def life(case):
     equal((on_all("GET", "a"), on_all("DELETE", "b")), ([200] * 3, [403] * 3), "what the nodes answer")
     equal(here.cli(*adopt_line(here, store.endpoint))["mode"], "read-only", "the same command again")
     (status,) = here.cli("adopt", "status")["buckets"]
-    equal(status["there"], {"may_read": True, "versioning": "Enabled", "encryption": "", "lifecycle_rules": 0, "has_policy": False}, "the survey")
+    equal(status["there"], {"may_read": True, "versioning": "Enabled", "encryption": "", "lifecycle_rules": 0, "has_policy": False, "tag_listeners": []}, "the survey")
     check(store.endpoint.secret_key not in json.dumps(status), "the secret is shown")
     here.cli("access-key", "create", "--name", status["owner"], "--access-key", "AKIAOFTHEAPP", "--secret-key-file", here.file("app", "its-old-secret"))
     equal(stores.contents(client(Endpoint(nodes[2].url, "AKIAOFTHEAPP", "its-old-secret")), HERE), before, "what an application sees with its old key")

@@ -128,11 +128,12 @@ fn promise(saving: &AdoptionSaving) -> String {
         ),
     };
     format!(
-        "{} a month ({share:.0} %) over the next year, by moving {} objects of {} for {}, {paid_back}",
+        "{} a month ({share:.0} %) over the next year, by moving {} objects of {} for {}, {paid_back}; up to {} if none of them is read",
         dollars(month),
         saving.planned_objects,
         bytes(saving.planned_bytes),
         dollars(saving.fees_nano_usd),
+        dollars(saving.settled_month_saving_nano_usd),
     )
 }
 
