@@ -44,9 +44,12 @@ type Known = [[f32; LENGTHS]; KINDS];
 
 #[derive(Debug, Default)]
 pub struct Rates {
-    /// Nothing is known of earlier steps.
-    first_step: usize,
-    known: HashMap<u32, Vec<Known>>,
+    /// Nothing is known of other steps.
+    steps: Range<usize>,
+    /// The row of each group, which has all its steps.
+    rows: HashMap<u32, usize>,
+    /// One block, since an allocator returns that to the system and keeps thousands of small ones.
+    known: Vec<Known>,
 }
 
 /// The totals of one group when a step begins.
@@ -72,7 +75,9 @@ impl Rates {
     ) -> Result<Self, Error> {
         let steps = first_step..counter.grid.steps();
         let mut within: HashMap<Option<u32>, Vec<u32>> = HashMap::new();
-        for group in counter.groups() {
+        let groups = counter.groups();
+        let mut known = Vec::with_capacity((groups.len() + 1) * steps.len());
+        for group in groups {
             within.entry(parent(group)).or_default().push(group);
         }
         let mut everything = vec![Sums::default(); steps.len()];
@@ -85,7 +90,8 @@ impl Rates {
             buckets.push((bucket, counted));
         }
         let general: Rc<Vec<Often>> = Rc::new(everything.iter().map(in_general).collect());
-        let mut known = HashMap::from([(EVERYTHING, general.iter().map(until_edges).collect())]);
+        let mut rows = HashMap::from([(EVERYTHING, 0)]);
+        known.extend(general.iter().map(until_edges));
         // The rates of a group depend on those of the group around it.
         let open =
             buckets.into_iter().map(|(bucket, counted)| (bucket, Some(counted), general.clone()));
@@ -94,30 +100,27 @@ impl Rates {
             let sums = faded(&taken.map_or_else(|| counter.take(group), Ok)?, steps.clone());
             let own: Vec<Often> =
                 around.iter().zip(&sums).map(|(around, sums)| doubted(around, sums)).collect();
-            known.insert(group, own.iter().map(until_edges).collect());
+            rows.insert(group, rows.len());
+            known.extend(own.iter().map(until_edges));
             let (own, smaller) = (Rc::new(own), within.remove(&Some(group)).unwrap_or_default());
             open.extend(smaller.into_iter().map(|smaller| (smaller, None, own.clone())));
         }
-        Ok(Self { first_step, known })
+        Ok(Self { steps, rows, known })
     }
 
     /// Frees what only samples need.
     pub fn forget_before(&mut self, step: usize) {
-        let count = step.saturating_sub(self.first_step);
-        for steps in self.known.values_mut() {
-            *steps = steps.split_off(count.min(steps.len()));
-        }
-        self.first_step += count;
+        let count = step.saturating_sub(self.steps.start).min(self.steps.len());
+        let rows = self.known.chunks(self.steps.len().max(1));
+        self.known = rows.flat_map(|row| &row[count..]).copied().collect();
+        self.steps.start += count;
     }
 
     /// The chance of an event in each span from now on, if its duration so far is `seconds`.
     pub fn chances(&self, group: u32, step: usize, kind: Kind, seconds: u64) -> [f32; SPANS] {
-        let steps = self.known.get(&group).or_else(|| self.known.get(&EVERYTHING));
-        let Some(known) = steps.and_then(|steps| steps.get(step.checked_sub(self.first_step)?))
-        else {
-            return [0.0; SPANS];
-        };
-        let known = &known[kind as usize];
+        let row = self.rows.get(&group).or_else(|| self.rows.get(&EVERYTHING));
+        let Some(row) = row.filter(|_| self.steps.contains(&step)) else { return [0.0; SPANS] };
+        let known = &self.known[row * self.steps.len() + step - self.steps.start][kind as usize];
         let days = seconds as f32 / DAY_S as f32;
         let bounds = BOUNDS_DAYS.map(|bound| until(known, days + bound as f32));
         std::array::from_fn(|span| 1.0 - (bounds[span] - bounds[span + 1]).exp())
