@@ -92,6 +92,13 @@ groups:
         annotations:
           summary: "The deletion brake holds deletions on backend {{ $labels.backend }}"
           action: "If so much was meant to go, `vaultaire backend release` lets it."
+      - alert: VaultaireOwnedBucketHeld
+        expr: vaultaire_owned_buckets_held > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The work on an adopted bucket waits, as after a direct write at its store"
+          action: "`vaultaire adopt status` names the bucket, the cause and the next step."
       - alert: VaultaireRequestsFail
         expr: sum by (cluster, job, namespace, service) (rate(vaultaire_s3_requests_total{status=~"5.."}[5m])) / sum by (cluster, job, namespace, service) (rate(vaultaire_s3_requests_total[5m])) > 0.01
         for: 5m

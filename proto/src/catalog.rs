@@ -14,6 +14,7 @@ use crate::id::{
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
+use crate::row::custody::{Deviation, OriginTotals, Stray};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::link::{Lane, Links, Taken, Unsent};
 use crate::row::named_key::NamedKey;
@@ -202,6 +203,14 @@ pub enum Query {
     Unsent { shard: GroupId, bucket: BucketId, link: LinkId, lane: Lane, from: u64, limit: usize },
     /// The last row that was taken from each source in other regions.
     Taken { shard: GroupId },
+    /// How much of an owned bucket is at its origin.
+    OriginTotals { shard: GroupId, bucket: BucketId },
+    /// Its deviations, from a key on.
+    Deviations { shard: GroupId, bucket: BucketId, from: String, limit: usize },
+    /// Those whose remains may be deleted at `until`.
+    Remnants { shard: GroupId, bucket: BucketId, until: TimeMs, limit: usize },
+    /// Its strays, from a key on.
+    Strays { shard: GroupId, bucket: BucketId, from: String, limit: usize },
 }
 
 /// Where a scan over all versions of a shard continues.
@@ -358,6 +367,9 @@ pub enum Answer {
     Taken(Vec<Taken>),
     Roles(Vec<Role>),
     NamedKeys(Vec<NamedKey>),
+    OriginTotals(OriginTotals),
+    Deviations(Vec<Deviation>),
+    Strays(Vec<Stray>),
 }
 
 /// Which groups answer a query.
@@ -418,6 +430,10 @@ impl Query {
             | Self::Links { shard, .. }
             | Self::Unsent { shard, .. }
             | Self::Taken { shard }
+            | Self::OriginTotals { shard, .. }
+            | Self::Deviations { shard, .. }
+            | Self::Remnants { shard, .. }
+            | Self::Strays { shard, .. }
             | Self::BlobOf { shard, .. } => *shard,
             Self::List(list) => return QueryScope::Objects(list.clone()),
             Self::ListVersions(list) => return QueryScope::Versions(list.clone()),

@@ -2,6 +2,7 @@
 
 pub mod archives;
 pub mod changes;
+pub mod custody;
 pub mod level;
 pub mod members;
 pub mod profile;
@@ -9,6 +10,7 @@ pub mod replication;
 
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::changes::{BucketChange, SetGuard, UserRulesChange};
+use crate::command::custody::{CustodyChange, OriginalChange};
 use crate::command::members::MemberChange;
 use crate::command::replication::{BeginReplica, LinkChange, PutReplica, ReplicasSent};
 use crate::etag::ETag;
@@ -19,6 +21,7 @@ use crate::id::{
 use crate::name::{BucketName, ObjectKey};
 use crate::object::guards::{Acl, Guards};
 use crate::object::{Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Location};
+use crate::row::custody::Fingerprint;
 use crate::row::events::{Origin, ShardEvents, Webhook};
 use crate::row::named_key::NamedKey;
 use crate::row::origin::{AdoptionMode, OriginBucket};
@@ -99,6 +102,8 @@ pub enum Operation {
     AdoptBucket { name: BucketName, owner: UserId, origin: OriginBucket, mode: AdoptionMode },
     /// Deletes such a bucket here, and leaves its objects there.
     ForgetOrigin { bucket: BucketId },
+    /// Takes such a bucket over, step by step, or gives it back.
+    ChangeCustody { bucket: BucketId, change: CustodyChange },
     /// Adds a role, or replaces the one of this name.
     PutRole { role: Role, policy: String },
     /// Deletes a role, and ends its sessions.
@@ -271,6 +276,14 @@ pub enum Operation {
     /// Queues, moves or deletes a page of a link's rows.
     ChangeLink { bucket: BucketId, link: LinkId, change: LinkChange },
 
+    // Index shards: adopted buckets that the cluster owns.
+    /// Gives rows to those of these objects that have none.
+    AddOriginals { bucket: BucketId, owner: UserId, rows: Vec<(ObjectKey, Fingerprint)> },
+    /// Changes what is known of one key at the origin. `owner` is the bucket's.
+    ChangeOriginal { bucket: BucketId, owner: UserId, key: ObjectKey, change: OriginalChange },
+    /// Removes a page of the rows about the origin.
+    PurgeOrigin { bucket: BucketId },
+
     // Every group.
     /// Changes nothing. Each replica hashes its rows as they are after this entry, and keeps the
     /// hash under the request's id.
@@ -313,6 +326,8 @@ pub struct ConfigureBucket {
     pub generation: u64,
     pub phase: crate::row::BucketPhase,
     pub versioning: Versioning,
+    /// Only a mode that has rows.
+    pub adoption: Option<AdoptionMode>,
 }
 
 /// A command on an object, which is reported to webhooks if it changes something. The report is

@@ -5,6 +5,7 @@
 mod shape;
 mod command;
 mod twins;
+mod custody;
 pub mod details;
 mod events;
 mod field;

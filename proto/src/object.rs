@@ -143,10 +143,13 @@ pub const PARTS_PER_ROW: usize = 250;
 pub enum Body {
     /// Put whole.
     Whole(Blob),
-    /// Multipart, few parts, in order.
+    /// Multipart, few parts, in order. An object that came whole from an origin has one part if its ETag is no MD5.
     Parts(Vec<Part>),
     /// Multipart, many parts: they are in manifest rows, under [`Version::manifest_id`].
     Manifest { parts: u16 },
+    /// At the origin of an adopted bucket, under its own key. So are its headers, and its tags until they are
+    /// changed here.
+    Original { is_retagged: bool },
 }
 
 /// A manifest row: parts of a version that has many. It has all of them until one is moved.
@@ -183,6 +186,12 @@ pub struct Version {
     /// None: its bytes can be read at once.
     pub archived: Option<Archived>,
     pub replication: ReplicationState,
+}
+
+impl Version {
+    pub fn is_original(&self) -> bool {
+        matches!(self.body, Body::Original { .. })
+    }
 }
 
 /// What a version row holds.

@@ -67,9 +67,15 @@ pub enum PlantedFault {
     SentBeforeTaken,
     /// A delete marker of another region removes the newest version.
     MarkerRemovesVersion,
+    /// An object is deleted at its origin without `If-Match`.
+    OriginDeletedBlindly,
+    /// An object is sent home while a DELETE of its key may still be on its way.
+    ClaimIgnored,
+    /// A write that was forwarded to an origin gets no row.
+    ForwardedUnnoted,
 }
 
-pub const ALL: [PlantedFault; 26] = [
+pub const ALL: [PlantedFault; 29] = [
     PlantedFault::AckBeforeSync,
     PlantedFault::VoteUnsynced,
     PlantedFault::ReadWithoutBarrier,
@@ -96,6 +102,9 @@ pub const ALL: [PlantedFault; 26] = [
     PlantedFault::LastArrivalWins,
     PlantedFault::SentBeforeTaken,
     PlantedFault::MarkerRemovesVersion,
+    PlantedFault::OriginDeletedBlindly,
+    PlantedFault::ClaimIgnored,
+    PlantedFault::ForwardedUnnoted,
 ];
 
 /// The name in kebab case, such as `ack-before-sync`.

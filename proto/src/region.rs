@@ -208,7 +208,7 @@ pub fn portable(entry: VersionEntry) -> VersionEntry {
         Body::Parts(parts) => Body::Parts(
             parts.into_iter().map(|part| Part { blob: plain(&part.blob), ..part }).collect(),
         ),
-        body @ Body::Manifest { .. } => body,
+        body @ (Body::Manifest { .. } | Body::Original { .. }) => body,
     };
     let Guards { retention, legal_hold, encryption, acl: _ } = version.attributes.guards;
     let encryption = encryption.map(|encryption| match encryption {

@@ -91,8 +91,10 @@ macro_rules! with_rejections {
             NamedKeyInUse: Unmet, Again,
                 "a bucket encrypts its new objects with the key; change that with PutBucketEncryption first";
             Adopted: Unmet, Final,
-                "the bucket is adopted, so its objects and their settings are at its store; `vaultaire adopt status` shows it, `vaultaire unadopt` gives it back";
+                "the bucket is adopted, so its objects and their settings are at its store; `vaultaire adopt status` shows it, `vaultaire unadopt` gives it back, and `--mode own` and `vaultaire adopt finish` take it over";
             NotAdopted: Unmet, Final, "the bucket is not adopted: its objects are the cluster's own";
+            Owned: Unmet, Again,
+                "the cluster owns the bucket, so its store may lack objects; `vaultaire adopt BUCKET --mode shared` brings them home first";
         }
     };
 }

@@ -3,6 +3,7 @@
 //! stored.
 
 pub mod archive;
+pub mod custody;
 pub mod events;
 pub mod lifecycle;
 pub mod link;
@@ -16,9 +17,10 @@ pub mod time_gap;
 pub mod website;
 
 use self::archive::ArchiveRules;
+use self::custody::Custody;
 use self::events::EventRule;
 use self::lifecycle::LifecycleRule;
-use self::origin::OriginBucket;
+use self::origin::{AdoptionMode, OriginBucket};
 use self::quota::{Quota, QuotaShare};
 use self::replication::{Replication, SharedBucket};
 use self::role::Session;
@@ -185,6 +187,7 @@ pub struct BucketExtras {
     pub switched_off: Vec<String>,
     /// Where the objects of an adopted bucket are.
     pub origin: Option<OriginBucket>,
+    pub custody: Custody,
 }
 
 /// A key of the ring that objects are encrypted with. `secrets.key` has sealed it.
@@ -209,6 +212,8 @@ pub struct ShardBucket {
     pub share: Option<QuotaShare>,
     /// None: it has never had a replication rule or a replica, so its versions have ordinary ids.
     pub shared: Option<SharedBucket>,
+    /// Only a mode that has rows.
+    pub adoption: Option<AdoptionMode>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

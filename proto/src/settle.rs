@@ -55,6 +55,7 @@ async fn push_bucket(catalog: &dyn Catalog, bucket: &Bucket) -> Result<bool, Cat
             generation: bucket.generation,
             phase: bucket.phase,
             versioning: if unlearned { Versioning::Off } else { bucket.versioning },
+            adoption: bucket.rules.adoption.filter(|mode| mode.has_rows()),
         })
     };
     let mut all_empty = true;

@@ -33,6 +33,9 @@ pub mod member;
 pub mod object;
 pub mod order;
 pub mod origin;
+pub mod custody;
+pub mod original;
+pub mod deviation;
 pub mod pass;
 pub mod query;
 pub mod quota;
@@ -163,6 +166,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             origin::adopt(context, (name, *owner), origin, *mode)
         }
         Operation::ForgetOrigin { bucket } => origin::forget(context, *bucket),
+        Operation::ChangeCustody { bucket, change } => custody::change(context, *bucket, change),
         Operation::DeleteBucket { bucket } => bucket::delete(context, *bucket),
         Operation::SettleBucket { bucket, generation, empty } => {
             bucket::settle(context, *bucket, *generation, *empty)
@@ -289,6 +293,13 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::PutReplica(put) => replica::put(context, put),
         Operation::BeginReplica(begin) => replica::begin(context, begin),
         Operation::ReplicasSent(sent) => Ok(link::sent(context, sent)),
+        Operation::AddOriginals { bucket, owner, rows } => {
+            original::add(context, (*bucket, *owner), rows)
+        }
+        Operation::ChangeOriginal { bucket, owner, key, change } => {
+            original::change(context, (*bucket, *owner), key, change)
+        }
+        Operation::PurgeOrigin { bucket } => original::purge(context, *bucket),
         Operation::ChangeLink { bucket, link, change } => {
             Ok(link::change(context, *bucket, *link, *change))
         }

@@ -1,16 +1,19 @@
 //! Adopted buckets, whose objects stay at another store. The cluster's key there may reach more than any client
 //! should, so no request is passed on as it came: its rights are checked here, and a new one is made of the parts
-//! that are known. Nothing of the answer is kept, so nothing can be stale.
+//! that are known. Nothing of the answer is kept, so nothing can be stale. Only a bucket that is `owned` is served
+//! from rows.
 
 pub mod table;
 pub mod clients;
-mod rights;
+pub(crate) mod rights;
 mod request;
 mod answer;
 mod upload;
 mod documents;
 mod deletions;
 mod copy;
+mod forwarded;
+pub(crate) mod owned;
 
 use std::sync::Arc;
 
@@ -18,6 +21,7 @@ use http::{HeaderMap, Method, StatusCode};
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::object::guards::Acl;
 use vaultaire_proto::row::Bucket;
+use vaultaire_proto::state::deviation;
 use vaultaire_storage::origin::refusal::LOOP;
 use vaultaire_storage::origin::{self, OriginRequest, VIA};
 
@@ -30,7 +34,7 @@ use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::ops::get_acl;
 use crate::reply::Reply;
-use crate::s3;
+use crate::{custody, s3};
 
 /// False for most requests to other buckets, which so pay nothing for adoption.
 pub fn may_concern(call: &Call) -> bool {
@@ -55,7 +59,11 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         Way::Copy => Box::pin(copy::handle(ctx, call)).await,
         _ if row.rules.adoption.is_none() => s3::serve_own(ctx, call).await,
         Way::Here => s3::serve_own(ctx, call).await,
-        Way::Read => read(ctx, call).await,
+        Way::Read | Way::Write if !row.rules.is_forwarded() => {
+            let bucket = row.clone();
+            Box::pin(owned::handle(ctx, call, bucket)).await
+        }
+        Way::Read => read(ctx, &mut call).await,
         Way::Write => Box::pin(write(ctx, call)).await,
         Way::Refused(why) => {
             access::bucket(ctx, &mut call).await?;
@@ -64,19 +72,19 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     }
 }
 
-async fn read(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
-    let bucket = rights::to_read(ctx, &mut call).await?;
+async fn read(ctx: &Context, call: &mut Call) -> Result<Reply, Error> {
+    let bucket = rights::to_read(ctx, call).await?;
     let origin = ctx.origins.of(ctx, &bucket).await?;
     let shows_acl = call.operation == Operation::GetObjectAcl;
     let is_head = shows_acl || call.operation == Operation::HeadObject;
     let method = if is_head { Method::HEAD } else { Method::GET };
-    let mut request = request::of(&call, method);
+    let mut request = request::of(call, method);
     if shows_acl {
         request.query.retain(|(name, _)| *name != "acl");
     }
     let answer = match origin.send(request).await {
         Ok(answer) => answer,
-        Err(error) => return Err(Box::pin(access::hide_absence(ctx, &call, &bucket, error)).await),
+        Err(error) => return Err(Box::pin(access::hide_absence(ctx, call, &bucket, error)).await),
     };
     if shows_acl {
         return get_acl::show(ctx, bucket.owner, &Acl::private(bucket.owner)).await;
@@ -86,39 +94,44 @@ async fn read(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     {
         ctx.log_access(&bucket.name, call.object_key()?, read);
     }
-    Ok(answer::reply(&call, &origin, answer))
+    Ok(answer::reply(call, &origin, answer))
 }
 
-async fn write(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
+async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let retention = documents::retention(ctx, &mut call).await;
     let bucket = rights::to_write(ctx, &mut call).await?;
     let origin = ctx.origins.of(ctx, &bucket).await?;
     let answer = match call.operation {
         Operation::DeleteObjects => return deletions::handle(ctx, call, &bucket, &origin).await,
         Operation::PutObject | Operation::UploadPart => {
-            upload::send(ctx, &mut call, &bucket, &origin).await?
+            upload::send(ctx, &mut call, &bucket, &origin).await
         }
         Operation::DeleteObject
         | Operation::DeleteObjectTagging
-        | Operation::AbortMultipartUpload => {
-            origin.send(request::of(&call, Method::DELETE)).await?
-        }
-        Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await?,
-        _ => origin.send(documents::request(ctx, &mut call, retention?).await?).await?,
+        | Operation::AbortMultipartUpload => origin.send(request::of(&call, Method::DELETE)).await,
+        Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await,
+        _ => origin.send(documents::request(ctx, &mut call, retention?).await?).await,
     };
+    let answer = forwarded::confirm(ctx, &call, bucket.id, answer).await?;
     if call.operation == Operation::DeleteObject {
         ctx.log_access(&bucket.name, call.object_key()?, AccessKind::Delete);
     }
     Ok(answer::reply(&call, &origin, answer))
 }
 
-/// The tags of an object at its origin, for a policy that asks for them. One that is not there has none.
+/// The tags of an object, for a policy that asks for them. One that is not there has none.
 pub async fn tags(
     ctx: &Context,
     bucket: &Bucket,
     key: &ObjectKey,
     version: Option<&str>,
 ) -> Result<Vec<(String, String)>, Error> {
+    if !bucket.rules.is_forwarded() {
+        let head = custody::head(ctx, bucket.id, key).await?;
+        if head.as_ref().is_none_or(deviation::deviates) {
+            return Ok(head.map(|head| head.attributes.tags).unwrap_or_default());
+        }
+    }
     // An odd key may lead out of the bucket, and has not been checked yet.
     rights::other_readings(key.as_str())?;
     let version = version.map(|id| ("versionId", id));

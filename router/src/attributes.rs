@@ -32,6 +32,12 @@ const CLASSES: &[&str] = &[
 
 /// Reads the attributes from the headers of a request.
 pub fn of(headers: &HeaderMap) -> Result<Attributes, Error> {
+    let attributes = of_any_class(headers)?;
+    Ok(Attributes { storage_class: storage_class(headers)?, ..attributes })
+}
+
+/// The same without the class, since other stores have classes of their own.
+pub fn of_any_class(headers: &HeaderMap) -> Result<Attributes, Error> {
     Ok(Attributes {
         headers: content_headers(headers)?,
         user_metadata: user_metadata(headers)?,
@@ -39,7 +45,7 @@ pub fn of(headers: &HeaderMap) -> Result<Attributes, Error> {
             Some(tagging) => tags::of_header(&tagging)?,
             None => Vec::new(),
         },
-        storage_class: storage_class(headers)?,
+        storage_class: String::new(),
         guards: Guards::default(),
     })
 }

@@ -16,7 +16,7 @@ use crate::access::{self, Wanted};
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::{limits, quota, regions, reports};
+use crate::{adopted, limits, quota, regions, reports};
 
 /// How long a request may wait for the cluster from now on. Called after the body was received, so
 /// that a slow upload does not use up the time.
@@ -109,6 +109,7 @@ pub async fn on_object_by(
     let mut changes = 0;
     while changes < limits::STALE_CONFIG_ATTEMPTS_MAX {
         regions::check_not_handed_over(ctx, &bucket, command.wanted.call)?;
+        adopted::owned::check_writable(&bucket)?;
         let target = Target {
             bucket: bucket.id,
             bucket_generation: bucket.generation,

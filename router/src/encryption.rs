@@ -20,8 +20,8 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
 
-const ALGORITHM: &str = "x-amz-server-side-encryption";
-const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
+pub const ALGORITHM: &str = "x-amz-server-side-encryption";
+pub const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 
 /// What a bucket calls encryption with keys of clients, if it blocks that.
 pub const CUSTOMER_TYPE: &str = "SSE-C";

@@ -75,7 +75,7 @@ pub fn version_text(null: bool, id: VersionId) -> String {
 /// The number of parts, or `None` if the object was uploaded whole.
 pub fn parts(version: &Version) -> Option<u16> {
     match &version.body {
-        Body::Whole(_) => None,
+        Body::Whole(_) | Body::Original { .. } => None,
         Body::Parts(parts) => u16::try_from(parts.len()).ok(),
         Body::Manifest { parts } => Some(*parts),
     }
@@ -95,6 +95,9 @@ pub const STANDARD: &str = "STANDARD";
 pub fn class_of(version: &Version) -> &str {
     match &version.archived {
         Some(archived) => &archived.storage_class,
+        None if version.is_original() && !version.attributes.storage_class.is_empty() => {
+            &version.attributes.storage_class
+        }
         None => shown_class(&version.attributes.storage_class),
     }
 }

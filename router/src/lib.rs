@@ -2,7 +2,8 @@
 //! keeps no state of its own: the catalog holds the metadata, and backends hold the bytes.
 //!
 //! A request passes `server -> service -> gate -> s3s (signatures) -> s3 (dispatch) -> ops`. One for an
-//! adopted bucket goes to `adopted` instead of `ops`.
+//! adopted bucket goes to `adopted` instead of `ops`. `custody` carries the objects of one that the cluster
+//! owns from and to its origin.
 
 // Other builds of the crate check the code outside of tests.
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
@@ -23,6 +24,7 @@ pub mod condition;
 pub mod config;
 pub mod copy;
 pub mod cors;
+pub mod custody;
 pub mod damage;
 pub mod early_answer;
 pub mod encryption;

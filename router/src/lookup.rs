@@ -9,7 +9,7 @@ use vaultaire_proto::{BucketId, Consistency, ObjectKey, UploadId, VersionId};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{access, headers, http_date, query};
+use crate::{access, adopted, headers, http_date, query};
 
 /// Whether the parts of a large multipart object are needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +34,10 @@ pub async fn version(
         }
     };
     match (entry, selector) {
+        // It has gone home since `adopted` looked at it.
+        (Some(VersionEntry::Object(version)), _) if version.is_original() => {
+            Err(adopted::owned::changing())
+        }
         (Some(VersionEntry::Object(version)), _) => Ok(version),
         (None, None) => Err(Error::new(Code::NoSuchKey).detail("Key", key.as_str())),
         (None, Some(_)) => Err(Error::new(Code::NoSuchVersion).detail("Key", key.as_str())),

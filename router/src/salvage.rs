@@ -20,7 +20,7 @@ use crate::call::Context;
 use crate::error::Error;
 use crate::error::map::unexpected;
 use crate::ops::put_object::{describe_copy, forget_closed};
-use crate::{commit, request_id};
+use crate::{adopted, commit, request_id};
 
 #[derive(Clone, Debug)]
 pub struct Salvager(Arc<Context>);
@@ -39,6 +39,7 @@ impl Salvager {
         stored_bytes: u64,
     ) -> Result<(), Error> {
         let ctx = &*self.0;
+        adopted::owned::check_writable(bucket)?;
         let backend = ctx.registry.get(found.backend)?;
         let place = found.key.backend_key(ctx.catalog.cluster().cluster);
         let (stream, size_bytes) = open(ctx, &*backend, &place, stored_bytes).await?;

@@ -23,6 +23,7 @@ use crate::body::incoming::{self, DrainOutcome};
 use crate::call::Context;
 use crate::config::Settings;
 use crate::cors::{self, ScriptRequest};
+use crate::custody::Custodian;
 use crate::early_answer::RequestLabels;
 use crate::epochs::Epochs;
 use crate::error::Error;
@@ -122,6 +123,11 @@ impl S3Service {
     /// Reads objects for operators.
     pub fn reader(&self) -> ObjectReader {
         ObjectReader::new(Arc::clone(&self.0.ctx))
+    }
+
+    /// Carries objects from and to origins for workers.
+    pub fn custodian(&self) -> Custodian {
+        Custodian::new(Arc::clone(&self.0.ctx))
     }
 
     /// Makes objects of lost bytes for operators.

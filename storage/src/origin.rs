@@ -9,9 +9,11 @@ pub mod survey;
 pub mod listing;
 pub mod lifecycle;
 pub mod tags;
+pub mod writes;
+pub mod deed;
 pub mod azure;
 pub mod documents;
-mod connector;
+pub mod connector;
 
 use std::fmt;
 use std::sync::Arc;
@@ -26,7 +28,6 @@ use futures::{StreamExt, TryStreamExt};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
-use hyper::body::Incoming;
 use object_store::StaticCredentialProvider;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
 use object_store::azure::AzureCredentialProvider;
@@ -38,7 +39,7 @@ use vaultaire_proto::ClusterId;
 use vaultaire_proto::row::origin::OriginBucket;
 
 use self::azure::Container;
-use self::connector::{HttpClient, RequestBody};
+use self::connector::{RequestBody, Transport};
 use self::refusal::OriginError;
 use crate::backends::cloud::credentials;
 use crate::error::Source;
@@ -60,7 +61,7 @@ pub struct OriginClient {
     origin: OriginBucket,
     via: HeaderValue,
     dialect: Dialect,
-    http: HttpClient,
+    transport: Arc<dyn Transport>,
     slots: Arc<Semaphore>,
 }
 
@@ -100,6 +101,17 @@ impl OriginClient {
         origin: OriginBucket,
         secret: Option<&str>,
     ) -> Result<Self, Source> {
+        let transport = Arc::new(connector::client(&origin)?);
+        Self::over(transport, from, origin, secret)
+    }
+
+    /// The same over something else than the network.
+    pub fn over(
+        transport: Arc<dyn Transport>,
+        from: ClusterId,
+        origin: OriginBucket,
+        secret: Option<&str>,
+    ) -> Result<Self, Source> {
         let dialect = match secret {
             _ if !origin.azure_account.is_empty() => {
                 Dialect::Azure(azure::credentials(&origin, secret)?)
@@ -111,8 +123,8 @@ impl OriginClient {
             }))),
             None => Dialect::S3(credentials::looked_up(&origin.name, None, &origin.region)?),
         };
-        let (via, http) = (HeaderValue::try_from(from.to_string())?, connector::client(&origin)?);
-        Ok(Self { origin, via, dialect, http, slots: Arc::new(Semaphore::new(REQUESTS_MAX)) })
+        let via = HeaderValue::try_from(from.to_string())?;
+        Ok(Self { origin, via, dialect, transport, slots: Arc::new(Semaphore::new(REQUESTS_MAX)) })
     }
 
     pub fn origin(&self) -> &OriginBucket {
@@ -197,11 +209,11 @@ impl OriginClient {
         let silence_max =
             if signed.method().is_safe() { READ_SILENCE_MAX } else { WRITE_SILENCE_MAX };
         let progress = progress.unwrap_or_else(|| Arc::new(Mutex::new(Instant::now())));
-        let mut answer = self.http.request(signed);
+        let mut answer = self.transport.carry(signed);
         let answer = loop {
             let seen = *progress.lock();
             match timeout_at(seen + silence_max, &mut answer).await {
-                Ok(answer) => break answer.map_err(|error| refusal::unreachable(&error))?,
+                Ok(answer) => break answer?,
                 Err(_) if *progress.lock() == seen => return Err(refusal::silent(silence_max)),
                 Err(_) => {}
             }
@@ -272,12 +284,10 @@ impl Payload {
 }
 
 /// The request keeps its slot until its answer was read.
-fn chunks(body: Incoming, silence_max: Duration, slot: OwnedSemaphorePermit) -> AnswerBody {
-    let state = (body.into_data_stream(), slot);
-    Box::pin(stream::try_unfold(state, move |(mut body, slot)| async move {
+fn chunks(body: AnswerBody, silence_max: Duration, slot: OwnedSemaphorePermit) -> AnswerBody {
+    Box::pin(stream::try_unfold((body, slot), move |(mut body, slot)| async move {
         let chunk = timeout(silence_max, body.try_next()).await;
-        let chunk = chunk.map_err(|_| refusal::silent(silence_max))?;
-        let chunk = chunk.map_err(|error| refusal::unreachable(&error))?;
+        let chunk = chunk.map_err(|_| refusal::silent(silence_max))??;
         Ok(chunk.map(|chunk| (chunk, (body, slot))))
     }))
 }

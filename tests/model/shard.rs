@@ -107,6 +107,7 @@ impl Shard {
             generation: 1,
             phase: BucketPhase::Open,
             versioning: Versioning::Off,
+            adoption: None,
         };
         let state = BackendState::Active;
         let mut operations = vec![

@@ -265,6 +265,7 @@ fn blobs_of(version: &Version) -> Result<Vec<&Blob>, String> {
         Body::Whole(blob) => Ok(vec![blob]),
         Body::Parts(parts) => Ok(parts.iter().map(|part| &part.blob).collect()),
         Body::Manifest { .. } => Err(format!("nobody wrote so many parts: {version:?}")),
+        Body::Original { .. } => Err(format!("nobody adopted the bucket: {version:?}")),
     }
 }
 

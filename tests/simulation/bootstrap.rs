@@ -139,6 +139,7 @@ impl Founding {
                 generation: 1,
                 phase: BucketPhase::Open,
                 versioning: Versioning::Off,
+                adoption: None,
             };
             members.commit(shard, Operation::ConfigureBucket(bucket)).await;
             for backend in BACKENDS.into_iter().chain(COLD) {

@@ -44,6 +44,9 @@ struct Arguments {
     /// Two clusters that replicate a bucket to each other, with the faults between regions.
     #[arg(long, conflicts_with_all = ["disaster", "clients", "in_parts", "operators"])]
     regions: bool,
+    /// A cluster that owns the bucket of a store, at which others write too.
+    #[arg(long, conflicts_with_all = ["regions", "disaster", "clients", "in_parts", "operators"])]
+    custody: bool,
     /// Write the trace of the first seed to this file.
     #[arg(long)]
     trace: Option<PathBuf>,
@@ -130,6 +133,7 @@ fn main() -> ExitCode {
         crash: None,
         disaster: arguments.disaster,
         regions: arguments.regions,
+        custody: arguments.custody,
         keep,
     };
     let began = Instant::now();

@@ -112,7 +112,7 @@ pub fn expected(version: &Version) -> Option<(Value, Vec<(&Blob, Bytes)>)> {
             let bytes = sent.iter().map(|part| part.bytes());
             (value, held.iter().map(|part| &part.blob).zip(bytes).collect())
         }
-        Body::Manifest { .. } => return None,
+        Body::Manifest { .. } | Body::Original { .. } => return None,
     };
     let size_bytes = held.iter().map(|(_, bytes)| bytes.len() as u64).sum::<u64>();
     (etag(value) == version.etag && version.size_bytes == size_bytes).then_some((value, held))

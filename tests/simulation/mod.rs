@@ -25,7 +25,8 @@
 //! `linear` (their histories and the check), `audit` (the final checks), `node` (a process and its
 //! end), `gateway` and `workers` (its work besides consensus), `backup` (what outlives all nodes),
 //! `disaster` (what happens to whole machines and to stored data), `regions` (two clusters that
-//! replicate). The command `vaultaire-simulate` runs many seeds, a planted mistake, or one seed again with its trace.
+//! replicate), `custody` (one that owns the bucket of another), `front` and `s3` (what these two share).
+//! The command `vaultaire-simulate` runs many seeds, a planted mistake, or one seed again with its trace.
 
 pub mod audit;
 pub mod backup;
@@ -45,6 +46,9 @@ pub mod node;
 pub mod operator;
 pub mod reads;
 pub mod regions;
+mod custody;
+mod front;
+mod s3;
 pub mod rows;
 pub mod run;
 pub mod trace;

@@ -7,7 +7,6 @@
 mod audit;
 mod client;
 mod line;
-mod s3;
 mod site;
 
 use std::sync::Arc;

@@ -19,10 +19,10 @@ use super::faults::{Chaos, Counts, keep};
 use super::history::Event;
 use super::node::{Node, Nodes, ProcessEnd};
 use super::operator;
-use super::regions;
 use super::trace::TraceMode;
 use super::votes;
 use super::world::{Backends, World};
+use super::{custody, regions};
 
 /// The settings of a run. All times are virtual.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +39,8 @@ pub struct Plan {
     pub disaster: Option<Disaster>,
     /// Two clusters that replicate to each other, instead of one.
     pub regions: bool,
+    /// A cluster that owns the bucket of a store, instead.
+    pub custody: bool,
     pub keep: TraceMode,
 }
 
@@ -61,6 +63,7 @@ impl Default for Plan {
             crash: None,
             disaster: None,
             regions: false,
+            custody: false,
             keep: TraceMode::Sum,
         }
     }
@@ -109,6 +112,9 @@ fn notice_panics() {
 }
 
 pub fn run(seed: u64, plan: Plan) -> Outcome {
+    if plan.custody {
+        return run_planted(plan, custody::simulate(seed, plan));
+    }
     if plan.regions {
         return run_planted(plan, regions::simulate(seed, plan));
     }

@@ -335,3 +335,32 @@ fn what_is_planted_between_regions_is_found() {
         assert!(first_failure(1..1 + REGION_SEEDS, plan).is_some(), "no seed finds {planted}");
     }
 }
+
+const CUSTODY_SEEDS: u64 = 8;
+
+fn custody_plan() -> Plan {
+    Plan { custody: true, chaos: Duration::from_secs(10), ..Plan::default() }
+}
+
+#[test]
+fn an_owned_bucket_loses_no_write_of_either_side() {
+    let plan = custody_plan();
+    let again =
+        "cargo run -p vaultaire-tests --bin vaultaire-simulate -- --custody --seconds 10 --seed";
+    if let Some(Outcome { seed, failures, .. }) = first_failure(1..1 + CUSTODY_SEEDS, plan) {
+        panic!("{}\nagain with: {again} {seed} --trace FILE", failures.join("\n"));
+    }
+    assert_eq!(run(1, plan).sum, run(1, plan).sum, "a second run took another course");
+}
+
+#[test]
+fn what_is_planted_in_the_custody_of_a_bucket_is_found() {
+    for planted in [
+        PlantedFault::OriginDeletedBlindly,
+        PlantedFault::ClaimIgnored,
+        PlantedFault::ForwardedUnnoted,
+    ] {
+        let plan = Plan { planted: Some(planted), ..custody_plan() };
+        assert!(first_failure(1..100, plan).is_some(), "no seed finds {planted}");
+    }
+}

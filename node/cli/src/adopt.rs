@@ -3,6 +3,7 @@
 mod source;
 mod planning;
 pub mod saving;
+mod custody;
 
 use std::path::PathBuf;
 
@@ -29,6 +30,9 @@ pub struct Args {
     /// What clients may do through here [default: read-only].
     #[arg(long)]
     mode: Option<Mode>,
+    /// Delete nothing at the store of an owned bucket, so that it keeps a copy of what has moved.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    keep_originals: Option<bool>,
     /// Its name here, if it is to have another.
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
@@ -70,6 +74,8 @@ enum Command {
         #[arg(long)]
         terraform: bool,
     },
+    #[command(flatten)]
+    Custody(custody::Command),
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -78,6 +84,8 @@ enum Mode {
     ReadOnly,
     /// Clients write and delete, here and at the store.
     Shared,
+    /// Only the cluster writes at the store. New objects go to its backends, and old ones can move there.
+    Own,
 }
 
 #[derive(Debug, clap::Args)]
@@ -104,15 +112,24 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 print_rules(name, &rules)
             };
         }
+        Some(Command::Custody(command)) => {
+            return custody::run(command, &args.target, output).await;
+        }
         None => {}
     }
     let target = args.target.clone();
     let request = request(args)?;
     let is_new = request.origin.is_some();
+    let owns = request.mode() == admin::AdoptionMode::Own;
     let adoption = target.connect().await?.call(request).await?.adoption.unwrap_or_default();
     output.print(&to_json(&adoption), || {
         let name = bare(&adoption.name);
         let first = match adoption.mode() {
+            admin::AdoptionMode::Own => {
+                let advice = if owns { custody::advice(&adoption) } else { Vec::new() };
+                let lines = [facts(&adoption), custody::lines(&adoption), advice].concat();
+                return block(&format!("{name} is served all the while; follow it with `vaultaire adopt status {name}`."), lines);
+            }
             admin::AdoptionMode::Shared => {
                 format!("{name} is served under its own keys, to read and to write.")
             }
@@ -154,12 +171,14 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
         None => admin::AdoptionMode::Unspecified,
         Some(Mode::ReadOnly) => admin::AdoptionMode::ReadOnly,
         Some(Mode::Shared) => admin::AdoptionMode::Shared,
+        Some(Mode::Own) => admin::AdoptionMode::Own,
     };
     Ok(admin::AdoptBucketRequest {
         name: format!("{BUCKETS}{}", args.name.or(origin.clone()).unwrap_or(text)),
         origin,
         owner: owner.map(|owner| format!("{USERS}{owner}")),
         mode: mode.into(),
+        keeps_originals: args.keep_originals,
         url: azure_url.or(endpoint),
         azure_account,
         region: args.region.or(region),
@@ -183,7 +202,7 @@ async fn status(target: &Target, name: Option<&str>, output: Output) -> Result<(
                     (bare(&adoption.name), mode_name(adoption), time(adoption.since_ms));
                 block(
                     &format!("{name}: {mode}, adopted {since}, owned by {}", bare(&adoption.owner)),
-                    [facts(adoption), saving::lines(adoption)].concat(),
+                    [facts(adoption), custody::lines(adoption), saving::lines(adoption)].concat(),
                 )
             };
             match adoptions.is_empty() {
@@ -301,6 +320,7 @@ fn mode_name(adoption: &admin::Adoption) -> &'static str {
     match adoption.mode() {
         admin::AdoptionMode::ReadOnly => "read-only",
         admin::AdoptionMode::Shared => "shared",
+        admin::AdoptionMode::Own => "own",
         admin::AdoptionMode::Unspecified => "unknown",
     }
 }
@@ -338,6 +358,7 @@ fn to_json(adoption: &admin::Adoption) -> Value {
         "there": survey,
         "planning": adoption.planning.as_ref().map(planning::to_json),
         "saving": adoption.saving.as_ref().map(saving::to_json),
+        "custody": adoption.custody.as_ref().map(custody::to_json),
         "problems": adoption.problems,
     })
 }

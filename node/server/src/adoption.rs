@@ -4,7 +4,8 @@
 //! In reading order: `origin` (the way to a store), `files` (for `simulate --adopted`), `store` (its prices and
 //! rules), `inventory` (its objects), `store_log` (its own access log), `journal` (every tag), `review` (what came
 //! of tags), `tags` (sets and removes them), `ledger` (what plans have found), `night` (one plan, with all of
-//! these), `tiering` and `status` (what operators ask about it).
+//! these), `tiering` and `status` (what operators ask about it), `owning` (what they ask about one that the cluster
+//! owns).
 
 mod origin;
 pub mod files;
@@ -18,6 +19,7 @@ pub mod ledger;
 pub mod night;
 pub mod tiering;
 mod status;
+pub mod owning;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::catalog::commands::rejected;
@@ -45,6 +47,9 @@ handlers! {
     ReadAdoptedBucketRequest => files::stream, reads;
     GetAdoptionRulesRequest => tiering::rules, reads;
     UnadoptBucketRequest => unadopt, |request| Effect::on(&request.name);
+    OrderCustodyRequest => owning::order, |request| Effect::on(&request.name);
+    ResolveStraysRequest => owning::resolve,
+        |request| Effect::on(&request.name).unless(request.decision() == admin::StrayDecision::Unspecified);
 }
 
 pub struct Adopted {
@@ -74,24 +79,21 @@ async fn adopt(
             "bucket {name} has another owner, which cannot be changed"
         )));
     }
-    let mode = match request.mode() {
-        admin::AdoptionMode::ReadOnly => Some(AdoptionMode::ReadOnly),
-        admin::AdoptionMode::Shared => Some(AdoptionMode::Shared),
-        admin::AdoptionMode::Unspecified => {
-            former.as_ref().and_then(|former| former.row.rules.adoption)
-        }
-    };
-    let mode = mode.unwrap_or(AdoptionMode::ReadOnly);
+    let (wanted, keeps_originals) = (request.mode(), request.keeps_originals);
+    let present = former.as_ref().and_then(|former| former.row.rules.adoption);
+    let mode = first_mode(&name, present.unwrap_or(AdoptionMode::ReadOnly), &request)?;
+    let owns = wanted == admin::AdoptionMode::Own;
     let copies_up =
         request.planning.as_ref().is_some_and(|planning| planning.copies_up == Some(true));
     let asked = origin::asked(ctx, former.as_ref().map(|former| &former.origin), request)?;
-    if mode == AdoptionMode::Shared && !asked.azure_account.is_empty() {
+    if (owns || mode == AdoptionMode::Shared) && !asked.azure_account.is_empty() {
         return Err(Error::Unmet(
             "a container of Azure is served to read only; nothing was changed".to_owned(),
         ));
     }
-    // Writes can be stopped while the store is down.
-    let only_stops = mode == AdoptionMode::ReadOnly
+    // Writes and deletions can be stopped while the store is down.
+    let only_stops = !owns
+        && mode != AdoptionMode::Shared
         && former.as_ref().is_some_and(|former| former.origin == asked);
     let (origin, survey) = match origin::find(ctx, asked.clone()).await {
         Ok((origin, survey)) => (origin, Ok(survey)),
@@ -99,6 +101,18 @@ async fn adopt(
         Err(why) => return Err(Error::Unmet(format!("{why}; nothing was changed"))),
     };
     origin::check_places(ctx, &origin, former.as_ref().map(|former| &former.origin)).await?;
+    if let Ok(survey) = &survey {
+        let foreign = owning::foreign_deed(ctx, former.as_ref().map(|former| &former.row), survey);
+        if let Some(why) = foreign.filter(|_| !only_stops) {
+            return Err(Error::Unmet(format!(
+                "bucket {}: {why}; nothing was changed",
+                origin.name
+            )));
+        }
+        if owns {
+            owning::check_fit(ctx, &origin, survey).await?;
+        }
+    }
     let has_versions = survey.as_ref().is_ok_and(|survey| survey.versioning.as_deref() != Some(""));
     if copies_up && (mode == AdoptionMode::ReadOnly || has_versions) {
         return Err(Error::Unmet(
@@ -117,8 +131,41 @@ async fn adopt(
         None => Operation::AdoptBucket { name: name.clone(), owner, origin: origin.clone(), mode },
     };
     let adopted = Adopted { row: commit(ctx, &name, operation).await?, origin };
-    tiering::watch(ctx, &adopted).await?;
-    Ok(admin::AdoptBucketResponse { adoption: Some(shown(ctx, adopted, Some(survey)).await?) })
+    if !owns && !mode.has_rows() {
+        tiering::watch(ctx, &adopted).await?;
+        return Ok(admin::AdoptBucketResponse {
+            adoption: Some(shown(ctx, adopted, Some(survey)).await?),
+        });
+    }
+    owning::steer(ctx, &adopted, wanted, keeps_originals).await.map_err(|error| match present {
+        Some(_) => error,
+        None => Error::Unmet(format!("{error}. Until then bucket {name} is served to read only")),
+    })?;
+    let row = names::find_any_bucket(ctx, &format!("{}{name}", names::BUCKETS)).await?;
+    Ok(admin::AdoptBucketResponse {
+        adoption: Some(shown(ctx, Adopted { row, ..adopted }, None).await?),
+    })
+}
+
+/// The mode that a request gives a bucket at once. Rows come and go by the steps of `owning`.
+fn first_mode(
+    name: &BucketName,
+    present: AdoptionMode,
+    request: &admin::AdoptBucketRequest,
+) -> Result<AdoptionMode, Error> {
+    match request.mode() {
+        admin::AdoptionMode::Own => Ok(present),
+        admin::AdoptionMode::ReadOnly if present.has_rows() => {
+            Err(rejected(&format!("bucket {name}"), Rejection::Owned))
+        }
+        _ if present.has_rows() => Ok(present),
+        _ if request.keeps_originals.is_some() => {
+            Err(Error::Usage("--keep-originals needs --mode own".to_owned()))
+        }
+        admin::AdoptionMode::ReadOnly => Ok(AdoptionMode::ReadOnly),
+        admin::AdoptionMode::Shared => Ok(AdoptionMode::Shared),
+        admin::AdoptionMode::Unspecified => Ok(present),
+    }
 }
 
 async fn find_owner(ctx: &AdminContext, name: &str) -> Result<UserId, Error> {
@@ -191,6 +238,9 @@ async fn unadopt(
 ) -> Result<admin::UnadoptBucketResponse, Error> {
     ctx.ensure_groups()?;
     let adopted = with_origin(ctx, names::find_any_bucket(ctx, &request.name).await?).await?;
+    if adopted.row.rules.adoption.is_some_and(AdoptionMode::has_rows) {
+        return Err(rejected(&format!("bucket {}", adopted.row.name), Rejection::Owned));
+    }
     let saving = status::saving(ctx, &adopted).await?.0;
     tiering::stop(ctx, &adopted.row).await?;
     let removed_tags = match request.keep_tags {
@@ -247,10 +297,13 @@ async fn shown(
     let (saving, of_plans) = status::saving(ctx, &adopted)
         .await
         .unwrap_or_else(|error| (None, vec![format!("its ledger cannot be read: {error}")]));
+    let (custody, of_custody) =
+        owning::status(ctx, &adopted, survey.iter().flatten().next()).await?;
     let Adopted { row, origin } = adopted;
     let mode = match row.rules.adoption {
         Some(AdoptionMode::ReadOnly) => admin::AdoptionMode::ReadOnly,
         Some(AdoptionMode::Shared) => admin::AdoptionMode::Shared,
+        Some(_) => admin::AdoptionMode::Own,
         None => admin::AdoptionMode::Unspecified,
     };
     let (survey, mut problems) = match survey.transpose() {
@@ -262,10 +315,11 @@ async fn shown(
             "the key may list, but not read the first object; allow it s3:GetObject".to_owned(),
         );
     }
-    problems.extend(of_plans);
+    problems.extend(of_plans.into_iter().chain(of_custody));
     let url_of = |place: String| (!place.is_empty()).then(|| format!("s3://{place}"));
     Ok(admin::Adoption {
         saving,
+        custody,
         planning: Some(admin::AdoptionPlanning {
             prices: None,
             log: url_of(origin.log),

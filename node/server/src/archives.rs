@@ -49,7 +49,7 @@ async fn get_rules(
 }
 
 async fn rules(ctx: &AdminContext, name: &str) -> Result<Option<admin::ArchiveRules>, Error> {
-    let bucket = names::find_bucket(ctx, name).await?;
+    let bucket = names::find_bucket_with_rows(ctx, name).await?;
     let fresh = Consistency::Linearizable;
     let extras = queries::bucket_extras(ctx.proposer.catalog(), fresh, bucket.id).await?;
     Ok(extras.archive.map(|rules| admin::ArchiveRules {
@@ -64,7 +64,7 @@ async fn set_rules(
     ctx: &AdminContext,
     request: SetArchiveRulesRequest,
 ) -> Result<SetArchiveRulesResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket_with_rows(ctx, &request.bucket).await?;
     let wanted = request.rules.as_ref().map(|rules| {
         Ok::<_, Error>(ArchiveRules {
             restores: rules.restores,
@@ -98,7 +98,7 @@ async fn restore(
     request: RestoreObjectsRequest,
 ) -> Result<Answers<RestoreObjectsResponse>, Error> {
     ctx.ensure_groups()?;
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket_with_rows(ctx, &request.bucket).await?;
     let days = checked_days(request.days)?;
     let speed = (!request.speed.is_empty()).then(|| speed(&request.speed)).transpose()?;
     let one = match request.is_prefix {

@@ -110,7 +110,7 @@ async fn set_copies(
     ctx: &AdminContext,
     request: admin::SetBucketCopiesRequest,
 ) -> Result<admin::SetBucketCopiesResponse, Error> {
-    let row = names::find_bucket(ctx, &request.name).await?;
+    let row = names::find_bucket_with_rows(ctx, &request.name).await?;
     let spread = match request.spread() {
         admin::Spread::Node | admin::Spread::Unspecified => Spread::Node,
         admin::Spread::Zone => Spread::Zone,

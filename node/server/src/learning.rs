@@ -284,7 +284,7 @@ async fn explain(
     let bucket = names::find_any_bucket(ctx, &request.bucket).await?;
     let key =
         ObjectKey::parse(&request.key).map_err(|invalid| Error::Usage(invalid.to_string()))?;
-    if bucket.rules.adoption.is_some() {
+    if bucket.rules.is_forwarded() {
         return adoption::tiering::explain(ctx, bucket, key.as_str()).await;
     }
     let catalog = ctx.proposer.catalog();
@@ -292,6 +292,9 @@ async fn explain(
     let Some(VersionEntry::Object(version)) = found else {
         return Err(rejected(&format!("s3://{}/{key}", bucket.name), Rejection::NoSuchKey));
     };
+    if version.is_original() {
+        return Ok(adoption::owning::explain(&version));
+    }
     let rows = queries::backends(catalog, FRESH).await?;
     let blobs = crate::tiers::mover::version_move::blobs_of(version.clone());
     let held = blobs.iter().flat_map(|blob| &blob.copies).filter_map(|copy| {

@@ -9,6 +9,7 @@ pub mod config;
 // What clients store, and who they are.
 pub mod buckets;
 pub mod adoption;
+pub mod custody;
 pub mod users;
 pub mod roles;
 pub mod quotas;

@@ -11,6 +11,7 @@ use crate::command::level::{REGIONS_LEVEL, ROLES_LEVEL};
 use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, VersionEntry};
+use crate::row::custody::{Deviation, OriginTotals, Stray};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::link::{Lane, Links, Taken, Unsent};
 use crate::row::named_key::NamedKey;
@@ -155,6 +156,16 @@ typed_queries! {
     /// The tiering of a bucket as a shard knows it, and what moves have risked there.
     shard_tiering(shard: GroupId, bucket: BucketId) -> ShardTiering(Option<ShardTiering>)
         = Query::ShardTiering { shard, bucket };
+    shard_origin_totals(shard: GroupId, bucket: BucketId) -> OriginTotals(OriginTotals)
+        = Query::OriginTotals { shard, bucket };
+    /// A page of an owned bucket's deviations, from a key on.
+    deviations(shard: GroupId, bucket: BucketId, from: String, limit: usize) -> Deviations(Vec<Deviation>)
+        = Query::Deviations { shard, bucket, from, limit };
+    /// Those whose remains are due at the time `until`.
+    remnants(shard: GroupId, bucket: BucketId, until: TimeMs, limit: usize) -> Deviations(Vec<Deviation>)
+        = Query::Remnants { shard, bucket, until, limit };
+    strays(shard: GroupId, bucket: BucketId, from: String, limit: usize) -> Strays(Vec<Stray>)
+        = Query::Strays { shard, bucket, from, limit };
 }
 
 /// Whether every node knows the commands and queries of replication. Until then nothing replicates.
@@ -217,6 +228,28 @@ pub async fn live_data_of(
     backend: BackendId,
 ) -> Result<(u64, u64), CatalogError> {
     Ok(live_data(catalog, consistency).await?.get(&backend).copied().unwrap_or_default())
+}
+
+/// What all shards together count of an owned bucket.
+pub async fn origin_totals(
+    catalog: &dyn Catalog,
+    consistency: Consistency,
+    bucket: BucketId,
+) -> Result<OriginTotals, CatalogError> {
+    let mut all = OriginTotals::default();
+    for shard in (1..=catalog.cluster().shards).map(GroupId) {
+        let one = shard_origin_totals(catalog, consistency, shard, bucket).await?;
+        all = OriginTotals {
+            originals: all.originals + one.originals,
+            original_bytes: all.original_bytes.saturating_add(one.original_bytes),
+            deviations: all.deviations + one.deviations,
+            remnants: all.remnants + one.remnants,
+            strays: all.strays + one.strays,
+            refusals: all.refusals + one.refusals,
+            refusal: all.refusal.max(one.refusal),
+        };
+    }
+    Ok(all)
 }
 
 /// Moves between tiers that a shard has still to make.

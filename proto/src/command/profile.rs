@@ -5,6 +5,7 @@ use self::CommandScope::{Control, Everywhere, ShardOf, Shards};
 use self::RepeatRule::{ByDigest, Harmless, Remembered};
 use super::archives::RequestRestore;
 use super::changes::{BucketChange, SetGuard, UserRulesChange};
+use super::custody::OriginalChange;
 use super::members::MemberChange;
 use super::replication::{BeginReplica, LinkNews, PutReplica, ReplicaBytes};
 use super::{
@@ -12,6 +13,7 @@ use super::{
     PutVersion, Reported, SendToTier, Target, shard_of,
 };
 use crate::id::GroupId;
+use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
 use crate::object::{Attributes, Blob, ChecksumAlgorithm, VersionEntry};
 use crate::row::events::EventRule;
@@ -83,6 +85,7 @@ impl Operation {
                 .with_bytes(change_bytes(change)),
             Self::AdoptBucket { origin, .. } => row(15, Control, Remembered).with_bytes(origin.authority.len()),
             Self::ForgetOrigin { .. }      => row(15, Control, Remembered),
+            Self::ChangeCustody { .. }     => row(16, Control, Remembered),
             Self::BeginSharing { .. }      => row(8, Control, Harmless),
             Self::ChangeUserRules(change)  => row(level_of_rules(change), Control, Remembered)
                 .with_bytes(rules_bytes(change)),
@@ -145,7 +148,7 @@ impl Operation {
             Self::PutSettings(_)           => row(1, Everywhere, Harmless),
             Self::CompareRows              => row(2, Everywhere, Harmless),
 
-            Self::ConfigureBucket(_)       => row(1, Shards, Harmless),
+            Self::ConfigureBucket(bucket)  => row(if bucket.adoption.is_some() { 16 } else { 1 }, Shards, Harmless),
             Self::ConfigureBackend { .. }  => row(1, Shards, Harmless),
             Self::ConfigureEvents { events, .. } => row(8, Shards, Harmless)
                 .with_bytes(events.rules.iter().map(EventRule::text_bytes).sum()),
@@ -211,6 +214,11 @@ impl Operation {
             Self::ReplicasSent(sent)       => row(13, Shards, Harmless)
                 .with_bytes(sent.links.iter().map(news_bytes).sum()),
             Self::ChangeLink { .. }        => row(13, Shards, Harmless),
+            // The audit after it finds a row that a late repeat has brought back.
+            Self::AddOriginals { rows, .. } => row(16, Shards, Harmless)
+                .with_bytes(rows.iter().map(|(key, _)| key.as_str().len() + LISTED_PART_BYTES).sum()),
+            Self::ChangeOriginal { key, change, .. } => profile_of_original(key, change),
+            Self::PurgeOrigin { .. }       => row(16, Shards, Harmless),
         }
     }
 
@@ -267,6 +275,18 @@ fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
     match &put.bytes {
         ReplicaBytes::Whole(blob) => profile.with_blob(blob),
         ReplicaBytes::Absent | ReplicaBytes::Uploaded { .. } => profile,
+    }
+}
+
+/// A repeat finds another state, and is rejected.
+fn profile_of_original<'a>(key: &ObjectKey, change: &'a OriginalChange) -> CommandProfile<'a> {
+    let profile = row(16, Shards, Harmless);
+    match change {
+        OriginalChange::Move { attributes, whole, .. } => CommandProfile {
+            new_blob: whole.as_ref().map(|part| &part.blob),
+            ..profile.with_bytes(key.as_str().len() + attributes_bytes(attributes))
+        },
+        _ => profile.with_bytes(key.as_str().len()),
     }
 }
 
@@ -331,6 +351,7 @@ fn level_with(tags: &[(String, String)], plain: u32) -> u32 {
 /// Quotas, reports, rules for tiers, archives, regions and websites came later than other changes.
 fn level_of_bucket(change: &BucketChange) -> u32 {
     match change {
+        BucketChange::Origin { mode, .. } if mode.has_rows() => 16,
         BucketChange::Origin { .. } => 15,
         BucketChange::EncryptionRule(_)
         | BucketChange::Website(_)
@@ -380,8 +401,11 @@ fn rules_bytes(change: &UserRulesChange) -> usize {
 }
 
 fn object_bytes(target: &Target, attributes: &Attributes) -> usize {
-    let Attributes { user_metadata, tags, .. } = attributes;
-    target.key.as_str().len() + pairs_bytes(user_metadata) + pairs_bytes(tags)
+    target.key.as_str().len() + attributes_bytes(attributes)
+}
+
+fn attributes_bytes(Attributes { user_metadata, tags, .. }: &Attributes) -> usize {
+    pairs_bytes(user_metadata) + pairs_bytes(tags)
 }
 
 fn pairs_bytes(pairs: &[(String, String)]) -> usize {

@@ -38,6 +38,10 @@ choice!(
         ChangeBucket { bucket, change },
         AdoptBucket { name, owner, origin, mode },
         ForgetOrigin { bucket },
+        ChangeCustody { bucket, change },
+        AddOriginals { bucket, owner, rows },
+        ChangeOriginal { bucket, owner, key, change },
+        PurgeOrigin { bucket },
         BeginSharing { bucket },
         ConfigureEvents { bucket, events },
         EventsSent { webhook, until },
@@ -172,7 +176,7 @@ choice!(
 wrapped!(MemberChange in wire::ChangeMembers, change);
 
 record!(InitCluster, "cluster foundation", { cluster, generation, shards, region, token_key });
-record!(ConfigureBucket, "bucket configuration", { bucket, generation, phase, versioning });
+record!(ConfigureBucket, "bucket configuration", { bucket, generation, phase, versioning, adoption });
 record!(BucketShare, "share of a bucket", { bucket, size_bytes, objects });
 record!(ShareQuota, "shares of a quota", { round, raises, shares });
 record!(Target, "target", { bucket, bucket_generation, key });

@@ -256,7 +256,8 @@ plain_enum! {
     RetentionMode { Governance, Compliance } or Unspecified;
     ObjectOwnership { BucketOwnerEnforced, BucketOwnerPreferred, ObjectWriter, Deleted }
         or Unspecified;
-    AdoptionMode { ReadOnly, Shared } or Unspecified;
+    AdoptionMode { ReadOnly, Shared, Indexing, Owned, Returning, Closing, Clearing, Parting, Parted }
+        or Unspecified;
     LifecycleState { Absent, Unchecked, Held, Active };
     RestoreSpeed { Bulk, Standard, Expedited } or Unspecified;
     NodeRole { Voter, Learner, Gateway };

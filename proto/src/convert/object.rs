@@ -59,6 +59,7 @@ choice!(
     Body => BodyOneof in wire, "body",
     messages [Whole],
     values { Parts in PartList { parts } },
+    records { Original { is_retagged } },
     renamed { Manifest in ManifestReference { parts: parts } },
 );
 embedded!(Body);

@@ -60,6 +60,9 @@ choice!(
         PendingEvents { shard, webhook, limit },
         Links { shard, bucket },
         Taken { shard },
+        OriginTotals { shard, bucket },
+        Deviations { shard, bucket, from, limit },
+        Strays { shard, bucket, from, limit },
         Roles { name },
         Sessions { user, limit },
         NamedKeys { name },
@@ -67,6 +70,7 @@ choice!(
     },
     renamed {
         Garbage in Garbage { shard: shard, backend: backend, until: until_ms, limit: limit },
+        Remnants in Remnants { shard: shard, bucket: bucket, until: until_ms, limit: limit },
         ExpiredRestores in ExpiredRestores { shard: shard, now: now_ms, limit: limit },
     },
 );
@@ -109,6 +113,9 @@ choice!(
         MarkNotes in OfMarkNotes { rows },
         Unsent in OfUnsent { rows },
         Taken in OfTaken { rows },
+        OriginTotals in OfOriginTotals { row },
+        Deviations in OfDeviations { rows },
+        Strays in OfStrays { rows },
         Roles in OfRoles { rows },
         NamedKeys in OfNamedKeys { rows },
     },

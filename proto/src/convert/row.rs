@@ -29,12 +29,12 @@ record!(
 );
 record!(
     BucketExtras, "extras of a bucket",
-    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin }
+    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin, custody }
 );
 record!(ArchiveRules, "rules for archives", { restores, days, speed, wait_s });
 record!(
     ShardBucket, "bucket row of a shard",
-    { generation, phase, versioning, objects, size_bytes, share, shared }
+    { generation, phase, versioning, objects, size_bytes, share, shared, adoption }
 );
 record!(
     BackendRow => wire::Backend, "backend row", { id, name, kind, generation, state, settled, node, keeps_garbage }

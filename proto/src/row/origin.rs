@@ -1,12 +1,56 @@
-//! Adopted buckets. Their objects stay in a bucket at another store, the origin, and have no rows here.
+//! Adopted buckets. Their objects are in a bucket at another store, the origin, and have no rows here until the
+//! cluster owns it.
 
-/// What clients may do with the objects at an origin.
+/// Who has the truth about an adopted bucket, and what clients may do with it.
+///
+/// ```text
+/// ReadOnly, Shared -> Indexing -> Owned -> Returning -> Closing -> Clearing -> Shared
+///                                   '----> Parting -> Parted -> an ordinary bucket
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AdoptionMode {
     /// The origin gets GET and HEAD, and nothing else.
     ReadOnly,
     /// Clients write and delete, here and there.
     Shared,
+    /// The same, while each object gets a row.
+    Indexing,
+    /// The rows are the truth. Clients write to the cluster's backends, and objects can move there.
+    Owned,
+    /// The same, while the origin is brought up to date.
+    Returning,
+    /// Writes wait, so that the origin can catch up with the last of them.
+    Closing,
+    /// The origin is the truth again, and the rows are being removed.
+    Clearing,
+    /// All objects have left. The origin is emptied, and compared for the last time.
+    Parting,
+    /// The rows about the origin are being removed.
+    Parted,
+}
+
+impl AdoptionMode {
+    /// Whether shards have rows of the bucket, and so must know the mode.
+    pub fn has_rows(self) -> bool {
+        !matches!(self, Self::ReadOnly | Self::Shared)
+    }
+
+    /// Whether the rows say which objects there are, and not the origin.
+    pub fn is_owned(self) -> bool {
+        match self {
+            Self::ReadOnly | Self::Shared | Self::Indexing | Self::Clearing => false,
+            Self::Owned | Self::Returning | Self::Closing | Self::Parting | Self::Parted => true,
+        }
+    }
+
+    /// Whether the rows keep track of what the origin has.
+    pub fn tracks_origin(self) -> bool {
+        self.has_rows() && !matches!(self, Self::Clearing | Self::Parted)
+    }
+
+    pub fn is_going_home(self) -> bool {
+        matches!(self, Self::Returning | Self::Closing)
+    }
 }
 
 /// A bucket at another store, the way to it, and what plans need to know of it. It is no backend, so nothing

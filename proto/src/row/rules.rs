@@ -28,6 +28,13 @@ pub struct BucketRules {
     pub adoption: Option<AdoptionMode>,
 }
 
+impl BucketRules {
+    /// Whether the bucket's origin says which objects there are, and not its rows.
+    pub fn is_forwarded(&self) -> bool {
+        self.adoption.is_some_and(|mode| !mode.is_owned())
+    }
+}
+
 /// What a bucket says of the encryption of its objects, beyond asking for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EncryptionRule {

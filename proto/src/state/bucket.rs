@@ -337,7 +337,7 @@ pub(crate) fn renew(context: &mut Context<'_>) {
     }
 }
 
-fn put_changed(context: &mut Context<'_>, row: Bucket) -> Response {
+pub(super) fn put_changed(context: &mut Context<'_>, row: Bucket) -> Response {
     let generation = row.generation.saturating_add(1);
     put_unsettled(context, Bucket { generation, settled: false, ..row })
 }

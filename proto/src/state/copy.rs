@@ -150,6 +150,7 @@ fn edit_in_version(
     edit: CopyEdit<'_>,
 ) -> Result<Version, Rejection> {
     match &mut version.body {
+        Body::Original { .. } => return Err(Rejection::Superseded),
         Body::Whole(blob) => edit_in_blob(blob, copy, edit)?,
         Body::Parts(parts) => edit_in_parts(parts, copy, edit)?,
         Body::Manifest { .. } => {

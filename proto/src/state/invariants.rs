@@ -10,13 +10,14 @@ use crate::command::VersionSelector;
 use crate::id::{BackendId, BlobKey, BucketId};
 use crate::name::ObjectKey;
 use crate::object::{Blob, Location, Version, VersionEntry};
+use crate::row::custody::{Deviation, OriginTotals};
 use crate::row::link::{LANES, Unsent, UnsentPlace, UnsentPlaces};
 use crate::row::{
     BlobOwner, BlobRow, BlobState, Epoch, EpochState, ShardBucket, TransitionTotals, UploadPart,
 };
 use crate::state::key::{self, Prefix};
 use crate::state::query::scans;
-use crate::state::{backend, link, restore, rows, underway, unsent, upload, version};
+use crate::state::{backend, deviation, link, restore, rows, underway, unsent, upload, version};
 use crate::tables::{Reader, scan};
 use crate::time::TimeMs;
 
@@ -34,6 +35,7 @@ pub fn check(reader: &dyn Reader) -> Vec<Violation> {
         i7_swept_epochs_own_nothing_spent(reader),
         i9_place_epochs_are_positive(reader),
         i10_objects_have_their_bucket(reader),
+        i11_deviations_are_exact(reader),
         heads_are_the_newest(reader),
         counters_are_exact(reader),
         bucket_counters_are_exact(reader),
@@ -207,6 +209,45 @@ pub fn i10_objects_have_their_bucket(reader: &dyn Reader) -> Result<(), Violatio
     Ok(())
 }
 
+/// I11: no original waits to be deleted, every object that its origin lacks has a deviation, and all are counted.
+pub fn i11_deviations_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
+    for (bucket, row) in shard_buckets(reader) {
+        let Some(mode) = row.adoption else { continue };
+        let rows_of = |prefix| scan(reader, &key::rows_of_bucket(prefix, bucket)).count() as u64;
+        let counted = deviation::totals(reader, bucket);
+        let mut held = OriginTotals {
+            originals: 0,
+            original_bytes: 0,
+            deviations: rows_of(Prefix::Deviation),
+            remnants: rows_of(Prefix::Remnant),
+            strays: rows_of(Prefix::Stray),
+            ..counted.clone()
+        };
+        for (_, key, head) in versions(reader).iter().filter(|(of, ..)| *of == bucket) {
+            let row = deviation::find(reader, bucket, key);
+            let is_doomed = head.is_original() && row.as_ref().is_some_and(Deviation::has_remains);
+            if is_doomed || mode.tracks_origin() && row.is_some() != deviation::deviates(head) {
+                return Err(format!("I11: {key} is {:?} and has {row:?}", head.body));
+            }
+            if head.is_original() {
+                held.originals = held.originals.saturating_add(1);
+                held.original_bytes = held.original_bytes.saturating_add(head.size_bytes);
+            }
+        }
+        if counted != held {
+            return Err(format!("I11: bucket {bucket}: counted {counted:?}, holds {held:?}"));
+        }
+    }
+    Ok(())
+}
+
+fn shard_buckets(reader: &dyn Reader) -> impl Iterator<Item = (BucketId, ShardBucket)> {
+    scan(reader, &key::all(Prefix::ShardBucket)).map(|(row_key, value)| {
+        let id = row_key.get(1..).and_then(|id| id.try_into().ok()).map(u64::from_be_bytes);
+        (BucketId(id.unwrap_or_default()), rows::decode(&row_key, &value))
+    })
+}
+
 /// The head of a versioned key is its newest version. There is none if that is a delete marker.
 pub fn heads_are_the_newest(reader: &dyn Reader) -> Result<(), Violation> {
     for (row_key, _) in scan(reader, &key::all(Prefix::Version)) {
@@ -254,10 +295,7 @@ pub fn bucket_counters_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
         let size = sizes.entry(bucket).or_default();
         *size = size.saturating_add(version.size_bytes);
     }
-    for (row_key, value) in scan(reader, &key::all(Prefix::ShardBucket)) {
-        let row: ShardBucket = rows::decode(&row_key, &value);
-        let id = row_key.get(1..).and_then(|id| id.try_into().ok()).map(u64::from_be_bytes);
-        let bucket = BucketId(id.unwrap_or_default());
+    for (bucket, row) in shard_buckets(reader) {
         let heads = scan(reader, &key::rows_of_bucket(Prefix::Head, bucket)).count();
         let size = sizes.get(&bucket).copied().unwrap_or_default();
         let held = (u64::try_from(heads).unwrap_or(u64::MAX), size);

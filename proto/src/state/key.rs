@@ -122,6 +122,14 @@ pub enum Prefix {
     SessionByExpiry = 0x42,
     /// (name, number) -> a key that has or had this name.
     NamedKey = 0x43,
+    /// Bucket -> how much of it is at its origin.
+    OriginTotals = 0x44,
+    /// (bucket, key) -> how the origin differs from what clients see.
+    Deviation = 0x45,
+    /// (bucket, due, key) -> the row key of a deviation that has something to delete.
+    Remnant = 0x46,
+    /// (bucket, key) -> what somebody has done at the origin directly.
+    Stray = 0x47,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -308,6 +316,19 @@ pub fn unsent_places(bucket: BucketId, key: &ObjectKey, version: VersionId) -> V
 
 pub fn removed_ahead(bucket: BucketId, key: &ObjectKey) -> Vec<u8> {
     joined(Prefix::RemovedAhead, &[&bucket.0.to_be_bytes(), key.as_str().as_bytes()])
+}
+
+pub fn origin_totals(bucket: BucketId) -> Vec<u8> {
+    rows_of_bucket(Prefix::OriginTotals, bucket)
+}
+
+/// The deviation or the stray of a key.
+pub fn at_origin(prefix: Prefix, bucket: BucketId, key: &str) -> Vec<u8> {
+    joined(prefix, &[&bucket.0.to_be_bytes(), key.as_bytes()])
+}
+
+pub fn remnant(bucket: BucketId, due: TimeMs, key: &str) -> Vec<u8> {
+    joined(Prefix::Remnant, &[&bucket.0.to_be_bytes(), &due.0.to_be_bytes(), key.as_bytes()])
 }
 
 /// The one row of `Prefix::PriceBook`.

@@ -9,7 +9,7 @@ use crate::row::{BlobOwner, ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, key, lock, order, quota, rows, unsent, version};
+use crate::state::{blob, deviation, key, lock, order, quota, rows, unsent, version};
 
 /// Makes bytes that are already on their backends the current version.
 pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
@@ -56,10 +56,12 @@ pub(crate) fn install(
         let entry = VersionEntry::Object(new.clone());
         new.replication.status = unsent::queue_written(context, (*bucket, row), key, &entry);
     }
+    let mut replaced = None;
     match row.versioning {
         Versioning::Off => {
-            if let Some(former) = version::head(context.tables, *bucket, key) {
-                version::release(context, *bucket, &former);
+            replaced = version::head(context.tables, *bucket, key);
+            if let Some(former) = &replaced {
+                version::release(context, *bucket, former);
             }
         }
         Versioning::Enabled => {
@@ -75,6 +77,7 @@ pub(crate) fn install(
         row.size_bytes = row.size_bytes.saturating_add(new.size_bytes)
     });
     version::set_head(context, *bucket, key, Some(&new));
+    deviation::note_write(context, target, row, replaced.as_ref());
     if context.cause.is_some() {
         let entry = VersionEntry::Object(new.clone());
         events::report(context, *bucket, key, Happening::Created, &entry);
@@ -127,7 +130,8 @@ pub(crate) fn delete(
             lock::check_overwrite(context, &delete.target, bucket.versioning, head.as_ref())?;
         }
     }
-    Ok(match (delete.version, bucket.versioning) {
+    let owned = concerned.as_ref().filter(|_| bucket.adoption.is_some()).cloned();
+    let response = match (delete.version, bucket.versioning) {
         (Some(selector), _) => delete_one(context, &delete.target, selector),
         (None, Versioning::Off) => {
             if let Some(head) = concerned {
@@ -139,7 +143,11 @@ pub(crate) fn delete(
             Response::Deleted(DeleteOutcome { version: None, null: false, marker: false })
         }
         (None, Versioning::Enabled | Versioning::Suspended) => add_marker(context, delete, &bucket),
-    })
+    };
+    if owned.is_some() {
+        deviation::note_write(context, &delete.target, &bucket, owned.as_ref());
+    }
+    Ok(response)
 }
 
 fn add_marker(context: &mut Context<'_>, delete: &DeleteVersion, row: &ShardBucket) -> Response {
@@ -202,7 +210,13 @@ pub(crate) fn set_tags(
         *changed = Some(context.writer().id_after(*changed));
         unsent::queue_changed(context, target.bucket, &target.key, &tagged, &former_tags);
     }
+    if let Body::Original { is_retagged } = &mut tagged.body {
+        *is_retagged = true;
+    }
     version::update(context, target.bucket, &target.key, &tagged);
+    if tagged.is_original() {
+        deviation::update(context, target.bucket, &target.key, |_| {});
+    }
     let entry = VersionEntry::Object(tagged);
     events::report(context, target.bucket, &target.key, Happening::Tagged, &entry);
     Ok(Response::Done)

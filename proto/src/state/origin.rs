@@ -1,5 +1,5 @@
-//! Adopted buckets in the control group. A bucket is adopted from its first moment to its last, so a request
-//! that has read its row knows where its objects are.
+//! Adopted buckets in the control group. A bucket is adopted from its first moment, so one that a request finds
+//! ordinary stays so. `custody.rs` has the modes in which its objects have rows.
 
 use crate::command::NewBucket;
 use crate::command::changes::BucketChange;
@@ -20,6 +20,9 @@ pub(crate) fn adopt(
     origin: &OriginBucket,
     mode: AdoptionMode,
 ) -> Outcome {
+    if mode.has_rows() {
+        return Err(Rejection::Malformed);
+    }
     let ownership = Some(ObjectOwnership::BucketOwnerEnforced);
     let rules = BucketRules { adoption: Some(mode), ownership, ..BucketRules::default() };
     let plain = NewBucket::plain(name.clone(), owner, origin.region.clone());
@@ -31,7 +34,9 @@ pub(crate) fn adopt(
 /// The shards have nothing of it, so its deletion always succeeds.
 pub(crate) fn forget(context: &mut Context<'_>, id: BucketId) -> Outcome {
     let row = bucket::open_bucket(context, id)?;
-    row.rules.adoption.ok_or(Rejection::NotAdopted)?;
+    if row.rules.adoption.ok_or(Rejection::NotAdopted)?.has_rows() {
+        return Err(Rejection::Owned);
+    }
     Ok(bucket::begin_deletion(context, row))
 }
 
@@ -42,8 +47,15 @@ pub(crate) fn refuse_adopted(row: &Bucket) -> Result<(), Rejection> {
 
 pub(crate) fn check_change(row: &Bucket, change: &BucketChange) -> Result<(), Rejection> {
     match change {
-        BucketChange::Origin { .. } => row.rules.adoption.map(drop).ok_or(Rejection::NotAdopted),
+        BucketChange::Origin { mode, .. } => match row.rules.adoption {
+            None => Err(Rejection::NotAdopted),
+            Some(former) if former == *mode => Ok(()),
+            Some(_) if mode.has_rows() => Err(Rejection::StaleConfig),
+            Some(former) if former.has_rows() => Err(Rejection::Owned),
+            Some(_) => Ok(()),
+        },
         BucketChange::Acl(_) | BucketChange::Website(_) | BucketChange::SwitchedOff(_) => Ok(()),
+        BucketChange::Archive(_) if !row.rules.is_forwarded() => Ok(()),
         BucketChange::Encryption(_)
         | BucketChange::EncryptionRule(_)
         | BucketChange::Ownership(_)
@@ -82,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_is_adopted_all_its_life_or_never() {
+    fn a_bucket_is_adopted_from_its_start_or_never() {
         let mut control = Control::new();
         control.run(Operation::CreateUser { name: "ann".into() });
         let owner = user::by_name(&control.tables, "ann").unwrap().id;

@@ -17,8 +17,8 @@ use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
 use crate::state::key::Prefix;
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
-    backend, bucket, cluster_status, copy, events, key, key_ring, link, member, named_key, remote,
-    restore, role, rows, tier, tiering, underway, unsent, user_rules, version,
+    backend, bucket, cluster_status, copy, deviation, events, key, key_ring, link, member,
+    named_key, remote, restore, role, rows, tier, tiering, underway, unsent, user_rules, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -117,6 +117,18 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         }
         Query::NamedKeys { name } => Answer::NamedKeys(named_key::named(reader, name.as_deref())),
         Query::Taken { .. } => Answer::Taken(rows::all(reader, &key::all(Prefix::Taken))),
+        Query::OriginTotals { bucket, .. } => {
+            Answer::OriginTotals(deviation::totals(reader, *bucket))
+        }
+        Query::Deviations { bucket, from, limit, .. } => {
+            Answer::Deviations(deviation::page(reader, (Prefix::Deviation, *bucket), from, *limit))
+        }
+        Query::Remnants { bucket, until, limit, .. } => {
+            Answer::Deviations(deviation::due(reader, *bucket, *until, *limit))
+        }
+        Query::Strays { bucket, from, limit, .. } => {
+            Answer::Strays(deviation::page(reader, (Prefix::Stray, *bucket), from, *limit))
+        }
         Query::BlobOf { copy, .. } => Answer::BlobOf(copy::blob_of(reader, *copy)),
     }
 }

@@ -5,12 +5,12 @@ use crate::command::replication::{BeginReplica, PutReplica, ReplicaBytes, upload
 use crate::command::{SendToTier, Target, VersionSelector};
 use crate::id::{UploadId, VersionId};
 use crate::object::replication::{ReplicationState, ReplicationStatus};
-use crate::object::{Body, Part, Version, VersionEntry};
+use crate::object::{Body, Version, VersionEntry};
 use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::Taken;
-use crate::row::{BlobOwner, ShardBucket, Upload, Versioning};
+use crate::row::{BlobOwner, ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
@@ -169,7 +169,9 @@ fn with_bytes(
             Body::Whole(blob.clone())
         }
         ReplicaBytes::Uploaded { parts } => {
-            let (upload, parts) = take_parts(context, &put.target, sent, *parts)?;
+            let id = upload_id(context, &put.target, sent.id);
+            let (upload, parts) =
+                upload::take_parts(context, &put.target, id, *parts, sent.size_bytes)?;
             // The upload has decided whether its parts are encrypted.
             attributes.guards.encryption = upload.attributes.guards.encryption;
             parts.iter().for_each(|part| blob::set_owner(context, &part.blob, &owner));
@@ -187,23 +189,4 @@ fn with_bytes(
         replication,
         ..sent.clone()
     })
-}
-
-/// Ends the upload of a replica, if it has all parts.
-fn take_parts(
-    context: &mut Context<'_>,
-    target: &Target,
-    sent: &Version,
-    count: u16,
-) -> Result<(Upload, Vec<Part>), Rejection> {
-    let id = upload_id(context, target, sent.id);
-    let upload = upload::find(context.tables, target, id).map_err(|_| Rejection::Superseded)?;
-    let parts: Vec<Part> =
-        upload::parts(context.tables, id).into_iter().map(|row| row.part).collect();
-    if parts.len() != usize::from(count) || upload::size_of(&parts) != sent.size_bytes {
-        return Err(Rejection::Superseded);
-    }
-    let kept: Vec<u16> = parts.iter().map(|part| part.number).collect();
-    upload::remove(context, target, id, &kept);
-    Ok((upload, parts))
 }

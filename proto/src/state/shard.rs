@@ -23,6 +23,7 @@ pub(crate) fn configure_bucket(context: &mut Context<'_>, configure: &ConfigureB
             size_bytes: former.map_or(0, |row| row.size_bytes),
             share: former.and_then(|row| row.share),
             shared: former.and_then(|row| row.shared),
+            adoption: configure.adoption,
         };
         rows::put(context.tables, row_key, &row);
         if row.phase == BucketPhase::Deleted {

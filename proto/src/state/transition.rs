@@ -14,7 +14,9 @@ use crate::response::Response;
 use crate::row::{BlobOwner, Transition};
 use crate::state::context::{Context, Outcome};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, key, manifest, restore, rows, tiering, underway, unsent, version};
+use crate::state::{
+    blob, key, manifest, original, restore, rows, tiering, underway, unsent, version,
+};
 
 /// Starts a transition, unless another one of the version began since the proposer read it.
 pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> Outcome {
@@ -40,6 +42,7 @@ pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> Outcome {
         tiering::charge_risk(context, *bucket, &send.tier, risk)?;
     }
     underway::end(context, &version);
+    original::drop_parts(context, *bucket, key, &version);
     let transition = context.position_number();
     let tier = send.tier.clone();
     version.tiered = Some(TierAssignment { tier: tier.clone(), since: context.now, transition });
@@ -151,6 +154,7 @@ fn replace_copies(
 ) -> Result<(), Rejection> {
     let place = |one: &MovedBlob| usize::try_from(one.place).unwrap_or(usize::MAX);
     match &mut version.body {
+        Body::Original { .. } => return Err(Rejection::Malformed),
         Body::Whole(blob) => {
             for one in moved {
                 let found = Some(&mut *blob).filter(|_| one.place == 0);

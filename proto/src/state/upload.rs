@@ -208,12 +208,30 @@ pub(crate) fn size_of(parts: &[Part]) -> u64 {
 }
 
 /// The MD5 of the parts' MD5s, as S3 computes it.
-fn etag_of(parts: &[Part]) -> ETag {
+pub fn etag_of(parts: &[Part]) -> ETag {
     let mut hasher = Md5::new();
     for part in parts {
         hasher.update(part.md5);
     }
     ETag { md5: hasher.finalize().into(), parts: u16::try_from(parts.len()).unwrap_or(u16::MAX) }
+}
+
+/// Ends the upload of a version that comes from elsewhere, if it has all parts.
+pub(crate) fn take_parts(
+    context: &mut Context<'_>,
+    target: &Target,
+    id: UploadId,
+    count: u16,
+    size_bytes: u64,
+) -> Result<(Upload, Vec<Part>), Rejection> {
+    let upload = find(context.tables, target, id).map_err(|_| Rejection::Superseded)?;
+    let parts: Vec<Part> = parts(context.tables, id).into_iter().map(|row| row.part).collect();
+    if parts.len() != usize::from(count) || size_of(&parts) != size_bytes {
+        return Err(Rejection::Superseded);
+    }
+    let kept: Vec<u16> = parts.iter().map(|part| part.number).collect();
+    remove(context, target, id, &kept);
+    Ok((upload, parts))
 }
 
 /// Deletes the rows of an upload. Parts that are not in `kept` (sorted) become garbage.

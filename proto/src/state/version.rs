@@ -142,6 +142,7 @@ pub(crate) fn update_entry(
 pub fn blobs(reader: &dyn Reader, version: &Version) -> Vec<Blob> {
     match &version.body {
         Body::Whole(blob) => vec![blob.clone()],
+        Body::Original { .. } => Vec::new(),
         Body::Parts(parts) => parts.iter().map(|part| part.blob.clone()).collect(),
         Body::Manifest { .. } => parts(reader, version).into_iter().map(|part| part.blob).collect(),
     }
@@ -150,7 +151,7 @@ pub fn blobs(reader: &dyn Reader, version: &Version) -> Vec<Blob> {
 /// The parts of a version, those in manifest rows included. Empty if it was put whole.
 pub fn parts(reader: &dyn Reader, version: &Version) -> Vec<Part> {
     match &version.body {
-        Body::Whole(_) => Vec::new(),
+        Body::Whole(_) | Body::Original { .. } => Vec::new(),
         Body::Parts(parts) => parts.clone(),
         Body::Manifest { .. } => manifest::parts(reader, version.manifest_id()),
     }
@@ -163,7 +164,7 @@ pub fn with_parts(reader: &dyn Reader, version: Version) -> Version {
             let parts = parts(reader, &version);
             Version { body: Body::Parts(parts), ..version }
         }
-        Body::Whole(_) | Body::Parts(_) => version,
+        Body::Whole(_) | Body::Parts(_) | Body::Original { .. } => version,
     }
 }
 
@@ -221,8 +222,18 @@ pub(crate) fn remove_entry(
 /// Releases a version's bytes, ends its transition and its restore, and subtracts its size from the
 /// bucket's.
 pub(crate) fn release(context: &mut Context<'_>, bucket: BucketId, version: &Version) {
+    release_as(context, bucket, version, false);
+}
+
+/// Like [`release`]. `moved` says whether the bytes were copied elsewhere first.
+pub(crate) fn release_as(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    version: &Version,
+    moved: bool,
+) {
     for blob in blobs(context.tables, version) {
-        blob::release(context, &blob);
+        blob::release_copies(context, &blob, moved);
     }
     underway::end(context, version);
     restore::forget(context, version);

@@ -2,7 +2,7 @@
 //! about the connection, the request's id, or the cluster's key.
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use http::header::{CONTENT_LENGTH, CONTENT_RANGE};
 use http::{HeaderMap, Response, StatusCode};
 use http_body::Frame;
@@ -61,7 +61,7 @@ pub fn reply(call: &Call, origin: &Origin, answer: Response<AnswerBody>) -> Repl
     let replacements = replacements(call, origin);
     if !replacements.is_empty() {
         headers.remove(CONTENT_LENGTH);
-        body = rewritten(body, replacements).boxed();
+        body = rewritten(body, replacements);
     }
     let frames = body.map_ok(Frame::data).map_err(StdError::from);
     let mut reply = Reply::new(Body::http_body_unsync(StreamBody::new(frames)));
@@ -98,25 +98,32 @@ fn replacements(call: &Call, origin: &Origin) -> Vec<(&'static str, String)> {
     Vec::from_iter((name != origin.client.origin().name).then(|| (element, name.to_owned())))
 }
 
-/// A store that takes long sends white space first, which keeps the client's connection alive too.
-fn rewritten(
-    body: AnswerBody,
-    replacements: Vec<(&'static str, String)>,
-) -> impl Stream<Item = Result<Bytes, OriginError>> {
-    stream::try_unfold(Some((body, replacements)), async |state| {
-        let Some((mut body, replacements)) = state else { return Ok(None) };
-        let Some(chunk) = body.try_next().await? else { return Ok(None) };
-        let text = chunk.trim_ascii();
-        if text.is_empty() || text.starts_with(b"<?") && text.ends_with(b"?>") {
-            return Ok(Some((chunk, Some((body, replacements)))));
-        }
-        let document = origin::whole(stream::iter([Ok(chunk)]).chain(body).boxed()).await?;
+fn rewritten(body: AnswerBody, replacements: Vec<(&'static str, String)>) -> AnswerBody {
+    with_document(body, |document| async move {
         let mut text = String::from_utf8_lossy(&document).into_owned();
         for (name, value) in replacements {
             replace(&mut text, name, &value);
         }
-        Ok(Some((Bytes::from(text), None)))
+        text.into()
     })
+}
+
+/// Changes the document of an answer. A store that takes long sends white space first, which passes at once and
+/// keeps the client's connection alive too.
+pub fn with_document<F: Future<Output = Bytes> + Send + 'static>(
+    body: AnswerBody,
+    change: impl FnOnce(Bytes) -> F + Send + 'static,
+) -> AnswerBody {
+    Box::pin(stream::try_unfold(Some((body, change)), |state| async move {
+        let Some((mut body, change)) = state else { return Ok(None) };
+        let Some(chunk) = body.try_next().await? else { return Ok(None) };
+        let text = chunk.trim_ascii();
+        if text.is_empty() || text.starts_with(b"<?") && text.ends_with(b"?>") {
+            return Ok(Some((chunk, Some((body, change)))));
+        }
+        let document = origin::whole(stream::iter([Ok(chunk)]).chain(body).boxed()).await?;
+        Ok(Some((change(document).await, None)))
+    }))
 }
 
 /// No key can be taken for the element, since its brackets are escaped.

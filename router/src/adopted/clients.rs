@@ -1,7 +1,7 @@
 //! The clients for origins, which keep their connections, and what went wrong with each of late.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use http::Response;
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::{BucketId, BucketName};
+use vaultaire_storage::origin::connector::Transport;
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::{AnswerBody, OriginClient, OriginRequest};
 
@@ -30,6 +31,8 @@ pub struct Origins {
     known: Mutex<HashMap<BucketId, (u64, Arc<Origin>)>>,
     /// Otherwise each of the first requests would make a client of its own, with its own limit of requests.
     turn: tokio::sync::Mutex<()>,
+    /// Unset: the network.
+    pub transport: OnceLock<Arc<dyn Transport>>,
 }
 
 #[derive(Debug)]
@@ -80,10 +83,17 @@ impl Origins {
 impl Origin {
     async fn new(ctx: &Context, bucket: &Bucket, row: OriginBucket) -> Result<Self, Error> {
         let (secret, cluster) = (ctx.secrets.unseal_origin(&row)?, ctx.catalog.cluster().cluster);
-        // It reads the system's certificates from the disk.
-        let connect = move || OriginClient::new(cluster, row, secret.as_ref().map(Secret::expose));
-        let client =
-            tokio::task::spawn_blocking(connect).await.unwrap_or_else(|error| Err(error.into()));
+        let client = match ctx.origins.transport.get().cloned() {
+            Some(transport) => {
+                OriginClient::over(transport, cluster, row, secret.as_ref().map(Secret::expose))
+            }
+            None => {
+                // It reads the system's certificates from the disk.
+                let connect =
+                    move || OriginClient::new(cluster, row, secret.as_ref().map(Secret::expose));
+                tokio::task::spawn_blocking(connect).await.unwrap_or_else(|error| Err(error.into()))
+            }
+        };
         let client = client.map_err(|error| {
             tracing::error!(bucket = %bucket.name, %error, "the store of an adopted bucket cannot be used");
             answer::unavailable()

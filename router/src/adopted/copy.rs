@@ -10,7 +10,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::VIA;
 
 use super::request;
-use super::{answer, rights};
+use super::{answer, forwarded, rights};
 use crate::access::{self, Wanted, actions, facts};
 use crate::accesses::AccessKind;
 use crate::body::xml;
@@ -36,14 +36,16 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         Ok(named) => access::read(ctx, &named.bucket).await?,
         Err(_) => None,
     };
-    let bucket = match is_adopted(call.row.as_ref()) {
+    let bucket = match call.row.as_ref().is_some_and(|row| row.rules.is_forwarded()) {
         true => rights::to_write(ctx, &mut call).await?,
-        false if is_adopted(source.as_ref()) => access::bucket(ctx, &mut call).await?,
+        false if is_adopted(source.as_ref()) || is_adopted(call.row.as_ref()) => {
+            access::bucket(ctx, &mut call).await?
+        }
         false => return s3::serve_own(ctx, call).await,
     };
     let named = named?;
     if let Some(source) =
-        source.filter(|source| is_adopted(Some(source)) && is_adopted(Some(&bucket)))
+        source.filter(|source| source.rules.is_forwarded() && bucket.rules.is_forwarded())
     {
         let (from, to) = (ctx.origins.of(ctx, &source).await?, ctx.origins.of(ctx, &bucket).await?);
         if from.client.origin().is_beside(to.client.origin()) {
@@ -56,7 +58,8 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             request
                 .headers
                 .insert(SOURCE, place.try_into().map_err(|_| Error::new(Code::InvalidArgument))?);
-            return Ok(answer::reply(&call, &to, to.send(request).await?));
+            let answer = forwarded::confirm(ctx, &call, bucket.id, to.send(request).await).await?;
+            return Ok(answer::reply(&call, &to, answer));
         }
     }
     through_node(ctx, call, &named).await

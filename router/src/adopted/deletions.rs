@@ -1,6 +1,8 @@
 //! DeleteObjects at an origin. It gets only the keys that the sender may delete; the others are added to its
 //! answer as errors.
 
+use std::sync::Arc;
+
 use http::Method;
 use s3s::dto;
 use vaultaire_proto::ObjectKey;
@@ -8,7 +10,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_storage::origin::{self, documents::texts};
 
 use super::clients::Origin;
-use super::{answer, documents, rights};
+use super::{answer, documents, forwarded, rights};
 use crate::access::{self, Wanted, actions};
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
@@ -22,7 +24,7 @@ use crate::reply::{self, Reply};
 const ROOT: &str = "DeleteResult";
 
 pub async fn handle(
-    ctx: &Context,
+    ctx: &Arc<Context>,
     mut call: Call,
     bucket: &Bucket,
     origin: &Origin,
@@ -47,9 +49,9 @@ pub async fn handle(
         let outcome = origin::whole(answer.into_body()).await.map_err(answer::error)?;
         xml.verbatim(lines(&String::from_utf8_lossy(&outcome)).ok_or_else(answer::unavailable)?);
         let failed = texts(&outcome, &["Error", "Key"]).map_err(answer::error)?;
-        for key in keys.iter().filter(|key| !failed.iter().any(|other| other == key.as_str())) {
-            ctx.log_access(&bucket.name, key, AccessKind::Delete);
-        }
+        keys.retain(|key| !failed.iter().any(|other| other == key.as_str()));
+        keys.iter().for_each(|key| ctx.log_access(&bucket.name, key, AccessKind::Delete));
+        forwarded::note(ctx, bucket.id, &keys, None).await?;
     }
     for (object, error) in refused {
         xml.open("Error").element("Key", &object.key);
@@ -70,6 +72,7 @@ async fn check(
 ) -> Result<ObjectKey, Error> {
     let (key, version) = (gate::object_key(&object.key)?, object.version_id.as_deref());
     rights::check_version(version)?;
+    rights::check_not_deed(&key)?;
     let actions = actions::of(Operation::DeleteObject, version.is_some());
     let wanted = Wanted { version, ..Wanted::of(call).with(actions, &key) };
     access::check(ctx, bucket, wanted).await?;

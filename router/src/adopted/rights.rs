@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 
 use tokio::time::Instant;
+use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_storage::origin::deed;
 
+use super::owned;
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
-use crate::encryption::customer;
+use crate::encryption::{KMS_KEY, customer};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::{acl, gate, limits, object_lock};
-
-const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 
 pub async fn to_read(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     let bucket = access::bucket(ctx, call).await?;
@@ -39,11 +40,12 @@ pub async fn to_read(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
 
 pub async fn to_write(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     let bucket = to_read(ctx, call).await?;
-    check_shared(&bucket)?;
+    check_shared(call, &bucket)?;
+    call.key.as_ref().map_or(Ok(()), check_not_deed)?;
     acl::of_new(ctx, call, &bucket).await?;
     let wanted = Wanted::of(call);
     // The cluster's key may use any key of its account. Naming one is as much as choosing the bucket's.
-    if call.headers.contains_key(KEY_ID) {
+    if call.headers.contains_key(KMS_KEY) {
         let actions = &["s3:PutEncryptionConfiguration"];
         access::check(ctx, &bucket, Wanted { actions, key: None, ..wanted }).await?;
     }
@@ -67,20 +69,33 @@ pub async fn confirm(
     if now.id != bucket.id {
         return Err(Error::new(Code::NoSuchBucket));
     }
-    check_shared(&now)?;
+    check_shared(call, &now)?;
     access::confirm(ctx, call, &now, began).await
 }
 
-fn check_shared(bucket: &Bucket) -> Result<(), Error> {
+pub fn check_not_deed(key: &ObjectKey) -> Result<(), Error> {
+    match key.as_str() == deed::KEY {
+        true => Err(Error::with(
+            Code::AccessDenied,
+            "Access Denied: this key says which cluster owns the bucket.",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// The origin of an owned bucket still gets restores, and the rest of uploads that were begun there.
+fn check_shared(call: &Call, bucket: &Bucket) -> Result<(), Error> {
+    let goes_on = call.query.has("uploadId") || call.operation == Operation::RestoreObject;
     match bucket.rules.adoption {
-        Some(AdoptionMode::Shared) => Ok(()),
-        Some(AdoptionMode::ReadOnly) | None => Err(Error::with(
+        Some(AdoptionMode::ReadOnly) => Err(Error::with(
             Code::AccessDenied,
             format!(
                 "Access Denied: the bucket is adopted to be read only; an operator allows writes with `vaultaire adopt {} --mode shared`.",
                 bucket.name
             ),
         )),
+        Some(mode) if goes_on || !mode.is_owned() => Ok(()),
+        Some(_) | None => Err(owned::changing()),
     }
 }
 

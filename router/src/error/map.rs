@@ -67,7 +67,7 @@ impl From<Rejection> for Error {
             Rejection::TooManySessions => Self::slow_down(
                 "There are too many sessions that have not expired; use each for longer, or ask for shorter ones.",
             ),
-            Rejection::Adopted | Rejection::NotAdopted => {
+            Rejection::Adopted | Rejection::NotAdopted | Rejection::Owned => {
                 Self::with(Code::InvalidBucketState, rejection.to_string())
             }
             Rejection::NoSuchNamedKey => {

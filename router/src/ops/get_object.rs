@@ -193,7 +193,9 @@ fn plan_part(version: &Version, number: u16) -> Result<ReadPlan, Error> {
                 part_checksum: part.checksum.clone(),
             })
         }
-        VersionBody::Manifest { .. } => Err(unexpected("the parts of a version")),
+        VersionBody::Manifest { .. } | VersionBody::Original { .. } => {
+            Err(unexpected("the parts of a version"))
+        }
     }
 }
 

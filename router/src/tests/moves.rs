@@ -37,6 +37,7 @@ async fn blobs(world: &World, version: Option<&str>) -> Vec<Blob> {
         Placed::Whole(blob) => vec![blob],
         Placed::Parts(parts) => parts.into_iter().map(|part| part.blob).collect(),
         Placed::Manifest { .. } => panic!("the parts were asked for"),
+        Placed::Original { .. } => panic!("the bucket is not adopted"),
     }
 }
 

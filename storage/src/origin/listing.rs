@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use chrono::DateTime;
 use percent_encoding::percent_decode_str;
+use vaultaire_proto::row::custody::Fingerprint;
+use vaultaire_proto::{ETag, TimeMs};
 
 use super::OriginClient;
 use super::documents::{records, texts};
@@ -17,8 +20,9 @@ const PAUSE_FIRST: Duration = Duration::from_millis(250);
 pub struct ListedOriginal {
     pub key: String,
     pub size_bytes: u64,
-    /// As the store has written it.
+    /// Both as the store has written them.
     pub modified: String,
+    pub etag: String,
     pub storage_class: String,
     pub is_latest: bool,
 }
@@ -46,6 +50,36 @@ pub struct Listing<'a> {
     scope: Scope<'a>,
     /// None: it has ended.
     next: Option<Markers>,
+}
+
+impl ListedOriginal {
+    /// Fails if a row would not show clients what the store does.
+    pub fn fingerprint(&self) -> Result<Fingerprint, OriginError> {
+        let Self { key, size_bytes, modified: date, etag: text, storage_class, .. } = self;
+        let etag = ETag::parse(text).ok().filter(|etag| etag.to_string() == text.trim_matches('"'));
+        let modified = DateTime::parse_from_rfc3339(date).ok();
+        let modified =
+            modified.and_then(|time| time.timestamp_millis().try_into().ok()).map(TimeMs);
+        let (etag, modified) = etag.zip(modified).ok_or_else(|| {
+            OriginError::Unreachable(format!(
+                "it lists {key:?} with the ETag {text:?} and the date {date:?}, which are not of S3's form; write that object anew"
+            ))
+        })?;
+        let storage_class = if storage_class == "STANDARD" { "" } else { storage_class }.to_owned();
+        Ok(Fingerprint { etag, size_bytes: *size_bytes, modified, storage_class })
+    }
+}
+
+/// One object. Unlike a HEAD, a list shows those with a client's own key too, and tells a missing bucket from a
+/// missing object.
+pub async fn find(client: &OriginClient, key: &str) -> Result<Option<Fingerprint>, OriginError> {
+    let query = [("encoding-type", "url"), ("list-type", "2"), ("max-keys", "1"), ("prefix", key)];
+    let (page, next) =
+        parse(&client.read("", &query).await?, Scope::CurrentObjects(KeyRange::default()))?;
+    if page.is_empty() && next.is_some() {
+        return Err(garbled());
+    }
+    page.first().filter(|listed| listed.key == key).map(ListedOriginal::fingerprint).transpose()
 }
 
 impl<'a> Listing<'a> {
@@ -111,6 +145,7 @@ fn parse(
             key: decoded(entry.remove("Key")?),
             size_bytes: entry.get("Size")?.parse().ok()?,
             modified: entry.remove("LastModified")?,
+            etag: entry.remove("ETag").unwrap_or_default(),
             storage_class: entry.remove("StorageClass").unwrap_or_default(),
             is_latest: entry.get("IsLatest").is_none_or(|latest| latest == "true"),
         })

@@ -2,10 +2,12 @@
 
 use futures::future::join_all;
 use http::{Method, StatusCode};
+use serde_json::Value;
 
+use super::deed::Deed;
 use super::documents::texts;
 use super::refusal::OriginError;
-use super::{OriginClient, OriginRequest};
+use super::{OriginClient, OriginRequest, lifecycle};
 use crate::backends::identity;
 
 /// So many folders at the top are searched for a backend.
@@ -20,12 +22,16 @@ pub struct Survey {
     pub versioning: Option<String>,
     pub encryption: Option<String>,
     pub lifecycle_rules: Option<usize>,
+    /// Whether one of them deletes current objects.
+    pub has_expiry: Option<bool>,
     pub has_policy: Option<bool>,
     pub requester_pays: Option<bool>,
     /// What a tag sets off there, as far as the key may see.
     pub tag_listeners: Vec<&'static str>,
     /// The identity of a backend, of this cluster or of another.
     pub backend: Option<String>,
+    /// That of the cluster which owns the bucket.
+    pub deed: Option<Deed>,
 }
 
 /// Fails unless the key may list the bucket.
@@ -38,7 +44,7 @@ pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
     let (versioning, encryption, rules, payer, policy) = futures::join!(
         setting(client, "versioning", &["Status"]),
         setting(client, "encryption", &algorithm),
-        setting(client, "lifecycle", &["Rule", "Status"]),
+        lifecycle_rules(client),
         setting(client, "requestPayment", &["Payer"]),
         document(client, "policy"),
     );
@@ -46,11 +52,13 @@ pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
         may_read: None,
         versioning: versioning.map(|texts| texts.concat()),
         encryption: encryption.map(|texts| texts.concat()),
-        lifecycle_rules: rules.map(|texts| texts.len()),
+        lifecycle_rules: rules.as_ref().map(Vec::len),
+        has_expiry: rules.map(|rules| rules.iter().any(expires)),
         has_policy: policy.map(|policy| !policy.is_empty()),
         requester_pays: payer.map(|texts| texts == ["Requester"]),
         tag_listeners: tag_listeners(client).await,
         backend: backend(client).await?,
+        deed: Deed::read(client).await.ok().flatten(),
     };
     if let Some(key) = texts(&first, &["Contents", "Key"])?.first() {
         let head = OriginRequest { method: Method::HEAD, key, ..OriginRequest::default() };
@@ -66,6 +74,7 @@ pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
 async fn document(client: &OriginClient, name: &str) -> Option<bytes::Bytes> {
     match client.read("", &[(name, "")]).await {
         Ok(document) => Some(document),
+        Err(error) if error.has_status(StatusCode::NOT_IMPLEMENTED) => Some(bytes::Bytes::new()),
         Err(error) => error.has_status(StatusCode::NOT_FOUND).then(Default::default),
     }
 }
@@ -73,6 +82,18 @@ async fn document(client: &OriginClient, name: &str) -> Option<bytes::Bytes> {
 async fn setting(client: &OriginClient, name: &str, path: &[&str]) -> Option<Vec<String>> {
     let document = document(client, name).await?;
     if document.is_empty() { Some(Vec::new()) } else { texts(&document, path).ok() }
+}
+
+async fn lifecycle_rules(client: &OriginClient) -> Option<Vec<Value>> {
+    match lifecycle::configuration(client).await {
+        Ok(configuration) => Some(configuration["Rules"].as_array().cloned().unwrap_or_default()),
+        Err(error) => error.has_status(StatusCode::NOT_IMPLEMENTED).then(Vec::new),
+    }
+}
+
+fn expires(rule: &Value) -> bool {
+    rule["Status"] == "Enabled"
+        && ["Days", "Date"].iter().any(|name| !rule["Expiration"][name].is_null())
 }
 
 async fn tag_listeners(client: &OriginClient) -> Vec<&'static str> {

@@ -8,6 +8,8 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use md5::{Digest, Md5};
 use quick_xml::escape::escape;
+use vaultaire_proto::row::custody::Fingerprint;
+use vaultaire_proto::{ETag, TimeMs};
 
 use super::refusal::OriginError;
 use super::{OriginClient, OriginRequest, Payload, documents, whole};
@@ -46,6 +48,16 @@ pub struct Head {
 }
 
 impl Head {
+    /// None: its ETag is not of S3's form.
+    pub fn fingerprint(&self) -> Option<Fingerprint> {
+        Some(Fingerprint {
+            etag: ETag::parse(&self.etag).ok()?,
+            size_bytes: self.size_bytes,
+            modified: TimeMs(self.modified_s.saturating_mul(1000)),
+            storage_class: self.class.clone(),
+        })
+    }
+
     pub fn is_same(&self, other: &Self) -> bool {
         (&self.etag, self.modified_s) == (&other.etag, other.modified_s)
     }
@@ -133,7 +145,7 @@ impl Original<'_> {
         whole(self.client.send(self.request(Method::GET, Some(document))).await?.into_body()).await
     }
 
-    fn request<'b>(self, method: Method, document: Option<&'b str>) -> OriginRequest<'b>
+    pub(super) fn request<'b>(self, method: Method, document: Option<&'b str>) -> OriginRequest<'b>
     where
         Self: 'b,
     {
@@ -145,12 +157,12 @@ impl Original<'_> {
     }
 }
 
-fn value(text: &str) -> Result<HeaderValue, OriginError> {
+pub(super) fn value(text: &str) -> Result<HeaderValue, OriginError> {
     HeaderValue::try_from(text).map_err(|error| OriginError::Unsendable(error.to_string()))
 }
 
 /// S3 answers 405 where a delete marker has taken the object's place.
-fn found<T>(outcome: Result<T, OriginError>) -> Result<Option<T>, OriginError> {
+pub(super) fn found<T>(outcome: Result<T, OriginError>) -> Result<Option<T>, OriginError> {
     match outcome {
         Err(error) if error.has_status(StatusCode::NOT_FOUND) => Ok(None),
         Err(OriginError::Refused(refusal))

@@ -94,6 +94,7 @@ class Amazon:
     def __init__(self, case):
         # `requests` has the time, bucket, key, kind and class of each. `before` may change things, or answer in its place.
         self.buckets, self.requests, self.ahead_s, self.lock, self.before = {LOGS: Bucket()}, [], 0, threading.RLock(), lambda *_: None
+        self.hangs_up = False
         store = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -110,6 +111,10 @@ class Amazon:
                     self.send_header(name, value)
                 self.end_headers()
                 self.wfile.write(b"" if self.command == "HEAD" else answer)
+                if store.hangs_up and status == 412 and body:
+                    self.wfile.flush()
+                    self.close_connection = True
+                    self.rfile.peek()
 
             do_HEAD = do_PUT = do_DELETE = do_GET
 
@@ -170,7 +175,20 @@ class Amazon:
         self.requests.append((self.now_s(), name, key, kind, one.storage_class if one else "STANDARD"))
         if not key:
             return self.of_bucket(kind, name, query)
+        if kind in ("PUT", "DELETE") and "x-amz-copy-source" not in headers:
+            return self.write(kind, bucket, key, headers, body)
         return self.of_object(kind, (name, key), one, headers, body) if one else error(404, "NoSuchKey")
+
+    def write(self, kind, bucket, key, headers, body):
+        etag = getattr(bucket.objects.get(key), "etag", None)
+        if headers.get("if-match", etag) != etag or etag and "if-none-match" in headers:
+            return error(412, "PreconditionFailed")
+        if kind == "PUT":
+            bucket.put(key, new := Object(len(body), self.now_s(), body=body))
+            return 200, {"etag": new.etag}, b""
+        if etag:
+            bucket.delete(key)
+        return 204, {}, b""
 
     def of_bucket(self, kind, name, query):
         bucket = self.buckets[name]

@@ -106,15 +106,22 @@ class Witness:
     def __init__(self, case, store, resolves=False):
         # `documents` are answers by their query, for settings that the store does not keep.
         self.seen, self.outage, self.documents = [], None, {}
+        # These are called with method, key and query, around the store's part.
+        self.before = self.after = lambda *_: None
         witness = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
                 path, mark, query = self.path.partition("?")
                 path = posixpath.normpath(path) if resolves else path
-                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                body = self.rfile.read(length := int(self.headers.get("Content-Length", 0)))
+                if len(body) < length:
+                    return
+                key = urllib.parse.unquote(path[1:].partition("/")[2])
+                witness.before(self.command, key, query)
                 witness.seen.append((self.command, urllib.parse.unquote(path), urllib.parse.parse_qs(query, True), self.headers, body))
                 answer = witness.outage or witness.documents.get(query) or exchange(store.endpoint.host, self.command, path + mark + query, dict(self.headers), body)
+                witness.after(self.command, key, query)
                 self.send_response_only(answer.status)
                 for name, value in answer.headers.items():
                     if name not in ("transfer-encoding", "connection"):
@@ -127,6 +134,8 @@ class Witness:
 
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler, bind_and_activate=False)
         server.request_queue_size = 128
+        # Nodes are killed in the middle of requests.
+        server.handle_error = lambda *_: None
         server.server_bind()
         server.server_activate()
         threading.Thread(target=server.serve_forever, daemon=True).start()

@@ -143,6 +143,7 @@ impl Site {
                 generation: 1,
                 phase,
                 versioning,
+                adoption: None,
             }),
             Operation::ConfigureReplication { bucket: BUCKET, replication },
         ];

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
-use hyper::Response;
 use tokio::time::sleep;
 
 use super::site::Life;
-use super::{NAMES, World, s3};
+use super::{NAMES, World};
 use crate::simulation::dice::Dice;
+use crate::simulation::{front, s3};
 
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 
@@ -27,7 +26,7 @@ pub async fn run(world: Arc<World>, at: usize, life: Arc<Life>, dice: Dice) {
         let (key, content) = (*dice.pick(&KEYS), format!("{} {}", NAMES[at], dice.draw()));
         let (answer, content) = match dice.below(10) {
             0 | 1 => (life.ask("DELETE", key, "", String::new()).await, None),
-            2 => (in_parts(&life, key, &content).await, Some(content)),
+            2 => (front::in_parts(&life.service, key, &content).await, Some(content)),
             3..=5 => {
                 let tag = format!("<Tag><Key>by</Key><Value>{content}</Value></Tag>");
                 let tags = format!("<Tagging><TagSet>{tag}</TagSet></Tagging>");
@@ -47,16 +46,4 @@ pub async fn run(world: Arc<World>, at: usize, life: Arc<Life>, dice: Dice) {
         }
         sleep(dice.ms(1, 1000)).await;
     }
-}
-
-/// An upload of one part travels as one of many does.
-async fn in_parts(life: &Life, key: &str, content: &str) -> Response<Bytes> {
-    let created = life.ask("POST", key, "uploads=", String::new()).await;
-    let Some(upload) = s3::element(created.body(), "UploadId") else { return created };
-    let part =
-        life.ask("PUT", key, &format!("partNumber=1&uploadId={upload}"), content.to_owned()).await;
-    let Some(etag) = s3::header(&part, "etag") else { return part };
-    let listed = format!("<Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part>");
-    let list = format!("<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>");
-    life.ask("POST", key, &format!("uploadId={upload}"), list).await
 }

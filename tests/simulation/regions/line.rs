@@ -13,10 +13,10 @@ use vaultaire_proto::region::{PARAMETER, RegionAnswer, RegionCall, RegionRequest
 use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::region::{Payload, Region, RegionError};
 
-use super::s3::{self, Call};
 use super::site::{self, SENDER};
 use super::{NAMES, World};
 use crate::simulation::dice::Dice;
+use crate::simulation::s3::{self, Call};
 
 #[derive(Debug)]
 pub struct Line {

@@ -17,47 +17,30 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::changes::{BucketChange, UserRulesChange};
-use vaultaire_proto::command::level::COMMAND_LEVEL;
 use vaultaire_proto::region::USER_PREFIX;
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
-use vaultaire_proto::row::named_key::NamedKey;
-use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::row::replication::{Remote, Replication, ReplicationRule};
-use vaultaire_proto::row::{AccessKey, BackendState, ClusterRow, RingKey, Versioning};
-use vaultaire_proto::settle::{settle_backend, settle_bucket};
+use vaultaire_proto::row::{ClusterRow, Versioning};
 use vaultaire_proto::{
-    Answer, BackendId, BucketId, BucketName, Catalog, CatalogError, Clock, ClusterId, Command,
-    Consistency, GroupId, NodeId, Operation, Query, Response, TimeMs, UserId,
+    Answer, BucketId, BucketName, Catalog, CatalogError, Clock, ClusterId, Command, Consistency,
+    NodeId, Operation, Query, Response, TimeMs,
 };
-use vaultaire_router::auth::{Secret, Secrets};
-use vaultaire_router::config::Settings;
-use vaultaire_router::epochs::Epochs;
-use vaultaire_router::error::Error;
-use vaultaire_router::error::code::Code;
-use vaultaire_router::service::{Readiness, S3Service, ServiceDeps};
-use vaultaire_router::targets::BackendSelector;
-use vaultaire_server::garbage::brake::Brake;
-use vaultaire_server::observe::metrics::Metrics;
+use vaultaire_router::service::S3Service;
 use vaultaire_server::regions::RegionClients;
 use vaultaire_server::regions::sender::{self, ReplicaSender};
 use vaultaire_server::workers::WorkerContext;
-use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::registry::Registry;
 
 use super::client::Written;
 use super::line::Far;
-use super::s3::{Call, SECRET};
 use super::{NAMES, World};
 use crate::simulation::dice::Dice;
+use crate::simulation::front::{self, BUCKET, control, user};
 use crate::simulation::machine::WallClock;
-use crate::simulation::workers;
 
 pub const SHARDS: u16 = 2;
-/// The access keys of the other region, and of the bucket's owner.
+/// The access key of the other region.
 pub const SENDER: &str = "SENDER";
-const OWNER: &str = "OWNER";
-const BUCKET: &str = "photos";
-const BACKEND: BackendId = BackendId(1);
 const POLICY: &str = r#"{"Version": "2012-10-17", "Statement": [
     {"Effect": "Allow", "Resource": "arn:aws:s3:::*/*", "Action": "s3:Replicate*"}]}"#;
 const SKEW_MAX_MS: u64 = 120_000;
@@ -108,9 +91,7 @@ pub fn cluster(at: usize) -> ClusterId {
 
 impl Site {
     pub async fn founded(at: usize, dice: &Dice) -> Self {
-        let (clock, registry) =
-            (Arc::new(WallClock::new(Instant::now())), Arc::new(Registry::default()));
-        registry.insert(Arc::new(Memory::new(BACKEND, "memory"))).expect("it is the first backend");
+        let (clock, registry) = (Arc::new(WallClock::new(Instant::now())), front::registry());
         let local = Arc::new(LocalCatalog::of_cluster(cluster(at), SHARDS, clock.clone()));
         let bucket = found(&Proposer::new(local.clone(), clock.clone()), NAMES[1 - at]).await;
         let machine = Machine { clock, registry, dice: dice.fork("site") };
@@ -175,31 +156,7 @@ impl Machine {
             dies: Notify::new(),
         });
         // As another node, it gives no key again that the backend has from a former life.
-        let epochs = Epochs::new(rows.clone(), clock.clone(), NodeId(number), 1);
-        let targets = Arc::new(BackendSelector::of_node(&[BACKEND]));
-        let mut metrics = prometheus_client::registry::Registry::default();
-        let service = S3Service::new(ServiceDeps {
-            catalog: rows.clone(),
-            registry: Arc::clone(&registry),
-            clock: clock.clone(),
-            secrets: Arc::new(Open),
-            epochs: Arc::clone(&epochs),
-            readiness: Arc::new(Open),
-            metrics: vaultaire_router::metrics::Metrics::register(&mut metrics),
-            settings: Settings::new(Arc::clone(&targets)),
-        });
-        let garbage = workers::settings();
-        let context = WorkerContext {
-            proposer: Proposer::new(rows.clone(), clock),
-            registry,
-            leads: Arc::new(|_| true),
-            brake: Arc::new(Brake::new(&garbage, SHARDS)),
-            garbage,
-            targets,
-            epochs,
-            metrics: Arc::new(Metrics::register(&mut metrics)),
-            notes: None,
-        };
+        let (service, context) = front::start(rows.clone(), clock, registry, NodeId(number));
         let (written, is_calm, over) =
             (Mutex::new(written), AtomicBool::new(false), CancellationToken::new());
         Arc::new(Life { number, rows, service, written, is_calm, context, over })
@@ -241,8 +198,7 @@ impl Life {
 
     /// A request of the bucket's owner.
     pub async fn ask(&self, method: &str, key: &str, query: &str, body: String) -> Answered<Bytes> {
-        let path = &format!("/{BUCKET}/{key}");
-        Call { user: OWNER, method, path, query, body: body.into() }.send(&self.service).await
+        front::ask(&self.service, method, key, query, body).await
     }
 }
 
@@ -304,49 +260,10 @@ impl Catalog for Rows {
     }
 }
 
-/// Always ready, and without sealed secrets.
-#[derive(Debug)]
-struct Open;
-
-#[async_trait::async_trait]
-impl Secrets for Open {
-    fn seal(&self, _: &str, _: &Secret) -> Vec<u8> {
-        Vec::new()
-    }
-
-    async fn open_named_key(&self, _: &NamedKey) -> Result<[u8; 32], Error> {
-        Err(Error::new(Code::ServiceUnavailable))
-    }
-
-    fn unseal(&self, _: &AccessKey) -> Option<Secret> {
-        Some(Secret::new(SECRET.to_owned()))
-    }
-
-    fn unseal_origin(&self, _: &OriginBucket) -> Result<Option<Secret>, Error> {
-        Err(Error::new(Code::ServiceUnavailable))
-    }
-
-    fn unseal_ring_key(&self, _: &RingKey) -> Option<[u8; 32]> {
-        None
-    }
-}
-
-impl Readiness for Open {
-    fn ready(&self) -> Result<(), String> {
-        Ok(())
-    }
-}
-
 /// Makes a backend, the two users, and a bucket that sends all it can to the remote.
 async fn found(proposer: &Proposer, remote: &str) -> BucketId {
     let catalog = proposer.catalog();
-    control(proposer, Operation::RaiseKinds { kinds: COMMAND_LEVEL }).await;
-    let (name, kind, state) = ("memory".to_owned(), "memory".to_owned(), BackendState::Active);
-    let backend = control(proposer, Operation::PutBackend { name, kind, state, node: None }).await;
-    let Response::Backend(backend) = backend else { panic!("{backend:?}") };
-    settle_backend(catalog, backend).await.expect("a catalog in memory never fails");
-
-    let owner = user(proposer, "ann".to_owned(), OWNER).await;
+    let owner = front::found(proposer).await;
     let user = user(proposer, format!("{USER_PREFIX}{remote}"), SENDER).await;
     let policy = UserRulesChange::UserPolicy { user, policy: POLICY.to_owned() };
     control(proposer, Operation::ChangeUserRules(policy)).await;
@@ -356,12 +273,7 @@ async fn found(proposer: &Proposer, remote: &str) -> BucketId {
     )
     .await;
 
-    let settled = async |operation| match control(proposer, operation).await {
-        Response::Bucket(row) => {
-            settle_bucket(catalog, row).await.expect("a catalog in memory never fails").id
-        }
-        other => panic!("{other:?}"),
-    };
+    let settled = async |operation| front::settled(proposer, operation).await;
     let name = BucketName::parse(BUCKET).expect("it is a name");
     let new = NewBucket::plain(name.clone(), owner, catalog.cluster().region.clone());
     let bucket = settled(Operation::CreateBucket(new)).await;
@@ -383,18 +295,4 @@ async fn found(proposer: &Proposer, remote: &str) -> BucketId {
     };
     let change = BucketChange::Replication(Replication { role: String::new(), rules: vec![rule] });
     settled(Operation::ChangeBucket { bucket, change }).await
-}
-
-async fn user(proposer: &Proposer, name: String, access_key: &str) -> UserId {
-    let created = control(proposer, Operation::CreateUser { name }).await;
-    let Response::User(user) = created else { panic!("{created:?}") };
-    let (access_key, sealed_secret) = (access_key.to_owned(), SECRET.into());
-    control(proposer, Operation::CreateAccessKey { user: user.id, access_key, sealed_secret })
-        .await;
-    user.id
-}
-
-async fn control(proposer: &Proposer, operation: Operation) -> Response {
-    let committed = proposer.commit_accepted("the founding", GroupId::CONTROL, operation).await;
-    committed.expect("a new cluster takes its founding")
 }

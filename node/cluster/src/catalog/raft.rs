@@ -180,6 +180,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Epoch { .. }
         | Query::ShardTiering { .. }
         | Query::Blobs { limit: ..=1, .. }
+        | Query::OriginTotals { .. }
         | Query::ShardBucket { .. } => true,
         Query::Buckets { .. }
         | Query::UnsettledBuckets { .. }
@@ -192,6 +193,9 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Links { .. }
         | Query::Unsent { .. }
         | Query::Taken { .. }
+        | Query::Deviations { .. }
+        | Query::Remnants { .. }
+        | Query::Strays { .. }
         | Query::Roles { name: None }
         | Query::Sessions { .. }
         | Query::NamedKeys { name: None }

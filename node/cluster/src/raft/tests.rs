@@ -120,6 +120,7 @@ impl World {
             generation: 1,
             phase: BucketPhase::Open,
             versioning: Versioning::Off,
+            adoption: None,
         };
         self.commit(shard, Operation::ConfigureBucket(configure)).await.unwrap();
         let backend = Operation::ConfigureBackend {

@@ -67,7 +67,7 @@ async fn send_inventory(
     let mut is_wanted = send_file(chunks, INVENTORY.to_owned(), HEADER.as_bytes()).await;
     while is_wanted && let Some(page) = listing.next_page().await.map_err(failed)? {
         let mut lines = String::new();
-        for ListedOriginal { key, size_bytes, modified, storage_class, is_latest } in page {
+        for ListedOriginal { key, size_bytes, modified, storage_class, is_latest, .. } in page {
             let class = if origin.azure_account.is_empty() {
                 &storage_class
             } else {

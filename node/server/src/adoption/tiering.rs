@@ -10,7 +10,7 @@ use vaultaire_learner::lifecycle::tags::{self, StoreRules};
 use vaultaire_learner::live::quote::quotes;
 use vaultaire_proto::command::SetTiering;
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
 use vaultaire_proto::row::{Bucket, Tiering};
 use vaultaire_proto::{Operation, Rejection};
 use vaultaire_storage::origin::tags::Original;
@@ -65,6 +65,12 @@ pub async fn wanted(
     request: &admin::SetTieringRequest,
     former: &Tiering,
 ) -> Result<(Vec<String>, u64), Error> {
+    if bucket.rules.adoption.is_some_and(AdoptionMode::has_rows) {
+        return Err(Error::Unmet(format!(
+            "no plan moves the objects of an owned bucket: `vaultaire tier move` does, and after `vaultaire adopt finish {}` it is planned like any other",
+            bucket.name
+        )));
+    }
     let Adopted { origin, .. } = with_origin(ctx, bucket.clone()).await?;
     let store = Store::open(&ctx.planner, &origin)?;
     let mut classes = usable_classes(&store.book);

@@ -99,7 +99,7 @@ fn rest_of_stay(book: &Book, tier: &Tier, version: &Version, now: TimeMs) -> i12
 /// Requests for every blob, the retrieval, and the copies in the hot tier.
 fn price(book: &Book, restore: &Restore, version: &Version, days: u32) -> i128 {
     let blobs = match &version.body {
-        Body::Whole(_) => 1,
+        Body::Whole(_) | Body::Original { .. } => 1,
         Body::Parts(parts) => parts.len() as i128,
         Body::Manifest { parts } => i128::from(*parts),
     };

@@ -48,6 +48,13 @@ pub struct Brake {
     account: Mutex<Account>,
 }
 
+/// The same for the origin of an owned bucket. One node deletes there, so all shards share a window.
+#[derive(Debug)]
+pub struct OriginBrake {
+    rule: Brake,
+    window: Option<Window>,
+}
+
 #[derive(Debug, Default)]
 struct Account {
     windows: BTreeMap<WindowKey, Window>,
@@ -193,6 +200,27 @@ impl Brake {
     fn allowance(&self, live_bytes: u64) -> u64 {
         let share = u128::from(live_bytes) * u128::from(self.percent) / u128::from(ALL_PERCENT);
         u64::try_from(share).unwrap_or(u64::MAX).max(self.floor_bytes)
+    }
+}
+
+impl OriginBrake {
+    pub fn new(garbage: &GcSettings) -> Self {
+        Self { rule: Brake::new(garbage, 1), window: None }
+    }
+
+    /// How many deletions of these sizes may happen, from the first on.
+    pub fn admit(&mut self, live_bytes: u64, sizes: &[u64]) -> usize {
+        if self.rule.percent >= ALL_PERCENT {
+            return sizes.len();
+        }
+        self.window.take_if(|window| window.ends <= Instant::now());
+        self.window
+            .get_or_insert_with(|| Window::new(live_bytes, self.rule.allowance(live_bytes)))
+            .admit(sizes)
+    }
+
+    pub fn give_back(&mut self, sizes: &[u64]) {
+        self.window.iter_mut().for_each(|window| window.give_back(sizes));
     }
 }
 

@@ -17,6 +17,7 @@ use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{BucketId, Consistency, GroupId, NodeId, Operation, TimeMs};
+use vaultaire_router::custody::Custodian;
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_router::salvage::Salvager;
 use vaultaire_router::targets::BackendSelector;
@@ -46,6 +47,7 @@ pub struct AdminContext {
     pub planner: Arc<Planner>,
     pub reader: ObjectReader,
     pub salvager: Salvager,
+    pub custodian: Custodian,
     pub regions: Arc<RegionClients>,
     /// The authority of the S3 port, if this node has made its own.
     pub ca_file: Option<PathBuf>,

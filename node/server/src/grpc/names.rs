@@ -72,6 +72,15 @@ pub async fn find_bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error
     }
 }
 
+/// The same, or an adopted one that the cluster owns.
+pub async fn find_bucket_with_rows(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
+    let row = find_any_bucket(ctx, name).await?;
+    match row.rules.is_forwarded() {
+        false => Ok(row),
+        true => Err(rejected(&format!("bucket {}", row.name), Rejection::Adopted)),
+    }
+}
+
 /// Finds a bucket that is not deleted by its resource name.
 pub async fn find_any_bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
     let own = bucket(name)?;

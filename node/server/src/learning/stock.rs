@@ -101,7 +101,7 @@ fn common_tier(body: &Body, tiers: &HashMap<BackendId, String>) -> Option<String
     let blobs: Vec<&Blob> = match body {
         Body::Whole(blob) => vec![blob],
         Body::Parts(parts) => parts.iter().map(|part| &part.blob).collect(),
-        Body::Manifest { .. } => return None,
+        Body::Manifest { .. } | Body::Original { .. } => return None,
     };
     let mut held =
         blobs.into_iter().flat_map(|blob| &blob.copies).map(|copy| tiers.get(&copy.backend));

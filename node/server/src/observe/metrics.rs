@@ -122,6 +122,8 @@ metrics! {
         "Replicas that were sorted in below a version of this region, since both had written the key";
     full_quotas: Number = "quotas_nearly_used",
         "Quotas of which 80 percent or more are used, where this node leads the control group";
+    owned_held: Number = "owned_buckets_held",
+        "Owned buckets whose work waits for something, where this node leads the control group";
     differing_groups: Number = "differing_groups",
         "Groups whose replicas had different rows when this node compared them last";
     repaired_copies: Counter = "repaired_copies",
@@ -273,6 +275,10 @@ impl Metrics {
     /// How many quotas are nearly used up.
     pub fn quotas_nearly_used(&self, count: usize) {
         self.full_quotas.set(u64::try_from(count).unwrap_or(u64::MAX));
+    }
+
+    pub fn owned_buckets_held(&self, count: u64) {
+        self.owned_held.set(count);
     }
 
     /// A copy took the place of another one.

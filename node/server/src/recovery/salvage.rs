@@ -37,7 +37,7 @@ async fn stream(
     request: admin::TakeBackRequest,
 ) -> Result<Answers<admin::TakeBackResponse>, Error> {
     // A bucket that was made after the last backup has to be made again first.
-    names::find_bucket(ctx, &request.bucket).await?;
+    names::find_bucket_with_rows(ctx, &request.bucket).await?;
     let own = Arc::clone(ctx);
     Ok(streams::start(&ctx.stop, ANSWERS_MAX, move |answers| async move {
         run(&own, request, answers).await
@@ -49,7 +49,7 @@ async fn run(
     request: admin::TakeBackRequest,
     answers: mpsc::Sender<Result<admin::TakeBackResponse, Error>>,
 ) -> Result<(), Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket_with_rows(ctx, &request.bucket).await?;
     for (key, found) in find(ctx, &bucket, &request.prefix).await? {
         let refusal = match request.validate_only {
             true => None,

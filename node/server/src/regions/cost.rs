@@ -140,7 +140,7 @@ impl Sum {
     fn add(&mut self, version: &Version, billed_bytes_min: u64) {
         self.versions += 1;
         self.blobs += match &version.body {
-            Body::Whole(_) => 1,
+            Body::Whole(_) | Body::Original { .. } => 1,
             Body::Parts(parts) => parts.len() as u64,
             Body::Manifest { parts } => u64::from(*parts),
         };
@@ -344,7 +344,7 @@ impl Here {
         let blob = match &version.body {
             Body::Whole(blob) => Some(blob),
             Body::Parts(parts) => parts.first().map(|part| &part.blob),
-            Body::Manifest { .. } => None,
+            Body::Manifest { .. } | Body::Original { .. } => None,
         };
         let held = blob.and_then(|blob| self.tiers.get(&blob.copies.first()?.backend));
         held.or(version.tiered.as_ref().map(|sent| &sent.tier)).unwrap_or(&self.hot).clone()

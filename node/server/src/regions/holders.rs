@@ -76,7 +76,7 @@ impl SharedBlob {
         let Some(version) = version.filter(may_have_crossed) else { return Ok(None) };
         let place = match &version.body {
             Body::Parts(parts) => parts.iter().position(|part| part.blob.copies.contains(&copy)),
-            Body::Whole(_) | Body::Manifest { .. } => Some(0),
+            Body::Whole(_) | Body::Manifest { .. } | Body::Original { .. } => Some(0),
         };
         let Some(place) = place.and_then(|place| u32::try_from(place).ok()) else {
             return Ok(None);

@@ -264,7 +264,8 @@ impl Node {
             },
         });
         self.ready.watch_origins(service.origins());
-        let (reader, salvager) = (service.reader(), service.salvager());
+        let (reader, salvager, custodian) =
+            (service.reader(), service.salvager(), service.custodian());
         let tls = ports.server_tls.map(|tls| tls.server);
         let server = Server::new(ports.s3, service, tls)
             .at_most(self.connections_max)
@@ -287,6 +288,7 @@ impl Node {
             planner: Arc::clone(&planner),
             reader: reader.clone(),
             salvager,
+            custodian: custodian.clone(),
             regions: Arc::clone(&regions),
             ca_file: self.announcement.ca_file.clone(),
             stores: stores.map(|store| store.location).collect(),
@@ -323,6 +325,7 @@ impl Node {
             comparer,
             regions,
             reader,
+            custodian,
             data_dir: self.data_dir.path().to_owned(),
         };
         spawn_all(&self.workers, parts, planner, settings, &self.live);

@@ -10,6 +10,7 @@ use vaultaire_cluster::gateway::{nearest, roster};
 use vaultaire_cluster::peer::command_level::{self, CommandLevelCheck};
 use vaultaire_cluster::peer::wall_clocks;
 use vaultaire_proto::GroupId;
+use vaultaire_router::custody::Custodian;
 use vaultaire_router::reader::ObjectReader;
 
 use crate::accesses::notes::AccessLogBuffer;
@@ -18,6 +19,7 @@ use crate::backends::{missing, sync};
 use crate::backup::create::BackupSource;
 use crate::backup::keeper::{self, BackupKeeper};
 use crate::config::settings::{BackupSettings, Settings};
+use crate::custody::{self, Stewards};
 use crate::garbage::collector::{self, Collector};
 use crate::garbage::epochs;
 use crate::garbage::sweep::{self, Sweeper};
@@ -52,6 +54,7 @@ pub struct WorkerParts {
     pub comparer: Arc<Comparer>,
     pub regions: Arc<RegionClients>,
     pub reader: ObjectReader,
+    pub custodian: Custodian,
     pub data_dir: PathBuf,
 }
 
@@ -133,8 +136,10 @@ pub fn spawn_all(
             => |scrubber, node| scrubber.step(&node.context);
 
         "planner", schedule::PAUSE, parts.daily_planner(planner) => |planner, _| planner.step();
-        "transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves))
+        "transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves)).with_origins(parts.custodian.clone())
             => |mover, node| mover.step(&node.context);
+        "custody", custody::PAUSE, Stewards::new(parts.custodian.clone(), Arc::clone(&live.moves))
+            => |stewards, node| stewards.step(&node.context);
         "restores", restorer::PAUSE, Restorer::default()
             => |restorer, node| restorer.step(&node.context);
         "replication", regions::sender::PAUSE, ReplicaSender::new(Arc::clone(&parts.regions), parts.reader.clone()).limited(Arc::clone(&live.replication))

@@ -24,6 +24,7 @@ use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, Consistency, GroupId};
+use vaultaire_router::custody::Custodian;
 
 use crate::config::settings::TieringSettings;
 use crate::tiers::mover::version_move::{MoveOutcome, ObjectMove};
@@ -46,6 +47,8 @@ const REST_MAX: Duration = Duration::from_secs(300);
 #[derive(Debug)]
 pub struct Mover {
     limits: Arc<MoveLimits>,
+    /// None: it leaves the originals of owned buckets where they are.
+    custodian: Option<Custodian>,
     shards: BTreeMap<GroupId, ShardProgress>,
 }
 
@@ -84,7 +87,11 @@ impl Default for ShardProgress {
 
 impl Mover {
     pub fn new(limits: Arc<MoveLimits>) -> Self {
-        Self { limits, shards: BTreeMap::new() }
+        Self { limits, custodian: None, shards: BTreeMap::new() }
+    }
+
+    pub fn with_origins(self, custodian: Custodian) -> Self {
+        Self { custodian: Some(custodian), ..self }
     }
 
     /// Moves objects of all shards for up to `STEP_MAX`.
@@ -94,9 +101,9 @@ impl Mover {
             self.shards.entry(shard).or_default();
         }
         let until = Instant::now() + STEP_MAX;
-        let limits = &self.limits;
+        let (limits, custodian) = (&self.limits, self.custodian.as_ref());
         let steps = self.shards.iter_mut().map(|(shard, progress)| async move {
-            if let Err(error) = progress.advance(context, limits, *shard, until).await {
+            if let Err(error) = progress.advance(context, limits, custodian, *shard, until).await {
                 tracing::warn!(%shard, %error, "objects on their way to tiers are left for the next look");
             }
         });
@@ -109,6 +116,7 @@ impl ShardProgress {
         &mut self,
         context: &WorkerContext,
         limits: &MoveLimits,
+        custodian: Option<&Custodian>,
         shard: GroupId,
         until: Instant,
     ) -> Result<(), Error> {
@@ -139,8 +147,18 @@ impl ShardProgress {
             let moves = page.rows.into_iter().map(|(transition, row)| {
                 let archive = archives.get(&row.tier).copied();
                 let (emptied, archives) = (&emptied, &archived);
-                ObjectMove { context, limits, shard, transition, row, archive, archives, emptied }
-                    .run()
+                ObjectMove {
+                    context,
+                    limits,
+                    custodian,
+                    shard,
+                    transition,
+                    row,
+                    archive,
+                    archives,
+                    emptied,
+                }
+                .run()
             });
             let moves: Vec<_> = moves.collect();
             let mut outcomes = stream::iter(moves).buffer_unordered(OBJECTS_IN_FLIGHT);

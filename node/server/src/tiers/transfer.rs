@@ -12,6 +12,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::{MoveBlobs, SendToTier, Target, VersionSelector, shard_of};
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
+use vaultaire_proto::row::custody::OriginTotals;
 use vaultaire_proto::row::{Bucket, CopyPolicy};
 use vaultaire_proto::{
     BackendId, Consistency, GroupId, ObjectKey, Operation, Rejection, Response, VersionId,
@@ -22,7 +23,7 @@ use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
-use crate::{admin, handlers};
+use crate::{admin, custody, handlers};
 
 /// How many messages wait for a slow caller.
 const MESSAGES_MAX: usize = 4;
@@ -54,7 +55,7 @@ async fn stream(
     ctx.ensure_groups()?;
     ctx.refresh_targets().await?;
     let tier = names::tier(ctx, &request.tier)?;
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket_with_rows(ctx, &request.bucket).await?;
     let copies = bucket.copies.unwrap_or_default();
     let fits = ctx.targets.choose_in_tier(&ctx.registry, &tier, &[], copies);
     fits.map_err(|unfit| Error::Unmet(unfit.to_string()))?;
@@ -165,6 +166,7 @@ impl TierTransfer {
         progress: &ProgressSender,
     ) -> Result<(), Error> {
         let mut tally = Tally::default();
+        let refusals = self.check_origin().await?.refusals;
         match selection {
             Selection::One(key, version) => {
                 let version = self.version(&key, version).await?;
@@ -176,6 +178,13 @@ impl TierTransfer {
         }
         if wait {
             self.wait(&mut tally, progress).await?;
+            let OriginTotals { refusals: now, refusal, .. } = self.check_origin().await?;
+            if now > refusals {
+                return Err(Error::Unmet(format!(
+                    "{} objects stay at the store, such as {refusal}",
+                    now - refusals
+                )));
+            }
         }
         tally.counts.done = true;
         let _ = progress.send(Ok(tally.counts)).await;
@@ -332,7 +341,21 @@ impl TierTransfer {
             if left == 0 || progress.send(Ok(tally.counts)).await.is_err() {
                 return Ok(());
             }
+            self.check_origin().await?;
             tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Fails while the moves of an owned bucket wait for an operator.
+    async fn check_origin(&self) -> Result<OriginTotals, Error> {
+        if self.bucket.rules.adoption.is_none() {
+            return Ok(OriginTotals::default());
+        }
+        match queries::origin_totals(self.ctx.proposer.catalog(), FRESH, self.bucket.id).await? {
+            totals @ OriginTotals { strays: 0, .. } => Ok(totals),
+            OriginTotals { strays, .. } => {
+                Err(Error::Unmet(custody::with_strays(&self.bucket, strays)))
+            }
         }
     }
 }
@@ -387,7 +410,7 @@ fn backends_of(body: &Body) -> Option<Vec<Vec<BackendId>>> {
     let mut blobs: Vec<_> = match body {
         Body::Whole(blob) => vec![backends(blob)],
         Body::Parts(parts) => parts.iter().map(|part| backends(&part.blob)).collect(),
-        Body::Manifest { .. } => return None,
+        Body::Manifest { .. } | Body::Original { .. } => return None,
     };
     blobs.sort();
     blobs.dedup();

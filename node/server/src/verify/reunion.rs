@@ -153,7 +153,7 @@ impl Verifier {
                         let part = parts.iter().find(|part| is_it(&part.blob));
                         (part.map(|part| part.md5), None)
                     }
-                    Some((_, Body::Manifest { .. })) | None => (None, None),
+                    Some((_, Body::Manifest { .. } | Body::Original { .. })) | None => (None, None),
                 }
             }
             BlobOwner::Part { bucket, key, upload, number } => {

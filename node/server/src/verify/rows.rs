@@ -210,6 +210,7 @@ impl Verifier {
     ) -> Result<(), Error> {
         let version = match version.body {
             Body::Whole(_) | Body::Parts(_) => Some(version),
+            Body::Original { .. } => None,
             Body::Manifest { .. } => self.current(position, &version).await?,
         };
         let Some(version) = version else { return Ok(()) };
@@ -262,7 +263,7 @@ fn blobs_of(version: &Version) -> Vec<&Blob> {
     match &version.body {
         Body::Whole(blob) => vec![blob],
         Body::Parts(parts) => parts.iter().map(|part| &part.blob).collect(),
-        Body::Manifest { .. } => Vec::new(),
+        Body::Manifest { .. } | Body::Original { .. } => Vec::new(),
     }
 }
 

@@ -232,6 +232,7 @@ fn control_rows(golden: &mut Golden) {
         website: None,
         switched_off: Default::default(),
         origin: None,
+        custody: Default::default(),
     };
     golden.check("bucket_extras", &extras);
     golden.check("bucket_extras.with_acl", &BucketExtras { acl: Some(acl()), ..extras.clone() });
@@ -323,6 +324,7 @@ fn shard_rows(golden: &mut Golden) {
         size_bytes: 123_456_789,
         share: None,
         shared: None,
+        adoption: None,
     };
     golden.check("shard_bucket", &shard_bucket);
     let share = Some(QuotaShare { round: 8192, size_bytes: 1 << 30, objects: 250_000 });

@@ -2,15 +2,30 @@
 
 use super::golden::Golden;
 use super::samples::{BUCKET, USER, entry};
-use crate::command::Operation;
 use crate::command::changes::BucketChange;
-use crate::name::BucketName;
+use crate::command::custody::{CustodyChange, Occasion, OriginalChange};
+use crate::command::{ConfigureBucket, Operation};
+use crate::etag::ETag;
+use crate::id::VersionId;
+use crate::name::{BucketName, ObjectKey};
+use crate::object::Attributes;
+use crate::row::custody::{
+    Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray,
+};
 use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::rules::BucketRules;
-use crate::row::{Bucket, BucketExtras};
+use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
+use crate::time::TimeMs;
+
+const TERMS: CustodyTerms = CustodyTerms {
+    keeps_originals: true,
+    checks_writes: true,
+    checks_deletions: true,
+    is_store_gone: true,
+};
 
 pub fn check(golden: &mut Golden, bucket: Bucket) {
-    for (name, operation) in commands() {
+    for (name, operation) in commands().into_iter().chain(commands_of_custody()) {
         golden.check(&format!("entry.{name}"), &entry(operation));
     }
     let rules = BucketRules { adoption: Some(AdoptionMode::Shared), ..BucketRules::default() };
@@ -28,12 +43,45 @@ pub fn check(golden: &mut Golden, bucket: Bucket) {
         ..origin()
     };
     golden.check("bucket_extras.planned_origin", &BucketExtras { origin: Some(planned), ..extras });
+    let (audit, last_audit, released_until) = (Some(audit()), Some(audit()), Some(TimeMs(9)));
+    let custody =
+        Custody { terms: TERMS, audit, last_audit, obstacle: "down".into(), released_until };
+    golden.check("bucket_extras.custody", &BucketExtras { custody, ..BucketExtras::default() });
+    let (remnant, returning) = (Some(found()), Some(found().etag));
+    golden.check(
+        "deviation",
+        &Deviation {
+            key: key(),
+            revision: 3,
+            remnant,
+            is_moved: true,
+            returning,
+            claim: Some(2),
+            due: TimeMs(9),
+        },
+    );
+    golden.check("stray", &Stray { key: key(), found: Some(found()) });
+    golden.check(
+        "origin_totals",
+        &OriginTotals {
+            originals: 1,
+            original_bytes: 2,
+            deviations: 3,
+            remnants: 4,
+            strays: 5,
+            refusals: 6,
+            refusal: "cold".into(),
+        },
+    );
 }
 
 #[test]
 fn no_older_release_is_sent_these_commands() {
     for (name, operation) in commands() {
         assert_eq!(operation.profile().level, 15, "{name}");
+    }
+    for (name, operation) in commands_of_custody() {
+        assert_eq!(operation.profile().level, 16, "{name}");
     }
 }
 
@@ -45,6 +93,92 @@ fn commands() -> [(&'static str, Operation); 3] {
         ("change_origin", Operation::ChangeBucket { bucket: BUCKET, change }),
         ("forget_origin", Operation::ForgetOrigin { bucket: BUCKET }),
     ]
+}
+
+fn commands_of_custody() -> Vec<(&'static str, Operation)> {
+    let (bucket, owner, transition, mode) = (BUCKET, USER, 7, Some(AdoptionMode::Returning));
+    let custody = |change| Operation::ChangeCustody { bucket, change };
+    let original = |change| Operation::ChangeOriginal { bucket, owner, key: key(), change };
+    let (head, etag) = (Some(VersionId { generation: 1, index: 2, sub: 3 }), Some(found().etag));
+    let (phase, versioning, tags) =
+        (BucketPhase::Open, Versioning::Off, vec![("a".into(), "b".into())]);
+    let (attributes, archive) =
+        (Attributes { tags: tags.clone(), ..Attributes::default() }, Some("GLACIER".into()));
+    vec![
+        (
+            "configure_owned_bucket",
+            Operation::ConfigureBucket(ConfigureBucket {
+                bucket,
+                generation: 2,
+                phase,
+                versioning,
+                adoption: mode,
+            }),
+        ),
+        ("custody.mode", custody(CustodyChange::Mode { generation: 2, mode })),
+        ("custody.terms", custody(CustodyChange::Terms(TERMS))),
+        ("custody.audited", custody(CustodyChange::Audited { audit: audit(), is_over: true })),
+        ("add_originals", Operation::AddOriginals { bucket, owner, rows: vec![(key(), found())] }),
+        (
+            "original.sighting",
+            original(OriginalChange::Sighting {
+                head,
+                revision: Some(3),
+                found: Some(found()),
+                occasion: Occasion::Forwarded { etag },
+            }),
+        ),
+        (
+            "original.move",
+            original(OriginalChange::Move {
+                transition,
+                attributes,
+                checksum: None,
+                whole: None,
+                archive,
+            }),
+        ),
+        ("original.stay", original(OriginalChange::Stay { transition, reason: "cold".into() })),
+        (
+            "original.claim",
+            original(OriginalChange::Claim { revision: 3, found: Some(found()), returning: etag }),
+        ),
+        (
+            "original.release",
+            original(OriginalChange::Release {
+                claim: 3,
+                found: Some(found()),
+                returned: head,
+                tags,
+            }),
+        ),
+        ("purge_origin", Operation::PurgeOrigin { bucket }),
+    ]
+}
+
+fn key() -> ObjectKey {
+    ObjectKey::parse("a/b").unwrap()
+}
+
+fn found() -> Fingerprint {
+    Fingerprint {
+        etag: ETag::whole([7; 16]),
+        size_bytes: 5,
+        modified: TimeMs(6),
+        storage_class: "GLACIER".into(),
+    }
+}
+
+fn audit() -> Audit {
+    Audit {
+        revision: 1,
+        attempt: 2,
+        began: TimeMs(3),
+        after: "b".into(),
+        objects: 4,
+        differences: 5,
+        example: "a".into(),
+    }
 }
 
 fn origin() -> OriginBucket {

@@ -194,6 +194,7 @@ fn rows(golden: &mut Golden) {
         size_bytes: 2,
         share: None,
         shared: Some(SharedBucket { had_versions: true, latest: NOW, crossed: 3 }),
+        adoption: None,
     };
     golden.check("shard_bucket.shared", &shard_bucket);
     let backlog = |count| Backlog { count, size_bytes: 4096, first: 9 };

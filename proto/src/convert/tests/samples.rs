@@ -528,6 +528,7 @@ fn shard() -> Vec<(&'static str, Operation)> {
         generation: 4,
         phase: BucketPhase::Deleting,
         versioning: Versioning::Suspended,
+        adoption: None,
     };
     let state = BackendState::Draining;
     let (node, epoch, backend, last) = (NODE, EPOCH, BACKEND, true);

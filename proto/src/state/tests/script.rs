@@ -198,7 +198,7 @@ impl Script {
         let generation = self.model.buckets.get(&bucket).map_or(1, |bucket| bucket.generation + 1);
         let late = generation > 2 && self.random.one_in(10);
         let generation = if late { generation - 2 } else { generation };
-        let configure = ConfigureBucket { bucket, generation, phase, versioning };
+        let configure = ConfigureBucket { bucket, generation, phase, versioning, adoption: None };
         self.client(Operation::ConfigureBucket(configure));
     }
 

@@ -92,7 +92,8 @@ impl Shard {
     pub fn configure(&mut self, phase: BucketPhase, versioning: Versioning) -> bool {
         self.generation += 1;
         let generation = self.generation;
-        let configure = ConfigureBucket { bucket: BUCKET, generation, phase, versioning };
+        let configure =
+            ConfigureBucket { bucket: BUCKET, generation, phase, versioning, adoption: None };
         match self.apply(Operation::ConfigureBucket(configure)) {
             Response::Configured { empty } => empty,
             other => panic!("{other:?}"),

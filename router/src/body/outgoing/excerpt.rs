@@ -57,7 +57,9 @@ impl Excerpt {
                 let before = parts.iter().take(place).map(|part| part.blob.content_bytes());
                 (before.sum(), parts.get(place).map(|part| &part.blob))
             }
-            Body::Manifest { .. } => return Err(unexpected("the parts of a version")),
+            Body::Manifest { .. } | Body::Original { .. } => {
+                return Err(unexpected("the parts of a version"));
+            }
         };
         let blob = blob.ok_or_else(|| Error::new(Code::InvalidPartNumber))?;
         let size_bytes = blob.content_bytes();
@@ -105,7 +107,7 @@ fn segments(body: Body, range: &Range<u64>) -> Result<Vec<Segment>, Error> {
     match body {
         Body::Whole(blob) => Ok(vec![Segment { blob, range: range.clone() }]),
         Body::Parts(parts) => Ok(of_parts(parts, range)),
-        Body::Manifest { .. } => Err(unexpected("the parts of a version")),
+        Body::Manifest { .. } | Body::Original { .. } => Err(unexpected("the parts of a version")),
     }
 }
 

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use chrono::{DateTime, SecondsFormat};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use vaultaire_proto::object::guards::{Retention, RetentionMode};
-use vaultaire_proto::object::{Version, VersionEntry};
+use vaultaire_proto::object::{Attributes, Version, VersionEntry};
 use vaultaire_proto::region::Replica;
 use vaultaire_proto::{ETag, TimeMs, VersionId};
 
@@ -112,42 +112,63 @@ pub fn headers(
     replica: &Replica,
     now: TimeMs,
 ) -> Result<HeaderMap, RegionError> {
-    let (attributes, mut headers) = (&version.attributes, HeaderMap::new());
-    let (content, guards) = (&attributes.headers, &attributes.guards);
-    let tag = |(key, value): &(String, String)| format!("{}={}", escaped(key), escaped(value));
+    let (guards, mut headers) = (&version.attributes.guards, of_attributes(&version.attributes)?);
     let retention = guards.retention.filter(|retention| retention.until > now);
     let algorithm = if replica.key_id.is_some() { "aws:kms" } else { "AES256" };
-    for (name, value) in [
-        ("content-type", content.content_type.clone()),
-        ("content-encoding", content.content_encoding.clone()),
-        ("content-language", content.content_language.clone()),
-        ("content-disposition", content.content_disposition.clone()),
-        ("cache-control", content.cache_control.clone()),
-        ("expires", content.expires.clone()),
-        ("x-amz-website-redirect-location", content.website_redirect.clone()),
-        ("x-amz-tagging", Some(attributes.tags.iter().map(tag).collect::<Vec<_>>().join("&"))),
-        ("x-amz-storage-class", Some(replica.storage_class.clone())),
-        ("x-amz-server-side-encryption", guards.encryption.as_ref().map(|_| algorithm.to_owned())),
-        ("x-amz-server-side-encryption-aws-kms-key-id", replica.key_id.clone()),
-        (LOCK_MODE, retention.map(|retention| mode_text(retention.mode).to_owned())),
-        (LOCK_UNTIL, retention.map(|retention| time_text(retention.until))),
-        (LEGAL_HOLD, guards.legal_hold.then(|| "ON".to_owned())),
-    ] {
-        if let Some(value) = value.filter(|value| !value.is_empty()) {
-            set(&mut headers, name, &value)?;
-        }
-    }
-    // These come last: an object that was copied back from a store has those of its former life.
-    let origin = [
-        (ID.to_owned(), version.id.to_string()),
-        (MODIFIED.to_owned(), time_text(version.modified)),
-    ];
-    for (name, value) in attributes.user_metadata.iter().chain(&origin) {
+    set_all(
+        &mut headers,
+        [
+            ("x-amz-storage-class", Some(replica.storage_class.clone())),
+            (
+                "x-amz-server-side-encryption",
+                guards.encryption.as_ref().map(|_| algorithm.to_owned()),
+            ),
+            ("x-amz-server-side-encryption-aws-kms-key-id", replica.key_id.clone()),
+            (LOCK_MODE, retention.map(|retention| mode_text(retention.mode).to_owned())),
+            (LOCK_UNTIL, retention.map(|retention| time_text(retention.until))),
+            (LEGAL_HOLD, guards.legal_hold.then(|| "ON".to_owned())),
+            // An object that was copied back from a store has those of its former life, which these replace.
+            (&format!("x-amz-meta-{ID}"), Some(version.id.to_string())),
+            (&format!("x-amz-meta-{MODIFIED}"), Some(time_text(version.modified))),
+        ],
+    )?;
+    Ok(headers)
+}
+
+/// The headers that give an object at any store its content headers, tags and metadata.
+pub fn of_attributes(attributes: &Attributes) -> Result<HeaderMap, RegionError> {
+    let (content, mut headers) = (&attributes.headers, HeaderMap::new());
+    let tag = |(key, value): &(String, String)| format!("{}={}", escaped(key), escaped(value));
+    set_all(
+        &mut headers,
+        [
+            ("content-type", content.content_type.clone()),
+            ("content-encoding", content.content_encoding.clone()),
+            ("content-language", content.content_language.clone()),
+            ("content-disposition", content.content_disposition.clone()),
+            ("cache-control", content.cache_control.clone()),
+            ("expires", content.expires.clone()),
+            ("x-amz-website-redirect-location", content.website_redirect.clone()),
+            ("x-amz-tagging", Some(attributes.tags.iter().map(tag).collect::<Vec<_>>().join("&"))),
+        ],
+    )?;
+    for (name, value) in &attributes.user_metadata {
         // As S3 shows such a value, here too (RFC 2047).
         let word = (!value.is_ascii()).then(|| format!("=?UTF-8?B?{}?=", BASE64.encode(value)));
         set(&mut headers, &format!("x-amz-meta-{name}"), word.as_ref().unwrap_or(value))?;
     }
     Ok(headers)
+}
+
+/// Leaves out what is absent or empty.
+pub fn set_all<const N: usize>(
+    headers: &mut HeaderMap,
+    named: [(&str, Option<String>); N],
+) -> Result<(), RegionError> {
+    let present = named.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    present
+        .filter(|(_, value)| !value.is_empty())
+        .try_for_each(|(name, value)| set(headers, name, &value))
 }
 
 pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), RegionError> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -11,14 +11,18 @@ use vaultaire_proto::command::{MoveBlobs, MovedBlob, Target, VersionSelector};
 use vaultaire_proto::object::{Blob, Body, Location, PARTS_PER_ROW, Version, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::archive::ArchiveRules;
+use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::row::{BlobOwner, Bucket, CopyPolicy, Transition};
 use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Rejection, Response};
+use vaultaire_router::custody::Custodian;
+use vaultaire_router::custody::fetch::Fetch;
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_storage::backend::BlobAttributes;
 
 use super::MoveLimits;
 use crate::backends::blob_copy::{self, CopySource};
+use crate::custody;
 use crate::workers::WorkerContext;
 
 /// Blobs of one object that are copied concurrently.
@@ -31,6 +35,7 @@ const BATCH_BYTES_MAX: u64 = 4 << 30;
 pub struct ObjectMove<'step> {
     pub context: &'step WorkerContext,
     pub limits: &'step MoveLimits,
+    pub custodian: Option<&'step Custodian>,
     pub shard: GroupId,
     pub transition: u64,
     pub row: Transition,
@@ -79,6 +84,9 @@ impl ObjectMove<'_> {
         };
         if self.archive.is_some() && rules.is_none() {
             return Ok(MoveOutcome::Retry(not_allowed(bucket.as_ref())));
+        }
+        if version.is_original() {
+            return Box::pin(self.fetch(bucket, &version)).await;
         }
         let archived = version.archived.clone();
         let copies = bucket.as_ref().and_then(|row| row.copies).unwrap_or_default();
@@ -130,6 +138,54 @@ impl ObjectMove<'_> {
             }
             if finished || matches!(outcome, MoveOutcome::Retry(_)) {
                 return Ok(outcome);
+            }
+        }
+        Ok(MoveOutcome::Finished)
+    }
+
+    /// Moves an object of an owned bucket that is still at its origin.
+    async fn fetch(
+        &self,
+        bucket: Option<Bucket>,
+        original: &Version,
+    ) -> Result<MoveOutcome, Error> {
+        let (Some(custodian), Some(bucket)) = (self.custodian, bucket) else {
+            return Err(unreadable_error());
+        };
+        let (catalog, stale) = (self.context.proposer.catalog(), Consistency::Stale);
+        let strays = queries::origin_totals(catalog, stale, bucket.id).await?.strays;
+        if strays > 0 && bucket.rules.adoption == Some(AdoptionMode::Owned) {
+            return Ok(MoveOutcome::Retry(custody::with_strays(&bucket, strays)));
+        }
+        let pace = &|size_bytes| {
+            async move {
+                futures::join!(self.limits.bytes.take(size_bytes), self.limits.commands.take(1));
+                queries::cluster_status(catalog, stale)
+                    .await
+                    .is_ok_and(|status| status.transitions_paused_at.is_none())
+            }
+            .boxed()
+        };
+        let (bucket, Transition { key, tier, .. }) =
+            (&custodian.open(bucket).await.map_err(custody::failed)?, &self.row);
+        let fetch = Fetch {
+            bucket,
+            key,
+            original,
+            transition: self.transition,
+            tier,
+            archive: self.archive,
+            pace,
+        };
+        if fetch.run().await.map_err(custody::failed)? {
+            self.context.metrics.copies_sent(1, original.size_bytes);
+            if let Some(notes) = &self.context.notes {
+                notes.moved(
+                    self.context.proposer.clock().now(),
+                    bucket.row.name.as_str(),
+                    key.as_str(),
+                    tier,
+                );
             }
         }
         Ok(MoveOutcome::Finished)
@@ -335,7 +391,7 @@ pub fn blobs_of(version: Version) -> Vec<Blob> {
     match version.body {
         Body::Whole(blob) => vec![blob],
         Body::Parts(parts) => parts.into_iter().map(|part| part.blob).collect(),
-        Body::Manifest { .. } => Vec::new(),
+        Body::Manifest { .. } | Body::Original { .. } => Vec::new(),
     }
 }
 

@@ -69,6 +69,7 @@ fn one_version_with_a_manifest_arrives_in_two_buckets_and_moves_in_one() {
         generation,
         phase,
         versioning,
+        adoption: None,
     }));
     us.shard.backend(cold, BackendState::Active);
     let upload = eu.shard.upload(K, parts);

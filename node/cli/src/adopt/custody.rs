@@ -1,0 +1,234 @@
+//! The commands for an adopted bucket that the cluster owns, and what `vaultaire adopt status` says of one.
+
+use clap::{Subcommand, ValueEnum};
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin::{self, Adoption, Custody, CustodyAudit, CustodyOrder, StrayDecision};
+use vaultaire_server::grpc::names::BUCKETS;
+
+use super::Line;
+use crate::client::Target;
+use crate::output::{Output, bare, bytes, dollars, table, time};
+
+/// More are counted, and decided.
+const STRAYS_SHOWN_MAX: usize = 1000;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Compare all keys at the store of an owned bucket with its rows now, and not only once a week.
+    Compare { name: String },
+    /// List the keys of an owned bucket that were changed at its store directly, or decide which side counts.
+    Resolve {
+        name: String,
+        /// Only keys that begin with this.
+        #[arg(long, default_value = "", hide_default_value = true)]
+        prefix: String,
+        /// Whose object stays. The other one is deleted.
+        #[arg(long, value_name = "SIDE")]
+        keep: Option<Side>,
+    },
+    /// Let all deletions at the store of an owned bucket go for an hour.
+    ReleaseBrake { name: String },
+    /// Make an owned bucket an ordinary one, once all its objects have left the store.
+    Finish {
+        name: String,
+        /// Neither empty the store nor compare it a last time.
+        #[arg(long)]
+        store_is_gone: bool,
+    },
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum Side {
+    /// What was written at the store.
+    Store,
+    /// What clients of the cluster see now.
+    Cluster,
+}
+
+pub async fn run(command: &Command, target: &Target, output: Output) -> Result<(), Error> {
+    let (name, order, text) = match command {
+        Command::Resolve { name, prefix, keep } => {
+            return resolve(target, (name, prefix), *keep, output).await;
+        }
+        Command::Compare { name } => {
+            (name, CustodyOrder::Compare, "is being compared with its store")
+        }
+        Command::ReleaseBrake { name } => {
+            (name, CustodyOrder::ReleaseBrake, "has no brake at its store for an hour")
+        }
+        Command::Finish { name, store_is_gone: true } => {
+            (name, CustodyOrder::FinishWithoutStore, "becomes an ordinary bucket")
+        }
+        Command::Finish { name, store_is_gone: false } => (
+            name,
+            CustodyOrder::Finish,
+            "becomes an ordinary bucket after a last comparison. Keep its store while it is listed as adopted",
+        ),
+    };
+    let request =
+        admin::OrderCustodyRequest { name: format!("{BUCKETS}{name}"), order: order.into() };
+    target.connect().await?.call(request).await?;
+    output
+        .print(&json!({ "name": name }), || format!("{name} {text}; see `vaultaire adopt status`."))
+}
+
+async fn resolve(
+    target: &Target,
+    (name, prefix): (&str, &str),
+    keep: Option<Side>,
+    output: Output,
+) -> Result<(), Error> {
+    let decision = match keep {
+        None => StrayDecision::Unspecified,
+        Some(Side::Store) => StrayDecision::KeepStore,
+        Some(Side::Cluster) => StrayDecision::KeepCluster,
+    };
+    let mut request = admin::ResolveStraysRequest {
+        name: format!("{BUCKETS}{name}"),
+        prefix: prefix.to_owned(),
+        decision: decision.into(),
+        after: String::new(),
+    };
+    let (client, mut shown, mut resolved, mut left) = (target.connect().await?, Vec::new(), 0, 0);
+    loop {
+        let page = client.call(request.clone()).await?.strays;
+        let Some(last) = page.last() else { break };
+        request.after.clone_from(&last.key);
+        let (decided, open): (Vec<_>, Vec<_>) =
+            page.into_iter().partition(|stray| stray.is_resolved);
+        (resolved, left) = (resolved + decided.len(), left + open.len());
+        shown.extend(open.into_iter().take(STRAYS_SHOWN_MAX - shown.len()));
+    }
+    let keys = shown.iter().map(|stray| json!({ "key": stray.key, "size_bytes": stray.size_bytes, "modified_ms": stray.modified_ms }));
+    output.print(&json!({ "resolved": resolved, "left": left, "keys": Vec::from_iter(keys) }), || match left {
+        0 => format!("{resolved} keys were decided, and none is left."),
+        _ => format!(
+            "{}\n{resolved} keys were decided, and {left} wait for `vaultaire adopt resolve {name} --keep store|cluster`.",
+            table(&["KEY", "AT THE STORE"], shown.iter().map(row))
+        ),
+    })?;
+    match keep.is_some() && left > 0 {
+        true => Err(Error::Found(
+            "some keys were changed again or are busy; look at them, and repeat this".to_owned(),
+        )),
+        false => Ok(()),
+    }
+}
+
+fn row(stray: &admin::Stray) -> Vec<String> {
+    let written = stray
+        .size_bytes
+        .zip(stray.modified_ms)
+        .map(|(size, at)| format!("{}, written {}", bytes(size), time(at)));
+    vec![stray.key.escape_debug().to_string(), written.unwrap_or_else(|| "deleted".to_owned())]
+}
+
+pub fn lines(adoption: &Adoption) -> Vec<Line> {
+    let (name, Some(custody)) = (bare(&adoption.name), &adoption.custody) else {
+        return Vec::new();
+    };
+    let Custody { originals, deviations, remnants, .. } = custody;
+    let stage = match custody.stage.as_str() {
+        "indexing" => {
+            "its objects get rows; it is shared until a comparison finds no difference".to_owned()
+        }
+        "returning" => format!(
+            "on its way home, with {deviations} keys to go; what is written back gets a new date"
+        ),
+        "finishing" => "it becomes an ordinary bucket".to_owned(),
+        _ => "the cluster owns it; the store lacks what was written since".to_owned(),
+    };
+    let mut lines = vec![
+        ("stage", stage),
+        (
+            "originals",
+            format!(
+                "{originals} objects, {}, are only at the store",
+                bytes(custody.original_bytes)
+            ),
+        ),
+    ];
+    let fate = if custody.keeps_originals { "are kept" } else { "wait to be deleted" };
+    lines
+        .extend((*remnants > 0).then(|| {
+            ("", format!("{remnants} that were moved, replaced or deleted {fate} there"))
+        }));
+    lines.extend((!custody.refusal.is_empty()).then(|| ("not moved", custody.refusal.clone())));
+    lines.extend(
+        custody
+            .last_audit
+            .iter()
+            .filter(|audit| !audit.is_first)
+            .map(|audit| ("compared", findings(audit))),
+    );
+    lines.extend(
+        custody
+            .audit
+            .iter()
+            .filter(|audit| !audit.is_first)
+            .map(|audit| ("comparing", findings(audit))),
+    );
+    if !custody.checks_conditions {
+        let text = "the store ignores conditions, so a direct write is lost if it comes just as the cluster deletes or replaces that key";
+        lines.push(("beware", text.to_owned()));
+    }
+    match (custody.stage.as_str(), originals) {
+        ("owned", 0) => lines.push(("next", format!("vaultaire adopt finish {name}"))),
+        ("owned", _) => {
+            lines.push(("next", format!("vaultaire tier move s3://{name}/ --prefix --to TIER")));
+            let transfer = custody
+                .transfer_nano_usd
+                .map_or("the store's price for transfer".to_owned(), dollars);
+            lines.push((
+                "costs",
+                format!("{transfer} if they leave their provider, and retrieval from cold classes"),
+            ));
+        }
+        _ => {}
+    }
+    lines
+}
+
+fn findings(CustodyAudit { began_ms, objects, differences, example, .. }: &CustodyAudit) -> String {
+    let found = match differences {
+        0 => "no difference".to_owned(),
+        _ => format!("{differences} keys were changed at the store directly, such as {example:?}"),
+    };
+    format!("{objects} objects from {} on: {found}", time(*began_ms))
+}
+
+/// How to keep others from writing at the store.
+pub fn advice(adoption: &Adoption) -> Vec<Line> {
+    let statement = json!({
+        "Effect": "Deny",
+        "Principal": "*",
+        "Action": ["s3:PutObject", "s3:DeleteObject", "s3:PutObjectTagging", "s3:DeleteObjectTagging"],
+        "Resource": format!("arn:aws:s3:::{}/*", adoption.origin),
+        "Condition": { "ArnNotEquals": { "aws:PrincipalArn": "ARN_OF_THE_CLUSTERS_USER_OR_ROLE" } },
+    });
+    vec![
+        ("programs", "all must come through the cluster now, readers too. This statement in the bucket's policy at the store keeps other writers out:".to_owned()),
+        ("", statement.to_string()),
+        ("backups", "only the cluster knows where moved objects are. Without a [backup] section, say --keep-originals until you have made a backup after the moves".to_owned()),
+    ]
+}
+
+pub fn to_json(custody: &Custody) -> Value {
+    let audit =
+        |CustodyAudit { is_first, began_ms, objects, differences, example }: &CustodyAudit| json!({ "is_first": is_first, "began_ms": began_ms, "objects": objects, "differences": differences, "example": example });
+    json!({
+        "stage": custody.stage,
+        "originals": custody.originals,
+        "original_bytes": custody.original_bytes,
+        "transfer_nano_usd": custody.transfer_nano_usd,
+        "deviations": custody.deviations,
+        "remnants": custody.remnants,
+        "strays": custody.strays,
+        "refusal": custody.refusal,
+        "keeps_originals": custody.keeps_originals,
+        "checks_conditions": custody.checks_conditions,
+        "audit": custody.audit.as_ref().map(audit),
+        "last_audit": custody.last_audit.as_ref().map(audit),
+    })
+}

@@ -1,0 +1,210 @@
+//! The calls about a bucket that the cluster owns, and what it checks before it does. `crate::custody` does the work.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_learner::live::savings::rounded;
+use vaultaire_learner::live::terms;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::custody::Occasion;
+use vaultaire_proto::object::Version;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::custody::{Audit, Custody};
+use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
+use vaultaire_proto::{BucketId, Operation};
+use vaultaire_router::headers;
+use vaultaire_storage::origin::deed::{self, Deed};
+use vaultaire_storage::origin::survey::Survey;
+
+use super::{Adopted, FRESH, store, tiering};
+use crate::admin::{self, CustodyOrder, StrayDecision};
+use crate::backends;
+use crate::custody::{self, Estate};
+use crate::garbage::brake::RELEASE;
+use crate::grpc::context::AdminContext;
+use crate::grpc::names;
+
+const STRAYS_PAGE: usize = 200;
+
+/// Fails if rows could not stay true to the origin, or would protect its objects less.
+pub async fn check_fit(
+    ctx: &AdminContext,
+    origin: &OriginBucket,
+    survey: &Survey,
+) -> Result<(), Error> {
+    ctx.ensure_supported(&Operation::PurgeOrigin { bucket: BucketId::default() }).await?;
+    let encrypts = queries::key_ring(ctx.proposer.catalog(), FRESH).await?.1 > 0;
+    let why = match (survey.versioning.as_deref(), survey.has_expiry) {
+        (None, _) => {
+            "it is not known whether it has versions; allow the key s3:GetBucketVersioning"
+        }
+        (Some(status), _) if !status.is_empty() => {
+            "it has versions, and only current objects would get rows; `--mode shared` serves it, and it can save in place"
+        }
+        (_, None) => {
+            "its lifecycle rules are not known; allow the key s3:GetLifecycleConfiguration"
+        }
+        (_, Some(true)) => {
+            "a lifecycle rule there deletes objects, which only the cluster may do then; disable that rule"
+        }
+        _ if !encrypts
+            && survey.encryption.as_ref().is_some_and(|name| name.starts_with("aws:kms")) =>
+        {
+            "KMS encrypts its new objects, and the cluster encrypts none before `vaultaire encryption export`"
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::Unmet(format!("bucket {} cannot be owned: {why}; nothing was changed", origin.name)))
+}
+
+/// Why a store that says who owns it does not fit a bucket here, which may be a new one.
+pub fn foreign_deed(ctx: &AdminContext, row: Option<&Bucket>, survey: &Survey) -> Option<String> {
+    let found = survey.deed.as_ref()?;
+    let is_own =
+        row.is_some_and(|row| Deed::new(ctx.proposer.catalog().cluster(), row.id).succeeds(found));
+    (!is_own).then(|| {
+        format!(
+            "cluster {:?} owns it, and may have objects that the store lacks; give it back there, or if that cluster is gone for good, delete {} at the store",
+            found.cluster,
+            deed::KEY
+        )
+    })
+}
+
+/// Sets a bucket on its way to the mode that was asked for.
+pub async fn steer(
+    ctx: &AdminContext,
+    adopted: &Adopted,
+    mode: admin::AdoptionMode,
+    keeps_originals: Option<bool>,
+) -> Result<(), Error> {
+    let estate = Estate::read(&ctx.proposer, &ctx.custodian, adopted.row.id).await?;
+    if mode == admin::AdoptionMode::Own {
+        // The tags of plans would move with their objects.
+        if !estate.mode.has_rows() {
+            tiering::stop(ctx, &adopted.row).await?;
+            tiering::remove_tags(ctx, adopted).await?;
+        }
+        return estate.own(keeps_originals).await;
+    }
+    if let Some(keeps_originals) = keeps_originals {
+        estate.keep_originals(keeps_originals).await?;
+    }
+    if mode == admin::AdoptionMode::Shared { estate.go_home().await } else { Ok(()) }
+}
+
+async fn named<'a>(ctx: &'a AdminContext, name: &str) -> Result<Estate<'a>, Error> {
+    Estate::read(&ctx.proposer, &ctx.custodian, names::find_any_bucket(ctx, name).await?.id).await
+}
+
+pub async fn order(
+    ctx: &AdminContext,
+    request: admin::OrderCustodyRequest,
+) -> Result<admin::OrderCustodyResponse, Error> {
+    let estate = named(ctx, &request.name).await?;
+    match request.order() {
+        CustodyOrder::Unspecified => return Err(Error::Usage("say which order".to_owned())),
+        CustodyOrder::Compare => estate.compare().await?,
+        CustodyOrder::ReleaseBrake => {
+            estate.release_brake(backends::time_after(ctx, RELEASE)).await?
+        }
+        order @ (CustodyOrder::Finish | CustodyOrder::FinishWithoutStore) => {
+            estate.finish(order == CustodyOrder::FinishWithoutStore).await?;
+        }
+    }
+    Ok(admin::OrderCustodyResponse {})
+}
+
+pub async fn resolve(
+    ctx: &AdminContext,
+    request: admin::ResolveStraysRequest,
+) -> Result<admin::ResolveStraysResponse, Error> {
+    let (estate, from) = (named(ctx, &request.name).await?, format!("{}\0", request.after));
+    let page = estate.strays(&request.prefix, &from, STRAYS_PAGE).await?;
+    match request.decision() {
+        StrayDecision::Unspecified => {}
+        StrayDecision::KeepStore => estate.resolve(&page, Occasion::StoreWins).await?,
+        StrayDecision::KeepCluster => estate.resolve(&page, Occasion::ClusterWins).await?,
+    }
+    let left = estate.strays(&request.prefix, &from, STRAYS_PAGE).await?;
+    let strays = page.into_iter().map(|stray| admin::Stray {
+        is_resolved: left.iter().all(|other| other.key != stray.key),
+        key: stray.key.to_string(),
+        size_bytes: stray.found.as_ref().map(|found| found.size_bytes),
+        modified_ms: stray.found.map(|found| found.modified.0),
+    });
+    Ok(admin::ResolveStraysResponse { strays: strays.collect() })
+}
+
+/// Also returns what is wrong.
+pub async fn status(
+    ctx: &AdminContext,
+    Adopted { row, origin }: &Adopted,
+    survey: Option<&Survey>,
+) -> Result<(Option<admin::Custody>, Vec<String>), Error> {
+    let (catalog, mut problems) = (ctx.proposer.catalog(), Vec::new());
+    problems.extend(survey.and_then(|survey| foreign_deed(ctx, Some(row), survey)));
+    let stage = match row.rules.adoption {
+        Some(AdoptionMode::Indexing) => "indexing",
+        Some(AdoptionMode::Owned) => "owned",
+        Some(AdoptionMode::Returning | AdoptionMode::Closing | AdoptionMode::Clearing) => {
+            "returning"
+        }
+        Some(AdoptionMode::Parting | AdoptionMode::Parted) => "finishing",
+        Some(AdoptionMode::ReadOnly | AdoptionMode::Shared) | None => {
+            if problems.is_empty() && survey.is_some_and(|survey| survey.deed.is_some()) {
+                problems.push(format!(
+                    "{} at its store says that this cluster owns it. After a restore from an older backup, objects that had left are missing: say `--mode own`, and then `vaultaire catalog reconcile`. Otherwise delete that file",
+                    deed::KEY
+                ));
+            }
+            return Ok((None, problems));
+        }
+    };
+    let Custody { terms, audit, last_audit, obstacle, .. } =
+        queries::bucket_extras(catalog, FRESH, row.id).await?.custody;
+    let totals = queries::origin_totals(catalog, FRESH, row.id).await?;
+    if stage == "owned" {
+        let is_deedless =
+            survey.is_some_and(|survey| survey.deed != Some(Deed::new(catalog.cluster(), row.id)));
+        problems.extend(is_deedless.then(|| custody::without_deed(row)));
+        problems.extend((totals.strays > 0).then(|| custody::with_strays(row, totals.strays)));
+    }
+    let is_told = obstacle.is_empty() || problems.contains(&obstacle);
+    problems.extend((!is_told).then_some(obstacle));
+    let transfer_nano_usd = store::book(origin)?.and_then(|book| {
+        rounded(&book, book.for_bytes(terms::egress(&book, "internet")?, totals.original_bytes))
+            .ok()
+    });
+    let custody = admin::Custody {
+        stage: stage.to_owned(),
+        originals: totals.originals,
+        original_bytes: totals.original_bytes,
+        transfer_nano_usd,
+        deviations: totals.deviations,
+        remnants: totals.remnants,
+        strays: totals.strays,
+        refusal: if totals.originals > 0 { totals.refusal } else { String::new() },
+        keeps_originals: terms.keeps_originals,
+        checks_conditions: terms.checks_writes && terms.checks_deletions,
+        audit: audit.map(shown),
+        last_audit: last_audit.map(shown),
+    };
+    Ok((Some(custody), problems))
+}
+
+fn shown(
+    Audit { attempt, began, objects, differences, example, .. }: Audit,
+) -> admin::CustodyAudit {
+    admin::CustodyAudit { is_first: attempt == 0, began_ms: began.0, objects, differences, example }
+}
+
+pub fn explain(original: &Version) -> admin::ExplainObjectResponse {
+    let named = |tier: &str| format!("{}{tier}", names::TIERS);
+    admin::ExplainObjectResponse {
+        size_bytes: original.size_bytes,
+        tiers: vec![named(headers::class_of(original))],
+        since_ms: original.modified.0,
+        moves_to: original.tiered.as_ref().map(|sent| named(&sent.tier)).unwrap_or_default(),
+        without_record: "it is still at the store that its bucket was adopted from".to_owned(),
+        ..admin::ExplainObjectResponse::default()
+    }
+}

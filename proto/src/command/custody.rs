@@ -1,0 +1,93 @@
+//! Commands about an adopted bucket that the cluster owns, or is about to.
+
+use crate::command::replication::upload_of_replica;
+use crate::etag::ETag;
+use crate::id::{BucketId, GroupId, UploadId, VersionId};
+use crate::name::ObjectKey;
+use crate::object::{Attributes, Checksum, Part};
+use crate::row::custody::{Audit, CustodyTerms, Fingerprint};
+use crate::row::origin::AdoptionMode;
+use crate::time::TimeMs;
+
+/// A claim lasts `gc.drain`, and at least so long.
+pub const CLAIM_MS_MIN: u64 = 10_000;
+
+/// For the control group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CustodyChange {
+    /// Goes on to another mode, if the bucket still has this generation. None: it is adopted no more.
+    Mode {
+        generation: u64,
+        mode: Option<AdoptionMode>,
+    },
+    Terms(CustodyTerms),
+    /// Begins an audit in place of the present one, unless that makes the rows.
+    BeginAudit,
+    /// Records how far the audit of this revision is. One that ends without a difference proves the rows.
+    Audited {
+        audit: Audit,
+        is_over: bool,
+    },
+    Obstacle(String),
+    ReleaseBrake(TimeMs),
+}
+
+/// For the shard of one key. Each is a compare-and-set.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "it is as large as the put beside it in `Operation`")]
+pub enum OriginalChange {
+    /// Tells what the origin had after the proposer read this head and this revision of the key's deviation.
+    Sighting {
+        head: Option<VersionId>,
+        revision: Option<u64>,
+        found: Option<Fingerprint>,
+        occasion: Occasion,
+    },
+    /// Opens the upload for the parts of a moving original, unless it is open.
+    BeginMove { transition: u64, attributes: Attributes },
+    /// Gives a moving original bytes that are on the backends of its tier: `whole`, or else those of that upload.
+    Move {
+        transition: u64,
+        attributes: Attributes,
+        checksum: Option<Checksum>,
+        whole: Option<Part>,
+        archive: Option<String>,
+    },
+    /// Ends a move that cannot be made.
+    Stay { transition: u64, reason: String },
+    /// Lets one worker change the key at the origin, where it has `found` this: to send an object of this ETag
+    /// home, or else to delete. The same bytes get the same ETag, so `If-Match` alone would let a late DELETE
+    /// remove what has come home since.
+    Claim { revision: u64, found: Option<Fingerprint>, returning: Option<ETag> },
+    /// Ends a claim whose outcome is known. What is `found` now may be a version that has `returned`, with these tags.
+    Release {
+        claim: u64,
+        found: Option<Fingerprint>,
+        returned: Option<VersionId>,
+        tags: Vec<(String, String)>,
+    },
+}
+
+/// Why somebody has looked at a key of the origin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Occasion {
+    /// It did not seem to be as the rows say.
+    Doubt,
+    /// The write of a client was forwarded, and got this ETag.
+    Forwarded {
+        etag: Option<ETag>,
+    },
+    /// An operator has decided about a stray.
+    StoreWins,
+    ClusterWins,
+}
+
+/// The id follows from the transition, so that a move that was cut finds its parts again.
+pub fn upload_of_move(
+    shard: GroupId,
+    bucket: BucketId,
+    key: &ObjectKey,
+    transition: u64,
+) -> UploadId {
+    upload_of_replica(shard, bucket, key, VersionId { index: transition, ..VersionId::default() })
+}

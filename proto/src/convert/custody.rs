@@ -1,0 +1,68 @@
+//! Converts the rows and commands of adopted buckets that the cluster owns.
+
+use super::shape::{Choice, ConversionError, Field, Wire};
+use crate::command::custody::{CustodyChange, Occasion, OriginalChange};
+use crate::name::ObjectKey;
+use crate::row::custody::{
+    Audit, Custody, CustodyTerms, Deviation, Fingerprint, OriginTotals, Stray,
+};
+use crate::wire::v1 as wire;
+use crate::wire::v1::custody_change::{self, Change as CustodyOneof};
+use crate::wire::v1::occasion::{self, Kind as OccasionOneof};
+use crate::wire::v1::original_change::{self, Change as OriginalOneof};
+
+record!(
+    Custody, "custody of a bucket", { terms, audit, last_audit, obstacle },
+    renamed { released_until: released_until_ms },
+    absent Some(Self::default())
+);
+record!(
+    CustodyTerms, "terms of a custody", { keeps_originals, checks_writes, checks_deletions, is_store_gone }
+);
+record!(
+    Audit, "audit", { revision, attempt, after, objects, differences, example }, renamed { began: began_ms }
+);
+record!(Fingerprint, "fingerprint", { etag, size_bytes, storage_class }, renamed { modified: modified_ms });
+record!(
+    Deviation, "deviation", { key, revision, remnant, is_moved, returning, claim }, renamed { due: due_ms }
+);
+record!(Stray, "stray", { key, found });
+record!(
+    OriginTotals, "totals of an origin",
+    { originals, original_bytes, deviations, remnants, strays, refusals, refusal }
+);
+tuple! {
+    (ObjectKey: key, Fingerprint: found) => wire::ListedOriginal, "listed original";
+}
+
+choice!(
+    CustodyChange => CustodyOneof in custody_change, "change of a custody",
+    units [BeginAudit],
+    values {
+        Terms in Terms { terms },
+        Obstacle in Obstacle { text },
+        ReleaseBrake in ReleaseBrake { until_ms },
+    },
+    records { Mode { generation, mode }, Audited { audit, is_over } },
+);
+wrapped!(CustodyChange in wire::CustodyChange, change);
+
+choice!(
+    OriginalChange => OriginalOneof in original_change, "change of an original",
+    records {
+        Sighting { head, revision, found, occasion },
+        BeginMove { transition, attributes },
+        Move { transition, attributes, checksum, whole, archive },
+        Stay { transition, reason },
+        Claim { revision, found, returning },
+        Release { claim, found, returned, tags },
+    },
+);
+wrapped!(OriginalChange in wire::OriginalChange, change);
+
+choice!(
+    Occasion => OccasionOneof in occasion, "occasion of a sighting",
+    units [Doubt, StoreWins, ClusterWins],
+    records { Forwarded { etag } },
+);
+wrapped!(Occasion in wire::Occasion, kind);

@@ -1,0 +1,142 @@
+//! The rows of an adopted bucket that the cluster owns. An object whose bytes are still at the origin is an
+//! *original*. Every key of which the origin has something else than clients see has a [`Deviation`], so the way
+//! home is over when there are none.
+
+use crate::etag::ETag;
+use crate::name::ObjectKey;
+use crate::object::Version;
+use crate::time::TimeMs;
+
+/// What the control group knows of the work on an origin.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Custody {
+    pub terms: CustodyTerms,
+    /// The one that is under way, and the last one that has ended.
+    pub audit: Option<Audit>,
+    pub last_audit: Option<Audit>,
+    /// Why the work does not go on. Empty: it does.
+    pub obstacle: String,
+    /// Until then the brake lets all deletions go.
+    pub released_until: Option<TimeMs>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CustodyTerms {
+    /// Nothing is deleted at the origin, except on the way home.
+    pub keeps_originals: bool,
+    /// Whether the store honours `If-Match` and its kin.
+    pub checks_writes: bool,
+    pub checks_deletions: bool,
+    /// The bucket parts from its origin without asking it.
+    pub is_store_gone: bool,
+}
+
+/// A pass over all keys that compares the origin with the rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Audit {
+    /// Changes with every command about it, so that of two workers one goes on.
+    pub revision: u64,
+    /// 0: it makes the rows, and proves nothing. Then one more for each that has found a difference.
+    pub attempt: u32,
+    pub began: TimeMs,
+    /// The last key that was compared.
+    pub after: String,
+    pub objects: u64,
+    pub differences: u64,
+    /// The key of one of them.
+    pub example: String,
+}
+
+/// An object as the origin lists it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fingerprint {
+    pub etag: ETag,
+    pub size_bytes: u64,
+    pub modified: TimeMs,
+    /// Empty: STANDARD.
+    pub storage_class: String,
+}
+
+impl Fingerprint {
+    /// None: the version is no original.
+    pub fn of(version: &Version) -> Option<Self> {
+        version.is_original().then(|| Self {
+            etag: version.etag,
+            size_bytes: version.size_bytes,
+            modified: version.modified,
+            storage_class: version.attributes.storage_class.clone(),
+        })
+    }
+
+    /// Rules change the class without a write, and headers tell whole seconds.
+    pub fn is_same(&self, other: &Self) -> bool {
+        let facts = |one: &Self| (one.etag, one.size_bytes, one.modified.0 / 1000);
+        facts(self) == facts(other)
+    }
+}
+
+/// A key whose object was moved, replaced, deleted or tagged here.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Deviation {
+    pub key: ObjectKey,
+    /// Changes with every change of the key.
+    pub revision: u64,
+    /// What the origin still has, and no client sees.
+    pub remnant: Option<Fingerprint>,
+    /// The remnant has the bytes and headers of the current object, so deleting it loses nothing.
+    pub is_moved: bool,
+    /// An object that was sent home, and may have taken the remnant's place.
+    pub returning: Option<ETag>,
+    /// A worker changes the key at the origin, after it saw this revision.
+    pub claim: Option<u64>,
+    /// When the remnant may be deleted, and when a claim is over at the latest.
+    pub due: TimeMs,
+}
+
+impl Deviation {
+    /// Whether something of the cluster's may be left to delete at the origin.
+    pub fn has_remains(&self) -> bool {
+        self.remnant.is_some() || self.returning.is_some()
+    }
+
+    pub fn is_claimed(&self, now: TimeMs) -> bool {
+        self.claim.is_some() && now < self.due
+    }
+}
+
+/// Whether the rows of a key explain what the origin has under it. If not, somebody else has changed it.
+pub fn is_explained(
+    head: Option<&Version>,
+    deviation: Option<&Deviation>,
+    found: Option<&Fingerprint>,
+) -> bool {
+    match (head.and_then(Fingerprint::of), found) {
+        (Some(original), found) => found.is_some_and(|found| found.is_same(&original)),
+        (None, None) => true,
+        (None, Some(found)) => deviation.is_some_and(|row| {
+            row.returning == Some(found.etag)
+                || row.remnant.as_ref().is_some_and(|remnant| remnant.is_same(found))
+        }),
+    }
+}
+
+/// A key that somebody has changed at the origin directly. It waits for an operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stray {
+    pub key: ObjectKey,
+    /// None: it was deleted there.
+    pub found: Option<Fingerprint>,
+}
+
+/// Counts these rows, in one shard or in all.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OriginTotals {
+    pub originals: u64,
+    pub original_bytes: u64,
+    pub deviations: u64,
+    pub remnants: u64,
+    pub strays: u64,
+    /// Moves that were given up, and the key and the reason of the last one.
+    pub refusals: u64,
+    pub refusal: String,
+}

@@ -1,0 +1,236 @@
+//! Objects of an owned bucket whose bytes are at its origin: they get rows, leave for a tier, and come home.
+//! Nothing is deleted or replaced at the origin that the rows do not explain (I11).
+
+mod sighting;
+mod moves;
+mod claims;
+
+use crate::command::custody::{OriginalChange, upload_of_move};
+use crate::command::{Target, shard_of};
+use crate::id::{BucketId, UserId};
+use crate::name::ObjectKey;
+use crate::object::replication::ReplicationState;
+use crate::object::{Attributes, Body, Version};
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::ShardBucket;
+use crate::row::custody::{Deviation, Fingerprint, Stray};
+use crate::row::origin::AdoptionMode;
+use crate::state::context::{Context, Outcome};
+use crate::state::key::{self, Prefix};
+use crate::state::{deviation, rows, upload, version};
+use crate::tables::scan;
+
+const PURGED_ROWS_MAX: usize = 1000;
+
+/// A key with its rows, as a command finds them.
+struct KeyRows<'a> {
+    bucket: BucketId,
+    owner: UserId,
+    mode: AdoptionMode,
+    key: &'a ObjectKey,
+    head: Option<Version>,
+    deviation: Option<Deviation>,
+}
+
+pub(crate) fn add(
+    context: &mut Context<'_>,
+    (bucket, owner): (BucketId, UserId),
+    listed: &[(ObjectKey, Fingerprint)],
+) -> Outcome {
+    if shard_bucket(context, bucket)?.adoption != Some(AdoptionMode::Indexing) {
+        return Err(Rejection::Superseded);
+    }
+    listed.iter().try_for_each(|(key, _)| check_shard(context, bucket, key))?;
+    let (mut objects, mut size_bytes) = (0_u64, 0_u64);
+    for (key, found) in listed {
+        let row_key = key::head(bucket, key.as_str());
+        if context.tables.get(&row_key).is_none()
+            && deviation::find(context.tables, bucket, key).is_none()
+        {
+            let row = row_of(context, owner, found);
+            rows::put(context.tables, row_key, &row);
+            (objects, size_bytes) =
+                (objects.saturating_add(1), size_bytes.saturating_add(found.size_bytes));
+        }
+    }
+    version::update_counters(context, bucket, |row| {
+        row.objects = row.objects.saturating_add(objects)
+    });
+    count_new(context, bucket, objects, size_bytes);
+    Ok(Response::Done)
+}
+
+pub(crate) fn change(
+    context: &mut Context<'_>,
+    (bucket, owner): (BucketId, UserId),
+    key: &ObjectKey,
+    change: &OriginalChange,
+) -> Outcome {
+    check_shard(context, bucket, key)?;
+    let mode = shard_bucket(context, bucket)?.adoption.filter(|mode| mode.tracks_origin());
+    let (head, deviation) =
+        (version::head(context.tables, bucket, key), deviation::find(context.tables, bucket, key));
+    let rows =
+        KeyRows { bucket, owner, mode: mode.ok_or(Rejection::Superseded)?, key, head, deviation };
+    match change {
+        OriginalChange::Sighting { head, revision, found, occasion } => {
+            rows.check_unchanged(*head, *revision)?;
+            rows.sight(context, found.as_ref(), *occasion)?;
+        }
+        OriginalChange::BeginMove { transition, attributes } => {
+            rows.begin_move(context, *transition, attributes)?
+        }
+        OriginalChange::Move { transition, attributes, checksum, whole, archive } => {
+            let described =
+                rows.described(*transition, attributes, checksum.as_ref(), archive.as_deref());
+            rows.finish_move(context, described, whole.as_ref())?;
+        }
+        OriginalChange::Stay { transition, reason } => rows.stay(context, *transition, reason)?,
+        OriginalChange::Claim { revision, found, returning } => {
+            rows.claim(context, *revision, found.as_ref(), *returning)?
+        }
+        OriginalChange::Release { claim, found, returned, tags } => {
+            rows.release(
+                context,
+                *claim,
+                found.as_ref(),
+                returned.map(|id| (id, tags.as_slice())),
+            )?;
+        }
+    }
+    Ok(Response::Done)
+}
+
+/// Refuses while an object would be lost with its row, or with the way to its origin.
+pub(crate) fn purge(context: &mut Context<'_>, bucket: BucketId) -> Outcome {
+    let (row, totals) = (shard_bucket(context, bucket)?, deviation::totals(context.tables, bucket));
+    let heads_max = match row.adoption {
+        Some(AdoptionMode::Clearing)
+            if totals.deviations == 0 && totals.originals == row.objects =>
+        {
+            PURGED_ROWS_MAX
+        }
+        Some(AdoptionMode::Parted) if totals.originals == 0 => 0,
+        Some(_) | None => return Err(Rejection::Superseded),
+    };
+    let heads = scan(context.tables, &key::rows_of_bucket(Prefix::Head, bucket)).take(heads_max);
+    let heads = heads.filter_map(|(row_key, value)| {
+        Some((ObjectKey::parse(key::split_head(&row_key)?.1).ok()?, rows::decode(&row_key, &value)))
+    });
+    let heads: Vec<(ObjectKey, Version)> = heads.collect();
+    for (key, head) in &heads {
+        forget(context, bucket, key, head);
+        version::release(context, bucket, head);
+        version::set_head(context, bucket, key, None);
+    }
+    let deviations: Vec<Deviation> =
+        deviation::page(context.tables, (Prefix::Deviation, bucket), "", PURGED_ROWS_MAX);
+    deviations.iter().for_each(|row| _ = deviation::remove(context, bucket, &row.key));
+    let strays: Vec<Stray> =
+        deviation::page(context.tables, (Prefix::Stray, bucket), "", PURGED_ROWS_MAX);
+    strays.iter().for_each(|row| deviation::remove_stray(context, bucket, &row.key));
+    let more = [heads.len(), deviations.len(), strays.len()].contains(&PURGED_ROWS_MAX);
+    if !more {
+        context.tables.delete(&key::origin_totals(bucket));
+    }
+    Ok(Response::Pruned { more })
+}
+
+/// Counts a version as an original no more, and returns what the origin has of it. None: it was none.
+pub(crate) fn forget(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    version: &Version,
+) -> Option<Fingerprint> {
+    let original = Fingerprint::of(version)?;
+    drop_parts(context, bucket, key, version);
+    deviation::count(context, bucket, |all| {
+        all.originals = all.originals.saturating_sub(1);
+        all.original_bytes = all.original_bytes.saturating_sub(version.size_bytes);
+    });
+    Some(original)
+}
+
+/// Turns the parts into garbage that the move of an original has fetched so far.
+pub(crate) fn drop_parts(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    version: &Version,
+) {
+    if let Some(sent) =
+        version.tiered.as_ref().filter(|_| version.is_original() && version.etag.parts > 0)
+    {
+        let id = upload_of_move(context.group, bucket, key, sent.transition);
+        upload::remove(context, &target(bucket, key), id, &[]);
+    }
+}
+
+impl KeyRows<'_> {
+    fn is_original(&self) -> bool {
+        self.head.as_ref().is_some_and(Version::is_original)
+    }
+
+    /// Makes the key what the origin has. `moved` says whether that has the bytes of the present object.
+    fn follow(&self, context: &mut Context<'_>, found: Option<&Fingerprint>, moved: bool) {
+        let Self { bucket, owner, key, .. } = *self;
+        if let Some(former) = &self.head {
+            forget(context, bucket, key, former);
+            version::release_as(context, bucket, former, moved);
+        }
+        let row = found.map(|found| row_of(context, owner, found));
+        version::set_head(context, bucket, key, row.as_ref());
+        if let Some(found) = found {
+            count_new(context, bucket, 1, found.size_bytes);
+        }
+        deviation::remove(context, bucket, key);
+    }
+}
+
+fn row_of(context: &Context<'_>, owner: UserId, found: &Fingerprint) -> Version {
+    Version {
+        id: context.version_id(),
+        null: true,
+        owner,
+        size_bytes: found.size_bytes,
+        etag: found.etag,
+        checksum: None,
+        modified: found.modified,
+        place_epoch: 1,
+        attributes: Attributes {
+            storage_class: found.storage_class.clone(),
+            ..Attributes::default()
+        },
+        body: Body::Original { is_retagged: false },
+        tiered: None,
+        archived: None,
+        replication: ReplicationState::default(),
+    }
+}
+
+fn count_new(context: &mut Context<'_>, bucket: BucketId, objects: u64, size_bytes: u64) {
+    version::update_counters(context, bucket, |row| {
+        row.size_bytes = row.size_bytes.saturating_add(size_bytes)
+    });
+    deviation::count(context, bucket, |all| {
+        all.originals = all.originals.saturating_add(objects);
+        all.original_bytes = all.original_bytes.saturating_add(size_bytes);
+    });
+}
+
+fn shard_bucket(context: &Context<'_>, bucket: BucketId) -> Result<ShardBucket, Rejection> {
+    rows::get(context.tables, &key::shard_bucket(bucket)).ok_or(Rejection::ConfigAhead)
+}
+
+fn check_shard(context: &Context<'_>, bucket: BucketId, key: &ObjectKey) -> Result<(), Rejection> {
+    (shard_of(bucket, key, context.shards) == context.group)
+        .then_some(())
+        .ok_or(Rejection::Malformed)
+}
+
+/// The mode decides about these commands, and not the bucket's generation.
+fn target(bucket: BucketId, key: &ObjectKey) -> Target {
+    Target { bucket, bucket_generation: 0, key: key.clone() }
+}

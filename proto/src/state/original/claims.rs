@@ -1,0 +1,72 @@
+//! Lets one worker at a time change a key at the origin. If nobody learns what came of its request, the next one
+//! waits until that can no longer be on its way.
+
+use super::KeyRows;
+use crate::command::custody::CLAIM_MS_MIN;
+use crate::etag::ETag;
+use crate::id::VersionId;
+use crate::planted::{self, PlantedFault};
+use crate::rejection::Rejection;
+use crate::row::custody::Fingerprint;
+use crate::state::context::Context;
+use crate::state::deviation;
+
+impl KeyRows<'_> {
+    pub(super) fn claim(
+        &self,
+        context: &mut Context<'_>,
+        revision: u64,
+        found: Option<&Fingerprint>,
+        returning: Option<ETag>,
+    ) -> Result<(), Rejection> {
+        let row =
+            self.deviation.as_ref().filter(|row| row.revision == revision && self.explains(found));
+        let row = row.ok_or(Rejection::Superseded)?;
+        let is_allowed = match self.mode.is_going_home() {
+            true => returning == self.head.as_ref().map(|head| head.etag),
+            false => {
+                let is_due = row.due <= context.now
+                    && deviation::totals(context.tables, self.bucket).strays == 0;
+                self.mode.is_owned() && returning.is_none() && !self.is_original() && is_due
+            }
+        };
+        if !is_allowed || row.is_claimed(context.now) && !planted::is(PlantedFault::ClaimIgnored) {
+            return Err(Rejection::NotDue);
+        }
+        let due = context.now.plus_ms(context.settings.drain_ms.max(CLAIM_MS_MIN));
+        deviation::update(context, self.bucket, self.key, |row| {
+            (row.claim, row.due) = (Some(revision), due);
+            // Only the tags of an original go home.
+            if !self.is_original() {
+                (row.remnant, row.returning) = (found.cloned(), returning);
+            }
+        });
+        Ok(())
+    }
+
+    pub(super) fn release(
+        &self,
+        context: &mut Context<'_>,
+        claim: u64,
+        found: Option<&Fingerprint>,
+        returned: Option<(VersionId, &[(String, String)])>,
+    ) -> Result<(), Rejection> {
+        self.deviation
+            .as_ref()
+            .filter(|row| row.claim == Some(claim))
+            .ok_or(Rejection::Superseded)?;
+        let is_home = self.head.as_ref().zip(found).is_some_and(|(head, found)| {
+            returned == Some((head.id, &head.attributes.tags))
+                && found.size_bytes == head.size_bytes
+        });
+        if is_home && self.mode.is_going_home() {
+            self.follow(context, found, true);
+            return Ok(());
+        }
+        deviation::update(context, self.bucket, self.key, |row| {
+            (row.claim, row.returning) = (None, None);
+            row.remnant = found.filter(|_| !self.is_original()).cloned();
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+//! The move of an original to a tier. As in `transition.rs`, an overwrite or a DELETE meanwhile wins.
+
+use super::{KeyRows, drop_parts, forget, target};
+use crate::command::CreateUpload;
+use crate::command::custody::upload_of_move;
+use crate::object::archived::Archived;
+use crate::object::{Attributes, Body, Checksum, Part, Version};
+use crate::rejection::Rejection;
+use crate::row::BlobOwner;
+use crate::row::origin::AdoptionMode;
+use crate::state::context::Context;
+use crate::state::{blob, deviation, guard, underway, upload, version};
+
+impl KeyRows<'_> {
+    /// The original, if this transition is its last.
+    fn moving(&self, transition: u64) -> Result<&Version, Rejection> {
+        let is_moving = |head: &&Version| {
+            head.tiered.as_ref().is_some_and(|sent| sent.transition == transition)
+        };
+        self.head
+            .as_ref()
+            .filter(|head| head.is_original())
+            .filter(is_moving)
+            .ok_or(Rejection::Superseded)
+    }
+
+    pub(super) fn begin_move(
+        &self,
+        context: &mut Context<'_>,
+        transition: u64,
+        attributes: &Attributes,
+    ) -> Result<(), Rejection> {
+        let owner = self.moving(transition)?.owner;
+        let (target, id) = (
+            target(self.bucket, self.key),
+            upload_of_move(context.group, self.bucket, self.key, transition),
+        );
+        if upload::find(context.tables, &target, id).is_err() {
+            upload::open(
+                context,
+                &CreateUpload { target, owner, attributes: attributes.clone(), checksum: None },
+                id,
+            );
+        }
+        Ok(())
+    }
+
+    /// The moving original with all that was read of it at the origin, but for its bytes.
+    pub(super) fn described(
+        &self,
+        transition: u64,
+        attributes: &Attributes,
+        checksum: Option<&Checksum>,
+        archive: Option<&str>,
+    ) -> Option<Version> {
+        let original = self.moving(transition).ok().filter(|_| self.mode == AdoptionMode::Owned)?;
+        let tags = if deviation::deviates(original) {
+            &original.attributes.tags
+        } else {
+            &attributes.tags
+        };
+        Some(Version {
+            attributes: Attributes { tags: tags.clone(), ..attributes.clone() },
+            checksum: checksum.cloned(),
+            archived: archive
+                .map(|class| Archived { storage_class: class.to_owned(), restore: None }),
+            place_epoch: original.place_epoch.saturating_add(1),
+            ..original.clone()
+        })
+    }
+
+    pub(super) fn finish_move(
+        &self,
+        context: &mut Context<'_>,
+        described: Option<Version>,
+        whole: Option<&Part>,
+    ) -> Result<(), Rejection> {
+        let Self { bucket, key, .. } = *self;
+        whole.map_or(Ok(()), |part| guard::new_bytes(context, &part.blob))?;
+        let fits = |original: &Version| {
+            whole.is_none_or(|part| part.blob.content_bytes() == original.size_bytes)
+        };
+        let Some(original) = described.filter(fits) else {
+            whole.inspect(|part| blob::discard_new(context, &part.blob));
+            return Err(Rejection::Superseded);
+        };
+        let mut moved = Version { body: self.body(context, &original, whole)?, ..original.clone() };
+        // All originals of one command have the same id, so that cannot name the parts of one.
+        moved.replication.manifest = version::manifest_name(context, moved.id, &moved.body);
+        underway::end(context, &moved);
+        version::set_head(context, bucket, key, Some(&moved));
+        if let Some(remnant) = forget(context, bucket, key, &original) {
+            deviation::leave(context, bucket, key, remnant);
+            deviation::update(context, bucket, key, |row| row.is_moved = true);
+        }
+        Ok(())
+    }
+
+    /// Makes the bytes the version's. Changes nothing if it fails.
+    fn body(
+        &self,
+        context: &mut Context<'_>,
+        original: &Version,
+        whole: Option<&Part>,
+    ) -> Result<Body, Rejection> {
+        let Self { bucket, key, .. } = *self;
+        let owner = BlobOwner::Version { bucket, key: key.clone(), version: original.id };
+        if let Some(part) = whole {
+            blob::make_live(context, &part.blob, &owner);
+            // Copies and checks take the ETag of a whole body for its MD5.
+            return Ok(match part.md5 == original.etag.md5 {
+                true => Body::Whole(part.blob.clone()),
+                false => Body::Parts(vec![part.clone()]),
+            });
+        }
+        let transition = original.tiered.as_ref().map_or(0, |sent| sent.transition);
+        let id = upload_of_move(context.group, bucket, key, transition);
+        let (_, parts) = upload::take_parts(
+            context,
+            &target(bucket, key),
+            id,
+            original.etag.parts,
+            original.size_bytes,
+        )?;
+        parts.iter().for_each(|part| blob::set_owner(context, &part.blob, &owner));
+        Ok(version::body_of_parts(context, parts))
+    }
+
+    pub(super) fn stay(
+        &self,
+        context: &mut Context<'_>,
+        transition: u64,
+        reason: &str,
+    ) -> Result<(), Rejection> {
+        let original = self.moving(transition)?;
+        drop_parts(context, self.bucket, self.key, original);
+        underway::end(context, original);
+        version::set_head(
+            context,
+            self.bucket,
+            self.key,
+            Some(&Version { tiered: None, ..original.clone() }),
+        );
+        deviation::count(context, self.bucket, |all| {
+            all.refusals = all.refusals.saturating_add(1);
+            all.refusal = format!("{:?}: {reason}", self.key.as_str());
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,129 @@
+//! What follows a write that went to an origin. The cluster may have begun to own the bucket while it was under way,
+//! so the mode is read again. If there are rows by then, the write is acknowledged only once they show it. So no
+//! client has to pause for the change.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use http::Response;
+use http::header::CONTENT_LENGTH;
+use vaultaire_proto::command::custody::Occasion;
+use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::{BucketId, ETag, ObjectKey};
+use vaultaire_storage::origin::AnswerBody;
+use vaultaire_storage::origin::documents::texts;
+
+use super::{answer, owned};
+use crate::call::{Call, Context};
+use crate::custody::{self, OwnedBucket};
+use crate::error::Error;
+use crate::operation::Operation;
+use crate::{limits, markup};
+
+const KEYS_AT_ONCE: usize = 32;
+
+/// An attempt fails if another write of the key gets its row first.
+const ATTEMPTS_MAX: u32 = 16;
+
+type Outcome = Result<Response<AnswerBody>, Error>;
+
+/// Returns the origin's answer to a write of one key, if that counts.
+pub async fn confirm(
+    ctx: &Arc<Context>,
+    call: &Call,
+    bucket: BucketId,
+    outcome: Outcome,
+) -> Outcome {
+    use Operation as Op;
+    let keys = [call.object_key()?.clone()];
+    match (call.operation, outcome) {
+        (Op::PutObject | Op::DeleteObject, Ok(answer)) => {
+            let etag = custody::etag_in(answer.headers());
+            note(ctx, bucket, &keys, etag).await.map(|()| answer)
+        }
+        // These take effect after their status was sent.
+        (Op::CopyObject | Op::CompleteMultipartUpload, Ok(mut answer)) => {
+            let (ctx, id) = (Arc::clone(ctx), call.id.clone());
+            let noted = move |document: Bytes| async move {
+                let etag = texts(&document, &["ETag"])
+                    .ok()
+                    .and_then(|texts| ETag::parse(texts.first()?).ok());
+                let Err(error) = note(&ctx, bucket, &keys, etag).await else { return document };
+                error.xml("", &id, ctx.clock.now()).replacen(markup::DECLARATION, "", 1).into()
+            };
+            answer.headers_mut().remove(CONTENT_LENGTH);
+            Ok(answer.map(|body| answer::with_document(body, noted)))
+        }
+        // It may have taken effect all the same.
+        (
+            Op::PutObject | Op::DeleteObject | Op::CopyObject | Op::CompleteMultipartUpload,
+            Err(error),
+        ) if error.status().is_server_error() => {
+            _ = tokio::time::timeout(limits::ANSWER_SILENCE_MAX, note(ctx, bucket, &keys, None))
+                .await;
+            Err(error)
+        }
+        // A move may have read the former tags.
+        (Op::PutObjectTagging | Op::DeleteObjectTagging, Ok(answer)) => {
+            let is_forwarded = custody::bucket(ctx, bucket).await?.rules.is_forwarded();
+            is_forwarded.then_some(answer).ok_or_else(owned::changing)
+        }
+        (_, outcome) => outcome,
+    }
+}
+
+/// Lets the rows follow keys that were written or deleted, if the bucket has rows.
+pub async fn note(
+    ctx: &Arc<Context>,
+    bucket: BucketId,
+    keys: &[ObjectKey],
+    etag: Option<ETag>,
+) -> Result<(), Error> {
+    let row = custody::bucket(ctx, bucket).await?;
+    if !row.rules.adoption.is_some_and(AdoptionMode::tracks_origin)
+        || planted::is(PlantedFault::ForwardedUnnoted)
+    {
+        return row.rules.is_forwarded().then_some(()).ok_or_else(owned::changing);
+    }
+    let bucket = OwnedBucket::open(ctx, row).await?;
+    let notes = Vec::from_iter(keys.iter().map(|key| note_key(&bucket, key, etag)));
+    let counted: Result<Vec<bool>, _> =
+        stream::iter(notes).buffer_unordered(KEYS_AT_ONCE).try_collect().await;
+    match counted.inspect_err(|error| tracing::warn!(%error, "a write to an origin has got no row"))
+    {
+        Ok(counted) if !counted.contains(&false) => Ok(()),
+        Ok(_) | Err(_) => Err(owned::changing()),
+    }
+}
+
+/// Returns whether the write counts. It does not if the key was changed here meanwhile.
+async fn note_key(
+    bucket: &OwnedBucket,
+    key: &ObjectKey,
+    etag: Option<ETag>,
+) -> Result<bool, Error> {
+    let mut counts = false;
+    for attempt in 1..=ATTEMPTS_MAX {
+        let sighting = bucket.look(key).await?;
+        if counts && sighting.is_explained() {
+            break;
+        }
+        if !bucket.tell(&sighting, Occasion::Forwarded { etag }).await? {
+            tokio::time::sleep(limits::BACKOFF_FIRST * attempt).await;
+            continue;
+        }
+        counts |= sighting.deviation.is_none();
+        // A deletion leaves nothing that a compare-and-set could see, so a new row needs a second look.
+        if sighting.deviation.is_some() || sighting.head.is_some() || sighting.found.is_none() {
+            break;
+        }
+    }
+    // Once the bucket parts, no key becomes an original any more.
+    Ok(counts
+        && !matches!(
+            bucket.mode_now().await?,
+            None | Some(AdoptionMode::Parting | AdoptionMode::Parted)
+        ))
+}

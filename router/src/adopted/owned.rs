@@ -1,0 +1,175 @@
+//! Serves an adopted bucket that the cluster owns. It is answered from rows like any other, and only reads of
+//! originals go to the origin.
+
+use std::sync::Arc;
+
+use http::StatusCode;
+use tokio::time::{Instant, sleep};
+use vaultaire_proto::ObjectKey;
+use vaultaire_proto::command::custody::Occasion;
+use vaultaire_proto::object::Version;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::state::deviation::deviates;
+use vaultaire_storage::origin::OriginRequest;
+
+use super::rights;
+use super::table::{self, Way};
+use crate::access::{self, Wanted};
+use crate::call::{Call, Context};
+use crate::custody::{self, OwnedBucket};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::operation::Operation;
+use crate::ops::get_object_tagging;
+use crate::reply::Reply;
+use crate::{commit, limits, lookup, s3};
+
+const TAG_COUNT: &str = "x-amz-tagging-count";
+
+pub async fn handle(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Reply, Error> {
+    let writes = table::way(call.operation) == Way::Write;
+    if writes && bucket.rules.adoption == Some(AdoptionMode::Closing) {
+        call.row = Some(wait_for_closing(ctx, &bucket).await?);
+        return s3::dispatch(ctx, call).await;
+    }
+    match (is_for_origin(ctx, &call, &bucket).await?, writes) {
+        (true, true) => super::write(ctx, call).await,
+        (true, false) => super::read(ctx, &mut call).await,
+        (false, true) => write(ctx, call, &bucket).await,
+        (false, false) => read(ctx, call, bucket).await,
+    }
+}
+
+/// Refuses to change the rows of an adopted bucket unless they are the truth, and stay so. The shard refuses a command
+/// that has seen another mode than its own.
+pub fn check_writable(bucket: &Bucket) -> Result<(), Error> {
+    match bucket.rules.is_forwarded() || bucket.rules.adoption == Some(AdoptionMode::Closing) {
+        true => Err(changing()),
+        false => Ok(()),
+    }
+}
+
+pub fn changing() -> Error {
+    Error::slow_down(
+        "The bucket is passing between the cluster and its store; send the request again.",
+    )
+}
+
+async fn wait_for_closing(ctx: &Context, bucket: &Bucket) -> Result<Bucket, Error> {
+    let deadline = commit::deadline();
+    while Instant::now() < deadline {
+        sleep(limits::BACKOFF_MAX).await;
+        let row = custody::bucket(ctx, bucket.id).await?;
+        if row.rules.adoption != Some(AdoptionMode::Closing) {
+            return Ok(row);
+        }
+    }
+    Err(changing())
+}
+
+/// Whether it restores an original, or goes on with an upload that was begun before the bucket was owned.
+async fn is_for_origin(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<bool, Error> {
+    let Some(key) = &call.key else { return Ok(false) };
+    if call.operation == Operation::RestoreObject {
+        return Ok(custody::head(ctx, bucket.id, key)
+            .await?
+            .is_some_and(|head| head.is_original()));
+    }
+    let Some(id) = call.query.get("uploadId").filter(|id| !id.trim().is_empty()) else {
+        return Ok(false);
+    };
+    if let Ok(id) = lookup::upload_id(call) {
+        match lookup::upload(ctx, bucket, key, id).await {
+            Err(error) if error.is(Code::NoSuchUpload) => {}
+            found => return found.map(|_| false),
+        }
+    }
+    if custody::deviation(ctx, bucket, key).await?.is_some() {
+        return Ok(false);
+    }
+    access::check(ctx, bucket, Wanted::of(call)).await?;
+    rights::check_other_readings(ctx, bucket, Wanted::of(call)).await?;
+    let query = vec![("max-parts", "1"), ("uploadId", id)];
+    let request = OriginRequest { key: key.as_str(), query, ..OriginRequest::default() };
+    match ctx.origins.of(ctx, bucket).await?.send(request).await {
+        Err(error) if error.status().is_server_error() => Err(error),
+        // The cluster's key may write parts without the right to list them.
+        Err(error) => Ok(error.status() == StatusCode::FORBIDDEN),
+        Ok(_) => Ok(true),
+    }
+}
+
+/// The object may go home one day, so its key needs the rights that it would need there.
+async fn write(ctx: &Arc<Context>, call: Call, bucket: &Bucket) -> Result<Reply, Error> {
+    if call.operation != Operation::DeleteObject {
+        call.key.as_ref().map_or(Ok(()), rights::check_not_deed)?;
+        rights::check_other_readings(ctx, bucket, Wanted::of(&call)).await?;
+    }
+    s3::serve_own(ctx, call).await
+}
+
+async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Reply, Error> {
+    let key = call.key.clone().filter(|_| call.operation != Operation::ListParts);
+    if let Some(key) = &key {
+        for _ in 0..limits::RESOLVE_ATTEMPTS_MAX {
+            let head = custody::head(ctx, bucket.id, key).await?;
+            let Some(original) = head.filter(Version::is_original) else { break };
+            let outcome = read_original(ctx, &mut call, &original).await;
+            if shows(&outcome, &original) || is_still_current(ctx, &bucket, key, &original).await? {
+                return outcome;
+            }
+            call.row = Some(bucket.clone());
+        }
+    }
+    let outcome = s3::serve_own(ctx, call).await;
+    // The rows are removed once the bucket has gone home.
+    match (key.is_none() || outcome.is_err())
+        && custody::bucket(ctx, bucket.id).await?.rules.is_forwarded()
+    {
+        true => Err(changing()),
+        false => outcome,
+    }
+}
+
+async fn read_original(ctx: &Context, call: &mut Call, original: &Version) -> Result<Reply, Error> {
+    if deviates(original) && call.operation == Operation::GetObjectTagging {
+        return get_object_tagging::show(&access::bucket(ctx, call).await?, original);
+    }
+    let mut reply = super::read(ctx, call).await?;
+    if deviates(original) {
+        match original.attributes.tags.len() {
+            0 => reply.headers_mut().remove(TAG_COUNT),
+            count => reply.headers_mut().insert(TAG_COUNT, count.into()),
+        };
+    }
+    Ok(reply)
+}
+
+/// Whether nothing in an answer speaks of another object than that of the row.
+fn shows(outcome: &Result<Reply, Error>, original: &Version) -> bool {
+    match outcome {
+        Ok(reply) => custody::etag_in(reply.headers()).is_none_or(|etag| etag == original.etag),
+        Err(error) => !error.is(Code::NoSuchKey) && !error.is(Code::PreconditionFailed),
+    }
+}
+
+/// If the row has not changed, somebody has written at the origin directly. The client gets the newer object, and
+/// the rows learn of it.
+async fn is_still_current(
+    ctx: &Arc<Context>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    original: &Version,
+) -> Result<bool, Error> {
+    let head = custody::head(ctx, bucket.id, key).await?;
+    if !head.is_some_and(|head| head.id == original.id && head.is_original()) {
+        return Ok(false);
+    }
+    if let Err(error) =
+        OwnedBucket::open(ctx, bucket.clone()).await?.sight(key, Occasion::Doubt).await
+    {
+        tracing::warn!(%key, %error, "an original may have changed at its origin");
+    }
+    Ok(true)
+}

@@ -1,0 +1,196 @@
+//! Carries single objects of an owned bucket from and to its origin. Workers decide which and when, so errors here
+//! are for operators.
+//!
+//! `fetch` moves an original to a tier, and `home` changes a key at the origin.
+
+pub mod fetch;
+pub mod home;
+
+use std::sync::Arc;
+
+use http::HeaderMap;
+use http::header::ETAG;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::custody::{Occasion, OriginalChange};
+use vaultaire_proto::object::{Version, VersionEntry};
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::custody::{self, Deviation, Fingerprint};
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::{BucketId, Consistency, ETag, ObjectKey, Operation, Rejection, Response};
+use vaultaire_storage::origin::refusal::OriginError;
+use vaultaire_storage::origin::tags::Original;
+use vaultaire_storage::origin::{OriginClient, listing};
+
+use crate::adopted::clients::Origin;
+use crate::adopted::rights;
+use crate::call::Context;
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::{commit, request_id};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+#[derive(Clone, Debug)]
+pub struct Custodian(Arc<Context>);
+
+/// A bucket whose objects have rows, and the way to its origin.
+#[derive(Debug)]
+pub struct OwnedBucket {
+    pub row: Bucket,
+    ctx: Arc<Context>,
+    origin: Arc<Origin>,
+}
+
+/// The rows of a key, and what its origin has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sighting {
+    pub key: ObjectKey,
+    pub head: Option<Version>,
+    pub deviation: Option<Deviation>,
+    pub found: Option<Fingerprint>,
+}
+
+impl Custodian {
+    pub fn new(ctx: Arc<Context>) -> Self {
+        Self(ctx)
+    }
+
+    pub async fn open(&self, row: Bucket) -> Result<OwnedBucket, Error> {
+        OwnedBucket::open(&self.0, row).await
+    }
+}
+
+impl Sighting {
+    pub fn is_explained(&self) -> bool {
+        custody::is_explained(self.head.as_ref(), self.deviation.as_ref(), self.found.as_ref())
+    }
+}
+
+impl OwnedBucket {
+    pub(crate) async fn open(ctx: &Arc<Context>, row: Bucket) -> Result<Self, Error> {
+        Ok(Self { origin: ctx.origins.of(ctx, &row).await?, ctx: Arc::clone(ctx), row })
+    }
+
+    pub fn client(&self) -> &OriginClient {
+        &self.origin.client
+    }
+
+    pub(crate) async fn mode_now(&self) -> Result<Option<AdoptionMode>, Error> {
+        Ok(bucket(&self.ctx, self.row.id).await?.rules.adoption)
+    }
+
+    /// The rows of a key, beside what was found before. The deviation is read first, so that its revision covers
+    /// the head too.
+    pub async fn beside(
+        &self,
+        key: &ObjectKey,
+        found: Option<Fingerprint>,
+    ) -> Result<Sighting, Error> {
+        let deviation = deviation(&self.ctx, &self.row, key).await?;
+        Ok(Sighting {
+            key: key.clone(),
+            head: head(&self.ctx, self.row.id, key).await?,
+            deviation,
+            found,
+        })
+    }
+
+    /// Reads the rows of a key, and then asks the origin.
+    pub async fn look(&self, key: &ObjectKey) -> Result<Sighting, Error> {
+        let rows = self.beside(key, None).await?;
+        Ok(Sighting {
+            found: listing::find(self.client(), key.as_str()).await.map_err(failure)?,
+            ..rows
+        })
+    }
+
+    /// Returns whether the shard has taken it.
+    pub async fn tell(&self, sighting: &Sighting, occasion: Occasion) -> Result<bool, Error> {
+        let change = OriginalChange::Sighting {
+            head: sighting.head.as_ref().map(|head| head.id),
+            revision: sighting.deviation.as_ref().map(|row| row.revision),
+            found: sighting.found.clone(),
+            occasion,
+        };
+        self.change(&sighting.key, change).await
+    }
+
+    /// Both in one.
+    pub async fn sight(&self, key: &ObjectKey, occasion: Occasion) -> Result<bool, Error> {
+        self.tell(&self.look(key).await?, occasion).await
+    }
+
+    /// False: the key or the bucket has changed meanwhile, or it is too early.
+    async fn change(&self, key: &ObjectKey, change: OriginalChange) -> Result<bool, Error> {
+        let Bucket { id: bucket, owner, .. } = self.row;
+        self.commit(key, Operation::ChangeOriginal { bucket, owner, key: key.clone(), change })
+            .await
+    }
+
+    async fn commit(&self, key: &ObjectKey, operation: Operation) -> Result<bool, Error> {
+        match commit::commit(
+            &self.ctx,
+            self.ctx.shard(&self.row, key),
+            request_id::fresh(),
+            operation,
+        )
+        .await?
+        {
+            Response::Rejected(Rejection::Superseded | Rejection::NotDue | Rejection::Unknown) => {
+                Ok(false)
+            }
+            Response::Rejected(rejection) => Err(rejection.into()),
+            _ => Ok(true),
+        }
+    }
+
+    /// Refuses a key that a proxy may take for the bucket itself, or for something outside it.
+    fn original<'a>(&'a self, key: &'a ObjectKey) -> Result<Original<'a>, Error> {
+        rights::other_readings(key.as_str())?;
+        Ok(Original { client: self.client(), key: key.as_str(), version: None })
+    }
+}
+
+/// A refusal keeps its status and its code.
+fn failure(error: OriginError) -> Error {
+    let message = format!("the store {error}");
+    match error {
+        OriginError::Refused(refusal) => {
+            Error::relayed(&refusal.code, refusal.status, message, HeaderMap::new())
+        }
+        OriginError::Unsendable(_) => Error::with(Code::InvalidArgument, message),
+        OriginError::Unreachable(_) | OriginError::Unfit { .. } => {
+            Error::with(Code::ServiceUnavailable, message)
+        }
+    }
+}
+
+pub(crate) fn etag_in(headers: &HeaderMap) -> Option<ETag> {
+    ETag::parse(headers.get(ETAG)?.to_str().ok()?).ok()
+}
+
+pub(crate) async fn bucket(ctx: &Context, id: BucketId) -> Result<Bucket, Error> {
+    queries::bucket_by_id(&*ctx.catalog, FRESH, id)
+        .await?
+        .ok_or_else(|| Error::new(Code::NoSuchBucket))
+}
+
+/// The current object of a key, without the parts of a large one.
+pub(crate) async fn head(
+    ctx: &Context,
+    bucket: BucketId,
+    key: &ObjectKey,
+) -> Result<Option<Version>, Error> {
+    let found = queries::version_without_parts(&*ctx.catalog, FRESH, bucket, key.clone(), None);
+    Ok(found.await?.and_then(VersionEntry::object))
+}
+
+pub(crate) async fn deviation(
+    ctx: &Context,
+    bucket: &Bucket,
+    key: &ObjectKey,
+) -> Result<Option<Deviation>, Error> {
+    let (shard, from) = (ctx.shard(bucket, key), key.as_str().to_owned());
+    let mut page = queries::deviations(&*ctx.catalog, FRESH, shard, bucket.id, from, 1).await?;
+    Ok(page.pop().filter(|row| row.key == *key))
+}

@@ -1,0 +1,289 @@
+//! Moves an original to a tier: reads it at its origin, proves it by its ETag and its checksum, and commits it with
+//! its headers and tags. An object in parts comes in the same parts, so that it can go home with the same ETag.
+
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt};
+use http::header::{CONTENT_LENGTH, IF_MATCH};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::custody::{Occasion, OriginalChange, upload_of_move};
+use vaultaire_proto::command::{PutPart, Target};
+use vaultaire_proto::object::guards::Encryption;
+use vaultaire_proto::object::{
+    Attributes, Checksum, ChecksumAlgorithm, ChecksumScope, Part, Version,
+};
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::state::upload::etag_of;
+use vaultaire_proto::{ETag, ObjectKey, Operation};
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::origin::{AnswerBody, OriginRequest};
+use vaultaire_storage::pipeline::seal::MasterKey;
+
+use super::{FRESH, OwnedBucket, etag_in, failure};
+use crate::body::store::{self, BlobSource, UncommittedBlob};
+use crate::encryption::{self, ALGORITHM, KMS_KEY};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::ops::put_object::{describe_copy, forget_closed};
+use crate::{attributes, checksum, headers, limits, lookup};
+
+/// Waits until so many bytes may be carried. False: moves are paused.
+pub type Pace<'a> = &'a (dyn Fn(u64) -> BoxFuture<'a, bool> + Sync + 'a);
+
+/// The move that a transition asks for.
+pub struct Fetch<'a> {
+    pub bucket: &'a OwnedBucket,
+    pub key: &'a ObjectKey,
+    pub original: &'a Version,
+    pub transition: u64,
+    pub tier: &'a str,
+    /// The class of the tier if that is an archive.
+    pub archive: Option<&'a str>,
+    pub pace: Pace<'a>,
+}
+
+/// What the origin tells of an object beside its bytes.
+struct Description {
+    attributes: Attributes,
+    checksum: Option<Checksum>,
+    sealing_key: Option<MasterKey>,
+}
+
+impl<'a> Fetch<'a> {
+    /// Returns whether it has arrived. If it never can, the move is given up. After an error it is tried again.
+    pub fn run(self) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(async move {
+            let error = match self.attempt().await {
+                Ok(()) => return Ok(true),
+                Err(error) => error,
+            };
+            match error.status() {
+                StatusCode::NOT_FOUND | StatusCode::PRECONDITION_FAILED => {
+                    self.bucket.sight(self.key, Occasion::Doubt).await.and(Err(error))
+                }
+                StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN => {
+                    let (transition, reason) = (self.transition, error.message().to_owned());
+                    tracing::warn!(bucket = %self.bucket.row.name, key = %self.key, reason, "an object stays at its origin");
+                    self.bucket
+                        .change(self.key, OriginalChange::Stay { transition, reason })
+                        .await
+                        .map(|_| false)
+                }
+                _ => Err(error),
+            }
+        })
+    }
+
+    async fn attempt(&self) -> Result<(), Error> {
+        if self.bucket.row.rules.adoption != Some(AdoptionMode::Owned) {
+            return Err(stays("its bucket is on the way home"));
+        }
+        if self.original.etag.parts > 0 {
+            let headers = self.read(Method::HEAD, None).await?.into_parts().0.headers;
+            let description = self.describe(&headers).await?;
+            let parts = self.fetch_parts(&description).await?;
+            return self.commit(description, &parts, None).await;
+        }
+        self.wait(self.original.size_bytes).await?;
+        let (head, body) = self.read(Method::GET, None).await?.into_parts();
+        let description = self.describe(&head.headers).await?;
+        let (part, written) = self.store(&description, 1, body, self.original.size_bytes).await?;
+        let committed =
+            self.commit(description, std::slice::from_ref(&part), Some(part.clone())).await;
+        committed.inspect_err(|error| forget_closed(&self.bucket.ctx, error, &written))
+    }
+
+    async fn wait(&self, size_bytes: u64) -> Result<(), Error> {
+        (self.pace)(size_bytes)
+            .await
+            .then_some(())
+            .ok_or_else(|| Error::slow_down("moves are paused"))
+    }
+
+    async fn read(&self, method: Method, part: Option<u16>) -> Result<Response<AnswerBody>, Error> {
+        let (object, number) =
+            (self.bucket.original(self.key)?, part.map(|number| number.to_string()));
+        let query = number.iter().map(|number| ("partNumber", number.as_str())).collect();
+        let mut request =
+            OriginRequest { method, key: object.key, query, ..OriginRequest::default() };
+        request.headers.insert(IF_MATCH, headers::etag(self.original.etag));
+        request.headers.insert("x-amz-checksum-mode", HeaderValue::from_static("ENABLED"));
+        let answer = object.client.send(request).await.map_err(failure)?;
+        match etag_in(answer.headers()) == Some(self.original.etag) {
+            true => Ok(answer),
+            false => Err(Error::new(Code::PreconditionFailed)),
+        }
+    }
+
+    async fn describe(&self, headers: &HeaderMap) -> Result<Description, Error> {
+        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+        let mut attributes = attributes::of_any_class(headers)?;
+        attributes.storage_class.clone_from(&self.original.attributes.storage_class);
+        // The header that counts tags is left out for a key that may not read them.
+        attributes.tags = match self.bucket.original(self.key)?.tags().await {
+            Err(error) if error.has_status(StatusCode::NOT_IMPLEMENTED) => Vec::new(),
+            tags => tags.map_err(failure)?.ok_or_else(|| Error::new(Code::NoSuchKey))?,
+        };
+        let own = encryption::of_bucket(&self.bucket.ctx, &self.bucket.row).await?;
+        let (sealing_key, kind) = own.map(|own| (own.key, own.kind)).unzip();
+        attributes.guards.encryption = match (
+            text(ALGORITHM).is_some_and(|name| name.starts_with("aws:kms")),
+            kind,
+        ) {
+            (false, kind) => kind,
+            (true, Some(_)) => Some(Encryption::Named {
+                id: text(KMS_KEY).unwrap_or_default().to_owned(),
+                number: 0,
+            }),
+            (true, None) if queries::key_ring(&*self.bucket.ctx.catalog, FRESH).await?.1 > 0 => {
+                return Err(Error::slow_down(
+                    "this node has yet to learn that the cluster encrypts",
+                ));
+            }
+            (true, None) => {
+                return Err(stays(
+                    "KMS encrypts it, and the cluster encrypts nothing before `vaultaire encryption export`",
+                ));
+            }
+        };
+        let checksum = checksum::ALL.into_iter().find_map(|algorithm| {
+            let value = text(checksum::header(algorithm))?;
+            let scope = if value.contains('-') {
+                ChecksumScope::Composite
+            } else {
+                ChecksumScope::FullObject
+            };
+            let value = checksum::decode(algorithm, value.split('-').next()?).ok()?;
+            Some(Checksum { algorithm, scope, value })
+        });
+        Ok(Description { attributes, checksum, sealing_key })
+    }
+
+    /// Goes on after the parts of an earlier attempt.
+    async fn fetch_parts(&self, description: &Description) -> Result<Vec<Part>, Error> {
+        let (OwnedBucket { ctx, row, .. }, Version { etag, size_bytes, .. }) =
+            (self.bucket, self.original);
+        let (transition, attributes) = (self.transition, description.attributes.clone());
+        self.bucket.change(self.key, OriginalChange::BeginMove { transition, attributes }).await?;
+        let upload = upload_of_move(ctx.shard(row, self.key), row.id, self.key, transition);
+        let stored = lookup::parts(ctx, row, self.key, upload, (0, etag.parts.into())).await?;
+        let (begun, stored) = stored.ok_or_else(overtaken)?;
+        if begun.attributes.guards != description.attributes.guards {
+            return Err(stays("the cluster has begun to encrypt during its move; send it again"));
+        }
+        let mut parts: Vec<Part> = stored.into_iter().map(|row| row.part).collect();
+        for number in parts.last().map_or(1, |part| part.number + 1)..=limits::PART_NUMBER_MAX {
+            if parts.len() == usize::from(etag.parts) {
+                break;
+            }
+            self.wait(size_bytes / u64::from(etag.parts)).await?;
+            let Some((body, length)) = self.read_part(number).await? else { continue };
+            let (part, written) = self.store(description, number, body, length).await?;
+            let target =
+                Target { bucket: row.id, bucket_generation: row.generation, key: self.key.clone() };
+            let Part { md5, checksum, blob, .. } = part.clone();
+            let put = PutPart { target, upload, number, md5, checksum, blob, digest: md5 };
+            let committed = self.bucket.commit(self.key, Operation::PutPart(put)).await;
+            committed.inspect_err(|error| forget_closed(ctx, error, &written))?;
+            parts.push(part);
+        }
+        Ok(parts)
+    }
+
+    /// None: the upload has left this number out.
+    async fn read_part(&self, number: u16) -> Result<Option<(AnswerBody, u64)>, Error> {
+        let (head, body) = match self.read(Method::GET, Some(number)).await {
+            Err(error) if error.status() == StatusCode::RANGE_NOT_SATISFIABLE => return Ok(None),
+            answer => answer?.into_parts(),
+        };
+        let length =
+            head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        match length
+            .filter(|_| head.status == StatusCode::PARTIAL_CONTENT || self.original.etag.parts == 1)
+        {
+            Some(length) => Ok(Some((body, length))),
+            None => Err(unproven("the store does not give out its parts")),
+        }
+    }
+
+    async fn store(
+        &self,
+        description: &Description,
+        number: u16,
+        body: AnswerBody,
+        size_bytes: u64,
+    ) -> Result<(Part, UncommittedBlob), Error> {
+        let OwnedBucket { ctx, row, .. } = self.bucket;
+        let bytes = body.map_err(|error| StorageError::Body { source: error.into() }).boxed();
+        let source = BlobSource::of_stored(bytes, size_bytes, description.kind().0);
+        let mut copy = describe_copy(row, self.key, &description.attributes, Some(size_bytes));
+        if self.original.etag.parts > 0 {
+            copy.version = format!("part {number} of move {}", self.transition);
+        }
+        let source = source.sealed_with(description.sealing_key.clone());
+        let written = store::write_in(ctx, (row, self.key), Some(self.tier), &copy, source).await;
+        // A body that breaks off is no client's fault here.
+        let written = written.map_err(|error| Error::slow_down(error.message().to_owned()))?;
+        let checksum = Some(written.checksum.value.clone());
+        Ok((Part { number, md5: written.md5, checksum, blob: written.blob.clone() }, written))
+    }
+
+    async fn commit(
+        &self,
+        description: Description,
+        parts: &[Part],
+        whole: Option<Part>,
+    ) -> Result<(), Error> {
+        let etag = whole.as_ref().map_or_else(|| etag_of(parts), |part| ETag::whole(part.md5));
+        // What KMS encrypts has no MD5 for an ETag.
+        let has_md5 =
+            !matches!(description.attributes.guards.encryption, Some(Encryption::Named { .. }));
+        let size_bytes: u64 = parts.iter().map(|part| part.blob.content_bytes()).sum();
+        if has_md5 && etag != self.original.etag || size_bytes != self.original.size_bytes {
+            return Err(unproven("its bytes do not match its ETag"));
+        }
+        let checksum = description.checksum_of(parts);
+        if description.checksum.is_some() && checksum != description.checksum {
+            return Err(unproven("its bytes do not match its checksum"));
+        }
+        let (transition, archive) = (self.transition, self.archive.map(str::to_owned));
+        let change = OriginalChange::Move {
+            transition,
+            attributes: description.attributes,
+            checksum,
+            whole,
+            archive,
+        };
+        self.bucket.change(self.key, change).await?.then_some(()).ok_or_else(overtaken)
+    }
+}
+
+impl Description {
+    fn kind(&self) -> (ChecksumAlgorithm, ChecksumScope) {
+        let default = (ChecksumAlgorithm::Crc64Nvme, ChecksumScope::FullObject);
+        self.checksum.as_ref().map_or(default, |sum| (sum.algorithm, sum.scope))
+    }
+
+    fn checksum_of(&self, parts: &[Part]) -> Option<Checksum> {
+        let values =
+            parts.iter().map(|part| Some((part.checksum.as_deref()?, part.blob.content_bytes())));
+        match (self.kind(), &values.collect::<Option<Vec<_>>>()?[..]) {
+            ((algorithm, scope @ ChecksumScope::FullObject), [(value, _)]) => {
+                Some(Checksum { algorithm, scope, value: value.to_vec() })
+            }
+            ((algorithm, scope), values) => checksum::join(algorithm, scope, values),
+        }
+    }
+}
+
+fn stays(why: &str) -> Error {
+    Error::with(Code::InvalidRequest, why.to_owned())
+}
+
+fn unproven(why: &str) -> Error {
+    stays(&format!("{why}; to take it as it is, copy it onto itself through the cluster"))
+}
+
+fn overtaken() -> Error {
+    Error::slow_down("it was changed meanwhile")
+}

@@ -1,0 +1,290 @@
+//! Changes one key at an origin: deletes what is left of it, or writes the cluster's object back. Each change looks
+//! first, claims the key in the log, and names what it has seen as its condition. So it meets neither a direct write
+//! nor a late request of another worker.
+
+use std::time::Duration;
+
+use futures::future::{self, BoxFuture};
+use futures::{FutureExt, StreamExt};
+use http::{HeaderMap, StatusCode};
+use tokio::time::Instant;
+use vaultaire_proto::command::custody::{CLAIM_MS_MIN, Occasion, OriginalChange};
+use vaultaire_proto::object::guards::Encryption;
+use vaultaire_proto::object::{Body, Checksum, ChecksumAlgorithm, Version};
+use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::custody::{CustodyTerms, Fingerprint};
+use vaultaire_proto::row::named_key;
+use vaultaire_proto::{ETag, ObjectKey};
+use vaultaire_storage::origin::listing;
+use vaultaire_storage::origin::tags::Original;
+use vaultaire_storage::origin::writes::{Content, Expected};
+use vaultaire_storage::region::foreign::description;
+
+use super::{OwnedBucket, Sighting, failure};
+use crate::checksum;
+use crate::encryption::{ALGORITHM, KMS_KEY};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::lookup::PinnedVersion;
+use crate::reader::ObjectReader;
+
+/// No DELETE is sent later after its claim was asked for, so that it arrives while that lasts.
+const DELETE_WITHIN: Duration = Duration::from_millis(CLAIM_MS_MIN / 2);
+
+/// A key that this worker alone may change at the origin.
+struct Claim<'a> {
+    bucket: &'a OwnedBucket,
+    object: Original<'a>,
+    terms: CustodyTerms,
+    seen: &'a Sighting,
+    revision: u64,
+    began: Instant,
+}
+
+impl OwnedBucket {
+    /// Deletes what the origin still has of a key. False: not now, since the key is busy or has changed.
+    pub fn delete_remains<'a>(
+        &'a self,
+        key: &'a ObjectKey,
+        terms: CustodyTerms,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(async move {
+            let seen = self.look_cheaply(key).await?;
+            let Some(claim) = self.claim(&seen, terms, None).await? else { return Ok(false) };
+            let outcome = claim.delete().await;
+            claim.release(outcome.map(|()| None), None).await
+        })
+    }
+
+    /// Gives the origin the current object of a key, which is an original from then on. False as above.
+    pub fn send_home<'a>(
+        &'a self,
+        key: &'a ObjectKey,
+        terms: CustodyTerms,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(async move {
+            let seen = self.look(key).await?;
+            let Some(head) = &seen.head else { return Ok(false) };
+            let Some(claim) = self.claim(&seen, terms, Some(head.etag)).await? else {
+                return Ok(false);
+            };
+            let is_moved = seen.deviation.as_ref().is_some_and(|row| row.is_moved);
+            let outcome = match seen.found.is_some() && (is_moved || head.is_original()) {
+                true => claim.retag(head).await,
+                false => claim.write(head).boxed().await,
+            };
+            claim.release(outcome, Some(head)).await
+        })
+    }
+
+    /// A HEAD costs a twelfth of a list, and will do if it shows what is expected.
+    async fn look_cheaply(&self, key: &ObjectKey) -> Result<Sighting, Error> {
+        let rows = self.beside(key, None).await?;
+        let found = match self.original(key) {
+            Ok(object) => object.head().await.ok().flatten().and_then(|head| head.fingerprint()),
+            Err(_) => None,
+        };
+        let seen = Sighting { found, ..rows };
+        if seen.found.is_some() && seen.is_explained() { Ok(seen) } else { self.look(key).await }
+    }
+
+    async fn claim<'a>(
+        &'a self,
+        seen: &'a Sighting,
+        terms: CustodyTerms,
+        returning: Option<ETag>,
+    ) -> Result<Option<Claim<'a>>, Error> {
+        let Some(revision) = seen.deviation.as_ref().map(|row| row.revision) else {
+            return Ok(None);
+        };
+        if !seen.is_explained() {
+            return self.tell(seen, Occasion::Doubt).await.map(|_| None);
+        }
+        let (began, change) = (
+            Instant::now(),
+            OriginalChange::Claim { revision, found: seen.found.clone(), returning },
+        );
+        // A deviation of which nothing is left ends with this very command.
+        if !self.change(&seen.key, change).await? || seen.found.is_none() && seen.head.is_none() {
+            return Ok(None);
+        }
+        Ok(Some(Claim {
+            bucket: self,
+            object: self.original(&seen.key)?,
+            terms,
+            seen,
+            revision,
+            began,
+        }))
+    }
+}
+
+impl Claim<'_> {
+    async fn delete(&self) -> Result<(), Error> {
+        if self.seen.found.is_none() {
+            return Ok(());
+        }
+        let expected = self.condition(self.terms.checks_deletions).await?;
+        let expected = if planted::is(PlantedFault::OriginDeletedBlindly) {
+            Expected::Anything
+        } else {
+            expected
+        };
+        if self.began.elapsed() > DELETE_WITHIN {
+            return Err(Error::new(Code::PreconditionFailed));
+        }
+        self.object.delete(expected).await.map_err(failure)
+    }
+
+    /// Where the store knows no conditions, a last look has to do.
+    async fn condition(&self, is_checked: bool) -> Result<Expected, Error> {
+        let etag = self.seen.found.as_ref().map(|found| found.etag);
+        match is_checked {
+            true => Ok(etag.map_or(Expected::Nothing, Expected::Object)),
+            false if self.find().await?.map(|found| found.etag) == etag => Ok(Expected::Anything),
+            false => Err(Error::new(Code::PreconditionFailed)),
+        }
+    }
+
+    async fn find(&self) -> Result<Option<Fingerprint>, Error> {
+        // Whatever the store says, this tells nothing of a request before it.
+        listing::find(self.object.client, self.object.key)
+            .await
+            .map_err(|error| unknown(&failure(error)))
+    }
+
+    /// The origin has the bytes still.
+    async fn retag(&self, head: &Version) -> Result<Option<Fingerprint>, Error> {
+        let tags = match self.object.tags().await {
+            Err(error) if error.has_status(StatusCode::NOT_IMPLEMENTED) => None,
+            tags => tags.map_err(failure)?,
+        };
+        if tags.unwrap_or_default() != head.attributes.tags {
+            self.object.set_tags(&head.attributes.tags).await.map_err(failure)?;
+        }
+        Ok(self.seen.found.clone())
+    }
+
+    async fn write(&self, head: &Version) -> Result<Option<Fingerprint>, Error> {
+        let version = PinnedVersion::new(self.bucket.row.id, &self.seen.key, head)
+            .find(&self.bucket.ctx)
+            .await?;
+        let version = version.ok_or_else(|| Error::new(Code::PreconditionFailed))?;
+        ObjectReader::new(self.bucket.ctx.clone()).check_readable(&version)?;
+        let etag = match version.etag.parts {
+            0 => {
+                let (content, expected) =
+                    (self.content(&version, 0)?, self.condition(self.terms.checks_writes).await?);
+                self.object.put(describe(&version)?, content, expected).await.map_err(failure)?
+            }
+            _ => self.write_parts(&version).await?,
+        };
+        let found = self.find().await?.filter(|found| ETag::parse(&etag) == Ok(found.etag));
+        found
+            .map(Some)
+            .ok_or_else(|| Error::slow_down("the store does not list it after it was written"))
+    }
+
+    async fn write_parts(&self, version: &Version) -> Result<String, Error> {
+        let mut upload = self.object.begin_upload(describe(version)?).await.map_err(failure)?;
+        let outcome = async {
+            for place in 0..usize::from(version.etag.parts) {
+                upload.add(self.content(version, place)?).await.map_err(failure)?;
+            }
+            upload.complete(self.condition(self.terms.checks_writes).await?).await.map_err(failure)
+        };
+        let outcome = outcome.await;
+        if outcome.is_err() {
+            upload.abort().await;
+        }
+        outcome
+    }
+
+    fn content(&self, version: &Version, place: usize) -> Result<Content, Error> {
+        let OwnedBucket { ctx, row, .. } = self.bucket;
+        let bytes = ObjectReader::new(ctx.clone()).blob(row.id, &self.seen.key, version, place)?;
+        // A stream that ends early breaks its request off.
+        let bytes = bytes.scan((), |(), chunk| {
+            future::ready(
+                chunk
+                    .inspect_err(
+                        |error| tracing::warn!(%error, "an object cannot be read to be sent home"),
+                    )
+                    .ok(),
+            )
+        });
+        let part = match &version.body {
+            Body::Parts(parts) => parts.get(place),
+            Body::Whole(_) | Body::Manifest { .. } | Body::Original { .. } => None,
+        };
+        let checksum = chosen_checksum(version).and_then(|sum| {
+            let value = part.map_or(Some(&sum.value), |part| part.checksum.as_ref())?;
+            Some((checksum::name(sum.algorithm), checksum::encode_part(value)))
+        });
+        let (size_bytes, md5) = part.map_or((version.size_bytes, version.etag.md5), |part| {
+            (part.blob.content_bytes(), part.md5)
+        });
+        Ok(Content { bytes: bytes.boxed(), size_bytes, md5, checksum })
+    }
+
+    /// After an unknown outcome the claim is left to expire, since the request may still take effect.
+    async fn release(
+        &self,
+        outcome: Result<Option<Fingerprint>, Error>,
+        sent: Option<&Version>,
+    ) -> Result<bool, Error> {
+        let (found, sent) = match &outcome {
+            Ok(found) => (found.clone(), sent),
+            Err(error) if error.status().is_client_error() => (self.seen.found.clone(), None),
+            Err(error) => return Err(error.clone()),
+        };
+        let (returned, tags) =
+            sent.map(|version| (version.id, version.attributes.tags.clone())).unzip();
+        let change = OriginalChange::Release {
+            claim: self.revision,
+            found,
+            returned,
+            tags: tags.unwrap_or_default(),
+        };
+        let is_released = self.bucket.change(&self.seen.key, change).await?;
+        match outcome {
+            Err(error) if error.status() == StatusCode::PRECONDITION_FAILED => {
+                self.bucket.sight(&self.seen.key, Occasion::Doubt).await.map(|_| false)
+            }
+            outcome => outcome.map(|_| is_released),
+        }
+    }
+}
+
+fn unknown(error: &Error) -> Error {
+    Error::slow_down(error.message().to_owned())
+}
+
+/// Every object has CRC-64/NVME unless its client chose another. AWS adds that by itself, and other stores may refuse it.
+fn chosen_checksum(version: &Version) -> Option<&Checksum> {
+    version.checksum.as_ref().filter(|sum| sum.algorithm != ChecksumAlgorithm::Crc64Nvme)
+}
+
+/// The bucket's default encrypts it, unless it has come from the origin with a key of KMS.
+fn describe(version: &Version) -> Result<HeaderMap, Error> {
+    let key_id = match &version.attributes.guards.encryption {
+        Some(Encryption::Named { id, number: 0 })
+            if !id.is_empty() && named_key::name_of(id) != named_key::OF_RING =>
+        {
+            Some(id.clone())
+        }
+        Some(_) | None => None,
+    };
+    let of_parts = chosen_checksum(version).filter(|_| version.etag.parts > 0);
+    let more = [
+        (ALGORITHM, key_id.as_ref().map(|_| "aws:kms".to_owned())),
+        (KMS_KEY, key_id),
+        ("x-amz-storage-class", Some(version.attributes.storage_class.clone())),
+        ("x-amz-checksum-algorithm", of_parts.map(|sum| checksum::name(sum.algorithm).to_owned())),
+        ("x-amz-checksum-type", of_parts.map(|sum| checksum::scope_name(sum.scope).to_owned())),
+    ];
+    let headers = description::of_attributes(&version.attributes);
+    let headers =
+        headers.and_then(|mut headers| description::set_all(&mut headers, more).map(|()| headers));
+    headers.map_err(|error| Error::with(Code::InvalidArgument, error.to_string()))
+}

@@ -1,0 +1,102 @@
+//! The one file that a cluster has in a bucket which it owns. It keeps other clusters away, and copies of this one
+//! from deleting there.
+
+use http::{Method, StatusCode};
+use serde::{Deserialize, Serialize};
+use vaultaire_proto::row::ClusterRow;
+use vaultaire_proto::row::custody::CustodyTerms;
+use vaultaire_proto::{BucketId, ETag};
+
+use super::refusal::OriginError;
+use super::tags::{Original, found};
+use super::writes::Expected;
+use super::{OriginClient, OriginRequest, Payload};
+
+pub const KEY: &str = ".vaultaire/origin.json";
+
+const FORMAT: u32 = 1;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deed {
+    format: u32,
+    pub cluster: String,
+    bucket: u64,
+    generation: u32,
+    survivor: Option<u64>,
+}
+
+impl Deed {
+    pub fn new(cluster: &ClusterRow, bucket: BucketId) -> Self {
+        Self {
+            format: FORMAT,
+            cluster: cluster.cluster.to_string(),
+            bucket: bucket.0,
+            generation: cluster.generation,
+            survivor: cluster.survivor.map(|node| node.0),
+        }
+    }
+
+    /// A file that is not understood is somebody else's.
+    pub async fn read(client: &OriginClient) -> Result<Option<Self>, OriginError> {
+        Ok(found(client.read(KEY, &[]).await)?
+            .map(|text| serde_json::from_slice(&text).unwrap_or_default()))
+    }
+
+    /// Whether it is the same, or that of the same cluster after a restore.
+    pub fn succeeds(&self, former: &Self) -> bool {
+        let is_same_bucket = (&self.cluster, self.bucket) == (&former.cluster, former.bucket);
+        self == former || is_same_bucket && self.generation > former.generation
+    }
+
+    /// Writes the file, and tries on it which conditions the store honours. None: the bucket is another cluster's.
+    pub async fn claim(&self, client: &OriginClient) -> Result<Option<CustodyTerms>, OriginError> {
+        // Of two clusters that come at once, the store lets one in.
+        if Self::read(client).await?.is_none() {
+            is_refused(self.write(client, Expected::Nothing).await)?;
+        }
+        if Self::read(client).await?.is_some_and(|former| !self.succeeds(&former)) {
+            return Ok(None);
+        }
+        let other = Expected::Object(ETag::whole([0; 16]));
+        let checks_writes = is_refused(self.write(client, Expected::Nothing).await)?
+            && is_refused(self.write(client, other).await)?;
+        self.write(client, Expected::Anything).await?;
+        let checks_deletions = is_refused(file(client).delete(other).await)?;
+        if !checks_deletions {
+            self.write(client, Expected::Anything).await?;
+        }
+        Ok(Some(CustodyTerms { checks_writes, checks_deletions, ..CustodyTerms::default() }))
+    }
+
+    /// Leaves that of another cluster.
+    pub async fn remove(&self, client: &OriginClient) -> Result<(), OriginError> {
+        match Self::read(client).await?.is_some_and(|found| self.succeeds(&found)) {
+            true => file(client).delete(Expected::Anything).await,
+            false => Ok(()),
+        }
+    }
+
+    async fn write(&self, client: &OriginClient, expected: Expected) -> Result<(), OriginError> {
+        let payload = Payload::Document(serde_json::to_vec(self).unwrap_or_default().into());
+        let request = OriginRequest { payload, ..file(client).request(Method::PUT, None) };
+        client.send(expected.added_to(request)?).await.map(drop)
+    }
+}
+
+fn file(client: &OriginClient) -> Original<'_> {
+    Original { client, key: KEY, version: None }
+}
+
+/// Whether a request has failed for its condition. Other stores ignore that, or say that they do not know it.
+fn is_refused(outcome: Result<(), OriginError>) -> Result<bool, OriginError> {
+    match outcome {
+        Err(error) if error.has_status(StatusCode::PRECONDITION_FAILED) => Ok(true),
+        Err(error)
+            if error.has_status(StatusCode::NOT_IMPLEMENTED)
+                || error.has_status(StatusCode::BAD_REQUEST) =>
+        {
+            Ok(false)
+        }
+        outcome => outcome.map(|()| false),
+    }
+}

@@ -1,0 +1,162 @@
+"""Cases about a bucket that the cluster owns: its objects leave the store, and go home again."""
+
+import concurrent.futures
+import itertools
+import os
+import threading
+
+import estate
+import stores
+from case import equal, keys, refused
+from cluster import BUCKET
+from estate import DEED, PART_BYTES, bodies, fill_kinds, fill_small, go_home, move_line, own, portraits, until_custody, until_problem
+from harness import check
+from stores import HERE, THERE, adopt_line
+
+
+def round_trip(case, store, gives_parts=True, unknown=()):
+    """`unknown` is what this store does not keep as S3 does."""
+    fill_kinds(store.s3, THERE, "go/")
+    fill_small(store.s3, THERE, ["stays", "replaced", "deleted", "retagged"])
+    before, here = portraits(store.s3, THERE, unknown), own(estate.front(case, store.endpoint))
+    equal(portraits(here.s3, HERE, unknown), before, "the owned bucket")
+    if not gives_parts:
+        here.refuses(*move_line("go/parts"), saying=["copy it onto itself"])
+        here.s3.copy_object(Bucket=HERE, Key="go/parts", CopySource=f"{HERE}/go/parts", MetadataDirective="REPLACE")
+        before, former = portraits(here.s3, HERE, unknown), before
+        equal([one["Body"] for one in before], [one["Body"] for one in former], "the bytes after that copy")
+    here.cli(*move_line("go/"))
+    until_custody(here, originals=4, remnants=0)
+    equal(keys(store, THERE), [DEED, "deleted", "replaced", "retagged", "stays"], "what is left at the store")
+    equal(portraits(here.s3, HERE, unknown), before, "the bucket after the move")
+    fill_kinds(here.s3, HERE, "new/")
+    here.s3.copy_object(Bucket=HERE, Key="replaced", CopySource=f"{HERE}/stays")
+    here.s3.copy_object(Bucket=BUCKET, Key="copy", CopySource=f"{HERE}/stays")
+    here.s3.delete_objects(Bucket=HERE, Delete={"Objects": [{"Key": "deleted"}, {"Key": DEED}]})
+    here.s3.put_object_tagging(Bucket=HERE, Key="retagged", Tagging={"TagSet": [{"Key": "new", "Value": "tag"}]})
+    with refused("PreconditionFailed"):
+        here.s3.put_object(Bucket=HERE, Key="stays", IfNoneMatch="*")
+    now = bodies(here, HERE)
+    equal((now["replaced"], "deleted" in now, bodies(here, BUCKET)), (b"stays", False, {"copy": b"stays"}), "copies of an original")
+    here.cli("verify")
+    changed = portraits(here.s3, HERE, ["LastModified", *unknown])
+    go_home(here)
+    here.cli("unadopt", HERE)
+    equal(portraits(store.s3, THERE, ["LastModified", *unknown]), changed, "the store afterwards")
+    equal((portraits(store.s3, THERE, unknown)[-1], DEED in keys(store, THERE)), (before[-1], False), "what never left, and the deed")
+    here.cli("verify")
+
+
+def there_and_back(case):
+    """Objects of all kinds leave another node and return. Clients see no change but the dates of what has returned."""
+    round_trip(case, stores.node(case))
+
+
+def back_to_moto(case):
+    """The same with moto, which cannot be asked for one part of an object."""
+    round_trip(case, stores.moto(case), gives_parts=False, unknown=("ChecksumCRC32", "ChecksumSHA256"))
+
+
+def leaving(case):
+    """A bucket leaves its store for good, and is an ordinary one then. What cannot move is named."""
+    store, secret = stores.node(case, tls=True), {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+    estate.upload(store.s3, THERE, "many-parts", [PART_BYTES] * 17)
+    store.s3.put_object(Bucket=THERE, Key="kms", Body=b"kms", ServerSideEncryption="aws:kms")
+    before = portraits(store.s3, THERE)
+    store.s3.put_object(Bucket=THERE, Key="sealed", Body=b"sealed", **secret)
+    here = own(estate.front(case, store.endpoint))
+    here.refuses(*move_line("kms"), saying=["vaultaire encryption export"])
+    here.cli("encryption", "export", os.path.join(here.folder, "keys.json"))
+    here.refuses(*move_line(), saying=["sealed"])
+    here.refuses("adopt", "finish", HERE, saying=["1 of its objects"])
+    here.s3.delete_object(Bucket=HERE, Key="sealed")
+    here.cli("adopt", "finish", HERE)
+    estate.until(here, lambda told: not told, "an ordinary bucket")
+    equal(keys(store, THERE), [], "the store")
+    store.kill()
+    here.make_versioned(HERE)
+    equal(portraits(here.s3, HERE), before, "the bucket without its store")
+    here.cli("verify")
+
+
+def kept_originals(case):
+    """With --keep-originals the store loses nothing, and the way home writes no bytes."""
+    store = stores.node(case)
+    fill_small(store.s3, THERE, ["a", "b"])
+    before, here = portraits(store.s3, THERE), own(estate.front(case, store.endpoint), "--keep-originals")
+    here.cli(*move_line())
+    until_custody(here, originals=0, remnants=2)
+    go_home(here)
+    equal(portraits(store.s3, THERE), before, "the store, with its dates")
+    own(here, "--keep-originals").cli(*move_line())
+    store.kill()
+    here.cli("adopt", "finish", HERE, "--store-is-gone")
+    estate.until(here, lambda told: not told, "an ordinary bucket")
+    equal(portraits(here.s3, HERE), before, "the bucket without its store")
+
+
+def switching(case):
+    """Clients read their writes while the bucket is taken over and given back, and an upload outlasts the change."""
+    store, ended = stores.node(case), threading.Event()
+    here, model, place = estate.front(case, store.endpoint), {}, {"Bucket": HERE, "Key": "slow"}
+
+    def work(name):
+        for number in itertools.takewhile(lambda _: not ended.wait(0.05), itertools.count()):
+            key = f"{name}/{number % 5}"
+            if key in model:
+                equal(here.s3.get_object(Bucket=HERE, Key=key)["Body"].read(), model[key], key)
+            if number % 3:
+                model[key] = str(number).encode()
+                here.s3.put_object(Bucket=HERE, Key=key, Body=model[key])
+            else:
+                model.pop(key, None)
+                here.s3.delete_object(Bucket=HERE, Key=key)
+            equal(here.s3.list_objects_v2(Bucket=HERE, Prefix=key)["KeyCount"], int(key in model), f"the list of {key}")
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        clients = [pool.submit(work, name) for name in "ab"]
+        try:
+            begun = here.s3.create_multipart_upload(**place)["UploadId"]
+            own(here)
+            etag = here.s3.upload_part(**place, UploadId=begun, PartNumber=1, Body=b"slow")["ETag"]
+            here.s3.complete_multipart_upload(**place, UploadId=begun, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
+            here.cli(*move_line())
+            begun = here.s3.create_multipart_upload(**place)["UploadId"]
+            here.cli("adopt", HERE, "--mode", "shared")
+            until_problem(here, begun, "abort-multipart-upload")
+            here.s3.abort_multipart_upload(**place, UploadId=begun)
+            go_home(here)
+        finally:
+            ended.set()
+        for one in clients:
+            one.result()
+    equal(bodies(store, THERE), model | {"slow": b"slow"}, "the store")
+
+
+def wrong_orders(case):
+    """What would lose objects of an owned bucket is refused with the next step, and so is a second owner."""
+    store = stores.node(case)
+    written = fill_small(store.s3, THERE, ["a"])
+    here, other = estate.front(case, store.endpoint), case.region("other")
+    for order in ("compare", "resolve", "release-brake", "finish"):
+        here.refuses("adopt", order, HERE, saying=["--mode own"])
+    store.make_versioned()
+    here.refuses(*adopt_line(here, store.endpoint, "--mode", "own", bucket=BUCKET, name="versions"), saying=["has versions", "nothing was changed"])
+    expiry = {"Rules": [{"Status": "Enabled", "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 9}}]}
+    store.s3.put_bucket_lifecycle_configuration(Bucket=THERE, LifecycleConfiguration=expiry)
+    here.refuses("adopt", HERE, "--mode", "own", saying=["lifecycle rule"])
+    store.s3.delete_bucket_lifecycle(Bucket=THERE)
+    equal((keys(store, THERE), len(here.cli("adopt", "status")["buckets"])), (["a"], 1), "what the refusals have left")
+    other.cli(*adopt_line(other, store.endpoint))
+    written |= fill_small(own(here).s3, HERE, ["only-here"])
+    other.refuses("adopt", HERE, "--mode", "own", saying=["owns it", DEED])
+    other.refuses("adopt", "status", saying=["owns it"])
+    for line in (("unadopt", HERE), ("unadopt", HERE, "--keep-tags"), ("adopt", HERE, "--mode", "read-only")):
+        here.refuses(*line, saying=["--mode shared"])
+    here.refuses("bucket", "delete", HERE, saying=["adopted"])
+    for method, key, query in (("PUT", DEED, ()), ("DELETE", "", ()), ("PUT", "", {"versioning": ""})):
+        check(stores.send(here.endpoint, method, HERE, key, query).status >= 400, f"{method} {key} {query} is carried out")
+    stranger = stores.user(here, "stranger", '{"Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "arn:aws:s3:::photos/b/*"}]}')
+    equal({stores.send(stranger, method, HERE, key).status for method in ("GET", "PUT") for key in ("a", "only-here", "b/../a")} - {404}, {403}, "a stranger")
+    equal(stores.send(stranger, "PUT", HERE, "b/copy", headers={"x-amz-copy-source": f"{HERE}/a"}).status, 403, "a stranger's copy")
+    equal(bodies(here, HERE), written, "the bucket")

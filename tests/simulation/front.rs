@@ -1,0 +1,174 @@
+//! A cluster without Raft: the real S3 front over a catalog and one backend in memory.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hyper::Response as Answered;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_proto::command::level::COMMAND_LEVEL;
+use vaultaire_proto::row::named_key::NamedKey;
+use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::row::{AccessKey, BackendState, RingKey};
+use vaultaire_proto::settle::{settle_backend, settle_bucket};
+use vaultaire_proto::{
+    BackendId, BucketId, Catalog, Clock, GroupId, NodeId, Operation, Response, UserId,
+};
+use vaultaire_router::auth::{Secret, Secrets};
+use vaultaire_router::config::Settings;
+use vaultaire_router::epochs::Epochs;
+use vaultaire_router::error::Error;
+use vaultaire_router::error::code::Code;
+use vaultaire_router::service::{Readiness, S3Service, ServiceDeps};
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_server::garbage::brake::Brake;
+use vaultaire_server::observe::metrics::Metrics;
+use vaultaire_server::workers::WorkerContext;
+use vaultaire_storage::backends::memory::Memory;
+use vaultaire_storage::registry::Registry;
+
+use super::s3::{self, Call, SECRET};
+use super::workers;
+
+/// The access key of the bucket's owner.
+pub const OWNER: &str = "OWNER";
+pub const BUCKET: &str = "photos";
+pub const TIER: &str = "memory";
+const BACKEND: BackendId = BackendId(1);
+
+pub fn registry() -> Arc<Registry> {
+    let registry = Registry::default();
+    registry.insert(Arc::new(Memory::new(BACKEND, TIER))).expect("it is the first backend");
+    Arc::new(registry)
+}
+
+pub fn start(
+    rows: Arc<dyn Catalog>,
+    clock: Arc<dyn Clock>,
+    registry: Arc<Registry>,
+    node: NodeId,
+) -> (S3Service, WorkerContext) {
+    let shards = rows.cluster().shards;
+    let epochs = Epochs::new(rows.clone(), clock.clone(), node, 1);
+    let targets = Arc::new(BackendSelector::of_node(&[BACKEND]));
+    targets.name_pools(vec![TIER.to_owned()]);
+    let mut metrics = prometheus_client::registry::Registry::default();
+    let service = S3Service::new(ServiceDeps {
+        catalog: rows.clone(),
+        registry: Arc::clone(&registry),
+        clock: clock.clone(),
+        secrets: Arc::new(Open),
+        epochs: Arc::clone(&epochs),
+        readiness: Arc::new(Open),
+        metrics: vaultaire_router::metrics::Metrics::register(&mut metrics),
+        settings: Settings::new(Arc::clone(&targets)),
+    });
+    let garbage = workers::settings();
+    let context = WorkerContext {
+        proposer: Proposer::new(rows, clock),
+        registry,
+        leads: Arc::new(|_| true),
+        brake: Arc::new(Brake::new(&garbage, shards)),
+        garbage,
+        targets,
+        epochs,
+        metrics: Arc::new(Metrics::register(&mut metrics)),
+        notes: None,
+    };
+    (service, context)
+}
+
+/// A request of the bucket's owner.
+pub async fn ask(
+    service: &S3Service,
+    method: &str,
+    key: &str,
+    query: &str,
+    body: String,
+) -> Answered<Bytes> {
+    let path = &format!("/{BUCKET}/{key}");
+    Call { user: OWNER, method, path, query, body: body.into() }.send(service).await
+}
+
+/// An upload of one part travels as one of many does.
+pub async fn in_parts(service: &S3Service, key: &str, content: &str) -> Answered<Bytes> {
+    let created = ask(service, "POST", key, "uploads=", String::new()).await;
+    let Some(upload) = s3::element(created.body(), "UploadId") else { return created };
+    let part =
+        ask(service, "PUT", key, &format!("partNumber=1&uploadId={upload}"), content.to_owned())
+            .await;
+    let Some(etag) = s3::header(&part, "etag") else { return part };
+    let listed = format!("<Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part>");
+    let list = format!("<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>");
+    ask(service, "POST", key, &format!("uploadId={upload}"), list).await
+}
+
+/// Makes the backend, and the user who is to own the bucket.
+pub async fn found(proposer: &Proposer) -> UserId {
+    control(proposer, Operation::RaiseKinds { kinds: COMMAND_LEVEL }).await;
+    let (name, kind, state) = (TIER.to_owned(), "memory".to_owned(), BackendState::Active);
+    let backend = control(proposer, Operation::PutBackend { name, kind, state, node: None }).await;
+    let Response::Backend(backend) = backend else { panic!("{backend:?}") };
+    settle_backend(proposer.catalog(), backend).await.expect("a catalog in memory never fails");
+
+    user(proposer, "ann".to_owned(), OWNER).await
+}
+
+/// Creates or changes a bucket.
+pub async fn settled(proposer: &Proposer, operation: Operation) -> BucketId {
+    match control(proposer, operation).await {
+        Response::Bucket(row) => {
+            settle_bucket(proposer.catalog(), row)
+                .await
+                .expect("a catalog in memory never fails")
+                .id
+        }
+        other => panic!("{other:?}"),
+    }
+}
+
+pub async fn user(proposer: &Proposer, name: String, access_key: &str) -> UserId {
+    let created = control(proposer, Operation::CreateUser { name }).await;
+    let Response::User(user) = created else { panic!("{created:?}") };
+    let (access_key, sealed_secret) = (access_key.to_owned(), SECRET.into());
+    control(proposer, Operation::CreateAccessKey { user: user.id, access_key, sealed_secret })
+        .await;
+    user.id
+}
+
+pub async fn control(proposer: &Proposer, operation: Operation) -> Response {
+    let committed = proposer.commit_accepted("the founding", GroupId::CONTROL, operation).await;
+    committed.expect("a new cluster takes its founding")
+}
+
+/// Always ready, and without sealed secrets.
+#[derive(Debug)]
+struct Open;
+
+#[async_trait::async_trait]
+impl Secrets for Open {
+    fn seal(&self, _: &str, _: &Secret) -> Vec<u8> {
+        Vec::new()
+    }
+
+    async fn open_named_key(&self, _: &NamedKey) -> Result<[u8; 32], Error> {
+        Err(Error::new(Code::ServiceUnavailable))
+    }
+
+    fn unseal(&self, _: &AccessKey) -> Option<Secret> {
+        Some(Secret::new(SECRET.to_owned()))
+    }
+
+    fn unseal_origin(&self, _: &OriginBucket) -> Result<Option<Secret>, Error> {
+        Ok(Some(Secret::new(SECRET.to_owned())))
+    }
+
+    fn unseal_ring_key(&self, _: &RingKey) -> Option<[u8; 32]> {
+        None
+    }
+}
+
+impl Readiness for Open {
+    fn ready(&self) -> Result<(), String> {
+        Ok(())
+    }
+}
