@@ -115,6 +115,7 @@ REPORTED = {
     "vaultaire_unreadable_blobs": ("1", "0"),
     "vaultaire_differing_groups": ("1", "0"),
     'vaultaire_gc_held{backend="hot@1"}': ("1", "0"),
+    "vaultaire_owned_buckets_held": ("1", "0"),
     'vaultaire_s3_requests_total{status="500"}': ("0+1", "0"),
     'vaultaire_s3_requests_total{status="200"}': ("0", "0+1000"),
     'vaultaire_events_waiting{webhook="audit"}': ("2000", "0"),
