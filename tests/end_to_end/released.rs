@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 use aws_sdk_s3::Client;
 use serde_json::Value;
 use tempfile::TempDir;
+use vaultaire_cluster::runtime::clock::SystemClock;
+use vaultaire_proto::Clock;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_tests::cluster::Cluster;
 use vaultaire_tests::server::{Options, Server};
 use vaultaire_tests::shown;
@@ -84,6 +87,16 @@ fn blobs_below(folder: &Path) -> u64 {
     files_below(folder).iter().map(|(path, _)| u64::from(is_blob(path))).sum()
 }
 
+/// A week after its release, data has rested so long that a node without NTP distrusts its clock, and no
+/// garbage becomes due. This does what the node then asks of its operator.
+fn confirm_time(data_dir: &Path) {
+    let today = Date::of_day(SystemClock.now().0 / 1000 / DAY_S).to_string();
+    let mut command = vaultaire(&["cluster", "confirm-time", &today, "--data-dir"]);
+    command.arg(data_dir);
+    let ended = run(command);
+    assert!(ended.code == 0 || ended.stderr.contains("by its clocks already"), "{}", ended.stderr);
+}
+
 /// Waits until all garbage is deleted, so that later checks also cover what should remain.
 fn wait_until_collected(kept: &ReleasedData, ask: &dyn Fn(&[&str]) -> Value) {
     let deadline = Instant::now() + COLLECTED_MAX;
@@ -121,6 +134,7 @@ async fn assert_unchanged(client: &Client, kept: &ReleasedData, ask: &dyn Fn(&[&
 async fn a_cluster_of_a_former_release_is_the_same() {
     for (unpacked, kept) in released_data("cluster") {
         let cluster = Cluster::reopen(unpacked);
+        confirm_time(&cluster.node(2).data_dir);
         let ask = |line: &[&str]| cluster.run_cli(2, line);
         // Node 3 has missed the most log entries.
         assert_unchanged(&cluster.client(3), &kept, &ask).await;
@@ -133,6 +147,7 @@ async fn a_node_of_a_former_release_is_the_same() {
     for (unpacked, kept) in released_data("node") {
         let data_dir = Some(unpacked.path().join("data"));
         let server = Server::start(Options { data_dir, ..Options::default() });
+        confirm_time(server.data_dir());
         let ask = |line: &[&str]| on(&server, &[line, &["--json"]].concat()).done().json();
         assert_unchanged(&server.client(), &kept, &ask).await;
     }
