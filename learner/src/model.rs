@@ -4,7 +4,7 @@
 //! ```text
 //! grid         when statistics are updated and networks trained
 //! memory       accesses of one object -> its history in numbers
-//! rates, days  accesses of all objects -> what is known of each group; statistics: both
+//! rates, days  accesses of all objects -> what is known of each group; statistics counts for both
 //! features     all of these -> the input of a network for one decision
 //! samples      past decisions and their outcomes       train, network   samples -> chances
 //! mixture      forecasts of networks and of the group -> one forecast

@@ -18,8 +18,8 @@ use crate::objects::hazards::Forecast;
 use crate::objects::source::Handle;
 use crate::planner::record::{Record, Subject};
 use crate::planner::{Plan, Seat, Situation, plan};
-use crate::policies::learned::{self, Learned};
-use crate::policies::policy::{ObjectView, Policy};
+use crate::policies::learned;
+use crate::policies::policy::ObjectView;
 use crate::spill;
 use crate::spill::sorter::Sorter;
 use crate::spill::spool::Spool;
@@ -41,13 +41,10 @@ pub struct Stake {
 impl Stake {
     /// None: the object stays in its tier.
     pub fn of(view: ObjectView<'_>) -> Result<Option<Self>, Error> {
-        let to = Learned.decide(view);
-        if to == view.tier {
-            return Ok(None);
-        }
         let allowed = learned::allowed(view);
-        let Some(situation) = learned::situation(view, &allowed) else { return Ok(None) };
-        let plan = plan(&situation);
+        let moving = learned::planned(view, &allowed).filter(|plan| plan.tier != view.tier);
+        let Some(plan) = moving else { return Ok(None) };
+        let to = plan.tier;
         let goes = allowed.iter().position(|tier| *tier == to).map(|place| plan.costs[place]);
         let saved = plan.stays.unwrap_or(0) - goes.unwrap_or(0);
         let saved = ExactAmount::of_units(i128::from(saved))

@@ -6,6 +6,7 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use crate::model::days::Glance;
 use crate::model::memory::Memory;
+use crate::model::rates::CumulativeHazards;
 use crate::model::rates::counter::Kind;
 use crate::model::statistics::{Statistics, times_q8};
 use crate::objects::hazards::SPANS;
@@ -46,6 +47,21 @@ pub struct Scene<'a> {
     pub prefix: u32,
 }
 
+/// What the chances of an object depend on, besides the rates of its group.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Ages {
+    age_s: u64,
+    idle_s: u64,
+    last_was_read: bool,
+}
+
+impl Scene<'_> {
+    pub fn ages(self) -> Ages {
+        let Memory { created_s, last_s, last_was_read, .. } = *self.memory;
+        Ages { age_s: self.at_s - created_s, idle_s: self.at_s - last_s, last_was_read }
+    }
+}
+
 /// The least distance of a chance from 0 and 1, so that logits stay finite.
 const CHANCE_MIN: f32 = 1e-4;
 
@@ -55,7 +71,7 @@ pub fn logit(chance: f32) -> f32 {
     (chance / (1.0 - chance)).ln()
 }
 
-pub fn of(scene: Scene<'_>, statistics: &Statistics) -> Features {
+pub fn without_chances(scene: Scene<'_>, statistics: &Statistics) -> Features {
     let Scene { memory, size_bytes, at_s, bucket, prefix } = scene;
     let mut features = [0.0; COUNT];
     let around = statistics.prefixes.parent(prefix).unwrap_or(prefix);
@@ -69,23 +85,20 @@ pub fn of(scene: Scene<'_>, statistics: &Statistics) -> Features {
     for (feature, value) in features.iter_mut().zip(singles) {
         *feature = value;
     }
-    let step = statistics.grid.step(at_s);
-    let chances = |kind, seconds| statistics.rates.chances(prefix, step, kind, seconds);
-    let (age_s, idle_s) = (at_s - memory.created_s, at_s - memory.last_s);
-    let by_idle = match memory.last_was_read {
-        true => chances(Kind::ReadAfterRead, idle_s),
-        false => chances(Kind::ReadAfterPut, idle_s),
-    };
+    features
+}
+
+pub fn add_chances(features: &mut Features, ages: Ages, hazards: &CumulativeHazards) {
+    let next_read = if ages.last_was_read { Kind::ReadAfterRead } else { Kind::ReadAfterPut };
     let groups = [
-        by_idle,
-        chances(Kind::EndByAge, age_s),
-        chances(Kind::ReadAfterRead, 0),
-        chances(Kind::ReadByAge, age_s),
+        hazards.chances(next_read, ages.idle_s),
+        hazards.chances(Kind::EndByAge, ages.age_s),
+        hazards.chances(Kind::ReadAfterRead, 0),
+        hazards.chances(Kind::ReadByAge, ages.age_s),
     ];
     for (feature, chance) in features[CHANCES_AT..].iter_mut().zip(groups.iter().flatten()) {
         *feature = logit(*chance);
     }
-    features
 }
 
 fn days(seconds: u64) -> f32 {

@@ -15,7 +15,8 @@ use crate::model::features::{self, COUNT, Scene};
 use crate::model::memory::Memory;
 use crate::model::mixture::mixed;
 use crate::model::network::Ensemble;
-use crate::model::samples::{Lots, OUTPUTS, Sample, Sampler, remember};
+use crate::model::rates::Rates;
+use crate::model::samples::{Lots, OUTPUTS, Sample, Sampler, completing, remember};
 use crate::model::statistics::{Statistics, times_q8};
 use crate::model::train::Example;
 use crate::model::{Model, first_forecast_s};
@@ -31,6 +32,7 @@ pub struct Learnt<M = Ensemble> {
     /// There are no forecasts before.
     from_s: u64,
     statistics: Statistics,
+    rates: Rates,
     /// One for each period, or a single one for all.
     networks: Vec<Arc<M>>,
 }
@@ -60,17 +62,18 @@ impl<M: Model> Learnt<M> {
         progress: &Progress,
     ) -> Result<Self, Error> {
         let from_s = first_forecast_s(source.times_s().0);
-        if let Some(given) = &training.given {
-            let statistics = Statistics::new(source, window, window.from_s)?;
-            return Ok(Self { from_s, statistics, networks: vec![given.clone()] });
-        }
-        let mut statistics = Statistics::new(source, window, 0)?;
+        let (statistics, counter) = Statistics::new(source, window)?;
+        let (grid, parent) = (statistics.grid, |group| statistics.prefixes.parent(group));
         let sampler = Sampler::new(source, window, &statistics, training.seed);
-        let (samples, lots) = (sampler.take()?, sampler.lots);
-        statistics.rates.forget_before(statistics.grid.step(window.from_s));
-        let networks =
-            Trainer { lots, samples: &samples, training, progress }.networks(source.shares())?;
-        Ok(Self { from_s, statistics, networks })
+        let mut samples = if training.given.is_none() { sampler.take()? } else { Vec::new() };
+        let rates =
+            Rates::new(counter, parent, grid.step(window.from_s), completing(&mut samples, grid))?;
+        let networks = match training.given.clone() {
+            Some(given) => vec![given],
+            None => Trainer { lots: sampler.lots, samples: &samples, training, progress }
+                .networks(source.shares())?,
+        };
+        Ok(Self { from_s, statistics, rates, networks })
     }
 
     /// The network with the latest training data.
@@ -200,7 +203,10 @@ impl<M: Model> Learnt<M> {
         asked: &mut Asked,
     ) {
         let scene = Scene { memory, size_bytes: life.size_bytes, at_s, bucket, prefix };
-        asked.seen.extend(features::of(scene, &self.statistics));
+        let mut seen = features::without_chances(scene, &self.statistics);
+        let hazards = self.rates.at(prefix, self.statistics.grid.step(at_s));
+        features::add_chances(&mut seen, scene.ages(), hazards);
+        asked.seen.extend(seen);
         let group = self.statistics.days.sent(prefix, at_s, habit(u64::from(memory.days)));
         let mean = |own: u64, all: u64| {
             let general = all.checked_div(group.days).unwrap_or(256);
@@ -275,9 +281,9 @@ mod tests {
     use crate::traces::options::START_S;
 
     /// Predicts nothing, so that only the rates of groups count.
-    struct Rates;
+    struct Silent;
 
-    impl Model for Rates {
+    impl Model for Silent {
         fn voices(&self, _: &[f32]) -> Result<Vec<Vec<f32>>, Error> {
             Ok(Vec::new())
         }
@@ -330,7 +336,7 @@ mod tests {
         };
         assert_eq!(report(&log, &counted), wanted);
         assert!(examples.into_inner() > 500);
-        assert_ne!(report(&log, &|_, _| Ok(Rates)), wanted);
+        assert_ne!(report(&log, &|_, _| Ok(Silent)), wanted);
     }
 
     /// The decisions of the policy, without those of the optimum.

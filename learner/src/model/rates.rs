@@ -11,7 +11,6 @@
 pub mod counter;
 
 use std::collections::HashMap;
-use std::ops::Range;
 use std::rc::Rc;
 
 use vaultaire_proto::prices::calendar::DAY_S;
@@ -40,16 +39,15 @@ const LONGER: f64 = 0.7;
 const SELDOM_DAYS: f64 = 100.0;
 
 /// For one group and step: the expected number of events up to each edge, for each kind.
-type Known = [[f32; LENGTHS]; KINDS];
+#[derive(Clone, Copy, Debug)]
+pub struct CumulativeHazards([[f32; LENGTHS]; KINDS]);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Rates {
-    /// Nothing is known of other steps.
-    steps: Range<usize>,
-    /// The row of each group, which has all its steps.
-    rows: HashMap<u32, usize>,
-    /// One block, since an allocator returns that to the system and keeps thousands of small ones.
-    known: Vec<Known>,
+    /// Nothing is kept of earlier steps.
+    first_step: usize,
+    /// By step. `None` stands for all buckets together.
+    groups: HashMap<Option<u32>, Vec<CumulativeHazards>>,
 }
 
 /// The totals of one group when a step begins.
@@ -63,64 +61,65 @@ struct Sums {
     watched: [f64; KINDS],
 }
 
-/// Stands for all buckets together.
-const EVERYTHING: u32 = u32::MAX;
-
 impl Rates {
     /// `parent` returns the next larger group. None: the group is a bucket.
+    ///
+    /// All steps of thousands of groups would take hundreds of megabytes, and only samples need the
+    /// early ones. So `each` sees them once, a group at a time, and last those of all buckets together.
     pub fn new(
         mut counter: Counter,
         parent: impl Fn(u32) -> Option<u32>,
         first_step: usize,
+        mut each: impl FnMut(Option<u32>, &[CumulativeHazards]),
     ) -> Result<Self, Error> {
-        let steps = first_step..counter.grid.steps();
+        let (steps, mut groups) = (counter.grid.steps(), HashMap::new());
+        let mut keep = |group, rates: &[Often]| {
+            let hazards: Vec<CumulativeHazards> = rates.iter().map(until_edges).collect();
+            each(group, &hazards);
+            groups.insert(group, hazards[first_step..].to_vec());
+        };
         let mut within: HashMap<Option<u32>, Vec<u32>> = HashMap::new();
-        let groups = counter.groups();
-        let mut known = Vec::with_capacity((groups.len() + 1) * steps.len());
-        for group in groups {
+        for group in counter.groups() {
             within.entry(parent(group)).or_default().push(group);
         }
-        let mut everything = vec![Sums::default(); steps.len()];
+        let mut everything = vec![Sums::default(); steps];
         // In the order of their numbers, because floating-point sums depend on it.
         let mut buckets = Vec::new();
         for bucket in within.remove(&None).unwrap_or_default() {
             let counted = counter.take(bucket)?;
-            let sums = faded(&counted, steps.clone());
+            let sums = faded(&counted, steps);
             everything.iter_mut().zip(&sums).for_each(|(all, own)| all.add(own));
             buckets.push((bucket, counted));
         }
         let general: Rc<Vec<Often>> = Rc::new(everything.iter().map(in_general).collect());
-        let mut rows = HashMap::from([(EVERYTHING, 0)]);
-        known.extend(general.iter().map(until_edges));
         // The rates of a group depend on those of the group around it.
         let open =
             buckets.into_iter().map(|(bucket, counted)| (bucket, Some(counted), general.clone()));
         let mut open: Vec<_> = open.collect();
         while let Some((group, taken, around)) = open.pop() {
-            let sums = faded(&taken.map_or_else(|| counter.take(group), Ok)?, steps.clone());
+            let sums = faded(&taken.map_or_else(|| counter.take(group), Ok)?, steps);
             let own: Vec<Often> =
                 around.iter().zip(&sums).map(|(around, sums)| doubted(around, sums)).collect();
-            rows.insert(group, rows.len());
-            known.extend(own.iter().map(until_edges));
+            keep(Some(group), &own);
             let (own, smaller) = (Rc::new(own), within.remove(&Some(group)).unwrap_or_default());
             open.extend(smaller.into_iter().map(|smaller| (smaller, None, own.clone())));
         }
-        Ok(Self { steps, rows, known })
+        keep(None, &general);
+        Ok(Self { first_step, groups })
     }
 
-    /// Frees what only samples need.
-    pub fn forget_before(&mut self, step: usize) {
-        let count = step.saturating_sub(self.steps.start).min(self.steps.len());
-        let rows = self.known.chunks(self.steps.len().max(1));
-        self.known = rows.flat_map(|row| &row[count..]).copied().collect();
-        self.steps.start += count;
+    /// A group in which nothing was counted has those of all buckets.
+    pub fn at(&self, group: u32, step: usize) -> &CumulativeHazards {
+        let steps = self.groups.get(&Some(group)).or_else(|| self.groups.get(&None));
+        let known = steps.and_then(|steps| steps.get(step.checked_sub(self.first_step)?));
+        known.unwrap_or(&CumulativeHazards([[0.0; LENGTHS]; KINDS]))
     }
+}
 
+impl CumulativeHazards {
     /// The chance of an event in each span from now on, if its duration so far is `seconds`.
-    pub fn chances(&self, group: u32, step: usize, kind: Kind, seconds: u64) -> [f32; SPANS] {
-        let row = self.rows.get(&group).or_else(|| self.rows.get(&EVERYTHING));
-        let Some(row) = row.filter(|_| self.steps.contains(&step)) else { return [0.0; SPANS] };
-        let known = &self.known[row * self.steps.len() + step - self.steps.start][kind as usize];
+    pub fn chances(&self, kind: Kind, seconds: u64) -> [f32; SPANS] {
+        let known = &self.0[kind as usize];
         let days = seconds as f32 / DAY_S as f32;
         let bounds = BOUNDS_DAYS.map(|bound| until(known, days + bound as f32));
         std::array::from_fn(|span| 1.0 - (bounds[span] - bounds[span + 1]).exp())
@@ -135,13 +134,11 @@ fn until(known: &[f32; LENGTHS], days: f32) -> f32 {
 }
 
 /// The totals before each step, older ones with less weight.
-fn faded(counted: &[Option<Box<Counted>>], steps: Range<usize>) -> Vec<Sums> {
+fn faded(counted: &[Option<Box<Counted>>], steps: usize) -> Vec<Sums> {
     let mut sums = Sums::default();
-    let mut each = Vec::with_capacity(steps.len());
-    for step in 0..steps.end {
-        if step >= steps.start {
-            each.push(sums);
-        }
+    let mut each = Vec::with_capacity(steps);
+    for step in 0..steps {
+        each.push(sums);
         sums.fade();
         if let Some(counted) = counted.get(step).and_then(Option::as_ref) {
             sums.count(counted);
@@ -237,8 +234,8 @@ fn doubt(rate: f64, (events, days): (f64, f64), together: f64) -> f64 {
     (events + rate * doubt) / (days + doubt)
 }
 
-fn until_edges(often: &Often) -> Known {
-    often.rates.map(|rates| {
+fn until_edges(often: &Often) -> CumulativeHazards {
+    CumulativeHazards(often.rates.map(|rates| {
         let mut sum = 0.0;
         std::array::from_fn(|length| {
             let until = sum as f32;
@@ -246,7 +243,7 @@ fn until_edges(often: &Often) -> Known {
             sum += rates[length] * next as f64;
             until
         })
-    })
+    }))
 }
 
 #[cfg(test)]
@@ -274,8 +271,8 @@ mod tests {
         }
         let parent = |own| (own == group).then_some(bucket);
         counter.roll_up(parent);
-        let rates = Rates::new(counter, parent, 0).unwrap();
-        let spans = rates.chances(group, grid.step(to_s), Kind::ReadAfterPut, 0);
+        let rates = Rates::new(counter, parent, 0, |_, _| ()).unwrap();
+        let spans = rates.at(group, grid.step(to_s)).chances(Kind::ReadAfterPut, 0);
         1.0 - spans[..3].iter().map(|chance| 1.0 - chance).product::<f32>()
     }
 
@@ -303,9 +300,9 @@ mod tests {
         }
         let parent = |own| (own == group).then_some(bucket);
         counter.roll_up(parent);
-        let rates = Rates::new(counter, parent, 0).unwrap();
+        let rates = Rates::new(counter, parent, 0, |_, _| ()).unwrap();
         let soon = |group| {
-            let spans = rates.chances(group, grid.step(now_s), Kind::ReadAfterPut, 10 * DAY_S);
+            let spans = rates.at(group, grid.step(now_s)).chances(Kind::ReadAfterPut, 10 * DAY_S);
             1.0 - spans[..3].iter().map(|chance| 1.0 - chance).product::<f32>()
         };
         assert!(soon(bucket) > 0.2, "{}", soon(bucket));

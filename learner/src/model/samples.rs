@@ -1,12 +1,15 @@
 //! Training samples: past decisions, the features known then, and what happened afterwards.
 
+use std::collections::HashMap;
+
 use vaultaire_proto::prices::calendar::DAY_S;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::error::Error;
-use crate::model::features::{self, Features, Scene};
+use crate::model::features::{self, Ages, Features, Scene};
 use crate::model::grid::Grid;
 use crate::model::memory::Memory;
+use crate::model::rates::CumulativeHazards;
 use crate::model::statistics::{ReadDay, Statistics};
 use crate::objects::forecasts::Moment;
 use crate::objects::hazards::{BOUNDS_DAYS, SPANS};
@@ -37,6 +40,8 @@ pub struct Sample {
     pub alike: u64,
     /// The same for all samples of a group within two months.
     pub season: u64,
+    pub group: u32,
+    pub ages: Ages,
     pub features: Features,
     pub came: Came,
 }
@@ -166,7 +171,7 @@ impl<'a> Sampler<'a> {
         Self { source, window, statistics, seed, lots }
     }
 
-    /// All samples that any network needs, ordered by lot.
+    /// All samples that any network needs, ordered by lot. They lack their chances: see [`completing`].
     pub fn take(&self) -> Result<Vec<Sample>, Error> {
         let mut samples: Vec<Sample> = source::map_shares(self.source, |share| self.share(share))?
             .into_iter()
@@ -221,7 +226,9 @@ impl<'a> Sampler<'a> {
                     size_bytes,
                     alike: alike(group_lot, memory, at_s),
                     season: season(group_lot, at_s),
-                    features: features::of(scene, self.statistics),
+                    group: prefix,
+                    ages: scene.ages(),
+                    features: features::without_chances(scene, self.statistics),
                     came: Came {
                         next_s: days.get(next).map(|day| day.first_s),
                         later_s: days.get(next + 1).map(|day| day.first_s),
@@ -229,6 +236,30 @@ impl<'a> Sampler<'a> {
                     },
                 });
             });
+        }
+    }
+}
+
+/// Returns what gives the samples of a group their chances. `None` stands for all groups that are left.
+pub fn completing(
+    samples: &mut [Sample],
+    grid: Grid,
+) -> impl FnMut(Option<u32>, &[CumulativeHazards]) {
+    let mut waiting: HashMap<u32, Vec<&mut Sample>> = HashMap::new();
+    for sample in samples {
+        waiting.entry(sample.group).or_default().push(sample);
+    }
+    move |group, steps| {
+        let samples = match group {
+            Some(group) => waiting.remove(&group).unwrap_or_default(),
+            None => waiting.drain().flat_map(|(_, samples)| samples).collect(),
+        };
+        for sample in samples {
+            features::add_chances(
+                &mut sample.features,
+                sample.ages,
+                &steps[grid.step(sample.at_s)],
+            );
         }
     }
 }

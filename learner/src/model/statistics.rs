@@ -5,7 +5,6 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use crate::error::Error;
 use crate::model::days::{self, Days, Sent};
 use crate::model::grid::Grid;
-use crate::model::rates::Rates;
 use crate::model::rates::counter::{self, Kind};
 use crate::objects::history::{Life, Read, Window};
 use crate::objects::points;
@@ -16,7 +15,6 @@ use crate::objects::source::{self, ObjectSource};
 pub struct Statistics {
     pub grid: Grid,
     pub prefixes: PrefixGroups,
-    pub rates: Rates,
     pub days: Days,
     /// Decision points before the end of each step.
     points: Vec<u64>,
@@ -51,12 +49,11 @@ pub fn times_q8(bytes: u64, size_bytes: u64) -> u64 {
 }
 
 impl Statistics {
-    /// Rates are known from the step that contains `rates_from_s` on.
+    /// Also returns the counts that the rates of groups are made of.
     pub fn new(
         source: &dyn ObjectSource,
         window: Window,
-        rates_from_s: u64,
-    ) -> Result<Self, Error> {
+    ) -> Result<(Self, counter::Counter), Error> {
         let grid = Grid::new(source.times_s().0, window);
         let prefixes = source.groups()?;
         let parent = |group| prefixes.parent(group);
@@ -76,8 +73,7 @@ impl Statistics {
         for step in 1..all.points.len() {
             all.points[step] += all.points[step - 1];
         }
-        let rates = Rates::new(all.rates, parent, grid.step(rates_from_s))?;
-        Ok(Self { grid, rates, days: Days::new(all.days), prefixes, points: all.points })
+        Ok((Self { grid, days: Days::new(all.days), prefixes, points: all.points }, all.rates))
     }
 
     pub fn points_before(&self, step: usize) -> u64 {

@@ -36,7 +36,18 @@ fn samples(count: u64) -> Vec<Sample> {
         let (at_s, size_bytes) = (100 * DAY_S, 1);
         let next_s = at_s + if soon { DAY_S / 2 } else { 20 * DAY_S };
         let came = Came { next_s: Some(next_s), later_s: Some(next_s + 5 * DAY_S), end_s: None };
-        Sample { lot, object_lot: lot, at_s, size_bytes, alike: lot, season: lot, features, came }
+        Sample {
+            lot,
+            object_lot: lot,
+            at_s,
+            size_bytes,
+            alike: lot,
+            season: lot,
+            group: 0,
+            ages: features::Ages::default(),
+            features,
+            came,
+        }
     });
     each.collect()
 }

@@ -7,7 +7,7 @@ use crate::bill::pricing::TierStep;
 use crate::logs::{Names, Renewal};
 use crate::planner::costs::half_days;
 use crate::planner::record::{Record, Subject};
-use crate::planner::{Seat, Situation, copy_days, plan};
+use crate::planner::{Plan, Seat, Situation, copy_days, plan};
 use crate::policies::policy::{ObjectView, Policy};
 
 pub const NAME: &str = "learned";
@@ -44,16 +44,19 @@ impl Policy for Learned {
     }
 }
 
-/// An object stays where it is if there is no forecast, or if no tier stores it for less than the
-/// hot one, as with very small objects.
 fn planned_tier(view: ObjectView<'_>) -> usize {
+    planned(view, &allowed(view)).map_or(view.tier, |plan| plan.tier)
+}
+
+/// None: there is no forecast, or no tier stores the object for less than the hot one, as with very
+/// small objects. Then it stays where it is.
+pub fn planned(view: ObjectView<'_>, allowed: &[usize]) -> Option<Plan> {
     let hot = view.card(view.prices.book.hot).storage();
     let cheapest = |phases: &[Phase]| phases.iter().map(|phase| phase.storage).min();
-    let allowed = allowed(view);
     if allowed.iter().all(|tier| cheapest(&view.card(*tier).phases) >= Some(hot)) {
-        return view.tier;
+        return None;
     }
-    situation(view, &allowed).map_or(view.tier, |situation| plan(&situation).tier)
+    situation(view, allowed).map(|situation| plan(&situation))
 }
 
 /// The tiers that the object may use. An index object is needed to find others, so it never goes
