@@ -5,7 +5,7 @@ use crate::etag::ETag;
 use crate::id::{BucketId, GroupId, UploadId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::{Attributes, Checksum, Part};
-use crate::row::custody::{Audit, CustodyTerms, Fingerprint};
+use crate::row::custody::{Audit, Fingerprint};
 use crate::row::origin::AdoptionMode;
 use crate::time::TimeMs;
 
@@ -20,7 +20,14 @@ pub enum CustodyChange {
         generation: u64,
         mode: Option<AdoptionMode>,
     },
-    Terms(CustodyTerms),
+    /// The store has taken the deed, and has shown which conditions it honours. Like the next two, this changes
+    /// only its own terms, so that it undoes no order that was given meanwhile.
+    Claimed {
+        checks_writes: bool,
+        checks_deletions: bool,
+    },
+    KeepOriginals(bool),
+    StoreGone(bool),
     /// Begins an audit in place of the present one, unless that makes the rows.
     BeginAudit,
     /// Records how far the audit of this revision is. One that ends without a difference proves the rows.

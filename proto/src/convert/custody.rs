@@ -39,11 +39,12 @@ choice!(
     CustodyChange => CustodyOneof in custody_change, "change of a custody",
     units [BeginAudit],
     values {
-        Terms in Terms { terms },
+        KeepOriginals in KeepOriginals { keeps },
+        StoreGone in StoreGone { is_gone },
         Obstacle in Obstacle { text },
         ReleaseBrake in ReleaseBrake { until_ms },
     },
-    records { Mode { generation, mode }, Audited { audit, is_over } },
+    records { Mode { generation, mode }, Claimed { checks_writes, checks_deletions }, Audited { audit, is_over } },
 );
 wrapped!(CustodyChange in wire::CustodyChange, change);
 

@@ -24,7 +24,13 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &CustodyCh
             }
             return Ok(enter(context, row, custody, *mode));
         }
-        CustodyChange::Terms(terms) => custody.terms = *terms,
+        CustodyChange::Claimed { checks_writes, checks_deletions } => {
+            custody.terms.checks_writes = *checks_writes;
+            custody.terms.checks_deletions = *checks_deletions;
+            custody.terms.is_store_gone = false;
+        }
+        CustodyChange::KeepOriginals(keeps) => custody.terms.keeps_originals = *keeps,
+        CustodyChange::StoreGone(is_gone) => custody.terms.is_store_gone = *is_gone,
         CustodyChange::Obstacle(obstacle) => custody.obstacle.clone_from(obstacle),
         CustodyChange::ReleaseBrake(until) => custody.released_until = Some(*until),
         CustodyChange::BeginAudit => {

@@ -102,9 +102,9 @@ async fn resolve(
     }
     let keys = shown.iter().map(|stray| json!({ "key": stray.key, "size_bytes": stray.size_bytes, "modified_ms": stray.modified_ms }));
     output.print(&json!({ "resolved": resolved, "left": left, "keys": Vec::from_iter(keys) }), || match left {
-        0 => format!("{resolved} keys were decided, and none is left."),
+        0 => format!("Keys decided: {resolved}. None is left."),
         _ => format!(
-            "{}\n{resolved} keys were decided, and {left} wait for `vaultaire adopt resolve {name} --keep store|cluster`.",
+            "{}\nKeys decided: {resolved}. Left for `vaultaire adopt resolve {name} --keep store|cluster`: {left}.",
             table(&["KEY", "AT THE STORE"], shown.iter().map(row))
         ),
     })?;
@@ -193,6 +193,7 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
 fn findings(CustodyAudit { began_ms, objects, differences, example, .. }: &CustodyAudit) -> String {
     let found = match differences {
         0 => "no difference".to_owned(),
+        1 => format!("{example:?} was changed at the store directly"),
         _ => format!("{differences} keys were changed at the store directly, such as {example:?}"),
     };
     format!("{objects} objects from {} on: {found}", time(*began_ms))

@@ -27,14 +27,16 @@ impl Estate<'_> {
             };
             Error::Unmet(format!("the store {error}; {next}"))
         })?;
-        let terms = claimed.ok_or_else(|| {
+        let CustodyTerms { checks_writes, checks_deletions, .. } = claimed.ok_or_else(|| {
             Error::Unmet(format!(
                 "another cluster owns the bucket; if that is gone for good, delete {} at the store",
                 deed::KEY
             ))
         })?;
-        let keeps_originals = keeps_originals.unwrap_or(self.custody.terms.keeps_originals);
-        self.change(CustodyChange::Terms(CustodyTerms { keeps_originals, ..terms })).await?;
+        if let Some(keeps) = keeps_originals {
+            self.change(CustodyChange::KeepOriginals(keeps)).await?;
+        }
+        self.change(CustodyChange::Claimed { checks_writes, checks_deletions }).await?;
         match self.mode {
             ReadOnly | Shared | Clearing => return self.enter(Some(Indexing)).await,
             Returning | Closing | Parting => self.enter(Some(Owned)).await?,
@@ -45,8 +47,7 @@ impl Estate<'_> {
 
     pub async fn keep_originals(&self, keeps_originals: bool) -> Result<(), Error> {
         self.check_has_rows()?;
-        self.change(CustodyChange::Terms(CustodyTerms { keeps_originals, ..self.custody.terms }))
-            .await
+        self.change(CustodyChange::KeepOriginals(keeps_originals)).await
     }
 
     pub async fn go_home(&self) -> Result<(), Error> {
@@ -65,19 +66,15 @@ impl Estate<'_> {
                 "the cluster must own the bucket first: say `vaultaire adopt {name} --mode own`, and wait until `vaultaire adopt status {name}` says so"
             )));
         }
-        let terms = CustodyTerms { is_store_gone, ..self.custody.terms };
-        self.check_parting(&self.totals().await?, terms)?;
-        // Writing them again would undo an order that has come since they were read.
-        if terms != self.custody.terms {
-            self.change(CustodyChange::Terms(terms)).await?;
-        }
+        self.check_parting(&self.totals().await?, is_store_gone)?;
+        self.change(CustodyChange::StoreGone(is_store_gone)).await?;
         if self.mode == Owned { self.enter(Some(Parting)).await } else { Ok(()) }
     }
 
     pub(super) fn check_parting(
         &self,
         totals: &OriginTotals,
-        terms: CustodyTerms,
+        is_store_gone: bool,
     ) -> Result<(), Error> {
         let (name, OriginTotals { originals, strays, .. }) = (&self.row().name, totals);
         if *originals > 0 {
@@ -85,7 +82,7 @@ impl Estate<'_> {
                 "{originals} of its objects are only at the store: move them with `vaultaire tier move s3://{name}/ --prefix --to TIER`, or delete them"
             )));
         }
-        if *strays > 0 && !terms.is_store_gone {
+        if *strays > 0 && !is_store_gone {
             Err(Error::Unmet(with_strays(self.row(), *strays)))
         } else {
             Ok(())

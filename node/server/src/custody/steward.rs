@@ -50,9 +50,14 @@ impl Steward {
     }
 
     pub async fn run(mut self, context: WorkerContext, custodian: Custodian, id: BucketId) {
-        let mut rest = None;
+        let (mut rest, mut was_read) = (None, true);
         loop {
-            let Ok(estate) = Estate::read(&context.proposer, &custodian, id).await else {
+            let read = Estate::read(&context.proposer, &custodian, id).await;
+            if was_read && let Err(error) = &read {
+                tracing::info!(bucket = id.0, %error, "no work is done on an owned bucket for now");
+            }
+            was_read = read.is_ok();
+            let Ok(estate) = read else {
                 sleep(PAUSE).await;
                 continue;
             };
@@ -132,7 +137,7 @@ impl Steward {
         estate: &Estate<'_>,
     ) -> Result<Progress, Error> {
         let (totals, Custody { terms, audit, .. }) = (estate.totals().await?, &estate.custody);
-        let next = match estate.check_parting(&totals, *terms) {
+        let next = match estate.check_parting(&totals, terms.is_store_gone) {
             Err(_) => Owned,
             Ok(()) if terms.is_store_gone => Parted,
             Ok(()) if totals.remnants > 0 && !terms.keeps_originals => {

@@ -116,7 +116,12 @@ fn commands_of_custody() -> Vec<(&'static str, Operation)> {
             }),
         ),
         ("custody.mode", custody(CustodyChange::Mode { generation: 2, mode })),
-        ("custody.terms", custody(CustodyChange::Terms(TERMS))),
+        (
+            "custody.claimed",
+            custody(CustodyChange::Claimed { checks_writes: true, checks_deletions: true }),
+        ),
+        ("custody.keep_originals", custody(CustodyChange::KeepOriginals(true))),
+        ("custody.store_gone", custody(CustodyChange::StoreGone(true))),
         ("custody.audited", custody(CustodyChange::Audited { audit: audit(), is_over: true })),
         ("add_originals", Operation::AddOriginals { bucket, owner, rows: vec![(key(), found())] }),
         (
