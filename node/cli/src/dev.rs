@@ -20,6 +20,7 @@ use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::rules::ObjectOwnership;
 use vaultaire_router::limits::IDLE_TIMEOUT;
+use vaultaire_server::accesses::clock::LogClock;
 use vaultaire_server::config::settings::{
     ADMIN_PORT, FirstStart, FirstUser, GcSettings, HTTP_PORT, NamedBackend, REGION, RepairSettings,
     S3_PORT, SNAPSHOT_BYTES_PER_SECOND, Settings, Takes, TieringSettings, Tls,
@@ -168,6 +169,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         demo::speed_up_log(&mut settings, since);
         settings.log_haste.iter_mut().for_each(|haste| haste.is_enlarged = args.demo);
     }
+    let clock = LogClock { haste: settings.log_haste };
     let backends = path.join(BACKENDS_FOLDER);
     files::create_private_dir(&backends)
         .map_err(|source| Error::file("create", &backends, source))?;
@@ -187,7 +189,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         };
         tokio::spawn(demo.run())
     });
-    let adopting = AdoptionDemo { since, data_dir: path };
+    let adopting = AdoptionDemo { since, clock, data_dir: path };
     let demo = demo.or_else(|| args.demo_adopt.then(|| tokio::spawn(adopting.run())));
     let stopped = run_until_stopped(node, signals).await;
     if let Some(demo) = demo {

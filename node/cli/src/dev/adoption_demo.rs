@@ -11,8 +11,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::TimeMs;
+use vaultaire_cluster::runtime::clock::SystemClock;
 use vaultaire_proto::prices::calendar::DAY_S;
+use vaultaire_proto::{Clock, TimeMs};
+use vaultaire_server::accesses::clock::LogClock;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::{BUCKETS, TIERS, USERS};
 
@@ -29,15 +31,22 @@ const LIVE_DAY: u64 = 3;
 #[derive(Debug)]
 pub struct AdoptionDemo {
     pub since: TimeMs,
+    pub clock: LogClock,
     pub data_dir: PathBuf,
 }
 
 #[derive(Clone)]
-struct SharedProvider(Arc<Mutex<Provider>>);
+struct SharedProvider {
+    provider: Arc<Mutex<Provider>>,
+    clock: LogClock,
+}
 
 impl SharedProvider {
+    /// Its days end by the node's clock, however slow the machine is. A log that lacked one would mislead the plan.
     fn lock(&self) -> MutexGuard<'_, Provider> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        let mut provider = self.provider.lock().unwrap_or_else(PoisonError::into_inner);
+        provider.advance_to(self.clock.of(SystemClock.now()).0 / 1000);
+        provider
     }
 }
 
@@ -50,7 +59,8 @@ impl AdoptionDemo {
     }
 
     async fn run_days(&self) -> Result<(), Error> {
-        let provider = SharedProvider(Arc::new(Mutex::new(Provider::new(self.since.0 / 1000))));
+        let provider = Arc::new(Mutex::new(Provider::new(self.since.0 / 1000)));
+        let provider = SharedProvider { provider, clock: self.clock };
         let failed = |error| Error::engine("the simulated provider", error);
         let listener = TcpListener::bind("127.0.0.1:0").await.map_err(failed)?;
         let url = format!("http://{}", listener.local_addr().map_err(failed)?);
@@ -65,7 +75,6 @@ impl AdoptionDemo {
         show_status(&client).await?;
         for day in 1..=SIMULATED_DAYS {
             self.wait_for(day).await;
-            provider.lock().end_day();
             if day == LIVE_DAY {
                 go_live(&client, &provider).await?;
             } else if day.is_multiple_of(REPORT_EVERY_DAYS) {

@@ -99,7 +99,11 @@ impl Provider {
         self.rules = rules.map(fields).collect();
     }
 
-    pub fn end_day(&mut self) {
+    pub fn advance_to(&mut self, now_s: u64) {
+        (self.day..now_s / DAY_S).for_each(|_| self.end_day());
+    }
+
+    fn end_day(&mut self) {
         (self.bill, self.untouched) =
             (self.with_day(self.bill, None), self.with_day(self.untouched, Some(CLASSES[0])));
         let tagged = self.objects.values().filter(|object| object.tagging.is_some()).count();
