@@ -8,6 +8,7 @@ import bisect
 import dataclasses
 import datetime
 import email.utils
+import functools
 import hashlib
 import http.server
 import itertools
@@ -63,6 +64,7 @@ class Bucket:
         return [(key, self.objects[key]) for key in keys[first : first + count] if key.startswith(prefix)]
 
 
+@functools.lru_cache(4096)
 def moment(at_s, form):
     return datetime.datetime.fromtimestamp(at_s, datetime.timezone.utc).strftime(form)
 

@@ -1,16 +1,20 @@
 """Cases about an owned bucket whose store others write to, and whose cluster is killed, restored, or told to delete all."""
 
+import glob
 import os
 import queue
 import shutil
 import threading
+import time
 
 import estate
 import stores
 from amazon import Amazon, Bucket
-from case import PATIENCE_S, equal, keys
+from case import PATIENCE_S, equal, eventually, keys
 from estate import DEED, PART_BYTES, bodies, fill_small, go_home, move_line, own, portraits, until_custody, until_emptied, until_problem
 from stores import HERE, THERE
+
+DELETED_WITHIN_S = 6
 
 
 def write_directly(store, *names):
@@ -128,19 +132,47 @@ def brakes(case):
     until_emptied(store)
 
 
+def restore(here, backup, sealed):
+    here.kill()
+    shutil.rmtree(here.data_dir)
+    here.nodes[0].run("cluster", "restore", backup, "--config", here.nodes[0].config, "--passphrase-file", sealed)
+    here.start()
+
+
+def stored_backup(case):
+    """Originals stay as long as the cluster keeps backups, so one from before a move brings every object back whole."""
+    store = stores.node(case)
+    estate.upload(store.s3, THERE, "parts", [PART_BYTES, 7])
+    fill_small(store.s3, THERE, ["small"])
+    before, here = portraits(store.s3, THERE), own(estate.front(case, store.endpoint))
+    sealed = here.file("passphrase", "correct horse battery staple")
+    here.configure("", f'[backup]\nto = ["hot"]\npassphrase_file = "{sealed}"\n')
+    eventually(lambda: here.cli("backup", "list")["backups"], "a backup")
+    backup = max(filter(os.path.isfile, glob.glob(f"{here.folder}/disk-1/blobs/b/**", recursive=True)))
+    here.cli(*move_line())
+    # Without backups, the originals would be deleted within this time.
+    time.sleep(DELETED_WITHIN_S)
+    restore(here, backup, sealed)
+    own(here)
+    equal((portraits(here.s3, HERE), strays(here)), (before, []), "the bucket after the restore")
+    here.cli(*move_line())
+    equal(portraits(here.s3, HERE), before, "the bucket after another move")
+    # The blobs of the first move are all that the backup does not know.
+    here.attempt("catalog", "reconcile")
+    here.cli("catalog", "reconcile", "--let-go", 3)
+    equal(portraits(here.s3, HERE), before, "the bucket in the end")
+
+
 def old_backup(case):
     """A cluster that is restored from an old backup deletes nothing at the store by itself, and gets back what had moved."""
     store = stores.node(case)
     written = fill_small(store.s3, THERE, ["early", "late", "stays"])
     here = own(estate.front(case, store.endpoint))
-    node, backup, sealed = here.nodes[0], os.path.join(here.folder, "backup"), here.file("passphrase", "correct horse battery staple")
+    backup, sealed = os.path.join(here.folder, "backup"), here.file("passphrase", "correct horse battery staple")
     here.cli("backup", "create", backup, "--passphrase-file", sealed)
     here.cli(*move_line("late"))
     until_custody(here, originals=2, remnants=0)
-    here.kill()
-    shutil.rmtree(here.data_dir)
-    node.run("cluster", "restore", backup, "--config", node.config, "--passphrase-file", sealed)
-    here.start()
+    restore(here, backup, sealed)
     until_problem(here, DEED, "--mode own")
     here.cli(*move_line("early"))
     until_problem(here, "paused")

@@ -37,7 +37,7 @@ class Company:
                 self.bucket.put(key, Object(int(dice.lognormvariate(16, 1.5)), store.now_s() - dice.randrange(150, 900) * DAY_S, class_of(key)))
                 self.chances[key] = chance
         self.homes = {key: one.storage_class for key, one in self.bucket.objects.items()}
-        self.used_s, self.entered_s, self.saved = collections.Counter(), {}, 0.0
+        self.used_s, self.entered_s, self.saved, self.month_saves = collections.Counter(), {}, 0.0, 0.0
 
     def read(self, at_s):
         keys = [key for key, chance in self.chances.items() if chance and self.dice.random() < chance]
@@ -46,17 +46,23 @@ class Company:
             self.used_s[key] = at_s
         return keys
 
-    def bill_day(self, at_s, reads):
-        month = 1 / calendar.monthrange(*time.gmtime(at_s)[:2])[1]
+    def take_stock(self, at_s):
+        """Finds what a month of storage saves in the present classes. In Intelligent-Tiering that depends on the day."""
+        self.month_saves = 0.0
         for key, one in self.bucket.objects.items():
-            self.saved -= len(one.tags) * TAG_MONTH * month
+            self.month_saves -= len(one.tags) * TAG_MONTH
             if one.storage_class != self.homes[key]:
-                rate, gigabytes = PRICES[one.storage_class].storage, one.size / 2**30
+                self.month_saves += (PRICES[self.homes[key]].storage - PRICES[one.storage_class].storage) * one.size / 2**30
                 if one.storage_class == "INTELLIGENT_TIERING":
-                    idle_days = (at_s - max(self.used_s[key], self.entered_s.setdefault(key, at_s))) / DAY_S
-                    rate = 0.004 if idle_days >= 90 else 0.0125 if idle_days >= 30 else rate
-                    self.saved -= MONITORING * month * (one.size >= SMALL_BYTES)
-                self.saved += (PRICES[self.homes[key]].storage - rate) * gigabytes * month
+                    self.entered_s.setdefault(key, at_s)
+
+    def bill_day(self, at_s, reads):
+        month, frequent = 1 / calendar.monthrange(*time.gmtime(at_s)[:2])[1], PRICES["INTELLIGENT_TIERING"].storage
+        self.saved += self.month_saves * month
+        for key, entered_s in self.entered_s.items():
+            size, idle_days = self.bucket.objects[key].size, (at_s - max(self.used_s[key], entered_s)) / DAY_S
+            rate = 0.004 if idle_days >= 90 else 0.0125 if idle_days >= 30 else frequent
+            self.saved += ((frequent - rate) * size / 2**30 - MONITORING * (size >= SMALL_BYTES)) * month
         for key in reads:
             one, home = self.bucket.objects[key], PRICES[self.homes[key]]
             self.saved -= (PRICES[one.storage_class].retrieval - home.retrieval) * one.size / 2**30 + PRICES[one.storage_class].get - home.get
@@ -84,7 +90,8 @@ def two_months(case):
         [company.read(at_s) for company in companies]
         store.deliver_logs(at_s)
     here = case.region("here")
-
+    # A plan sends several requests for each object that it moves.
+    here.command_max_s += count / 20
     began, promised = len(store.requests), {}
     for company in companies:
         here.cli(*stores.adopt_line(here, store.endpoint, "--prices", "aws-us-east-1", "--log", f"s3://{LOGS}/{company.name}/", bucket=company.name, name=company.name))
@@ -101,6 +108,7 @@ def two_months(case):
         store.ahead_s = first_s + day * DAY_S + DAY_S // 2 - int(time.time())
         store.night()
         for company in companies:
+            company.take_stock(store.now_s())
             company.bill_day(store.now_s(), company.read(store.now_s()))
         store.deliver_logs(store.now_s())
     for company in companies:

@@ -24,10 +24,12 @@ WAIT_MAX = "90s"
 class Region:
     """What all kinds of regions can do. Each has `name`, `folder`, `binary`, `data_dir` and `endpoint`."""
 
+    command_max_s = COMMAND_MAX_S
+
     def attempt(self, *line):
         """Runs a command against this region, whatever comes of it."""
         line = [self.binary, "--json", *map(str, line), "--data-dir", self.data_dir]
-        return subprocess.run(line, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=COMMAND_MAX_S, check=False)
+        return subprocess.run(line, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=self.command_max_s, check=False)
 
     def cli(self, *line):
         """Runs a command that must succeed, and returns its output."""
