@@ -330,8 +330,11 @@ pub fn assert_priced_again(log: &Log, book: &Book, outcome: Outcome) {
 #[test]
 fn every_book_has_an_optimum() {
     let log = read(&text(&habits()));
+    // Forecasts do not depend on prices, so one training serves all books.
+    let model = crate::model::weights::from_bytes(&run(&log, &options()).model.unwrap()).unwrap();
+    let options = Options { model: Some(model.into()), ..options() };
     for book in books::names().map(|name| books::named(name).unwrap()) {
-        let outcome = simulate::run(&log, &book, &options(), KEEP, &Progress::default());
+        let outcome = simulate::run(&log, &book, &options, KEEP, &Progress::default());
         let report = outcome.unwrap().report;
         assert_sums(&report);
         let least = report.optimum.total_nanousd;

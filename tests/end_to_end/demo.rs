@@ -61,7 +61,7 @@ async fn sixty_days_in_two_minutes_fill_every_tier_and_save_money() {
     for key in listed.contents().iter().filter_map(|object| object.key()) {
         match client.get_object().bucket(server.bucket()).key(key).send().await {
             Ok(got) => {
-                let body = got.body.collect().await.expect("a body").to_vec();
+                let body = got.body.collect().await.expect("a body").into_bytes().to_vec();
                 assert!(is_whole(key, &body), "{key}");
             }
             // The object may have expired since it was listed.

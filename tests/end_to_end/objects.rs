@@ -13,7 +13,7 @@ pub async fn write(client: &Client, bucket: &str, key: &str, body: impl Into<Vec
 pub async fn read(client: &Client, bucket: &str, key: &str) -> Vec<u8> {
     let got = client.get_object().bucket(bucket).key(key).send().await;
     let got = got.unwrap_or_else(|error| panic!("GET {key}: {error:?}"));
-    got.body.collect().await.expect("a body").to_vec()
+    got.body.collect().await.expect("a body").into_bytes().to_vec()
 }
 
 /// The bytes of a small object.
@@ -30,7 +30,7 @@ pub async fn put(cluster: &Cluster, node: usize, key: &str, body: impl AsRef<[u8
 pub async fn get(cluster: &Cluster, node: usize, key: &str) -> Vec<u8> {
     let got = cluster.client(node).get_object().bucket(BUCKET).key(key).send().await;
     let got = got.unwrap_or_else(|error| panic!("{key} through node {node}: {error:?}"));
-    got.body.collect().await.expect("a body").to_vec()
+    got.body.collect().await.expect("a body").into_bytes().to_vec()
 }
 
 pub async fn put_parts(client: &Client, key: &str, parts: Vec<Vec<u8>>) {

@@ -28,7 +28,7 @@ async fn shown(client: &Client) -> (Vec<u8>, String) {
     let tags = client.get_object_tagging().bucket(BUCKET).key(KEY).send().await.expect("tags");
     let versions = client.list_object_versions().bucket(BUCKET).send().await.expect("versions");
     let ids: Vec<_> = versions.versions().iter().map(|version| version.version_id()).collect();
-    let body = object.body.collect().await.expect("a body").to_vec();
+    let body = object.body.collect().await.expect("a body").into_bytes().to_vec();
     (body, format!("{told} {:?} {ids:?}", tags.tag_set()))
 }
 

@@ -47,7 +47,7 @@ pub async fn put_bytes(lane: &Lane, key: &str, body: Vec<u8>) -> Outcome {
 pub async fn get_bytes(lane: &Lane, key: &str, range: Option<&str>) -> Result<Vec<u8>, String> {
     let request = lane.get(key).set_range(range.map(str::to_owned));
     let answer = request.send().await.map_err(describe)?;
-    Ok(answer.body.collect().await.map_err(describe)?.to_vec())
+    Ok(answer.body.collect().await.map_err(describe)?.into_bytes().to_vec())
 }
 
 pub fn same(got: &[u8], expected: &[u8], what: &str) -> Outcome {

@@ -333,5 +333,5 @@ impl Workload {
 /// The key, again and again.
 fn content(key: &str) -> Bytes {
     let line = format!("{key}\n");
-    Bytes::from(line.into_bytes().into_iter().cycle().take(OBJECT_BYTES).collect::<Vec<u8>>())
+    Bytes::from(line.repeat(OBJECT_BYTES.div_ceil(line.len()))).slice(..OBJECT_BYTES)
 }
