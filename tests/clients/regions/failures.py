@@ -5,6 +5,7 @@ import glob
 import json
 import os
 import shutil
+import signal
 import threading
 import time
 
@@ -94,10 +95,13 @@ def older_release(case):
     eventually(lambda: "release" in eu.sending()["note"], "the reason")
     eu.refuses("replication", "wait", BUCKET, "--timeout", "2s")
     equal((versions(us), status_of(eu, "early/00001")), ([], "PENDING"), "the versions in us and the status in eu")
+    # What eu sent between the upgrade and the policy would be refused and parked.
+    eu.nodes[0].process.send_signal(signal.SIGSTOP)
     us.upgrade(case.binary)
     if not case.args.former:
         # A build for tests acts as the very first release, whose users had no policies.
         us.cli(*allow)
+    eu.nodes[0].process.send_signal(signal.SIGCONT)
     eu.wait()
     same_lists(eu, us, [*contents, marker])
     read_all(us, contents)
