@@ -81,6 +81,12 @@ fn join_again(cluster: &mut Cluster, number: usize) {
 
 /// Deletions wait until an operator has let go what no row knows.
 pub fn let_unknown_go(cluster: &Cluster) -> Value {
+    let found = reconcile(cluster);
+    assert_eq!(cluster.run_cli(1, &["info"])["deletions_paused_since_ms"], Value::Null);
+    found
+}
+
+fn reconcile(cluster: &Cluster) -> Value {
     let resumed = refusal(&cluster.try_run_cli(1, &["gc", "resume"]));
     assert!(resumed.contains("vaultaire catalog reconcile"), "{resumed}");
     let found = cluster.run_cli(1, &["catalog", "reconcile"]);
@@ -91,7 +97,6 @@ pub fn let_unknown_go(cluster: &Cluster) -> Value {
         assert!(few.contains(&unknown), "{few}");
     }
     cluster.run_cli(1, &["catalog", "reconcile", "--let-go", &unknown]);
-    assert_eq!(cluster.run_cli(1, &["info"])["deletions_paused_since_ms"], Value::Null);
     found
 }
 
@@ -254,11 +259,14 @@ async fn a_backup_brings_the_cluster_back_when_every_data_directory_is_lost() {
     let (config, backup) = (cluster.node(1).config.clone(), sealed.with_file_name("backup"));
     make_versions(&cluster).await;
     let before = state(&cluster).await;
+    // Without `[backup] keep`, the bytes of what is deleted after the backup would go.
+    cluster.run_cli(1, &["gc", "pause"]);
     let load = AbortOnDropHandle::new(tokio::spawn(write_and_delete(cluster.client(3))));
     let create = ["backup", "create", text(&backup), "--passphrase-file", text(&sealed)];
     cluster.run_cli(2, &create);
     drop(load);
     put(&cluster, 1, "later", b"than the backup").await;
+    cluster.client(1).delete_object().bucket(BUCKET).key("object-19").send().await.expect("DELETE");
     let restore = ["cluster", "restore", text(&backup), "--config", text(&config)];
     let restore = [&restore[..], &["--passphrase-file", text(&sealed)]].concat();
     cluster.kill(1);
@@ -293,8 +301,9 @@ async fn a_backup_brings_the_cluster_back_when_every_data_directory_is_lost() {
     join_again(&mut cluster, 2);
     join_again(&mut cluster, 3);
     cluster.wait_until_settled();
-    let found = let_unknown_go(&cluster);
+    let found = reconcile(&cluster);
     assert!(found["unknown"].as_u64() >= Some(unknown), "{found}");
+    assert_eq!(cluster.run_cli(1, &["gc", "resume"])["deletions_paused_since_ms"], Value::Null);
     assert_verified(&cluster, 3);
 }
 
