@@ -14,6 +14,7 @@ pub const STEPS_OF_A_MODEL: usize = 3;
 /// The steps of a whole log.
 #[derive(Clone, Copy, Debug)]
 pub struct Grid {
+    first_s: u64,
     /// When charging begins, and the number of the step that begins then.
     from_s: u64,
     start: usize,
@@ -24,7 +25,7 @@ impl Grid {
     /// For a log that begins at `first_s`.
     pub fn new(first_s: u64, window: Window) -> Self {
         let start = count((window.from_s - first_s).div_ceil(STEP_S));
-        Self { from_s: window.from_s, start, until_s: window.until_s }
+        Self { first_s, from_s: window.from_s, start, until_s: window.until_s }
     }
 
     pub fn steps(&self) -> usize {
@@ -44,6 +45,12 @@ impl Grid {
             Some(after) => self.from_s + after as u64 * STEP_S,
             None => self.from_s.saturating_sub((self.start - step) as u64 * STEP_S),
         }
+    }
+
+    /// Whether the statistics at this time contain a whole day of the log. Rates count days with
+    /// reads, so those of a few hours say nothing.
+    pub fn has_statistics(&self, at_s: u64) -> bool {
+        self.begins(self.step(at_s)) >= self.first_s + DAY_S
     }
 
     /// One network is trained when charging begins, and another every third step.

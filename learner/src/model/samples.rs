@@ -207,7 +207,9 @@ impl<'a> Sampler<'a> {
             remember(&mut memory, life, &moments, |memory, moment| {
                 let Moment { at_s, reads } = moment;
                 let model = match self.statistics.grid.knows(at_s) {
-                    Some(model) if memory.is_seen && self.statistics.grid.step(at_s) > 0 => model,
+                    Some(model) if memory.is_seen && self.statistics.grid.has_statistics(at_s) => {
+                        model
+                    }
                     _ => return,
                 };
                 let lot = lot(object_lot, at_s);

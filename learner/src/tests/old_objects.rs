@@ -81,3 +81,39 @@ fn what_old_objects_did_is_learnt_from() {
     let (learned, simple) = (saving(&report, "learned"), saving(&report, "idle-30-90"));
     assert!(learned > simple - 0.02, "{learned:.3} of {simple:.3}");
 }
+
+/// With so few folders, a network may be calibrated on those alone that are read.
+#[test]
+fn busy_folders_do_not_keep_dead_ones_hot() {
+    const FIRST_DAY: u64 = 20_724;
+    let folders = [
+        ("archive", 240, 40_u64 << 30, None),
+        ("backups", 120, 50 << 30, None),
+        ("reports", 60, 10 << 30, Some(45)),
+        ("site", 20, 5 << 30, Some(1)),
+        ("thumbnails", 200, 20_000, None),
+    ];
+    let (mut log, mut inventory) = (String::new(), "Bucket,Key,Size,LastModifiedDate\n".to_owned());
+    for (folder, count, size, every) in folders {
+        for number in 0..count {
+            let object = format!("company-data,{folder}/{number:03}");
+            writeln!(inventory, "{object},{size},2025-11-22T08:51:44.000Z").unwrap();
+            let is_read = |day: &u64| every.is_some_and(|days| (day + number).is_multiple_of(days));
+            for day in (FIRST_DAY..FIRST_DAY + 98).filter(is_read) {
+                writeln!(log, "{},{object},GET,{size},{size}", day * DAY_S + DAY_S / 2).unwrap();
+            }
+        }
+    }
+    let log = read_with_inventory(&log, &inventory);
+    for day in 90..93 {
+        let options = Options {
+            charge_from_s: Some((FIRST_DAY + day) * DAY_S),
+            policies: vec!["learned".to_owned()],
+            allow_archive: false,
+            seed: 1,
+            ..Options::default()
+        };
+        let moved = run(&log, &options).report.policies["learned"].transitions;
+        assert!(moved >= 360, "{moved} objects move after {day} days");
+    }
+}

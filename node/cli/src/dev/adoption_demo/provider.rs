@@ -18,9 +18,8 @@ const GIGABYTE: u64 = 1 << 30;
 const MONTH_DAYS: f64 = 365.25 / 12.0;
 const TAG_MONTH_NANO_USD: f64 = 1_000.0;
 
-/// The log is older than the demonstration, and the objects are older still. With these days, the first step
-/// of the statistics has several of them, also after a slow start. One of a few hours misleads the training.
-const LOGGED_DAYS: u64 = 93;
+/// The log is older than the demonstration, and the objects are older still.
+const LOGGED_DAYS: u64 = 90;
 const AGE_DAYS: u64 = 400;
 
 /// A folder, how many objects it has, their size, and after how many days each is read again.
