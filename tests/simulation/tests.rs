@@ -56,7 +56,7 @@ fn a_seed_repeats_bit_by_bit() {
 const CHAOS: Duration = Duration::from_secs(6);
 
 /// The number of seeds in the test suite. `vaultaire-simulate` can run more.
-const SEEDS: u64 = 80;
+const SEEDS: u64 = 200;
 
 fn on_all_cores(work: impl Fn() + Sync) {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);

@@ -39,7 +39,7 @@ use crate::id::ClusterId;
 use crate::state::tests::script::Script;
 
 /// How many sequences every run checks.
-const SEQUENCES: u64 = 8_000;
+const SEQUENCES: u64 = 25_000;
 /// The fewest commands in a sequence.
 const STEPS_MIN: u64 = 50;
 const CLUSTER: ClusterId = ClusterId([1; 16]);
