@@ -7,11 +7,11 @@ import base64
 import bisect
 import dataclasses
 import datetime
-import email.utils
 import functools
 import hashlib
-import http.server
 import itertools
+import socketserver
+import sys
 import threading
 import time
 import urllib.parse
@@ -82,10 +82,23 @@ def to_xml(name, value):
     return f"<{name}>{inner}</{name}>"
 
 
-def admits(rule, key, one):
+def admitted(rule, objects):
+    """The keys that the filter of a rule admits."""
     conditions = rule["Filter"].get("And", rule["Filter"])
     tags = conditions.get("Tags", []) + [conditions["Tag"]] if "Tag" in conditions else conditions.get("Tags", [])
-    return rule["Status"] == "Enabled" and key.startswith(conditions.get("Prefix", "")) and all(one.tags.get(tag["Key"]) == tag["Value"] for tag in tags)
+    prefix, tags = conditions.get("Prefix", ""), {tag["Key"]: tag["Value"] for tag in tags}.items()
+    return [key for key, one in objects.items() if (not tags or one.tags and tags <= one.tags.items()) and key.startswith(prefix)]
+
+
+def read_headers(file):
+    while line := file.readline().strip():
+        name, _, value = line.decode("latin-1").partition(":")
+        yield name.lower(), value.strip()
+
+
+@functools.lru_cache(16)
+def parse_query(query):
+    return dict(urllib.parse.parse_qsl(query, True))
 
 
 def error(status, code):
@@ -99,29 +112,28 @@ class Amazon:
         self.hangs_up = False
         store = self
 
-        class Handler(http.server.BaseHTTPRequestHandler):
-            protocol_version, disable_nagle_algorithm, wbufsize = "HTTP/1.1", True, -1
+        class Handler(socketserver.StreamRequestHandler):
+            """`http.server` reads headers as mail, which takes most of the time of millions of requests."""
 
-            def do_GET(self):
-                path, _, query = self.path.partition("?")
-                bucket, _, key = urllib.parse.unquote(path[1:]).partition("/")
-                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-                with store.lock:
-                    status, headers, answer = store.answer(self.command, bucket, key, dict(urllib.parse.parse_qsl(query, True)), self.headers, body)
-                self.send_response_only(status)
-                for name, value in {"content-length": len(answer), **headers}.items():
-                    self.send_header(name, value)
-                self.end_headers()
-                self.wfile.write(b"" if self.command == "HEAD" else answer)
-                if store.hangs_up and status == 412 and body:
-                    self.wfile.flush()
-                    self.close_connection = True
-                    self.rfile.peek()
+            disable_nagle_algorithm = True
 
-            do_HEAD = do_PUT = do_DELETE = do_GET
+            def handle(self):
+                while first := self.rfile.readline():
+                    method, target, _ = first.decode().split()
+                    path, _, query = target.partition("?")
+                    bucket, _, key = urllib.parse.unquote(path[1:]).partition("/")
+                    sent = dict(read_headers(self.rfile))
+                    body = self.rfile.read(int(sent.get("content-length", 0)))
+                    with store.lock:
+                        status, headers, answer = store.answer(method, bucket, key, parse_query(query), sent, body)
+                    lines = "".join(f"{name}: {value}\r\n" for name, value in {"content-length": len(answer), **headers}.items())
+                    self.wfile.write(f"HTTP/1.1 {status} \r\n{lines}\r\n".encode() + (b"" if method == "HEAD" else answer))
+                    if store.hangs_up and status == 412 and body:
+                        self.rfile.peek()
+                        return
 
-        class Server(http.server.ThreadingHTTPServer):
-            request_queue_size = 256
+        class Server(socketserver.ThreadingTCPServer):
+            request_queue_size, daemon_threads = 256, True
 
             def handle_error(self, request, client_address):
                 """Nodes are killed in the middle of requests."""
@@ -130,7 +142,7 @@ class Amazon:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         case.callback(server.server_close)
         case.callback(server.shutdown)
-        self.endpoint = Endpoint(f"http://127.0.0.1:{server.server_port}", "testing", "testing")
+        self.endpoint = Endpoint(f"http://127.0.0.1:{server.server_address[1]}", "testing", "testing")
 
     def now_s(self):
         return int(time.time()) + self.ahead_s
@@ -154,15 +166,20 @@ class Amazon:
         """Carries out the rules of all buckets."""
         with self.lock:
             for name, bucket in self.buckets.items():
-                for key, one in list(bucket.objects.items()) if bucket.rules else []:
-                    age_days, rules = (self.now_s() - one.modified_s) / DAY_S, [rule for rule in bucket.rules if admits(rule, key, one)]
-                    due = [step["StorageClass"] for rule in rules for step in rule.get("Transitions", []) if age_days >= step["Days"]]
-                    coldest = max([one.storage_class, *due], key=WATERFALL.index)
-                    if any(age_days >= rule["Expiration"]["Days"] for rule in rules if "Expiration" in rule):
-                        bucket.delete(key)
-                    elif coldest != one.storage_class and one.size >= SMALL_BYTES:
-                        one.storage_class = coldest
-                        self.requests.append((self.now_s(), name, key, "transition", coldest))
+                now_s, targets = self.now_s(), {}
+                for rule in (rule for rule in bucket.rules if rule["Status"] == "Enabled"):
+                    for key in admitted(rule, bucket.objects):
+                        one = bucket.objects[key]
+                        age_days = (now_s - one.modified_s) / DAY_S
+                        for step in rule.get("Transitions", []):
+                            if age_days >= step["Days"] and WATERFALL.index(step["StorageClass"]) > WATERFALL.index(targets.get(key, one.storage_class)):
+                                targets[key] = step["StorageClass"]
+                        if "Expiration" in rule and age_days >= rule["Expiration"]["Days"]:
+                            bucket.delete(key)
+                for key, target in targets.items():
+                    if (one := bucket.objects.get(key)) and one.size >= SMALL_BYTES:
+                        one.storage_class = target
+                        self.requests.append((now_s, name, key, "transition", target))
 
     def answer(self, method, name, key, query, headers, body):
         kind = "list" if "list-type" in query else method + "".join(f" {part}" for part in sorted(query) if part != "versionId")
@@ -174,7 +191,7 @@ class Amazon:
         one = bucket.objects.get(key)
         if "versionId" in query and (one is None or one.version != query["versionId"]):
             one = bucket.former.get(query["versionId"])
-        self.requests.append((self.now_s(), name, key, kind, one.storage_class if one else "STANDARD"))
+        self.requests.append((self.now_s(), sys.intern(name), key, sys.intern(kind), one.storage_class if one else "STANDARD"))
         if not key:
             return self.of_bucket(kind, name, query)
         if kind in ("PUT", "DELETE") and "x-amz-copy-source" not in headers:
@@ -230,12 +247,12 @@ class Amazon:
         if kind == "PUT":
             if urllib.parse.unquote(headers["x-amz-copy-source"]) != "/".join(place):
                 return error(501, "NotImplemented")
-            if {headers["if-match"], headers["x-amz-copy-source-if-match"]} != {one.etag}:
+            if {headers.get("if-match"), headers.get("x-amz-copy-source-if-match")} != {one.etag}:
                 return error(412, "PreconditionFailed")
             copy = Object(one.size, self.now_s(), headers["x-amz-storage-class"], one.tags)
             self.buckets[place[0]].put(place[1], copy)
             return 200, {}, to_xml("CopyObjectResult", {"ETag": copy.etag}).encode()
-        told = {"content-length": one.size, "etag": one.etag, "last-modified": email.utils.formatdate(one.modified_s, usegmt=True)}
+        told = {"content-length": one.size, "etag": one.etag, "last-modified": moment(one.modified_s, "%a, %d %b %Y %H:%M:%S GMT")}
         told |= {"x-amz-storage-class": one.storage_class} if one.storage_class != "STANDARD" else {}
         told |= {"x-amz-version-id": one.version} if one.version else {}
         if kind == "GET" and one.body is None:

@@ -35,15 +35,20 @@ class Company:
             for number in range(int(count * share)):
                 key = f"{folder}/{number % 7}/{number}.bin"
                 self.bucket.put(key, Object(int(dice.lognormvariate(16, 1.5)), store.now_s() - dice.randrange(150, 900) * DAY_S, class_of(key)))
-                self.chances[key] = chance
+                if chance:
+                    self.chances[key] = chance
         self.homes = {key: one.storage_class for key, one in self.bucket.objects.items()}
-        self.used_s, self.entered_s, self.saved, self.month_saves = collections.Counter(), {}, 0.0, 0.0
+        self.used_s, self.entered_s, self.saved, self.month_saves = {}, {}, 0.0, 0.0
+
+    def draw_reads(self, at_s):
+        keys = [key for key, chance in self.chances.items() if self.dice.random() < chance]
+        self.used_s.update(dict.fromkeys(keys, at_s))
+        return keys
 
     def read(self, at_s):
-        keys = [key for key, chance in self.chances.items() if chance and self.dice.random() < chance]
+        keys = self.draw_reads(at_s)
         for key in keys:
             self.store.read(self.name, key, at_s)
-            self.used_s[key] = at_s
         return keys
 
     def take_stock(self, at_s):
@@ -60,7 +65,7 @@ class Company:
         month, frequent = 1 / calendar.monthrange(*time.gmtime(at_s)[:2])[1], PRICES["INTELLIGENT_TIERING"].storage
         self.saved += self.month_saves * month
         for key, entered_s in self.entered_s.items():
-            size, idle_days = self.bucket.objects[key].size, (at_s - max(self.used_s[key], entered_s)) / DAY_S
+            size, idle_days = self.bucket.objects[key].size, (at_s - max(self.used_s.get(key, 0), entered_s)) / DAY_S
             rate = 0.004 if idle_days >= 90 else 0.0125 if idle_days >= 30 else frequent
             self.saved += ((frequent - rate) * size / 2**30 - MONITORING * (size >= SMALL_BYTES)) * month
         for key in reads:
@@ -111,14 +116,17 @@ def two_months(case):
             company.take_stock(store.now_s())
             company.bill_day(store.now_s(), company.read(store.now_s()))
         store.deliver_logs(store.now_s())
+    wrong = []
     for company in companies:
         told, fees = status(here, company.name), company.requests(began)
         check(not told["problems"], f"{told['problems']}")
         billed, ledger = company.saved - fees, told["saving"]["saved_nano_usd"] / 1e9
         # The rest of the year, with the same readers and no further move.
         for at_s in range(store.now_s() + DAY_S, first_s + YEAR_DAYS * DAY_S, DAY_S):
-            company.bill_day(at_s, company.read(at_s))
+            company.bill_day(at_s, company.draw_reads(at_s))
         year = company.saved - fees - told["saving"]["listing_nano_usd"] / 1e9 * (YEAR_DAYS - DAYS)
         figures = f"{company.name}: two months saved ${billed:.4f}, the ledger says ${ledger:.4f}; a year saves ${year:.4f}, promised were ${promised[company.name]:.4f}"
         print(figures, told["saving"]["moved"], flush=True)
-        check(billed > 0 and abs(ledger / billed - 1) < 0.1 and abs(promised[company.name] / year - 1) < 0.1, figures)
+        if not (billed > 0 and abs(ledger / billed - 1) < 0.1 and abs(promised[company.name] / year - 1) < 0.1):
+            wrong.append(figures)
+    check(not wrong, "\n".join(wrong))
