@@ -204,14 +204,14 @@ async fn delete(client: Client, output: Output, name: &str) -> Result<(), Error>
     output.print(&json!({ "deleted": name }), || format!("deleted bucket {name}"))
 }
 
-/// Versioning, objects and size. Those of an adopted bucket are known only to its store.
+/// Versioning, objects and size. Those of an adopted bucket are known only to its store, until it is owned.
 fn contents(bucket: &admin::Bucket) -> [String; 3] {
-    match bucket.is_adopted {
-        true => ["adopted", "-", "-"].map(str::to_owned),
-        false => {
-            [versioning(bucket).to_owned(), bucket.objects.to_string(), bytes(bucket.size_bytes)]
-        }
-    }
+    let kind = match (bucket.is_adopted, bucket.is_owned) {
+        (true, false) => return ["adopted", "-", "-"].map(str::to_owned),
+        (true, true) => "owned",
+        (false, _) => versioning(bucket),
+    };
+    [kind.to_owned(), bucket.objects.to_string(), bytes(bucket.size_bytes)]
 }
 
 fn row(bucket: &admin::Bucket) -> Vec<String> {
@@ -238,6 +238,7 @@ fn to_json(bucket: &admin::Bucket) -> Value {
         "spread": spread(bucket),
         "state": state(bucket),
         "is_adopted": bucket.is_adopted,
+        "is_owned": bucket.is_owned,
         "objects": bucket.objects,
         "size_bytes": bucket.size_bytes,
     })

@@ -217,6 +217,7 @@ async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, Erro
         objects,
         size_bytes,
         is_adopted: row.rules.adoption.is_some(),
+        is_owned: row.rules.adoption.is_some_and(|mode| mode.is_owned()),
         copies: copies.count,
         spread: match copies.spread {
             Spread::Node => admin::Spread::Node,

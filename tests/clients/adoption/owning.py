@@ -84,6 +84,8 @@ def kept_originals(case):
     store = stores.node(case)
     fill_small(store.s3, THERE, ["a", "b"])
     before, here = portraits(store.s3, THERE), own(estate.front(case, store.endpoint), "--keep-originals")
+    told = here.cli("bucket", "info", HERE)
+    equal((told["is_owned"], told["objects"], told["size_bytes"]), (True, 2, 2), "the counts of an owned bucket")
     here.cli(*move_line())
     until_custody(here, originals=0, remnants=2)
     go_home(here)
