@@ -1,7 +1,7 @@
 //! The way home: rounds over all deviations, while clients make new ones. Once a round is short, writes wait for a
 //! last one. They never wait for an obstacle.
 
-use futures::{FutureExt, StreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, timeout};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListItem, ListUploads, queries};
@@ -26,6 +26,17 @@ struct Round<'a> {
     /// The first of each. One key does not keep the others from going home.
     held: Option<String>,
     failure: Option<Error>,
+}
+
+/// What a round does about a key.
+enum Errand {
+    Wait(String),
+    /// The size is zero if the origin has the bytes already.
+    Send {
+        key: ObjectKey,
+        size_bytes: u64,
+    },
+    Delete(Deviation),
 }
 
 pub async fn step(
@@ -66,53 +77,55 @@ impl Round<'_> {
         // It replaces objects at the origin, and releases those here.
         self.context.may_delete().await?;
         let (catalog, row) = (self.context.proposer.catalog(), self.estate.row());
-        for shard in self.context.proposer.shards() {
-            let mut from = Some(String::new());
-            while let Some(key) = from {
-                let page = queries::deviations(catalog, FRESH, shard, row.id, key, PAGE).await?;
-                from = page.get(PAGE - 1).map(|last| format!("{}\0", last.key));
-                let now = queries::bucket_by_id(catalog, FRESH, row.id).await?;
-                if now.and_then(|now| now.rules.adoption) != Some(self.estate.mode) {
-                    return Ok(Progress::Idle);
-                }
-                if queries::cluster_status(catalog, FRESH).await?.transitions_paused_at.is_some() {
-                    return Ok(Progress::Held(
-                        "moves are paused; they go on with `vaultaire tier resume`".to_owned(),
-                    ));
-                }
-                self.carry(shard, page, deleter).await?;
+        // All shards go together, since clients are the faster ones if a round has many steps.
+        let mut cursors =
+            Vec::from_iter(self.context.proposer.shards().map(|shard| (shard, String::new())));
+        while !cursors.is_empty() {
+            let page = self.next_page(&mut cursors).await?;
+            let now = queries::bucket_by_id(catalog, FRESH, row.id).await?;
+            if now.and_then(|now| now.rules.adoption) != Some(self.estate.mode) {
+                return Ok(Progress::Idle);
             }
+            if queries::cluster_status(catalog, FRESH).await?.transitions_paused_at.is_some() {
+                return Ok(Progress::Held(
+                    "moves are paused; they go on with `vaultaire tier resume`".to_owned(),
+                ));
+            }
+            self.carry(page, deleter).await?;
         }
         self.failure.take().map_or(Ok(()), Err)?;
         Ok(self.held.take().or(self.open_upload().await?).map_or(Progress::Made, Progress::Held))
     }
 
+    /// The next deviations of all shards. One that has no more loses its cursor.
+    async fn next_page(
+        &self,
+        cursors: &mut Vec<(GroupId, String)>,
+    ) -> Result<Vec<(GroupId, Deviation)>, Error> {
+        let (catalog, bucket) = (self.context.proposer.catalog(), self.estate.row().id);
+        let (count, mut page) = (PAGE.div_ceil(cursors.len()), Vec::new());
+        for (shard, from) in std::mem::take(cursors) {
+            let rows = queries::deviations(catalog, FRESH, shard, bucket, from, count).await?;
+            cursors.extend(rows.get(count - 1).map(|last| (shard, format!("{}\0", last.key))));
+            page.extend(rows.into_iter().map(|row| (shard, row)));
+        }
+        Ok(page)
+    }
+
     async fn carry(
         &mut self,
-        shard: GroupId,
-        page: Vec<Deviation>,
+        page: Vec<(GroupId, Deviation)>,
         deleter: &mut Deleter,
     ) -> Result<(), Error> {
         let Self { context, estate, limits, .. } = *self;
         let (mut objects, mut deleted) = (Vec::new(), Vec::new());
-        for row in page {
-            if let Some(why) = self.hindrance(shard, &row).await? {
-                self.held.get_or_insert(format!("{:?} {why}", row.key.as_str()));
-                continue;
-            }
-            let head = queries::version_without_parts(
-                context.proposer.catalog(),
-                FRESH,
-                estate.row().id,
-                row.key.clone(),
-                None,
-            );
-            match head.await?.and_then(VersionEntry::object) {
-                Some(head) if head.is_original() || row.is_moved && row.remnant.is_some() => {
-                    objects.push((row.key, 0))
-                }
-                Some(head) => objects.push((row.key, head.size_bytes)),
-                None => deleted.push(row),
+        let looks = Vec::from_iter(page.into_iter().map(|(shard, row)| self.errand(shard, row)));
+        let errands: Vec<_> = stream::iter(looks).buffered(KEYS_AT_ONCE).try_collect().await?;
+        for errand in errands {
+            match errand {
+                Errand::Wait(why) => _ = self.held.get_or_insert(why),
+                Errand::Send { key, size_bytes } => objects.push((key, size_bytes)),
+                Errand::Delete(row) => deleted.push(row),
             }
         }
         for batch in deleted.chunks(KEYS_AT_ONCE) {
@@ -133,6 +146,19 @@ impl Round<'_> {
             stream::iter(sends).buffer_unordered(OBJECTS_AT_ONCE).collect().await;
         self.failure = self.failure.take().or(outcomes.into_iter().find_map(Result::err));
         Ok(())
+    }
+
+    async fn errand(&self, shard: GroupId, row: Deviation) -> Result<Errand, Error> {
+        if let Some(why) = self.hindrance(shard, &row).await? {
+            return Ok(Errand::Wait(format!("{:?} {why}", row.key.as_str())));
+        }
+        let (catalog, bucket) = (self.context.proposer.catalog(), self.estate.row().id);
+        let head = queries::version_without_parts(catalog, FRESH, bucket, row.key.clone(), None);
+        let Some(head) = head.await?.and_then(VersionEntry::object) else {
+            return Ok(Errand::Delete(row));
+        };
+        let is_there = head.is_original() || row.is_moved && row.remnant.is_some();
+        Ok(Errand::Send { key: row.key, size_bytes: if is_there { 0 } else { head.size_bytes } })
     }
 
     /// Why a key is left alone in this round.
