@@ -50,6 +50,11 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     if call.row.is_none() {
         call.row = access::read(ctx, call.bucket_name()?).await?;
     }
+    if matches!(table::way(call.operation), Way::Write | Way::Copy)
+        && let Some(row) = call.row.take_if(|row| row.rules.is_forwarded())
+    {
+        call.row = Some(Box::pin(forwarded::admit(ctx, row)).await?);
+    }
     let name = call.bucket_name()?.as_str();
     let row = call
         .row

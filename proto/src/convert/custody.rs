@@ -20,7 +20,7 @@ record!(
     CustodyTerms, "terms of a custody", { keeps_originals, checks_writes, checks_deletions, is_store_gone }
 );
 record!(
-    Audit, "audit", { revision, attempt, after, objects, differences, example }, renamed { began: began_ms }
+    Audit, "audit", { revision, attempt, after, objects, differences, example, holds_writes }, renamed { began: began_ms }
 );
 record!(Fingerprint, "fingerprint", { etag, size_bytes, storage_class }, renamed { modified: modified_ms });
 record!(

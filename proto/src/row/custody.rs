@@ -45,6 +45,8 @@ pub struct Audit {
     pub differences: u64,
     /// The key of one of them.
     pub example: String,
+    /// It has proved the rows. New writes wait, so that those under way get their rows before these are the truth.
+    pub holds_writes: bool,
 }
 
 /// An object as the origin lists it.

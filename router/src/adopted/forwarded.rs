@@ -1,6 +1,8 @@
 //! What follows a write that went to an origin. The cluster may have begun to own the bucket while it was under way,
-//! so the mode is read again. If there are rows by then, the write is acknowledged only once they show it. So no
-//! client has to pause for the change.
+//! so the mode is read again. If there are rows by then, the write is acknowledged only once they show it.
+//!
+//! A reader may see such a write before it has a row, and a condition that the rows decide would not. So new writes
+//! wait for the last seconds before the change, in which those under way end.
 
 use std::sync::Arc;
 
@@ -8,10 +10,13 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::Response;
 use http::header::CONTENT_LENGTH;
+use tokio::time::{Instant, sleep};
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::AdoptionMode;
-use vaultaire_proto::{BucketId, ETag, ObjectKey};
+use vaultaire_proto::{BucketId, Consistency, ETag, ObjectKey};
 use vaultaire_storage::origin::AnswerBody;
 use vaultaire_storage::origin::documents::texts;
 
@@ -20,7 +25,7 @@ use crate::call::{Call, Context};
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
 use crate::operation::Operation;
-use crate::{limits, markup};
+use crate::{commit, limits, markup};
 
 const KEYS_AT_ONCE: usize = 32;
 
@@ -28,6 +33,23 @@ const KEYS_AT_ONCE: usize = 32;
 const ATTEMPTS_MAX: u32 = 16;
 
 type Outcome = Result<Response<AnswerBody>, Error>;
+
+/// Waits while the audit of a bucket holds writes, and returns the bucket as it is then.
+pub async fn admit(ctx: &Context, mut bucket: Bucket) -> Result<Bucket, Error> {
+    let deadline = commit::deadline();
+    while bucket.rules.adoption == Some(AdoptionMode::Indexing) {
+        let extras = queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket.id);
+        if extras.await?.custody.audit.is_some_and(|audit| !audit.holds_writes) {
+            break;
+        }
+        if Instant::now() >= deadline {
+            return Err(owned::changing());
+        }
+        sleep(limits::BACKOFF_MAX).await;
+        bucket = custody::bucket(ctx, bucket.id).await?;
+    }
+    Ok(bucket)
+}
 
 /// Returns the origin's answer to a write of one key, if that counts.
 pub async fn confirm(
@@ -111,7 +133,7 @@ async fn note_key(
             break;
         }
         if !bucket.tell(&sighting, Occasion::Forwarded { etag }).await? {
-            tokio::time::sleep(limits::BACKOFF_FIRST * attempt).await;
+            sleep(limits::BACKOFF_FIRST * attempt).await;
             continue;
         }
         counts |= sighting.deviation.is_none();

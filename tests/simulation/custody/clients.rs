@@ -8,6 +8,8 @@ use futures::future::join_all;
 use hyper::{Response, StatusCode};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
+use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
 use vaultaire_router::service::S3Service;
 
 use super::World;
@@ -80,7 +82,7 @@ pub async fn run(world: &World, dice: &Dice, until: Instant) -> u64 {
             let mut requests = 0;
             while Instant::now() < until && !world.has_failed() {
                 match dice.permille(writes_permille) {
-                    true => write(world, key, &dice).await,
+                    true => write_in_turn(world, key, &dice).await,
                     false => _ = read(world, &world.cluster, key).await,
                 }
                 requests += 1;
@@ -110,6 +112,24 @@ async fn put(world: &World, side: &S3Service, key: &'static str, dice: &Dice) {
         false => ask(side, "PUT", key, "", content.clone()).await,
     };
     note(world, (key, began), [Some(Some(content)), Some(None)], &answer);
+}
+
+/// No write may be acknowledged while the audit lasts that held writes when it began.
+async fn write_in_turn(world: &World, key: &'static str, dice: &Dice) {
+    let look = async || {
+        let extras = queries::bucket_extras(&*world.rows.local, Consistency::Stale, world.bucket);
+        let audit = extras.await.expect("a catalog in memory never fails").custody.audit;
+        let content = world.expectations.0.lock()[key][0].acknowledged.clone();
+        audit.filter(|audit| audit.holds_writes).map(|audit| (audit.revision, content))
+    };
+    let before = look().await;
+    write(world, key, dice).await;
+    if let Some(((held_by, former), (holding, content))) = before.zip(look().await)
+        && held_by == holding
+        && former != content
+    {
+        world.fail(format!("a write of {key} has not waited for the takeover"));
+    }
 }
 
 async fn write(world: &World, key: &'static str, dice: &Dice) {

@@ -22,7 +22,7 @@ use super::{Estate, KEYS_AT_ONCE, STEP_MAX, failed, unanswered};
 use crate::buckets::object_pages::ObjectPages;
 
 /// A write that was forwarded has got its row by then.
-const SECOND_LOOK_AFTER: Duration = Duration::from_secs(2);
+const NOTED_AFTER: Duration = Duration::from_secs(2);
 
 /// Listings cost money, so the pause doubles with each audit that finds a difference, up to this.
 const REST_MS_MAX: u64 = 6 * 60 * 60 * 1000;
@@ -41,6 +41,11 @@ struct Pages<'a> {
 /// Goes on for a while with the audit that is under way.
 pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
     let Some(audit) = &estate.custody.audit else { return Ok(Progress::Idle) };
+    if audit.holds_writes {
+        sleep(NOTED_AFTER).await;
+        let end = CustodyChange::Audited { audit: audit.clone(), is_over: true };
+        return estate.change(end).await.map(|()| Progress::Made);
+    }
     let rest_ms =
         2_u64.saturating_pow(audit.attempt).saturating_sub(2).saturating_mul(1000).min(REST_MS_MAX);
     if estate.proposer.clock().now().since_ms(audit.began) < rest_ms {
@@ -103,7 +108,7 @@ async fn compare(
     let mut differences =
         all(suspects.into_iter().map(|(key, listed)| examine(estate, key, listed))).await?;
     if !differences.is_empty() {
-        sleep(SECOND_LOOK_AFTER).await;
+        sleep(NOTED_AFTER).await;
         differences = all(differences.into_iter().map(|first| confirm(estate, first))).await?;
     }
     if let Some(first) = differences.first() {
@@ -125,7 +130,8 @@ async fn compare(
         return Ok(CustodyChange::Audited { audit: former, is_over: false });
     }
     audit.differences = audit.differences.max(u64::from(!audit.example.is_empty()));
-    Ok(CustodyChange::Audited { audit, is_over })
+    audit.holds_writes = is_over && audit.differences == 0 && estate.mode == AdoptionMode::Indexing;
+    Ok(CustodyChange::Audited { is_over: is_over && !audit.holds_writes, audit })
 }
 
 /// Walks the listing and the rows side by side. Returns the keys that are not plainly the same original in both, and

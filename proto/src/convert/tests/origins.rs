@@ -183,6 +183,7 @@ fn audit() -> Audit {
         objects: 4,
         differences: 5,
         example: "a".into(),
+        holds_writes: true,
     }
 }
 
