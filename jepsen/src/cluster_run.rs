@@ -13,6 +13,7 @@ use aws_sdk_s3::types::{
 };
 use clap::ValueEnum;
 use rand::RngExt;
+use tokio::sync::RwLock;
 
 use crate::check;
 use crate::checker::judge::{Judgement, Verdict};
@@ -23,6 +24,7 @@ use crate::cluster::Cluster;
 use crate::cluster::site::{FakeClock, Layout};
 use crate::error::Error;
 use crate::faults::Nemesis;
+use crate::faults::custody::{self, Origin};
 use crate::faults::disasters::{self, hanging};
 use crate::faults::execution::{self, Aftermath};
 use crate::faults::injector::RunContext;
@@ -78,6 +80,9 @@ pub struct Args {
     /// Inject the faults of objects and the disasters too. Each takes half a minute or so.
     #[arg(long, conflicts_with_all = ["nemeses", "peace"])]
     all: bool,
+    /// Let the clients work in an adopted bucket, and add the fault `custody` to the usual ones.
+    #[arg(long, conflicts_with_all = ["nemeses", "peace", "all", "clusters"])]
+    adopted: bool,
     /// How often each disaster comes.
     #[arg(long, default_value_t = 1)]
     rounds: usize,
@@ -156,7 +161,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
     let seed = args.seed.unwrap_or_else(|| rand::rng().random());
     let dir = run_directory(args.dir.as_deref())?;
     eprintln!("seed {seed}, history in {}", dir.display());
-    let program = Program { binary, planted: args.mistake().cloned() };
+    let program = Program { binary: binary.clone(), planted: args.mistake().cloned() };
     let nemeses = nemeses(args);
     let layout = Layout {
         storage_nodes: args.nodes,
@@ -165,13 +170,22 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         has_small_disk: sandbox::is_inside() && nemeses.contains(&Nemesis::DiskFull),
         has_tiers: nemeses.iter().any(|nemesis| nemesis.needs_tiers()),
         round_trip: args.round_trip,
+        is_origin: false,
     };
     let mut cluster = Cluster::start(program, &dir, layout).await?;
     let ready = cluster.site.endpoints();
     let connections = client::connections();
     create_versioned_bucket(&ready[0], &connections).await?;
     eprintln!("{} nodes serve, and {} gateway(s)", args.nodes, args.gateways);
-    let workloads = selected_workloads(&args.workloads);
+    let (mut store, mut origin) = (S3::new(seed, &ready, &connections), None);
+    if nemeses.contains(&Nemesis::Custody) {
+        origin = Some(Origin::adopt(&binary, Arc::clone(&cluster.site)).await?);
+        store = store.for_adopted_bucket();
+    }
+    let workloads = match origin.is_some() && args.workloads.is_empty() {
+        true => &custody::WORKLOADS,
+        false => selected_workloads(&args.workloads),
+    };
     let recorder = Recorder::create(&dir)?;
     let names = nemeses.iter().map(|nemesis| nemesis.name().to_owned()).collect();
     let coverage_goal = CoverageGoal {
@@ -181,7 +195,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
     };
     recorder.write(&Line::Wanted(coverage_goal.clone()))?;
     let shared = Arc::new(ClientContext {
-        store: S3::new(seed, &ready, &connections),
+        store,
         recorder,
         seed,
         clients: args.clients,
@@ -211,9 +225,9 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         tokio::time::sleep(args.time).await;
         Aftermath::default()
     } else {
-        let (recorder, stop) = (&shared.recorder, &shared.stop);
-        let ctx = RunContext { recorder, time: args.time, restarts_min: args.restarts, stop };
-        execution::run(&mut cluster, seed, &possible, ctx).await
+        let (recorder, stop, calm) = (&shared.recorder, &shared.stop, &RwLock::new(()));
+        let ctx = RunContext { recorder, time: args.time, restarts_min: args.restarts, stop, calm };
+        execution::run(&mut cluster, origin.as_ref(), seed, &possible, ctx).await
     };
     if let Some(damage) = args.damage() {
         plant::damage(&mut cluster, damage).await?;
@@ -335,7 +349,11 @@ fn nemeses(args: &Args) -> Vec<Nemesis> {
         (true, _) => Vec::new(),
         (false, []) => {
             let fits = |nemesis: &Nemesis| {
-                nemesis.fits(args.nodes, args.gateways) && (args.all || !nemesis.is_slow())
+                let is_asked = match *nemesis == Nemesis::Custody {
+                    true => args.adopted,
+                    false => args.all || !nemesis.is_slow(),
+                };
+                is_asked && nemesis.fits(args.nodes, args.gateways)
             };
             Nemesis::value_variants().iter().copied().filter(fits).collect()
         }

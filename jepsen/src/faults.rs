@@ -3,6 +3,7 @@
 //! out.
 
 pub mod blobs;
+pub mod custody;
 pub mod execution;
 pub mod injector;
 mod damage;
@@ -93,6 +94,8 @@ pub enum Nemesis {
     Evacuate,
     /// A lifecycle rule lets objects go by their tag, and some are tagged anew meanwhile.
     Retag,
+    /// The clients' bucket is adopted. It is owned, emptied and given back, while somebody writes at its store.
+    Custody,
     /// After the load, all nodes start with a clock that is 400 days ahead, and then with the right one.
     YearsAhead,
     /// After the load, the clock of one running node jumps, and then those of all that were paused.
@@ -173,6 +176,7 @@ impl Nemesis {
             Nemesis::Drain => ("drain", Object),
             Nemesis::Evacuate => ("evacuate", Object),
             Nemesis::Retag => ("retag", Object),
+            Nemesis::Custody => ("custody", Object),
             Nemesis::YearsAhead => ("years ahead", Disaster),
             Nemesis::ClockJump => ("clock jump", Disaster),
             Nemesis::PutBack => ("put back", Disaster),

@@ -42,6 +42,8 @@ pub struct S3 {
     nodes: Vec<[Client; 2]>,
     /// Toggles between both kinds. Retries can hide errors, and can have bugs themselves.
     retries: AtomicBool,
+    /// The store of an adopted bucket recognises no retry, and its objects have no place in the log.
+    is_adopted: bool,
 }
 
 type Failed<E> = SdkError<E, HttpResponse>;
@@ -52,7 +54,16 @@ impl S3 {
             [client::ATTEMPTS, 1]
                 .map(|attempts| client::connect(ready, attempts, connections.clone()))
         };
-        Self { seed, nodes: nodes.iter().map(both).collect(), retries: AtomicBool::new(false) }
+        Self {
+            seed,
+            nodes: nodes.iter().map(both).collect(),
+            retries: AtomicBool::new(false),
+            is_adopted: false,
+        }
+    }
+
+    pub fn for_adopted_bucket(self) -> Self {
+        Self { is_adopted: true, ..self }
     }
 
     /// Aborts all open uploads, and returns how many files the objects in all buckets take. To be
@@ -101,10 +112,10 @@ impl Store for S3 {
 
     async fn execute(&self, node: u32, call: &Call) -> End {
         let [retrying, plain] = &self.nodes[usize::try_from(node).unwrap_or(0)];
-        let is_single = !self.retries.fetch_xor(true, Ordering::Relaxed);
+        let is_single = self.is_adopted || !self.retries.fetch_xor(true, Ordering::Relaxed);
         let client = if is_single { plain } else { retrying };
         let request = NodeRequest { client, is_single, call, seed: self.seed };
-        let answer = match &call.request {
+        let mut answer = match &call.request {
             Request::Put { body, condition } => request.put(body, condition).await,
             Request::Get => request.get().await,
             Request::Head => request.head().await,
@@ -119,6 +130,14 @@ impl Store for S3 {
             Request::ListVersions => request.list_versions().await,
             Request::DeleteVersion { version } => request.delete_version(version).await,
         };
+        if self.is_adopted
+            && let Ok(
+                Answer::Done(WriteResult { position, .. })
+                | Answer::Found(ReadResult { position, .. }),
+            ) = &mut answer
+        {
+            *position = None;
+        }
         answer.map_or_else(|end| end, End::Ok)
     }
 }

@@ -15,7 +15,7 @@ use crate::cluster::copies::{ARCHIVE, COLD, POOL};
 use crate::error::Error;
 use crate::files;
 use crate::network::Network;
-use crate::network::addresses::{self, PEER_PORT};
+use crate::network::addresses::{self, HARNESS, ORIGIN_PORT, PEER_PORT};
 use crate::process::{self, Program, Ready, Starting};
 use crate::sandbox;
 use crate::workload::script::PLAIN_BUCKET;
@@ -46,6 +46,9 @@ const LONG_COMMANDS: [&[&str]; 9] = [
 /// The command that compares the rows of all replicas.
 pub const COMPARE: [&str; 2] = ["cluster", "compare"];
 
+/// These commands exit with an error when they find something, and print the findings.
+const CHECKS: [&[&str]; 3] = [&["verify"], &COMPARE, &["adopt", "status"]];
+
 /// The size of the file system of the node with the small disk.
 const SMALL_BYTES: u64 = 512 * 1024 * 1024;
 
@@ -73,6 +76,8 @@ pub struct Layout {
     pub has_tiers: bool,
     /// Between any two nodes, all the time. Zero: they are near.
     pub round_trip: Duration,
+    /// Whether it is the store of a bucket that another cluster adopts, and runs beside the clients.
+    pub is_origin: bool,
 }
 
 /// Slots are numbered from 0: first the storage nodes, then the guest, which joins and leaves and
@@ -108,7 +113,7 @@ impl Site {
         let Layout { storage_nodes, gateways, has_small_disk, has_tiers, round_trip, .. } = layout;
         let secret = dir.join("secret");
         std::fs::write(&secret, SECRET_KEY).map_err(Error::file("write", &secret))?;
-        let network = match sandbox::is_inside() {
+        let network = match sandbox::is_inside() && !layout.is_origin {
             true => Some(Network::create(storage_nodes + 1 + gateways, round_trip).await?),
             false if !round_trip.is_zero() => {
                 return Err(Error::command("delaying links", "`--round-trip` needs namespaces"));
@@ -127,8 +132,7 @@ impl Site {
             changes: Arc::default(),
         };
         for number in 0..=storage_nodes + gateways {
-            site.slots
-                .push(site.create_slot(number, if layout.is_scrubbed { REPAIR } else { "" })?);
+            site.slots.push(site.create_slot(number, layout)?);
         }
         if has_small_disk {
             site.resize(storage_nodes - 1, "mount -t tmpfs -o mode=700", SMALL_BYTES).await?;
@@ -260,11 +264,10 @@ impl Site {
         let mut command = self.vaultaire(number);
         command.args(args).args(["--json", "--data-dir"]);
         command.arg(self.slots[index(number)].home.join("data"));
-        let is_check = args.first() == Some(&"verify") || args == COMPARE;
+        let is_check = CHECKS.iter().any(|check| args.starts_with(check));
         let what = format!("vaultaire {}", args.join(" "));
         let printed = match self.output(command, &what, self.answer_max(args)).await {
             Ok(printed) => printed,
-            // These commands exit with an error when they find something, and print the findings.
             Err((printed, _)) if is_check && printed.first() == Some(&b'{') => printed,
             Err((_, error)) => return Err(error),
         };
@@ -346,7 +349,8 @@ impl Site {
         }
     }
 
-    fn create_slot(&self, number: u32, repair: &str) -> Result<Slot, Error> {
+    fn create_slot(&self, number: u32, layout: Layout) -> Result<Slot, Error> {
+        let repair = if layout.is_scrubbed { REPAIR } else { "" };
         let name = Self::name(number);
         let home = self.dir.join(&name);
         std::fs::create_dir_all(&home).map_err(Error::file("create", &home))?;
@@ -355,6 +359,7 @@ impl Site {
                 let address = addresses::address(number);
                 (format!("{address}:9000"), format!("{address}:{PEER_PORT}"))
             }
+            None if layout.is_origin => (format!("{HARNESS}:{ORIGIN_PORT}"), free_address()?),
             None => (free_address()?, free_address()?),
         };
         // Replicas go to pools of the same name, so the guest's pool has another name to receive

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::blobs::DamagedBlobs;
+use super::custody::Origin;
 use super::injector::{FaultInjector, RunContext};
 use super::links::LinkFaults;
 use super::members::MembershipFaults;
@@ -37,6 +38,7 @@ pub struct Aftermath {
 /// violation says why not.
 pub async fn run(
     cluster: &mut Cluster,
+    origin: Option<&Origin>,
     seed: u64,
     nemeses: &[Nemesis],
     ctx: RunContext<'_>,
@@ -46,7 +48,7 @@ pub async fn run(
     let mut processes = ProcessFaults::new(cluster, ctx.recorder);
     let mut links = LinkFaults::new(site.clone());
     let mut members = MembershipFaults::new(site.clone());
-    let mut objects = ObjectFaults::new(site.clone());
+    let mut objects = ObjectFaults::new(site.clone(), origin);
     let done = tokio::join!(
         carry_out(&mut processes, plan(FaultGroup::Process), ctx),
         carry_out(&mut links, plan(FaultGroup::Link), ctx),
@@ -106,6 +108,10 @@ async fn inject_and_heal(
         if is_over || ctx.stop.load(Ordering::Relaxed) {
             return Ok(());
         }
+        let _unrest = match fault.nemesis.group() == FaultGroup::Object {
+            true => None,
+            false => Some(ctx.calm.read().await),
+        };
         if !injector.inject(&fault, &ctx).await? {
             if is_first_round {
                 plan.postpone(fault.nemesis);

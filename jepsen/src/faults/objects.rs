@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use tokio::sync::OwnedMutexGuard;
 
 use super::blobs::{DamagedBlobs, StoredBlobs};
+use super::custody::Origin;
 use super::injector::{FaultInjector, RunContext};
 use super::side_bucket::SideBucket;
 use super::{DOOMED_NODE, Fault, Nemesis, lifecycle};
@@ -27,8 +28,9 @@ const DECIDED_MAX: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub struct ObjectFaults {
+pub struct ObjectFaults<'a> {
     site: Arc<Site>,
+    origin: Option<&'a Origin>,
     /// Held while there are single copies, so that no other fault takes a disk.
     change: Option<OwnedMutexGuard<()>>,
     pub damaged: DamagedBlobs,
@@ -38,10 +40,11 @@ pub struct ObjectFaults {
     pub violations: Vec<Violation>,
 }
 
-impl ObjectFaults {
-    pub fn new(site: Arc<Site>) -> Self {
+impl<'a> ObjectFaults<'a> {
+    pub fn new(site: Arc<Site>, origin: Option<&'a Origin>) -> Self {
         Self {
             site,
+            origin,
             change: None,
             damaged: DamagedBlobs::default(),
             tagged: None,
@@ -75,7 +78,7 @@ impl ObjectFaults {
     }
 }
 
-impl FaultInjector for ObjectFaults {
+impl FaultInjector for ObjectFaults<'_> {
     async fn inject(&mut self, fault: &Fault, ctx: &RunContext<'_>) -> Result<bool, Error> {
         match fault.nemesis {
             Nemesis::FewerCopies => {
@@ -113,6 +116,13 @@ impl FaultInjector for ObjectFaults {
                 }
                 ctx.begin(fault)?;
             }
+            Nemesis::Custody => {
+                let Some(origin) = self.origin else { return Ok(false) };
+                // A write whose node dies during the last comparison counts as a direct one.
+                let _calm = ctx.calm.write().await;
+                ctx.begin(fault)?;
+                origin.take_over().await?;
+            }
             _ => {
                 if !self.damage(fault.seed).await? {
                     return Ok(false);
@@ -140,6 +150,10 @@ impl FaultInjector for ObjectFaults {
                 let (gone, kept) = tagged.keep_some().await?;
                 eprintln!("Retag: {kept} objects were tagged anew, and {} are gone", gone.len());
                 self.violations.extend(gone);
+            }
+            Nemesis::Custody => {
+                let Some(origin) = self.origin else { return Ok(()) };
+                self.violations.extend(origin.give_back().await?);
             }
             _ => {}
         }
