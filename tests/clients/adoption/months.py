@@ -2,6 +2,7 @@
 
 import calendar
 import collections
+import pathlib
 import random
 import time
 
@@ -11,6 +12,8 @@ from harness import check
 from savings import go_live, status, travel
 
 DAYS, LOGGED_DAYS, YEAR_DAYS = 60, 120, 365
+# A node that does not lead yet looks again after a minute.
+PLAN_BEGINS_MAX_S = 120
 # In dollars, from Amazon's price list for us-east-1: a gigabyte for a month and once read; one GET, PUT and transition.
 Prices = collections.namedtuple("Prices", "storage retrieval get put transition")
 PRICES = {
@@ -79,6 +82,17 @@ class Company:
         return sum(by_kind.get(kind.split()[0], lambda prices: prices.get)(prices) for kind, prices in own)
 
 
+def pass_night(here, store, midnight_s):
+    """The node plans by itself an hour after midnight, when the store has carried out its rules."""
+    travel(here, store, midnight_s + 3_600)
+    deadline = time.monotonic() + here.command_max_s + PLAN_BEGINS_MAX_S
+    # `adopt status` would send requests to the store, which the bill counts.
+    planned = f'"planned where objects should be","until":{midnight_s}'
+    while not any(planned in log.read_text() for log in pathlib.Path(here.folder).glob("*.log")):
+        check(time.monotonic() < deadline, "no plan was made")
+        time.sleep(0.5)
+
+
 def two_months(case):
     """Direct readers, rules of its own, Intelligent-Tiering: the ledger and the promise hold against the store's own bill."""
     store, dice, count = Amazon(case), random.Random(1), case.args.objects
@@ -89,7 +103,6 @@ def two_months(case):
     }
     companies = [Company(store, name, count, dice, class_of) for name, class_of in classes.items()]
     store.buckets["ruled"].rules = list(OWN_RULES)
-    # Each plan runs an hour after midnight, when the store has carried out its rules.
     first_s = (store.now_s() // DAY_S + 1) * DAY_S
     for at_s in range(first_s - LOGGED_DAYS * DAY_S + DAY_S // 2, first_s, DAY_S):
         [company.read(at_s) for company in companies]
@@ -100,16 +113,15 @@ def two_months(case):
     began, promised = len(store.requests), {}
     for company in companies:
         here.cli(*stores.adopt_line(here, store.endpoint, "--prices", "aws-us-east-1", "--log", f"s3://{LOGS}/{company.name}/", bucket=company.name, name=company.name))
-    travel(here, store, first_s + 3_600)
-    here.cli("learner", "run")
+    pass_night(here, store, first_s)
     for company in companies:
         promised[company.name] = status(here, company.name)["saving"]["year_saving_nano_usd"] / 1e9
         go_live(here, company.bucket, company.name, "100000usd")
+    here.cli("learner", "run")
     for day in range(DAYS):
         # The first nights decide. Later ones are spaced out, to keep this short.
-        if day < 3 or day % case.args.plan_every == 0 or day == DAYS - 1:
-            day and travel(here, store, first_s + day * DAY_S + 3_600)
-            here.cli("learner", "run")
+        if day in (*range(1, DAYS, case.args.plan_every), DAYS - 1):
+            pass_night(here, store, first_s + day * DAY_S)
         store.ahead_s = first_s + day * DAY_S + DAY_S // 2 - int(time.time())
         store.night()
         for company in companies:
