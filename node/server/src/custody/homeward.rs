@@ -1,6 +1,8 @@
 //! The way home: rounds over all deviations, while clients make new ones. Once a round is short, writes wait for a
 //! last one. They never wait for an obstacle.
 
+use std::time::Duration;
+
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, timeout};
 use vaultaire_cluster::error::Error;
@@ -17,7 +19,17 @@ use crate::tiers::mover::MoveLimits;
 use crate::workers::WorkerContext;
 
 const PAGE: usize = 256;
-const OBJECTS_AT_ONCE: usize = 8;
+
+/// Small objects spend their time waiting for answers, and many clients may write them at once.
+const SMALL_BYTES_MAX: u64 = 1 << 20;
+const SMALL_AT_ONCE: usize = 128;
+const LARGE_AT_ONCE: usize = 8;
+
+/// Longer than writes wait, since a round is faster without them.
+const SHORT_ROUND_MAX: Duration = Duration::from_secs(15);
+
+const OUTRUN: &str =
+    "clients change its objects faster than these go home; let them write less for a while";
 
 struct Round<'a> {
     context: &'a WorkerContext,
@@ -50,11 +62,16 @@ pub async fn step(
         Round { context, estate, limits, held: None, failure: None }.run(deleter).boxed(),
     );
     if estate.mode == AdoptionMode::Returning {
-        let progress = round.await?;
-        if progress == Progress::Made && began.elapsed() < STEP_MAX {
-            estate.enter(Some(AdoptionMode::Closing)).await?;
-        }
-        return Ok(progress);
+        let backlog = estate.totals().await?.deviations;
+        return match round.await? {
+            Progress::Made if began.elapsed() < SHORT_ROUND_MAX => {
+                estate.enter(Some(AdoptionMode::Closing)).await.map(|()| Progress::Made)
+            }
+            Progress::Made if estate.totals().await?.deviations > backlog => {
+                Ok(Progress::Held(OUTRUN.to_owned()))
+            }
+            progress => Ok(progress),
+        };
     }
     let outcome = timeout(STEP_MAX, &mut round).await;
     let is_home =
@@ -139,12 +156,15 @@ impl Round<'_> {
             estate.check_deed().await?;
             context.may_delete().await?;
         }
-        let sends = Vec::from_iter(
-            objects.into_iter().map(|(key, size_bytes)| send(estate, limits, key, size_bytes)),
-        );
-        let outcomes: Vec<_> =
-            stream::iter(sends).buffer_unordered(OBJECTS_AT_ONCE).collect().await;
-        self.failure = self.failure.take().or(outcomes.into_iter().find_map(Result::err));
+        let (small, large): (Vec<_>, Vec<_>) =
+            objects.into_iter().partition(|(_, size_bytes)| *size_bytes <= SMALL_BYTES_MAX);
+        for (objects, at_once) in [(small, SMALL_AT_ONCE), (large, LARGE_AT_ONCE)] {
+            let sends = Vec::from_iter(
+                objects.into_iter().map(|(key, size_bytes)| send(estate, limits, key, size_bytes)),
+            );
+            let outcomes: Vec<_> = stream::iter(sends).buffer_unordered(at_once).collect().await;
+            self.failure = self.failure.take().or(outcomes.into_iter().find_map(Result::err));
+        }
         Ok(())
     }
 
