@@ -23,6 +23,8 @@ use crate::workload::script::{PLAIN_BUCKET, Workload};
 pub const WORKLOADS: [Workload; 5] =
     [Workload::Register, Workload::Lock, Workload::Set, Workload::List, Workload::Append];
 
+const MOVES_MAX: Duration = Duration::from_secs(15);
+
 /// Direct writes are spread over the time in which their keys are moved and deleted.
 const DIRECT_KEYS: usize = 40;
 const DIRECT_PAUSE: Duration = Duration::from_millis(100);
@@ -77,6 +79,9 @@ impl Origin {
 
     /// Writes at the store, sends the bucket home, and returns which of these writes are lost then.
     pub async fn give_back(&self) -> Result<Vec<Violation>, Error> {
+        // The first direct write that is noticed stops all moves.
+        let moved = self.wait_until("the moves", |told| told["custody"]["originals"] == 0);
+        let _ = tokio::time::timeout(MOVES_MAX, moved).await;
         for key in direct_keys() {
             self.write(&key, DIRECT_BODY).await?;
             tokio::time::sleep(DIRECT_PAUSE).await;
