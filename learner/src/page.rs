@@ -24,7 +24,7 @@ use maud::html;
 
 use crate::bill::report::Findings;
 
-const STYLE: &str = include_str!("page/style.css");
+pub const STYLE: &str = include_str!("page/style.css");
 
 /// The most buckets to show.
 const BUCKETS_MAX: usize = 12;

@@ -14,6 +14,7 @@ use crate::id::{
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::response::Response;
+use crate::row::audit::AuditRecord;
 use crate::row::custody::{Deviation, OriginTotals, Stray};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::link::{Lane, Links, Taken, Unsent};
@@ -21,6 +22,7 @@ use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
 use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
+use crate::row::share::Share;
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterRow, ClusterStatus, Epoch,
     Garbage, NodeRow, RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering, Tier, Tiering,
@@ -127,6 +129,10 @@ pub enum Query {
     MarkNotes,
     /// All roles, or the one of a name.
     Roles { name: Option<String> },
+    /// The links of a user, or the one with an id.
+    Shares { user: UserId, id: Option<String> },
+    /// The records of any group before a number that are of this user and mention this text, newest first.
+    AuditRecords { group: GroupId, before: u64, user: Option<UserId>, text: String, limit: usize },
     /// The sessions of a user that expire last.
     Sessions { user: UserId, limit: usize },
     /// All named keys that there ever were, or the one that has a name now.
@@ -366,6 +372,8 @@ pub enum Answer {
     Unsent(Vec<Unsent>),
     Taken(Vec<Taken>),
     Roles(Vec<Role>),
+    Shares(Vec<Share>),
+    AuditRecords(Vec<AuditRecord>),
     NamedKeys(Vec<NamedKey>),
     OriginTotals(OriginTotals),
     Deviations(Vec<Deviation>),
@@ -403,6 +411,7 @@ impl Query {
             | Self::Remotes
             | Self::MarkNotes
             | Self::Roles { .. }
+            | Self::Shares { .. }
             | Self::Sessions { .. }
             | Self::NamedKeys { .. }
             | Self::Backends
@@ -410,6 +419,7 @@ impl Query {
             | Self::ClusterStatus
             | Self::Tiers
             | Self::Tierings => GroupId::CONTROL,
+            Self::AuditRecords { group, .. } => *group,
             Self::Version { bucket, key, .. }
             | Self::Upload { bucket, key, .. }
             | Self::Parts { bucket, key, .. } => crate::command::shard_of(*bucket, key, shards),

@@ -21,6 +21,7 @@ use crate::id::{
 use crate::name::{BucketName, ObjectKey};
 use crate::object::guards::{Acl, Guards};
 use crate::object::{Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Location};
+use crate::row::audit::Attribution;
 use crate::row::custody::Fingerprint;
 use crate::row::events::{Origin, ShardEvents, Webhook};
 use crate::row::named_key::NamedKey;
@@ -28,6 +29,7 @@ use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::replication::{MarkNote, Remote, ShardReplication};
 use crate::row::role::Role;
 use crate::row::rules::BucketRules;
+use crate::row::share::Share;
 use crate::row::{
     AccessKey, BackendState, CopyPolicy, CorsRule, PublicAccessBlock, Settings, Tier, Versioning,
 };
@@ -112,6 +114,14 @@ pub enum Operation {
     CreateSession { key: AccessKey, role: Option<String> },
     /// Ends all sessions that a user has by now.
     RevokeSessions { user: UserId },
+    /// Finds the user of an account at an identity provider. The first time adds one that may do nothing.
+    EnrolAccount { issuer: String, subject: String, name: String },
+    /// Adds a link, and removes the expired ones of its user.
+    PutShare(Share),
+    /// Withdraws a link.
+    DeleteShare { user: UserId, id: String },
+    /// Leaves the audit record of a change that has no command here.
+    NoteChange(Attribution),
     /// Adds a named key, or changes the way to its manager.
     PutNamedKey(NamedKey),
     /// Frees the name of a key that no bucket asks for.
@@ -181,6 +191,8 @@ pub enum Operation {
     NoteMarks(MarkNote),
 
     // Every group.
+    /// Another command, which leaves an audit record if it is accepted.
+    Attributed { attribution: Attribution, operation: Box<Operation> },
     /// One node goes on as the only member, with what it has.
     BeginGeneration { generation: u32, survivor: NodeId },
     /// The settings take effect with the next command.

@@ -11,6 +11,7 @@ mod events;
 mod field;
 mod guards;
 mod object;
+mod people;
 mod query;
 mod regions;
 mod response;

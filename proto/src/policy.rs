@@ -15,6 +15,9 @@ use self::pattern::Pattern;
 /// The most bytes of a policy, as at AWS.
 pub const POLICY_BYTES_MAX: usize = 20 * 1024;
 
+/// A policy of a user that allows nothing and denies nothing. `apply` stores it, so it never changes.
+pub const NO_RIGHTS: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:GetCallerIdentity", "Resource": "*"}]}"#;
+
 /// Each user is an account of its own. Its number is the user's, cut to AWS's twelve digits.
 pub fn account(user: u64) -> u64 {
     user % 1_000_000_000_000
@@ -177,8 +180,19 @@ impl Statement {
     fn is_about(&self, request: &Request<'_>, action: &str) -> bool {
         self.principals.include(request.principal)
             && self.actions.includes(action, request.facts)
+            && (self.effect == Effect::Deny
+                || !action.starts_with(actions::CLUSTER)
+                || self.names(action))
             && self.resources.includes(request.resource, request.facts)
             && self.conditions.iter().all(|condition| condition.holds(request.facts))
+    }
+
+    /// Rights to the cluster have to be spelt out, since policies with `*` were written for S3.
+    fn names(&self, action: &str) -> bool {
+        let is_it = |pattern: &Pattern| {
+            pattern.begins_with(actions::CLUSTER) && pattern.matches(action, &Facts::new())
+        };
+        self.actions.patterns.iter().any(is_it)
     }
 
     fn keys(&self) -> impl Iterator<Item = &str> {

@@ -95,6 +95,8 @@ macro_rules! with_rejections {
             NotAdopted: Unmet, Final, "the bucket is not adopted: its objects are the cluster's own";
             Owned: Unmet, Again,
                 "the cluster owns the bucket, so its store may lack objects; `vaultaire adopt BUCKET --mode shared` brings them home first";
+            NoSuchShare: Missing, Final, "no such link";
+            TooManyShares: Unmet, Again, "a user has 1,000 links at most; withdraw one first";
         }
     };
 }

@@ -3,6 +3,7 @@
 //! stored.
 
 pub mod archive;
+pub mod audit;
 pub mod custody;
 pub mod events;
 pub mod lifecycle;
@@ -13,6 +14,7 @@ pub mod quota;
 pub mod replication;
 pub mod role;
 pub mod rules;
+pub mod share;
 pub mod time_gap;
 pub mod website;
 

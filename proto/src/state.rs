@@ -10,6 +10,7 @@
     clippy::wildcard_enum_match_arm
 )]
 
+pub mod audit;
 pub mod backend;
 pub mod blob;
 pub mod bucket;
@@ -44,6 +45,7 @@ pub mod replica;
 pub mod restore;
 pub mod rows;
 pub mod shard;
+pub mod share;
 pub mod snapshot;
 pub mod tier;
 pub mod tiering;
@@ -139,6 +141,13 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
     match operation {
         // It is never within another one.
         Operation::Reported(_) => Err(Rejection::Malformed),
+        Operation::Attributed { attribution, operation } => {
+            carry_out(context, operation).inspect(|_| audit::record(context, attribution))
+        }
+        Operation::NoteChange(attribution) => {
+            audit::record(context, attribution);
+            Ok(Response::Done)
+        }
         Operation::InitCluster(init) => guard::init(context, init),
         Operation::PutSettings(settings) => Ok(guard::put_settings(context, settings)),
         Operation::CompareRows => Ok(Response::Done),
@@ -183,6 +192,11 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             role::create_session(context, key, role.as_deref())
         }
         Operation::RevokeSessions { user } => role::revoke_sessions(context, *user),
+        Operation::EnrolAccount { issuer, subject, name } => {
+            user::enrol(context, (issuer, subject), name)
+        }
+        Operation::PutShare(new) => share::put(context, new),
+        Operation::DeleteShare { user, id } => share::delete(context, *user, id),
         Operation::PutNamedKey(key) => named_key::put(context, key),
         Operation::DeleteNamedKey { name } => named_key::delete(context, name),
         Operation::AddRingKey { number, sealed_key } => key_ring::add(context, *number, sealed_key),

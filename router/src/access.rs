@@ -71,6 +71,15 @@ impl<'a> Wanted<'a> {
     }
 }
 
+/// Why access is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    NotAllowed,
+    Denied { policy: String, statement: String },
+    BySession,
+    PublicAccessBlocked,
+}
+
 /// The bucket that the request names, if its sender may do there what it asks for.
 pub async fn bucket(ctx: &Context, call: &mut Call) -> Result<Bucket, Error> {
     let row = match call.row.take() {
@@ -124,18 +133,27 @@ async fn allow(
 /// Checks that the sender may do everything that is wanted. What denies it wins over all that allows
 /// it; which statement that was is logged, and never told to the client.
 pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result<(), Error> {
+    refusal(ctx, bucket, wanted).await?.map_or(Ok(()), |_| Err(denied(wanted.call)))
+}
+
+/// Why the sender may not do what is wanted. None: it may.
+pub async fn refusal(
+    ctx: &Context,
+    bucket: &Bucket,
+    wanted: Wanted<'_>,
+) -> Result<Option<Refusal>, Error> {
     let identity = wanted.identity;
     let owns = identity.user == Some(bucket.owner);
     let is_limited = identity.policies_changed > 0;
     let acls_count = acl::counts(ctx, bucket);
     let is_narrowed = is_limited || identity.has_session_policy();
     if !bucket.has_policy && !is_narrowed && (owns || !acls_count) {
-        return if owns { Ok(()) } else { Err(denied(wanted.call)) };
+        return Ok((!owns).then_some(Refusal::NotAllowed));
     }
     // Otherwise a mistake in the policy could lock out the only one who can mend it.
     let mends = wanted.actions.iter().all(|action| actions::MANAGE_POLICY.contains(action));
     if owns && !is_narrowed && mends {
-        return Ok(());
+        return Ok(None);
     }
     let rules = rules::of(ctx, bucket).await?;
     let signer = SignerPolicies::of(ctx, identity).await?;
@@ -179,14 +197,17 @@ pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result
         let request = Request { principal, action, resource: &resource, facts: &facts };
         if !signer.session_allows(&request) {
             tracing::info!(action, %resource, "the policy of a session does not allow a request");
-            return Err(denied(wanted.call));
+            return Ok(Some(Refusal::BySession));
         }
         let mut is_allowed = owns && !is_limited;
         for (source, policy) in policies.clone() {
             match policy.decide(&request) {
                 Decision::Denied(statement) => {
                     tracing::info!(source, statement, action, %resource, "a policy denies a request");
-                    return Err(denied(wanted.call));
+                    return Ok(Some(Refusal::Denied {
+                        policy: source.to_owned(),
+                        statement: statement.to_owned(),
+                    }));
                 }
                 Decision::Allowed(_) => {
                     is_allowed |= identity.user.is_some() || !rules.ignores_anonymous;
@@ -196,10 +217,15 @@ pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result
         }
         let by_acl = || acls_count && is_granted(&rules, bucket, wanted, object.as_ref(), action);
         if !is_allowed && !by_acl() {
-            return Err(denied(wanted.call));
+            let is_blocked = identity.user.is_none() && rules.ignores_anonymous;
+            return Ok(Some(if is_blocked {
+                Refusal::PublicAccessBlocked
+            } else {
+                Refusal::NotAllowed
+            }));
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Checks again what a request may do whose body took long: meanwhile its key may have been deleted,
@@ -230,6 +256,20 @@ pub async fn check_account(
     action: &str,
     bucket: &str,
 ) -> Result<(), Error> {
+    check_resource(ctx, call, action, &format!("arn:aws:s3:::{bucket}")).await
+}
+
+/// Whether a policy of the user allows an action on the cluster.
+pub async fn allows_on_cluster(ctx: &Context, call: &Call, action: &str) -> bool {
+    call.identity.policies_changed > 0 && check_resource(ctx, call, action, "*").await.is_ok()
+}
+
+async fn check_resource(
+    ctx: &Context,
+    call: &Call,
+    action: &str,
+    resource: &str,
+) -> Result<(), Error> {
     let user = call.identity.signer()?;
     let signer = SignerPolicies::of(ctx, &call.identity).await?;
     let is_limited = call.identity.policies_changed > 0;
@@ -240,8 +280,7 @@ pub async fn check_account(
     let principal = Principal::User { id: user.0, name: &name };
     let asker = Asker { principal, owner: None };
     let facts = facts::of(ctx, call, asker, signer.all().flat_map(Policy::keys));
-    let resource = format!("arn:aws:s3:::{bucket}");
-    let request = Request { principal, action, resource: &resource, facts: &facts };
+    let request = Request { principal, action, resource, facts: &facts };
     let decisions: Vec<Decision<'_>> =
         signer.of_user.iter().map(|own| own.policy.decide(&request)).collect();
     let is_denied = decisions.iter().any(|decision| matches!(decision, Decision::Denied(_)));

@@ -76,15 +76,28 @@ pub struct Identity {
     pub policies_changed: u64,
     /// Whether a form was signed by SigV2. What else is signed tells it by itself.
     pub is_v2_form: bool,
+    /// Whether the request was made within the process, for somebody who has signed in there.
+    pub is_local: bool,
     /// None: the key is a lasting one.
     pub session: Option<Arc<Session>>,
 }
 
 impl Identity {
+    pub fn of(row: AccessKey) -> Self {
+        Self {
+            access_key: row.access_key,
+            user: Some(row.user),
+            policies_changed: row.policies_changed,
+            session: row.session.map(Arc::new),
+            ..Self::default()
+        }
+    }
+
     /// Checks that a temporary key comes with its token and in time, and that no other has a token.
     pub fn check_token(&self, token: Option<&[u8]>, clock: &dyn Clock) -> Result<(), Error> {
         match (&self.session, token) {
             (None, None) => Ok(()),
+            (Some(_), None) if self.is_local => Ok(()),
             (Some(session), Some(token)) if session.token.as_bytes().ct_eq(token).into() => {
                 let is_over = session.expires <= clock.wall();
                 if is_over { Err(Error::new(Code::ExpiredToken)) } else { Ok(()) }
@@ -112,17 +125,23 @@ pub struct AuthLookup {
     bucket_name: Option<BucketName>,
     /// The region of that bucket, which S3 sends with every refusal.
     region: OnceLock<String>,
+    user: OnceLock<Option<UserId>>,
     rows: Mutex<Option<(Identity, Option<Bucket>)>>,
 }
 
 impl AuthLookup {
     pub fn new(bucket_name: Option<BucketName>) -> Self {
-        Self { bucket_name, region: OnceLock::new(), rows: Mutex::new(None) }
+        Self { bucket_name, ..Self::default() }
     }
 
     /// The region of the bucket, if its row was read.
     pub fn region(&self) -> Option<&str> {
         self.region.get().map(String::as_str)
+    }
+
+    /// The user of the access key that the request names, even if its signature is wrong.
+    pub fn user(&self) -> Option<UserId> {
+        *self.user.get()?
     }
 
     /// Takes the signer and the bucket's row. A second call returns `None`.
@@ -205,15 +224,12 @@ impl S3Auth for Auth {
                 "The secret of this access key cannot be opened on this node; create a new key.",
             ));
         };
-        let identity = Identity {
-            access_key: row.access_key,
-            user: Some(row.user),
-            policies_changed: row.policies_changed,
-            is_v2_form: false,
-            session: row.session.map(Arc::new),
-        };
+        let identity = Identity::of(row);
         // Always set here: secrets are only asked for within a request.
-        let _ = AUTH_LOOKUP.try_with(|lookup| *lookup.rows.lock() = Some((identity, bucket)));
+        let _ = AUTH_LOOKUP.try_with(|lookup| {
+            lookup.user.get_or_init(|| identity.user);
+            *lookup.rows.lock() = Some((identity, bucket));
+        });
         Ok(secret)
     }
 }

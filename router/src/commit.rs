@@ -16,7 +16,7 @@ use crate::access::{self, Wanted};
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
-use crate::{adopted, limits, quota, regions, reports};
+use crate::{adopted, audit, limits, quota, regions, reports};
 
 /// How long a request may wait for the cluster from now on. Called after the body was received, so
 /// that a slow upload does not use up the time.
@@ -116,7 +116,8 @@ pub async fn on_object_by(
             key: command.key.clone(),
         };
         let shard = ctx.shard(&bucket, command.key);
-        let proposed = reports::with_origin(ctx, &bucket, command.wanted, operation(target));
+        let proposed = audit::of_object(ctx, &bucket, command.wanted, operation(target));
+        let proposed = reports::with_origin(ctx, &bucket, command.wanted, proposed);
         match commit_by(ctx, deadline, shard, command.request, proposed).await? {
             Response::Rejected(Rejection::QuotaExceeded) => {
                 quota::make_room(ctx, deadline, &bucket, command.key, command.adds_bytes).await?;

@@ -15,6 +15,7 @@ pub mod accesses;
 pub mod adopted;
 pub mod archive;
 pub mod attributes;
+pub mod audit;
 pub mod auth;
 pub mod body;
 pub mod call;
@@ -38,6 +39,7 @@ pub mod http_date;
 pub mod lifecycle;
 pub mod limits;
 pub mod listing;
+pub mod local;
 pub mod lookup;
 pub mod markup;
 pub mod metrics;
@@ -61,6 +63,7 @@ pub mod storage_class;
 pub mod tags;
 pub mod targets;
 pub mod token;
+pub mod traffic;
 pub mod website;
 
 #[cfg(test)]

@@ -10,6 +10,9 @@ use crate::error::Error;
 /// A response to a client.
 pub type Reply = Response<Body>;
 
+/// The body of a request or a response, for crates that do not know s3s.
+pub type Payload = Body;
+
 /// A response without a body.
 pub fn empty(status: StatusCode) -> Reply {
     let mut reply = Reply::new(Body::empty());

@@ -28,7 +28,7 @@ pub fn with_origin(
     command: Command,
 ) -> Command {
     let changes_object = matches!(
-        command,
+        command.innermost(),
         Command::PutVersion(_)
             | Command::DeleteVersion { .. }
             | Command::SetGuard(_)
@@ -47,11 +47,10 @@ pub fn with_origin(
         Operation::DeleteObjectTagging => "Delete",
         _ => "Put",
     };
-    let address = facts::client_ip(ctx, call);
     let origin = Origin {
         how: how.to_owned(),
         user: wanted.identity.user,
-        address: address.map(|ip| ip.to_canonical().to_string()).unwrap_or_default(),
+        address: facts::client_address(ctx, call),
         request: call.id.clone(),
     };
     Command::Reported(Reported { origin, operation: Box::new(command) })

@@ -64,7 +64,8 @@ impl S3Handler {
                     "Access Denied: sign the request, or send its body without aws-chunked encoding.",
                 ));
             }
-            None => (Identity::default(), None),
+            // No request from the network can carry an extension.
+            None => (extensions.remove::<Identity>().unwrap_or_default(), None),
             Some(credentials) => {
                 let lookup = AUTH_LOOKUP.try_with(|lookup| lookup.take()).ok().flatten();
                 let (identity, row) = lookup.ok_or_else(denied)?;

@@ -1,4 +1,4 @@
-//! Accepts connections, with or without TLS, and serves S3 on them until told to stop. Then
+//! Accepts connections, with or without TLS, and serves HTTP on them until told to stop. Then
 //! requests in progress are finished, within a time limit.
 
 mod admission;
@@ -19,11 +19,16 @@ use tokio_util::sync::CancellationToken;
 use self::admission::{Admission, OpenConnections};
 use crate::host::ClientConnection;
 use crate::limits;
-use crate::service::S3Service;
+use crate::reply::{Payload, Reply};
+
+/// What answers the requests of a port. Each has its [`ClientConnection`] as an extension.
+pub trait Responder: Send + Sync {
+    fn respond(&self, request: http::Request<Payload>) -> BoxFuture<'static, Reply>;
+}
 
 pub struct Server {
     listener: TcpListener,
-    service: S3Service,
+    service: Arc<dyn Responder>,
     tls: Option<TlsAcceptor>,
     connections_max: usize,
     idle_timeout: Duration,
@@ -33,7 +38,7 @@ impl Server {
     /// Serves on a bound listener. With `tls`, every connection must use it.
     pub fn new(
         listener: TcpListener,
-        service: S3Service,
+        service: Arc<dyn Responder>,
         tls: Option<Arc<rustls::ServerConfig>>,
     ) -> Self {
         let tls = tls.map(TlsAcceptor::from);

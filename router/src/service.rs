@@ -1,24 +1,22 @@
-//! The S3 front as a hyper service: health checks, gate, s3s and operations. Every response gets
+//! The S3 front as one service: health checks, gate, s3s and operations. Every response gets
 //! its request id, error XML, log line and metrics here.
 
 use std::borrow::Cow;
-use std::convert::Infallible;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use http::header::{CONTENT_TYPE, DATE, EXPECT, HeaderName, HeaderValue};
 use http::{Method, Request, StatusCode};
 use s3s::Body;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::{S3Service as S3sService, S3ServiceBuilder};
 use ulid::Ulid;
-use vaultaire_proto::{Catalog, Clock};
+use vaultaire_proto::{Catalog, Clock, UserId};
 use vaultaire_storage::registry::Registry;
 
 use crate::adopted::clients::Origins;
-use crate::auth::{AUTH_LOOKUP, Auth, AuthLookup, Secrets};
+use crate::auth::{AUTH_LOOKUP, Auth, AuthLookup, Identity, Secrets};
 use crate::body::incoming::{self, DrainOutcome};
 use crate::call::Context;
 use crate::config::Settings;
@@ -39,6 +37,8 @@ use crate::reader::ObjectReader;
 use crate::reply::{self, Reply};
 use crate::s3::{S3Handler, Unrouted};
 use crate::salvage::Salvager;
+use crate::server::Responder;
+use crate::traffic::{self, AnsweredRequest, Traffic};
 use crate::website;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
@@ -85,6 +85,7 @@ struct Inner {
     readiness: Arc<dyn Readiness>,
     metrics: Arc<Metrics>,
     region: HeaderValue,
+    traffic: Traffic,
 }
 
 impl S3Service {
@@ -106,13 +107,32 @@ impl S3Service {
         builder.set_host(base.clone());
         builder.set_route(S3Handler::new(ctx.clone()));
         let s3s = builder.build();
-        Self(Arc::new(Inner { s3s, forms, base, websites, ctx, readiness, metrics, region }))
+        Self(Arc::new(Inner {
+            s3s,
+            forms,
+            base,
+            websites,
+            ctx,
+            readiness,
+            metrics,
+            region,
+            traffic: Traffic::default(),
+        }))
     }
 
-    /// For tests that use up a part of the shared budgets.
-    #[cfg(test)]
     pub(crate) fn context(&self) -> &Arc<Context> {
         &self.0.ctx
+    }
+
+    pub fn traffic(&self) -> &Traffic {
+        &self.0.traffic
+    }
+
+    /// Whether the host of a request names a bucket, so that all of its path is a key.
+    pub fn is_under_bucket<B>(&self, request: &Request<B>) -> bool {
+        let host = gate::host(request.uri(), request.headers());
+        host.and_then(|host| self.0.base.bucket_of(host).or(self.0.websites.bucket_of(host)))
+            .is_some()
     }
 
     /// The stores of adopted buckets that this node has asked.
@@ -151,15 +171,18 @@ impl S3Service {
         let script = ScriptRequest::of(&method, &uri, request.headers(), domain);
         let is_of_control = gate::is_of_control(&uri, request.headers());
         let is_preflight = method == Method::OPTIONS;
+        let received_bytes = traffic::length(request.headers());
+        let mut user = request.extensions().get::<Identity>().and_then(|local| local.user);
         let (operation, outcome) = if is_preflight {
             (PREFLIGHT, cors::preflight(&inner.ctx, script.as_ref(), request.headers()).await)
         } else if let Some(bucket) = &website {
             // Boxed, so that other requests do not carry its size.
             (WEBSITE, Box::pin(website::serve(&inner.ctx, &request.into_parts().0, bucket)).await)
         } else {
-            inner.serve(request, &id).await
+            inner.serve(request, &id, &mut user).await
         };
         let error = outcome.as_ref().err().map(Error::to_string);
+        let code = outcome.as_ref().err().map_or("", Error::code).to_owned();
         // Clients are told the time that their signatures are checked by.
         let now = inner.ctx.clock.wall();
         let mut reply = match outcome {
@@ -182,6 +205,18 @@ impl S3Service {
         }
         let elapsed = began.elapsed();
         inner.metrics.answered(operation, status, elapsed);
+        let bytes =
+            if method == Method::GET { traffic::length(reply.headers()) } else { received_bytes };
+        let answered = AnsweredRequest {
+            at: now,
+            operation,
+            path: uri.path(),
+            user,
+            status,
+            error: &code,
+            elapsed,
+        };
+        inner.traffic.note(answered, bytes);
         log(&id, operation, &method, uri.path(), status, error.as_deref(), elapsed);
         reply
     }
@@ -192,6 +227,7 @@ impl Inner {
         &self,
         request: Request<Body>,
         id: &str,
+        user: &mut Option<UserId>,
     ) -> (&'static str, Result<Reply, Error>) {
         let (mut head, body) = request.into_parts();
         let (body, unread) = incoming::guard(body, &self.ctx.budget_in);
@@ -216,8 +252,7 @@ impl Inner {
         let lookup = Arc::new(AuthLookup::new(parsed.bucket.clone()));
         let outcome = if parsed.operation == Operation::PostObject {
             // Boxed, so that other requests do not carry its size.
-            let form =
-                Box::pin(post_object::handle(&self.ctx, &self.forms, parsed, &head.headers, body));
+            let form = Box::pin(post_object::handle(&self.ctx, &self.forms, parsed, &head, body));
             AUTH_LOOKUP.scope(lookup.clone(), form).await
         } else {
             let body = gate::chunked::bound(&head.headers, body);
@@ -225,6 +260,7 @@ impl Inner {
             let request = Request::from_parts(head, body);
             AUTH_LOOKUP.scope(lookup.clone(), self.call_s3s(request)).await
         };
+        *user = lookup.user().or(*user);
         match outcome {
             Ok(reply) => (operation, Ok(reply)),
             Err(error) => {
@@ -326,13 +362,9 @@ fn log(
     }
 }
 
-impl hyper::service::Service<Request<hyper::body::Incoming>> for S3Service {
-    type Response = Reply;
-    type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Reply, Infallible>> + Send>>;
-
-    fn call(&self, request: Request<hyper::body::Incoming>) -> Self::Future {
+impl Responder for S3Service {
+    fn respond(&self, request: Request<Body>) -> BoxFuture<'static, Reply> {
         let service = self.clone();
-        Box::pin(async move { Ok(service.answer(request.map(Body::from)).await) })
+        Box::pin(async move { service.answer(request).await })
     }
 }

@@ -64,7 +64,8 @@ fn commands(parent: &[&str]) -> Vec<String> {
 }
 
 fn config_source() -> String {
-    let sections = ["file", "access_log", "backup", "gc", "repair", "replication", "tiering"];
+    let sections =
+        ["file", "access_log", "backup", "gc", "http", "repair", "replication", "tiering"];
     sections.map(|name| read(format!("node/server/src/config/{name}.rs"))).concat()
 }
 

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 
 use crate::console::{run, vaultaire};
 
-const PAGES: [&str; 12] = [
+const PAGES: [&str; 13] = [
     "README.md",
     ".github/ARCHITECTURE.md",
     ".github/CONTRIBUTING.md",
     "deploy/README.md",
     "deploy/chart/README.md",
+    "deploy/console.md",
     "jepsen/README.md",
     "learner/README.md",
     "node/README.md",

@@ -11,20 +11,22 @@ const LEARNER: &str = "vaultaire-learner";
 const ROUTER: &str = "vaultaire-router";
 const CLUSTER: &str = "vaultaire-cluster";
 const SERVER: &str = "vaultaire-server";
+const CONSOLE: &str = "vaultaire-console";
 const CLI: &str = "vaultaire";
 const TESTS: &str = "vaultaire-tests";
 const BENCHES: &str = "vaultaire-benches";
 const JEPSEN: &str = "vaultaire-jepsen";
 
 /// For each crate of the workspace, those that it may depend on.
-pub const EDGES: [(&str, &[&str]); 10] = [
+pub const EDGES: [(&str, &[&str]); 11] = [
     (PROTO, &[]),
     (STORAGE, &[PROTO]),
     (LEARNER, &[PROTO]),
     (ROUTER, &[PROTO, STORAGE]),
     (CLUSTER, &[PROTO, STORAGE]),
     (SERVER, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER]),
-    (CLI, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER]),
+    (CONSOLE, &[PROTO, LEARNER, ROUTER, CLUSTER, SERVER]),
+    (CLI, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER, CONSOLE]),
     (TESTS, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER, BENCHES]),
     (BENCHES, &[]),
     (JEPSEN, &[PROTO]),
@@ -37,12 +39,12 @@ pub const OWNERS: [(&str, &[&str]); 13] = [
     ("object_store", &[STORAGE]),
     ("aws-sigv4", &[STORAGE, JEPSEN]),
     ("candle-*", &[LEARNER]),
-    ("sled", &[LEARNER]),
-    ("maud", &[LEARNER]),
+    ("sled", &[CONSOLE]),
+    ("maud", &[LEARNER, CONSOLE]),
     ("s3s", &[ROUTER]),
     ("prost", &[PROTO, SERVER, CLI]),
     ("prost-*", &[PROTO, SERVER]),
-    ("tonic*", &[PROTO, CLUSTER, SERVER, CLI, JEPSEN]),
+    ("tonic*", &[PROTO, CLUSTER, SERVER, CONSOLE, CLI, JEPSEN]),
     ("aws-sdk-*", &[TESTS, JEPSEN]),
     ("aws-smithy-http-client", &[TESTS, JEPSEN]),
 ];
@@ -129,7 +131,7 @@ fn matches(pattern: &str, name: &str) -> bool {
 fn manifest(name: &str) -> String {
     let folder = name.strip_prefix("vaultaire-").unwrap_or("cli");
     let parent = match name {
-        CLUSTER | SERVER | CLI => "node/",
+        CLUSTER | SERVER | CONSOLE | CLI => "node/",
         BENCHES => "tests/",
         _ => "",
     };

@@ -44,23 +44,25 @@ pub fn stacked(names: &[&str], rows: &[Row]) -> String {
         let longest = longest(row.unit);
         let _ = write!(
             text,
-            "<div class=\"name\"><span>{}</span><span>{}</span></div>\n<div class=\"bar\">",
+            "<div class=\"name\"><span>{}</span><span>{}</span></div>\n<svg class=\"bar\">",
             escaped(&row.name),
             row.label
         );
+        let mut left = 0.0;
         for part in &shown {
             let amount = row.parts[*part];
             let width = amount as f64 / longest as f64 * 100.0;
             if amount > 0 {
                 let _ = write!(
                     text,
-                    "<i class=\"k{part}\" style=\"width:{width:.3}%\" title=\"{}: {}\"></i>",
+                    "<rect class=\"k{part}\" x=\"{left:.3}%\" width=\"{width:.3}%\" height=\"100%\"><title>{}: {}</title></rect>",
                     escaped(names[*part]),
                     row.unit.format(amount)
                 );
+                left += width;
             }
         }
-        text += "</div>\n";
+        text += "</svg>\n";
     }
     text + "</div>\n"
 }

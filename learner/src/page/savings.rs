@@ -49,16 +49,7 @@ pub struct SavingsPage<'a> {
 }
 
 pub fn html(page: &SavingsPage<'_>) -> String {
-    let Some(demonstration) = page.running.or(page.savings.and_then(|own| own.demonstration))
-    else {
-        return document("Savings", &body(page, getting_started()));
-    };
-    let savings = page.savings.map(|savings| savings.clone().enlarged(Demonstration::SCALE));
-    let moving_bytes = page.moving_bytes.saturating_mul(Demonstration::SCALE.into());
-    let enlarged = SavingsPage { savings: savings.as_ref(), moving_bytes, ..*page };
-    let waiting = html! { header { h1 { "Nothing to tell yet" } p { "The first figures come after the first day." } } };
-    let text =
-        document("Savings", &(made_up(demonstration).into_string() + &body(&enlarged, waiting)));
+    let text = document("Savings", &content(page));
     match page.running {
         Some(_) => {
             let reload = format!("<meta http-equiv=\"refresh\" content=\"{RELOAD_S}\">\n</head>");
@@ -66,6 +57,19 @@ pub fn html(page: &SavingsPage<'_>) -> String {
         }
         None => text,
     }
+}
+
+/// The page without the document around it.
+pub fn content(page: &SavingsPage<'_>) -> String {
+    let Some(demonstration) = page.running.or(page.savings.and_then(|own| own.demonstration))
+    else {
+        return body(page, getting_started());
+    };
+    let savings = page.savings.map(|savings| savings.clone().enlarged(Demonstration::SCALE));
+    let moving_bytes = page.moving_bytes.saturating_mul(Demonstration::SCALE.into());
+    let enlarged = SavingsPage { savings: savings.as_ref(), moving_bytes, ..*page };
+    let waiting = html! { header { h1 { "Nothing to tell yet" } p { "The first figures come after the first day." } } };
+    made_up(demonstration).into_string() + &body(&enlarged, waiting)
 }
 
 fn body(page: &SavingsPage<'_>, without_figures: Markup) -> String {

@@ -1,5 +1,7 @@
 //! Text, money, sizes and shares as pages show them.
 
+use crate::objects::hazards::BOUNDS_DAYS;
+
 /// Names come from the log, so they may contain HTML.
 pub fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
@@ -70,4 +72,15 @@ pub fn grouped(number: i128) -> String {
         text.push(digit);
     }
     text
+}
+
+/// The spans of days with a probability above half a percent.
+pub fn likely_spans(chances: &[u16]) -> String {
+    let likely = chances.iter().enumerate().filter(|(_, chance)| **chance > u16::MAX / 200);
+    let likely = likely.map(|(span, chance)| {
+        let share = f64::from(*chance) / f64::from(u16::MAX) * 100.0;
+        format!("{share:.0} % in days {} to {}", BOUNDS_DAYS[span], BOUNDS_DAYS[span + 1])
+    });
+    let likely: Vec<String> = likely.collect();
+    if likely.is_empty() { "not expected".to_owned() } else { likely.join(", ") }
 }

@@ -31,6 +31,7 @@ pub fn run(args: Args, output: Output) -> Result<(), Error> {
     let mut settings = Config::read(&file)?.settle()?;
     settings.check()?;
     tls::load(&settings)?;
+    tls::load_for_http(&settings)?;
     let has_served = identity::has_served(&settings.data_dir)?;
     let mut absent = Vec::new();
     for named in &settings.backends {

@@ -21,6 +21,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::rules::ObjectOwnership;
 use vaultaire_router::limits::IDLE_TIMEOUT;
 use vaultaire_server::accesses::clock::LogClock;
+use vaultaire_server::config::http::ConsoleSettings;
 use vaultaire_server::config::settings::{
     ADMIN_PORT, FirstStart, FirstUser, GcSettings, HTTP_PORT, NamedBackend, REGION, RepairSettings,
     S3_PORT, SNAPSHOT_BYTES_PER_SECOND, Settings, Takes, TieringSettings, Tls,
@@ -175,6 +176,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         .map_err(|source| Error::file("create", &backends, source))?;
     let node = start(data_dir, settings, &mut signals).await?;
     print_ready(&node, &credentials, &args.bucket, began.elapsed(), output)?;
+    crate::console::welcome(&path, output).await;
     notify::ready();
     let demo = args.demo.then(|| {
         let demo = Demo {
@@ -249,6 +251,7 @@ fn settings(path: &Path, args: &Args) -> Settings {
         s3_addr: local(S3_PORT),
         admin_addr: local(ADMIN_PORT),
         http_addr: local(HTTP_PORT),
+        console: ConsoleSettings::default(),
         peer: None,
         snapshot_bytes_per_second: SNAPSHOT_BYTES_PER_SECOND,
         base_domain: Some("localhost".to_owned()),
@@ -335,7 +338,7 @@ fn text(ready: &Ready<'_>, timings: &[Timing], took: Duration) -> String {
 
   S3           {s3_url}
   admin gRPC   {admin_url}
-  web page     {http_url}
+  console      {http_url}
   metrics      {http_url}/metrics
   data         {data}
   bucket       {bucket}

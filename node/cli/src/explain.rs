@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::bill::decision_files;
 use vaultaire_learner::live::terms::COPIES_COUNTED;
-use vaultaire_learner::objects::hazards::BOUNDS_DAYS;
+use vaultaire_learner::page::text::likely_spans;
 use vaultaire_learner::planner::record::Record;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
@@ -108,8 +108,8 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
                 format!(
                     "the plan of {date} {verb} it to {}, where it costs least for what was expected then\nread: {}\nends: {}\n",
                     record.to,
-                    spans_text(&record.read),
-                    spans_text(&record.end)
+                    likely_spans(&record.read),
+                    likely_spans(&record.end)
                 )
             }
         };
@@ -177,22 +177,14 @@ fn text(found: &ExplainedRecords) -> String {
         let rows = record.tiers.iter().zip(costs_nanousd);
         let rows = rows.map(|(tier, cost)| vec![tier.clone(), format!("${}", NanoUsd(*cost))]);
         text += &table(&["FROM NOW ON", "A YEAR, EXPECTED"], rows);
-        text +=
-            &format!("\nread: {}\nends: {}\n", spans_text(&record.read), spans_text(&record.end));
+        text += &format!(
+            "\nread: {}\nends: {}\n",
+            likely_spans(&record.read),
+            likely_spans(&record.end)
+        );
     }
     if found.more > 0 {
         text += &format!("\nand {} more: tell more of the key\n", found.more);
     }
     text
-}
-
-/// The spans of days with a probability above half a percent.
-fn spans_text(chances: &[u16]) -> String {
-    let likely = chances.iter().enumerate().filter(|(_, chance)| **chance > u16::MAX / 200);
-    let likely = likely.map(|(span, chance)| {
-        let share = f64::from(*chance) / f64::from(u16::MAX) * 100.0;
-        format!("{share:.0} % in days {} to {}", BOUNDS_DAYS[span], BOUNDS_DAYS[span + 1])
-    });
-    let likely: Vec<String> = likely.collect();
-    if likely.is_empty() { "not expected".to_owned() } else { likely.join(", ") }
 }

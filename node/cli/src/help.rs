@@ -8,7 +8,10 @@ use clap::error::{ContextKind, ContextValue};
 /// Every command is in one group. clap has a single heading for all of them.
 pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Run a node", &["dev", "server", "config"]),
-    ("Look at a cluster", &["info", "status", "workers", "operations", "verify"]),
+    (
+        "Look at a cluster",
+        &["console", "info", "status", "workers", "operations", "verify", "audit"],
+    ),
     (
         "Buckets and their users",
         &[
@@ -20,6 +23,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
             "group",
             "role",
             "session",
+            "share",
             "policy",
             "lifecycle",
             "webhook",
@@ -28,7 +32,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ),
     (
         "Pay less",
-        &["simulate", "tier", "archive", "savings", "explain", "prices", "generate-trace"],
+        &["simulate", "tier", "archive", "savings", "costs", "explain", "prices", "generate-trace"],
     ),
     ("Nodes and backends", &["cluster", "backend", "gc", "backup", "catalog"]),
     ("Regions", &["remote", "replication"]),

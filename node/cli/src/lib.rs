@@ -1,6 +1,7 @@
 //! The command line: its subcommands, one per file, and the exit codes.
 
 pub mod archive;
+pub mod audit;
 pub mod backend;
 pub mod backup;
 pub mod bucket;
@@ -12,6 +13,8 @@ pub mod cluster;
 pub mod cluster_restore;
 pub mod compare;
 pub mod completions;
+pub mod console;
+pub mod costs;
 pub mod dev;
 pub mod evacuate;
 pub mod explain;
@@ -41,6 +44,7 @@ pub mod run;
 pub mod savings;
 pub mod self_join;
 pub mod server;
+pub mod share;
 pub mod simulate;
 pub mod status;
 pub mod tier;
@@ -96,6 +100,14 @@ enum Command {
     Dev(dev::Args),
     /// Run a node as its configuration file says.
     Server(server::Args),
+    /// Print a link that signs a browser in to the console, once.
+    Console(console::Args),
+    /// Show who has changed settings or deleted objects.
+    Audit(audit::Args),
+    /// Make, list and withdraw links with which anybody can read.
+    Share(NodeArgs<share::Command>),
+    /// Show which buckets cost most to keep, or what does in one folder.
+    Costs(costs::Args),
     /// Show how every node of the cluster is doing.
     Info(Target),
     /// Show how the node and its groups are doing.
@@ -219,6 +231,10 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
     match cli.command {
         Command::Dev(args) => run_node(|| dev::run(args, output)),
         Command::Server(args) => run_node(|| server::run(args, output)),
+        Command::Console(args) => run_command(console::run(args, output)),
+        Command::Audit(args) => run_command(audit::run(args, output)),
+        Command::Share(args) => run_command(share::run(args, output)),
+        Command::Costs(args) => run_command(costs::run(args, output)),
         Command::Info(target) => run_command(info::run(target, output)),
         Command::Status(target) => run_command(status::run(target, output)),
         Command::Workers(target) => run_command(workers::run(target, output)),

@@ -28,8 +28,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let client = args.target.connect().await?;
     match args.command {
         Command::Preview { bucket, days } => {
-            let request =
-                admin::PreviewLifecycleRequest { bucket: format!("{BUCKETS}{bucket}"), days };
+            let request = admin::PreviewLifecycleRequest {
+                bucket: format!("{BUCKETS}{bucket}"),
+                days,
+                rules_xml: String::new(),
+            };
             let preview = client.call(request).await?;
             output.print(&to_json(&preview), || text(&bucket, &preview))
         }

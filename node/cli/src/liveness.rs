@@ -7,6 +7,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::error::Error;
 use vaultaire_server::config::settings::Settings;
+use vaultaire_server::config::tls;
 use vaultaire_server::observe::http::{self, HttpState};
 
 #[derive(Debug)]
@@ -26,7 +27,7 @@ impl Liveness {
             })?;
         let stop = CancellationToken::new();
         let state = HttpState::new(&Arc::default(), None);
-        let serving = http::serve(listener, state, stop.clone());
+        let serving = http::serve(listener, tls::load_for_http(settings)?, 0, state, stop.clone());
         Ok(Self { server: tokio::spawn(serving), stop })
     }
 

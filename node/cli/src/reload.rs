@@ -78,7 +78,7 @@ fn step(
     live: &LiveSettings,
     is_asked: bool,
 ) -> Option<Vec<u8>> {
-    if let Some(certificate) = &live.certificate {
+    for certificate in &live.certificates {
         certificate.renew();
     }
     let text = std::fs::read(&source.config).ok();

@@ -21,7 +21,7 @@ pub struct Overrides {
     /// Where the admin API listens [default: 127.0.0.1:9001].
     #[arg(long, env = "VAULTAIRE_ADMIN_ADDR")]
     pub admin_addr: Option<SocketAddr>,
-    /// Where metrics and health are served [default: 127.0.0.1:9002].
+    /// Where the console, metrics and health are served [default: 127.0.0.1:9002].
     #[arg(long, env = "VAULTAIRE_HTTP_ADDR")]
     pub http_addr: Option<SocketAddr>,
     /// How long after a write epoch closed its first sweep waits [default: 15m].
@@ -118,7 +118,7 @@ pub async fn start(
     // Threads of an attempt that was given up still write, and the next start must not meet them.
     data_dir.hold_until_exit()?;
     tokio::select! {
-        started = Node::start(data_dir, settings) => started,
+        started = Node::start(data_dir, settings, vaultaire_console::start) => started,
         () = signals.wait() => Err(Error::Found("stopped by a signal before the node was ready".to_owned())),
     }
 }

@@ -5,3 +5,4 @@
 pub mod raft;
 pub mod attempts;
 pub mod commands;
+pub mod attribution;

@@ -7,6 +7,7 @@ use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::NewBucket;
+use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, Spread, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{
@@ -218,6 +219,7 @@ async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, Erro
         size_bytes,
         is_adopted: row.rules.adoption.is_some(),
         is_owned: row.rules.adoption.is_some_and(|mode| mode.is_owned()),
+        is_lifecycle_held: row.rules.lifecycle == LifecycleState::Held,
         copies: copies.count,
         spread: match copies.spread {
             Spread::Node => admin::Spread::Node,

@@ -7,6 +7,7 @@ pub mod backup;
 pub mod certificate;
 pub mod file;
 pub mod gc;
+pub mod http;
 pub mod repair;
 pub mod replication;
 pub mod settings;

@@ -26,6 +26,7 @@ use tonic_health::ServingStatus;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::status::{self, Reply};
+use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::wire;
 
 use crate::admin;
@@ -40,7 +41,11 @@ const CHECKED_SERVICE: &str = "vaultaire.admin.v1.AdminService";
 const REQUEST_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Serves until `ctx.stop` is cancelled and the calls in progress are answered.
-pub async fn serve(listener: TcpListener, ctx: AdminContext, token: Secret) -> Result<(), Error> {
+pub async fn serve(
+    listener: TcpListener,
+    ctx: Arc<AdminContext>,
+    token: Secret,
+) -> Result<(), Error> {
     let (health, health_service) = tonic_health::server::health_reporter();
     health.set_service_status(CHECKED_SERVICE, ServingStatus::Serving).await;
     let reflection = || {
@@ -52,7 +57,7 @@ pub async fn serve(listener: TcpListener, ctx: AdminContext, token: Secret) -> R
     let open = Routes::new(health_service)
         .add_service(reflection().build_v1().map_err(failed)?)
         .add_service(reflection().build_v1alpha().map_err(failed)?);
-    let (stop, ctx, bearer) = (ctx.stop.clone(), Arc::new(ctx), Bearer::new(&token));
+    let (stop, bearer) = (ctx.stop.clone(), Bearer::new(&token));
     let routes = open.into_axum_router().fallback(move |request| answer(ctx, bearer, request));
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
     let server = Server::builder().add_routes(routes.into());
@@ -68,12 +73,9 @@ async fn answer(
     bearer: Bearer,
     request: http::Request<axum::body::Body>,
 ) -> http::Response<tonic::body::Body> {
-    let path = request.uri().path();
-    let Some(&route) = admin::ROUTES.iter().find(|route| route.path == path) else {
-        return status::unknown_method(path).into_http();
-    };
-    match bearer.check(request.headers()) {
-        Ok(()) => {
+    let route = Route::find(request.uri().path());
+    match route.and_then(|route| bearer.check(request.headers()).map(|()| route)) {
+        Ok(route) => {
             let mut grpc = Grpc::new(RawCodec).max_decoding_message_size(REQUEST_BYTES_MAX);
             grpc.server_streaming(Call { ctx, route }, request).await
         }
@@ -93,7 +95,13 @@ impl ServerStreamingService<Bytes> for Call {
     type Future = BoxFuture<'static, Reply<Self::ResponseStream>>;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let reply = (self.route.answer)(Arc::clone(&self.ctx), request.into_inner());
+        let address = request.remote_addr().map(|addr| addr.ip().to_canonical().to_string());
+        let caller = Attribution {
+            via: "admin token".to_owned(),
+            address: address.unwrap_or_default(),
+            ..Attribution::default()
+        };
+        let reply = self.route.answer(Arc::clone(&self.ctx), caller, request.into_inner());
         Box::pin(async { Ok(reply.await?.map(|answers| answers.0)) })
     }
 }

@@ -12,6 +12,9 @@ pub mod adoption;
 pub mod custody;
 pub mod users;
 pub mod roles;
+pub mod sign_in;
+pub mod shares;
+pub mod audit;
 pub mod quotas;
 pub mod encryption;
 pub mod lifecycle;
@@ -27,6 +30,7 @@ pub mod verify;
 
 // What they cost.
 pub mod tiers;
+pub mod costs;
 pub mod archives;
 pub mod evacuation;
 pub mod accesses;

@@ -9,6 +9,7 @@ use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::lifecycle::LifecycleState;
+use vaultaire_router::ops::bucket_lifecycle;
 
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
@@ -30,12 +31,18 @@ async fn preview(
 ) -> Result<admin::PreviewLifecycleResponse, Error> {
     let bucket = names::find_bucket(ctx, &request.bucket).await?;
     let catalog = ctx.proposer.catalog();
-    let extras = queries::bucket_extras(catalog, Consistency::Linearizable, bucket.id).await?;
-    if extras.lifecycle.is_empty() {
+    let rules = match request.rules_xml.as_str() {
+        "" => {
+            queries::bucket_extras(catalog, Consistency::Linearizable, bucket.id).await?.lifecycle
+        }
+        text => bucket_lifecycle::parse(text)
+            .map_err(|error| Error::Usage(error.message().to_owned()))?,
+    };
+    if rules.is_empty() {
         return Err(no_rules(&bucket));
     }
     let at = ctx.proposer.clock().now().plus_ms(u64::from(request.days).saturating_mul(DAY_MS));
-    let rules = TieredRules::of(catalog, &ctx.targets, bucket.id, extras.lifecycle).await?;
+    let rules = TieredRules::of(catalog, &ctx.targets, bucket.id, rules).await?;
     let preview = worker::preview(&ctx.proposer, &bucket, &rules, at).await?;
     Ok(admin::PreviewLifecycleResponse {
         state: state(bucket.rules.lifecycle).into(),

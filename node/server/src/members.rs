@@ -40,7 +40,7 @@ handlers! {
     CreateJoinTokenRequest => invite, |_| Effect::on("a node to come");
     SetRoleRequest => set_role, |request| Effect::on(&request.name).with_id(&request.request_id);
     RemoveMemberRequest => remove,
-        |request| Effect::on(&request.name).with_id(&request.request_id);
+        |request| Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only);
     TransferLeaderRequest => transfer_leader, |request| Effect::on(&request.name);
     TakeSnapshotRequest => take_snapshot, |_| Effect::on("this node");
 }

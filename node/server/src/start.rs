@@ -8,6 +8,7 @@ pub mod gateway;
 pub mod workers;
 pub mod open_files;
 pub mod listen;
+pub mod console;
 pub mod live_settings;
 pub mod bootstrap;
 pub mod notify;

@@ -11,6 +11,7 @@ use crate::command::level::{REGIONS_LEVEL, ROLES_LEVEL};
 use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, VersionEntry};
+use crate::row::audit::AuditRecord;
 use crate::row::custody::{Deviation, OriginTotals, Stray};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::link::{Lane, Links, Taken, Unsent};
@@ -18,6 +19,7 @@ use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
 use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
+use crate::row::share::Share;
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterStatus, Epoch, Garbage, NodeRow,
     RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering, Tier, Tiering, Transition,
@@ -141,6 +143,9 @@ typed_queries! {
     mark_notes() -> MarkNotes(Vec<MarkNote>) = Query::MarkNotes;
     /// All roles, or the one of a name.
     roles(name: Option<String>) -> Roles(Vec<Role>) = Query::Roles { name };
+    shares(user: UserId, id: Option<String>) -> Shares(Vec<Share>) = Query::Shares { user, id };
+    audit_records(group: GroupId, before: u64, user: Option<UserId>, text: String, limit: usize)
+        -> AuditRecords(Vec<AuditRecord>) = Query::AuditRecords { group, before, user, text, limit };
     /// The sessions of a user that expire last.
     sessions(user: UserId, limit: usize) -> AccessKeys(Vec<AccessKey>) = Query::Sessions { user, limit };
     /// All named keys that there ever were, or the one that has a name now.
@@ -178,8 +183,13 @@ pub async fn knows_regions(
 
 /// Whether every node knows the queries about roles and named keys. Until then there are none.
 pub async fn knows_roles(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
+    knows(catalog, ROLES_LEVEL).await
+}
+
+/// Whether every node knows the queries that came with a level of commands.
+pub async fn knows(catalog: &dyn Catalog, level: u32) -> Result<bool, CatalogError> {
     let knows = async |consistency| {
-        cluster_status(catalog, consistency).await.map(|status| status.kinds >= ROLES_LEVEL)
+        cluster_status(catalog, consistency).await.map(|status| status.kinds >= level)
     };
     Ok(knows(Consistency::Stale).await? || knows(Consistency::Linearizable).await?)
 }

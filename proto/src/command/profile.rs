@@ -16,6 +16,7 @@ use crate::id::GroupId;
 use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
 use crate::object::{Attributes, Blob, ChecksumAlgorithm, VersionEntry};
+use crate::row::audit::Attribution;
 use crate::row::events::EventRule;
 use crate::row::lifecycle::LifecycleRule;
 use crate::row::replication::ReplicationRule;
@@ -111,6 +112,10 @@ impl Operation {
             Self::CreateSession { key, .. } => row(14, Control, Remembered)
                 .with_bytes(key.session.as_ref().map_or(0, |session| session.policy.len())),
             Self::RevokeSessions { .. }    => row(14, Control, Remembered),
+            Self::EnrolAccount { .. }      => row(17, Control, Harmless),
+            Self::PutShare(share)          => row(17, Control, Remembered).with_bytes(share.key.len()),
+            Self::DeleteShare { .. }       => row(17, Control, Remembered),
+            Self::NoteChange(attribution)  => row(17, Control, Remembered).with_bytes(attribution.text_bytes()),
             Self::PutNamedKey(key)         => row(14, Control, Remembered)
                 .with_bytes(key.manager.as_ref().map_or(0, |manager| manager.authority.len())),
             Self::DeleteNamedKey { .. }    => row(14, Control, Remembered),
@@ -144,6 +149,11 @@ impl Operation {
             Self::NoteMarks(note)          => row(13, Control, Harmless)
                 .with_bytes(note.marks.len() * LISTED_PART_BYTES),
 
+            Self::Attributed { attribution, operation } => {
+                let inner = operation.profile();
+                CommandProfile { level: inner.level.max(17), ..inner }
+                    .with_bytes(inner.variable_bytes + attribution.text_bytes())
+            }
             Self::BeginGeneration { .. }   => row(10, Everywhere, Harmless),
             Self::PutSettings(_)           => row(1, Everywhere, Harmless),
             Self::CompareRows              => row(2, Everywhere, Harmless),
@@ -222,11 +232,40 @@ impl Operation {
         }
     }
 
+    pub fn attributed(self, attribution: Attribution) -> Self {
+        Self::Attributed { attribution, operation: Box::new(self) }
+    }
+
+    /// The command as releases without audit records know it.
+    pub fn without_attribution(self) -> Self {
+        match self {
+            Self::Attributed { operation, .. } => *operation,
+            Self::Reported(Reported { origin, operation }) => {
+                let operation = Box::new(operation.without_attribution());
+                Self::Reported(Reported { origin, operation })
+            }
+            other => other,
+        }
+    }
+
+    /// What is carried out, whoever has asked for it.
+    pub fn innermost(&self) -> &Self {
+        match self {
+            Self::Attributed { operation, .. } | Self::Reported(Reported { operation, .. }) => {
+                operation.innermost()
+            }
+            other => other,
+        }
+    }
+
     /// The command without the generation of its object's bucket, which a retry may see change.
     pub fn without_generation(mut self) -> Self {
         if let Self::Reported(Reported { origin, operation }) = self {
             let operation = Box::new(operation.without_generation());
             return Self::Reported(Reported { origin, operation });
+        }
+        if let Self::Attributed { attribution, operation } = self {
+            return operation.without_generation().attributed(attribution);
         }
         if let Self::PutVersion(PutVersion { target, .. })
         | Self::DeleteVersion { delete: DeleteVersion { target, .. }, .. }

@@ -32,7 +32,7 @@ choice!(
         InitCluster, PutSettings, ConfigureBucket, CompleteUpload, ChangeMembers, PutCopy, PutTier,
         PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
         Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy, PutRemote, NoteMarks,
-        PutReplica, BeginReplica, ReplicasSent, PutNamedKey,
+        PutReplica, BeginReplica, ReplicasSent, PutNamedKey, NoteChange, PutShare,
     ],
     records {
         ChangeBucket { bucket, change },
@@ -63,6 +63,9 @@ choice!(
         DeleteRole { name },
         CreateSession { key, role },
         RevokeSessions { user },
+        Attributed { attribution, operation },
+        DeleteShare { user, id },
+        EnrolAccount { issuer, subject, name },
         DeleteNamedKey { name },
         PutBackend { name, kind, state, node },
         SettleBackend { backend, generation },

@@ -64,6 +64,8 @@ choice!(
         Deviations { shard, bucket, from, limit },
         Strays { shard, bucket, from, limit },
         Roles { name },
+        Shares { user, id },
+        AuditRecords { group, before, user, text, limit },
         Sessions { user, limit },
         NamedKeys { name },
         Unsent { shard, bucket, link, lane, from, limit },
@@ -117,6 +119,8 @@ choice!(
         Deviations in OfDeviations { rows },
         Strays in OfStrays { rows },
         Roles in OfRoles { rows },
+        Shares in OfShares { rows },
+        AuditRecords in OfAuditRecords { rows },
         NamedKeys in OfNamedKeys { rows },
     },
     records {

@@ -5,6 +5,7 @@
 
 mod golden;
 mod origins;
+mod people;
 mod refusals;
 mod regions;
 mod roles;

@@ -40,6 +40,11 @@ const OF_BUCKETS: &str = "\
     PutMetricsConfiguration PutReplicationConfiguration ListTagsForResource TagResource \
     UntagResource GetBucketAbac PutBucketAbac ListAllMyBuckets";
 
+/// The actions on the cluster, which the console asks for. Their resource is `*`.
+pub const CLUSTER: &str = "vaultaire:";
+pub const VIEW: &str = "vaultaire:View";
+pub const OPERATE: &str = "vaultaire:Operate";
+
 /// The one action that is about no bucket, so that only policies of users can name it.
 pub const OF_NO_BUCKET: &str = "ListAllMyBuckets";
 

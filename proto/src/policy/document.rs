@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserialize, Deserializer, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 
-use super::actions::{self, Level};
+use super::actions::{self, Level, OPERATE, VIEW};
 use super::condition::Condition;
 use super::pattern::Pattern;
 use super::{Choice, Effect, POLICY_BYTES_MAX, Policy, PrincipalName, Principals, Statement};
@@ -337,11 +337,13 @@ fn user(text: &str) -> Option<PrincipalName> {
     }
 }
 
-/// Policies of users are often written for several services. What is not S3's has no effect.
+/// Policies of users are often written for several services. What is not S3's or the cluster's has no
+/// effect.
 fn is_foreign(action: &str, subject: Subject<'_>) -> bool {
     let is_other =
         |service: &str| !service.eq_ignore_ascii_case("s3") && !service.contains(['*', '?']);
     matches!(subject, Subject::User)
+        && !action.to_ascii_lowercase().starts_with(actions::CLUSTER)
         && action.split_once(':').is_some_and(|(service, _)| is_other(service))
 }
 
@@ -349,6 +351,16 @@ fn action_patterns(texts: &[String], subject: Subject<'_>) -> Result<Vec<Pattern
     let parse = |text: &String| {
         let lower = text.to_ascii_lowercase();
         let pattern = Pattern::parse(&lower, false)?;
+        if matches!(subject, Subject::User) && lower.starts_with(actions::CLUSTER) {
+            let is_meant =
+                |name: &str| pattern.matches(&name.to_ascii_lowercase(), &super::Facts::new());
+            return match is_meant(VIEW) || is_meant(OPERATE) {
+                true => Ok(pattern),
+                false => {
+                    Err(format!("Policy has invalid action: {text:?} is not {VIEW} or {OPERATE}"))
+                }
+            };
+        }
         let is_possible =
             |name: &str| matches!(subject, Subject::User) || name != actions::OF_NO_BUCKET;
         let exists = is_foreign(text, subject)

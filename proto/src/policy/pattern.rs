@@ -54,6 +54,10 @@ impl Pattern {
         Self(pieces.collect())
     }
 
+    pub fn begins_with(&self, start: &str) -> bool {
+        matches!(self.0.first(), Some(Piece::Text(text)) if text.starts_with(start))
+    }
+
     /// Whether the whole text fits. If a variable has no value, nothing does.
     pub fn matches(&self, text: &str, facts: &Facts) -> bool {
         self.with_values(facts).is_some_and(|pieces| fits(&pieces, text))

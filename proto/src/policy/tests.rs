@@ -290,3 +290,34 @@ fn policies_of_users_name_no_principal_and_any_bucket() {
         "Action": "s3:ListAllMyBuckets", "Resource": "arn:aws:s3:::photos"}]}"#;
     assert!(Policy::parse(of_bucket, "photos").is_err());
 }
+
+#[test]
+fn rights_to_the_cluster_are_given_only_by_name() {
+    let text =
+        |rest: &str| format!(r#"{{"Statement": {{"Effect": "Allow", "Resource": "*", {rest}}}}}"#);
+    let facts = &Facts::new();
+    let request = Request {
+        principal: Principal::Anonymous,
+        action: super::actions::OPERATE,
+        resource: "*",
+        facts,
+    };
+    for (rest, is_given) in [
+        (r#""Action": "vaultaire:Operate""#, true),
+        (r#""Action": ["s3:*", "Vaultaire:*"]"#, true),
+        (r#""Action": "*""#, false),
+        (r#""Action": ["*", "vaultaire:View"]"#, false),
+        (r#""NotAction": "vaultaire:View""#, false),
+        (
+            r#""Action": "vaultaire:*", "Condition": {"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}"#,
+            false,
+        ),
+    ] {
+        let policy = Policy::parse_of_user(&text(rest)).unwrap();
+        assert_eq!(policy.decide(&request) != Decision::Silent, is_given, "{rest}");
+    }
+    assert!(Policy::parse_of_user(&text(r#""Action": "vaultaire:Veiw""#)).is_err());
+    assert!(
+        Policy::parse(&text(r#""Principal": "*", "Action": "vaultaire:View""#), "photos").is_err()
+    );
+}

@@ -92,6 +92,16 @@ pub struct UserRules {
     pub sessions_revoked: u64,
 }
 
+impl UserRules {
+    /// The last change of its policy, its groups or their policies. 0: it has none of these.
+    pub fn policies_changed(&self, groups: &[UserGroup]) -> u64 {
+        match self.policy.is_empty() && self.groups.is_empty() {
+            true => 0,
+            false => groups.iter().map(|group| group.changed).fold(self.changed, u64::max),
+        }
+    }
+}
+
 /// Users that share a policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserGroup {

@@ -138,9 +138,7 @@ fn is_final(response: &Response) -> bool {
 /// Identifies what the client asked for, without the fields that a retry may change. None: the
 /// answer is not remembered.
 fn digest_of(operation: &Operation) -> Option<[u8; 16]> {
-    if let Operation::Reported(reported) = operation {
-        return digest_of(&reported.operation);
-    }
+    let operation = operation.innermost();
     match operation.profile().repeat {
         RepeatRule::Harmless => None,
         RepeatRule::ByDigest(digest) => Some(*digest),

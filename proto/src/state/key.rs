@@ -130,6 +130,14 @@ pub enum Prefix {
     Remnant = 0x46,
     /// (bucket, key) -> what somebody has done at the origin directly.
     Stray = 0x47,
+    /// Slot -> who has changed what, in every group.
+    AuditRecord = 0x48,
+    /// How many of these there have been, one row.
+    AuditCount = 0x49,
+    /// (user, id) -> a shared link.
+    Share = 0x4a,
+    /// (issuer, subject) -> the user of an account at an identity provider.
+    Account = 0x4b,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -274,6 +282,18 @@ pub fn sessions_of(user: UserId) -> Vec<u8> {
 
 pub fn session_by_expiry(user: UserId, expires: TimeMs, access_key: &str) -> Vec<u8> {
     [&sessions_of(user)[..], &expires.0.to_be_bytes(), access_key.as_bytes()].concat()
+}
+
+pub fn audit_record(slot: u64) -> Vec<u8> {
+    joined(Prefix::AuditRecord, &[&slot.to_be_bytes()])
+}
+
+pub fn share(user: UserId, id: &str) -> Vec<u8> {
+    joined(Prefix::Share, &[&user.0.to_be_bytes(), id.as_bytes()])
+}
+
+pub fn account(issuer: &str, subject: &str) -> Vec<u8> {
+    joined(Prefix::Account, &[issuer.as_bytes(), &[0], subject.as_bytes()])
 }
 
 pub fn named_keys(name: &str) -> Vec<u8> {

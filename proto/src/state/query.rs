@@ -17,8 +17,9 @@ use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
 use crate::state::key::Prefix;
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
-    backend, bucket, cluster_status, copy, deviation, events, key, key_ring, link, member,
-    named_key, remote, restore, role, rows, tier, tiering, underway, unsent, user_rules, version,
+    audit, backend, bucket, cluster_status, copy, deviation, events, key, key_ring, link, member,
+    named_key, remote, restore, role, rows, share, tier, tiering, underway, unsent, user_rules,
+    version,
 };
 use crate::tables::{Reader, scan};
 
@@ -112,6 +113,10 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
             Answer::Unsent(unsent::page(reader, (*bucket, *link), *lane, *from, *limit))
         }
         Query::Roles { name } => Answer::Roles(role::named(reader, name.as_deref())),
+        Query::Shares { user, id } => Answer::Shares(share::of(reader, *user, id.as_deref())),
+        Query::AuditRecords { before, user, text, limit, .. } => {
+            Answer::AuditRecords(audit::search(reader, *before, (*user, text), *limit))
+        }
         Query::Sessions { user, limit } => {
             Answer::AccessKeys(role::sessions(reader, *user, *limit))
         }

@@ -25,6 +25,7 @@ mod locks;
 mod model;
 mod moved;
 mod pages;
+mod people;
 mod regions;
 mod requests;
 mod rules;

@@ -2,11 +2,13 @@
 //! proposed.
 
 use crate::id::UserId;
+use crate::policy::NO_RIGHTS;
 use crate::rejection::Rejection;
 use crate::response::Response;
+use crate::row::rules::UserRules;
 use crate::row::{AccessKey, User};
 use crate::state::context::{Context, Outcome};
-use crate::state::{key, role, rows};
+use crate::state::{key, role, rows, user_rules};
 use crate::tables::Reader;
 
 /// The user that has this name.
@@ -25,6 +27,25 @@ pub(crate) fn create(context: &mut Context<'_>, name: &str) -> Outcome {
         return Err(Rejection::AlreadyExists);
     }
     Ok(Response::User(add(context, name)))
+}
+
+/// An account never gets a user that exists: people choose their names at the provider.
+pub(crate) fn enrol(
+    context: &mut Context<'_>,
+    (issuer, subject): (&str, &str),
+    name: &str,
+) -> Outcome {
+    let row_key = key::account(issuer, subject);
+    if let Some(known) = rows::get(context.tables, &row_key) {
+        return Ok(Response::User(known));
+    }
+    let created = create(context, name)?;
+    if let Response::User(row) = &created {
+        let (policy, changed) = (NO_RIGHTS.to_owned(), context.position_number());
+        user_rules::put(context, row.id, |former| UserRules { policy, changed, ..former })?;
+        rows::put(context.tables, row_key, row);
+    }
+    Ok(created)
 }
 
 pub(crate) fn add(context: &mut Context<'_>, name: &str) -> User {

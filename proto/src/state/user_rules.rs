@@ -35,12 +35,7 @@ pub fn access_key(reader: &(impl Reader + ?Sized), id: &str) -> Option<AccessKey
     if role::is_revoked(reader, &row, &rules) {
         return None;
     }
-    if rules.policy.is_empty() && rules.groups.is_empty() {
-        return Some(row);
-    }
-    let groups = groups_of(reader, &rules);
-    let changes = groups.iter().map(|group| group.changed).chain([rules.changed]);
-    Some(AccessKey { policies_changed: changes.max().unwrap_or_default(), ..row })
+    Some(AccessKey { policies_changed: rules.policies_changed(&groups_of(reader, &rules)), ..row })
 }
 
 pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Outcome {

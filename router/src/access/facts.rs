@@ -204,7 +204,7 @@ fn text(headers: &HeaderMap, name: &str) -> Option<String> {
 }
 
 /// Whether the client used TLS, with this node or with a proxy in front that says so.
-fn is_over_tls(ctx: &Context, call: &Call) -> bool {
+pub fn is_over_tls(ctx: &Context, call: &Call) -> bool {
     match call.headers.get("x-forwarded-proto").filter(|_| is_proxied(ctx, call)) {
         Some(scheme) => scheme.as_bytes() == b"https",
         None => call.address.connection.tls_version.is_some(),
@@ -238,6 +238,11 @@ pub fn client_ip(ctx: &Context, call: &Call) -> Option<IpAddr> {
         client = hop.trim().parse().ok()?;
     }
     Some(client)
+}
+
+/// The same as records have it. Empty: it is not known.
+pub fn client_address(ctx: &Context, call: &Call) -> String {
+    client_ip(ctx, call).map(|ip| ip.to_canonical().to_string()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::reply::{self, Reply};
-use crate::{access, commit, cors, limits};
+use crate::{access, audit, commit, cors, limits};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -35,7 +35,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         _ => (Vec::new(), StatusCode::NO_CONTENT),
     };
     let set = Command::SetCors { bucket: bucket.id, rules };
-    commit::control(ctx, call.request_id(), set).await?;
+    commit::control(ctx, call.request_id(), audit::of_bucket(ctx, &call, set)).await?;
     Ok(reply::empty(status))
 }
 

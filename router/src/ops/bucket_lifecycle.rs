@@ -69,6 +69,11 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     Ok(answer)
 }
 
+/// Reads rules that are only to be tried.
+pub fn parse(text: &str) -> Result<Vec<LifecycleRule>, Error> {
+    read(xml::parse(text.as_bytes())?)
+}
+
 fn archives_small(call: &Call) -> Result<bool, Error> {
     match call.header(SMALLEST_TRANSITION) {
         None | Some(NO_SMALL_ONES) => Ok(false),

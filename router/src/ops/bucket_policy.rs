@@ -22,7 +22,7 @@ use crate::error::map::unexpected;
 use crate::markup::Markup;
 use crate::operation::Operation;
 use crate::reply::{self, Reply};
-use crate::{acl, commit, limits};
+use crate::{acl, audit, commit, limits};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -44,7 +44,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
 /// Commits a change of who may use a bucket. Once this returns, every shard knows it, and no request
 /// that begins later is allowed by the former rules.
 pub async fn set_access(ctx: &Context, call: &Call, set: Command) -> Result<(), Error> {
-    change_bucket(ctx, call.request_id(), set).await
+    change_bucket(ctx, call.request_id(), audit::of_bucket(ctx, call, set)).await
 }
 
 /// Commits a change of a bucket, and returns once every shard knows it.

@@ -12,7 +12,7 @@ use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged};
-use crate::{access, commit};
+use crate::{access, audit, commit};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -33,6 +33,6 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         _ => Vec::new(),
     };
     let set = Command::SetBucketTags { bucket: bucket.id, tags };
-    commit::control(ctx, call.request_id(), set).await?;
+    commit::control(ctx, call.request_id(), audit::of_bucket(ctx, &call, set)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }

@@ -21,7 +21,7 @@ use crate::error::map::unexpected;
 use crate::ops::ownership_controls;
 use crate::reply::{self, Reply};
 use crate::tags::{self, Tagged};
-use crate::{acl, commit, object_lock};
+use crate::{acl, audit, commit, object_lock};
 
 /// The region with lenient rules. It is also that of a cluster whose region was not configured.
 const US_EAST_1: &str = "us-east-1";
@@ -78,7 +78,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let is_ruled = acl.is_some() || has_effect(ctx, &rules).await?;
     let rules = is_ruled.then_some((rules, acl));
     let new = NewBucket { name: name.clone(), owner, region: region.clone(), tags, rules };
-    let create = Operation::CreateBucket(new);
+    let create = audit::of_bucket(ctx, &call, Operation::CreateBucket(new));
     let response =
         commit::commit(ctx, vaultaire_proto::GroupId::CONTROL, call.request_id(), create).await?;
     let (bucket, is_allowed) = match response {

@@ -15,7 +15,7 @@ use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::ops::{list_multipart_uploads, list_object_versions};
 use crate::reply::{self, Reply};
-use crate::{limits, request_id};
+use crate::{audit, limits, request_id};
 
 /// How often an empty bucket is deleted. If it is open again each time, clients write to it.
 const ATTEMPTS_MAX: usize = 3;
@@ -29,7 +29,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             return Err(Error::new(Code::BucketNotEmpty).detail("BucketName", bucket.name.as_str()));
         }
         abort_uploads(ctx, &bucket, &call).await?;
-        match attempt(ctx, &bucket, request).await? {
+        match attempt(ctx, &call, &bucket, request).await? {
             BucketPhase::Deleted => return Ok(reply::empty(StatusCode::NO_CONTENT)),
             // A retried request gets the answer to its first attempt, which may have found objects.
             // Look again, and use a new request id.
@@ -41,8 +41,13 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
 }
 
 /// Runs one deletion to its end, and returns what became of the bucket.
-async fn attempt(ctx: &Context, bucket: &Bucket, request: RequestId) -> Result<BucketPhase, Error> {
-    let delete = Operation::DeleteBucket { bucket: bucket.id };
+async fn attempt(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+    request: RequestId,
+) -> Result<BucketPhase, Error> {
+    let delete = audit::of_bucket(ctx, call, Operation::DeleteBucket { bucket: bucket.id });
     match commit::control(ctx, request, delete).await? {
         Response::Bucket(row) => Ok(settle_bucket(&*ctx.catalog, row).await?.phase),
         _ => Err(unexpected("delete bucket")),

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use http::header::{ETAG, HeaderMap, HeaderName, HeaderValue, LOCATION};
+use http::request::Parts;
 use http::{Method, StatusCode, Uri};
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -39,7 +40,7 @@ pub async fn handle(
     ctx: &Context,
     auth: &Auth,
     parsed: ParsedRequest,
-    headers: &HeaderMap,
+    Parts { headers, extensions, .. }: &Parts,
     body: Body,
 ) -> Result<Reply, Error> {
     let mut form = Form::open(headers, body)?;
@@ -53,7 +54,7 @@ pub async fn handle(
             ));
         }
         // It is like a PUT that nobody has signed.
-        None => Default::default(),
+        None => ((extensions.get().cloned().unwrap_or_default(), None), None),
     };
     identity.check_token(fields.get(auth::TOKEN).map(str::as_bytes), &*ctx.clock)?;
     let key = key(&mut fields, &file)?;
@@ -62,6 +63,9 @@ pub async fn handle(
     let length = length.transpose()?.flatten();
     let mut asked = asked(&fields)?;
     facts::copy_headers(headers, &mut asked, &facts::OF_SENDER);
+    if identity.is_local {
+        facts::copy_headers(headers, &mut asked, &["if-none-match"]);
+    }
     let mut call = Call {
         id: parsed.id,
         operation: parsed.operation,

@@ -13,7 +13,7 @@ use crate::error::code::Code;
 use crate::error::map::unexpected;
 use crate::ops::fixed_configuration::{self, MFA_DELETE};
 use crate::reply::{self, Reply};
-use crate::{access, commit};
+use crate::{access, audit, commit};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -38,7 +38,9 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         ));
     }
     let set = Operation::SetVersioning { bucket: bucket.id, versioning };
-    let Response::Bucket(row) = commit::control(ctx, call.request_id(), set).await? else {
+    let Response::Bucket(row) =
+        commit::control(ctx, call.request_id(), audit::of_bucket(ctx, &call, set)).await?
+    else {
         return Err(unexpected("set versioning"));
     };
     // Wait until every shard knows, since the next PUT may go to any of them.

@@ -13,6 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use futures::FutureExt;
+use futures::future::{BoxFuture, NeverError};
 use http::header::EXPECT;
 use http::{Request, Version};
 use http_body::Body;
@@ -25,9 +27,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::host::ClientConnection;
 use crate::limits;
 use crate::reply::Reply;
+use crate::server::Responder;
 use crate::server::admission::{Activity, Admission};
 use crate::server::stall::StallTimeout;
-use crate::service::S3Service;
 
 /// hyper's buffer holds the headers and pieces of bodies. Headers that do not fit get a 431.
 const BUFFER_BYTES_MAX: usize = 256 * 1024;
@@ -39,7 +41,7 @@ const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 /// a first byte without a timeout.
 pub async fn serve<S>(
     stream: S,
-    service: S3Service,
+    service: Arc<dyn Responder>,
     connection: ClientConnection,
     idle_timeout: Duration,
     admission: Admission,
@@ -79,7 +81,7 @@ pub async fn serve<S>(
 
 /// The service as one connection uses it.
 struct ConnectionService {
-    service: S3Service,
+    service: Arc<dyn Responder>,
     connection: ClientConnection,
     /// Whether the client waits for a `100 Continue` that hyper will not send.
     owes_continue: Arc<AtomicBool>,
@@ -89,14 +91,14 @@ struct ConnectionService {
 impl Service<Request<Incoming>> for ConnectionService {
     type Response = Reply;
     type Error = Infallible;
-    type Future = <S3Service as Service<Request<Incoming>>>::Future;
+    type Future = NeverError<BoxFuture<'static, Reply>>;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
         self.activity.note_request();
         request.extensions_mut().insert(self.connection);
         let waits = request.headers().contains_key(EXPECT) && request.version() > Version::HTTP_10;
         self.owes_continue.store(waits && request.body().is_end_stream(), Ordering::Release);
-        self.service.call(request)
+        self.service.respond(request.map(Into::into)).never_error()
     }
 }
 

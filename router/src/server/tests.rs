@@ -15,7 +15,7 @@ async fn start(
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
-    let server = Server::new(listener, world.service.clone(), tls);
+    let server = Server::new(listener, Arc::new(world.service.clone()), tls);
     (address, stop.clone(), tokio::spawn(server.run(stop)))
 }
 

@@ -54,9 +54,9 @@ def passes(name, action, args):
     return not report
 
 
-def run(cases, args):
+def run(cases, args, at_once=AT_ONCE):
     """Returns the exit code."""
-    with concurrent.futures.ThreadPoolExecutor(AT_ONCE) as pool:
+    with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
         failed = [name for name, passed in zip(cases, pool.map(lambda name: passes(name, cases[name], args), cases)) if not passed]
     print(f"{len(cases) - len(failed)} of {len(cases)} cases passed" + (f"; failed: {', '.join(failed)}" if failed else ""))
     return 1 if failed else 0

@@ -41,7 +41,7 @@ impl Running {
         );
         let settings = Config::parse(&text).unwrap().settle().unwrap();
         let data_dir = DataDir::lock(folder.path()).unwrap();
-        let node = Node::start(data_dir, settings).await.unwrap();
+        let node = Node::start(data_dir, settings, vaultaire_console::start).await.unwrap();
         let url = node.announcement().admin_url.clone();
         Self { node, url, folder }
     }

@@ -470,7 +470,7 @@ fn text(ready: &Ready<'_>, took: Duration) -> String {
             node.log.display().to_string(),
         ]
     });
-    let nodes = table(&["NODE", "ROLE", "S3", "WEB PAGE", "PID", "LOG"], rows);
+    let nodes = table(&["NODE", "ROLE", "S3", "CONSOLE", "PID", "LOG"], rows);
     let first = ready.nodes.first().map(|node| node.data_dir.display().to_string());
     format!(
         "Vaultaire is ready after {took:.2} s: {count} nodes, one cluster
@@ -485,6 +485,7 @@ Paste this into a shell to use it; any node serves everything:
   export AWS_ENDPOINT_URL_S3={s3_url}
   echo hello | aws s3 cp - s3://{bucket}/hello.txt
   vaultaire cluster members --data-dir {first}
+  vaultaire console --data-dir {first}
 
 Kill one (kill -9 PID) and go on with another. Ctrl-C stops all; what was stored stays.
 ",

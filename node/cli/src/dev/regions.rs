@@ -242,7 +242,7 @@ Ctrl-C stops all; what was stored stays.
 ",
         took = took.as_secs_f64(),
         count = regions.len(),
-        table = table(&["REGION", "S3", "WEB PAGE", "PID", "LOG"], rows),
+        table = table(&["REGION", "S3", "CONSOLE", "PID", "LOG"], rows),
         functions = regions.iter().map(function).collect::<Vec<_>>().join("\n"),
         program = program(),
         eu_dir = shell_quoted(eu.data_dir),

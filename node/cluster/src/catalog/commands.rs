@@ -10,6 +10,7 @@ use vaultaire_proto::{
     Catalog, CatalogError, Clock, Command, GroupId, Operation, Rejection, RequestId, Response,
 };
 
+use crate::catalog::attribution;
 use crate::error::Error;
 use crate::runtime::random::NodeRng;
 
@@ -76,8 +77,15 @@ impl Proposer {
         operation: Operation,
     ) -> Result<Response, CatalogError> {
         let not_after = self.clock.now().plus_ms(VALID_MS);
-        let command = Command { group, request, not_after, operation };
-        self.catalog.commit_within(command, self.wait).await
+        let commit = |operation| {
+            self.catalog.commit_within(Command { group, request, not_after, operation }, self.wait)
+        };
+        let Some(by) = attribution::of(group, &operation) else { return commit(operation).await };
+        let response = commit(operation.attributed(by)).await?;
+        if !matches!(response, Response::Rejected(_)) {
+            attribution::note_recorded();
+        }
+        Ok(response)
     }
 
     /// Commits, and turns a rejection into an error about `subject`.

@@ -173,6 +173,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Outboxes { .. }
         | Query::Remotes
         | Query::Roles { name: Some(_) }
+        | Query::Shares { id: Some(_), .. }
         | Query::NamedKeys { name: Some(_) }
         | Query::Links { bucket: Some(_), .. }
         | Query::Version { .. }
@@ -198,6 +199,8 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Strays { .. }
         | Query::Roles { name: None }
         | Query::Sessions { .. }
+        | Query::Shares { id: None, .. }
+        | Query::AuditRecords { .. }
         | Query::NamedKeys { name: None }
         | Query::Backends
         | Query::Nodes

@@ -210,6 +210,15 @@ impl Sealer {
         key.map(|key| self.unseal(&format!("origin/{key}"), &origin.sealed_secret)).transpose()
     }
 
+    /// Encrypts what a browser keeps and brings back to any node, for one purpose.
+    pub fn seal_ticket(&self, purpose: &str, text: &str) -> Vec<u8> {
+        self.encrypt(&format!("ticket/{purpose}"), text.as_bytes())
+    }
+
+    pub fn unseal_ticket(&self, purpose: &str, sealed: &[u8]) -> Option<String> {
+        String::from_utf8(self.decrypt(&format!("ticket/{purpose}"), sealed)?).ok()
+    }
+
     fn encrypt(&self, subject: &str, plain: &[u8]) -> Vec<u8> {
         // 96 random bits per secret: far below 2^32 secrets a key, so no nonce repeats in practice.
         let nonce: [u8; NONCE_LEN] = rand::rng().random();

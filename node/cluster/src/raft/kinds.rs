@@ -37,7 +37,8 @@ impl AllowedCommands {
         if self.allow(&command.operation) {
             return Ok(command);
         }
-        let operation = match command.operation {
+        let operation = match command.operation.without_attribution() {
+            plain if self.allow(&plain) => plain,
             Operation::DeleteVersion { delete, mode: DeleteMode::Existing } => {
                 Operation::DeleteVersion { delete, mode: DeleteMode::Plain }
             }

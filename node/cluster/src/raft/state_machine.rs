@@ -145,10 +145,11 @@ fn check_order(meta: &Meta, id: &LogId) -> io::Result<()> {
 
 /// When an entry was stamped, or a later time that it confirms.
 fn latest_time(entry: &vaultaire_proto::Entry) -> TimeMs {
-    let confirmed = entry.commands.iter().filter_map(|command| match command.operation {
-        Operation::ConfirmTime { now, .. } => Some(now),
-        _ => None,
-    });
+    let confirmed =
+        entry.commands.iter().filter_map(|command| match *command.operation.innermost() {
+            Operation::ConfirmTime { now, .. } => Some(now),
+            _ => None,
+        });
     confirmed.fold(entry.stamped_at, TimeMs::max)
 }
 

@@ -1,4 +1,4 @@
-//! The operator's certificate of the S3 port. Those who renew certificates replace its files every
+//! The operator's certificate of a port. Those who renew certificates replace its files every
 //! few weeks, and the node serves the new one without a restart.
 
 use std::path::{Path, PathBuf};
@@ -20,6 +20,7 @@ const EXPIRES_SOON: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
 #[derive(Debug)]
 pub struct RenewedCertificate {
+    port: &'static str,
     cert_file: PathBuf,
     key_file: PathBuf,
     served: RwLock<Arc<Loaded>>,
@@ -42,10 +43,10 @@ struct Refused {
 
 impl RenewedCertificate {
     /// Reads the files for the first time. Without a certificate that can be served, no node starts.
-    pub fn load(cert_file: &Path, key_file: &Path) -> Result<Self, Error> {
+    pub fn load(port: &'static str, cert_file: &Path, key_file: &Path) -> Result<Self, Error> {
         let served = RwLock::new(Arc::new(Loaded::read(cert_file, key_file)?));
         let (cert_file, key_file) = (cert_file.to_owned(), key_file.to_owned());
-        Ok(Self { cert_file, key_file, served, refused: Mutex::default() })
+        Ok(Self { port, cert_file, key_file, served, refused: Mutex::default() })
     }
 
     /// Reads the files again. New connections get what they hold, if it can be served.
@@ -88,7 +89,8 @@ impl RenewedCertificate {
         }
         let expired = if left.is_zero() { "expired" } else { "expires" };
         let of_served = format!(
-            "the certificate of the S3 port {expired} at {}",
+            "the certificate of the {} port {expired} at {}",
+            self.port,
             humantime::format_rfc3339_seconds(expires)
         );
         Some(match refused {
@@ -171,7 +173,7 @@ mod tests {
         let (cert, key) = issue(2900);
         std::fs::write(&cert_file, cert).unwrap();
         std::fs::write(&key_file, key).unwrap();
-        let certificate = RenewedCertificate::load(&cert_file, &key_file).unwrap();
+        let certificate = RenewedCertificate::load("S3", &cert_file, &key_file).unwrap();
         let first = certificate.expires();
         assert_eq!(certificate.problem(), None);
 
@@ -198,7 +200,7 @@ mod tests {
         let (cert, key) = issue(2020);
         std::fs::write(&cert_file, cert).unwrap();
         std::fs::write(&key_file, key).unwrap();
-        let certificate = RenewedCertificate::load(&cert_file, &key_file).unwrap();
+        let certificate = RenewedCertificate::load("S3", &cert_file, &key_file).unwrap();
         let problem = certificate.problem().unwrap();
         assert!(problem.contains("expired at 2020-01-01"), "{problem}");
     }

@@ -20,6 +20,7 @@ use vaultaire_storage::config::secret::SecretSource;
 use crate::config::access_log::AccessLogSection;
 use crate::config::backup::BackupSection;
 use crate::config::gc::{self, Gc};
+use crate::config::http::HttpSection;
 use crate::config::repair::RepairSection;
 use crate::config::replication::ReplicationSection;
 use crate::config::settings::{
@@ -61,9 +62,9 @@ pub struct Config {
     /// The admin API. Default: port 9001.
     #[serde(default)]
     pub admin: Surface,
-    /// Metrics, savings and health. Default: port 9002.
+    /// The [console](../deploy/console.md), metrics and health.
     #[serde(default)]
-    pub http: Surface,
+    pub http: HttpSection,
     /// How other nodes reach this one. Default: a single node.
     pub peer: Option<PeerSection>,
     /// [Backups](../deploy/README.md#back-up-the-cluster) that the cluster stores by itself. The
@@ -98,6 +99,9 @@ pub struct Config {
 pub struct S3 {
     /// Address for S3 clients. Default: `127.0.0.1:9000`.
     pub addr: Option<SocketAddr>,
+    /// What [shared links](../deploy/console.md#share) begin with, such as `"https://s3.example.com"`.
+    /// Default: this node's port.
+    pub public_url: Option<String>,
     /// Also serve `bucket.DOMAIN`.
     pub base_domain: Option<String>,
     /// Serve the [website](../router/README.md#websites) of a bucket as `bucket.DOMAIN`. It must be
@@ -184,8 +188,8 @@ impl S3 {
     }
 }
 
-/// `[s3.tls]`: PEM files.
-#[derive(Clone, Debug, Deserialize)]
+/// `[s3.tls]` and `[http.tls]`: PEM files.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TlsSection {
     /// Certificate chain, in PEM. Required.
@@ -194,7 +198,7 @@ pub struct TlsSection {
     pub key_file: PathBuf,
 }
 
-/// `[admin]` and `[http]`.
+/// `[admin]`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Surface {
@@ -311,6 +315,7 @@ impl Config {
         let resolve = |path: &mut PathBuf| *path = folder.join(&*path);
         self.data_dir.as_mut().map(resolve);
         self.secrets_file.as_mut().map(resolve);
+        self.http.paths().into_iter().for_each(resolve);
         self.first.secret_key_file.as_mut().map(resolve);
         if let Some(backup) = &mut self.backup {
             backup.passphrase_file.as_mut().map(resolve);
@@ -368,6 +373,7 @@ impl Config {
             s3_addr: self.s3.addr.unwrap_or_else(|| local(S3_PORT)),
             admin_addr: self.admin.addr.unwrap_or_else(|| local(ADMIN_PORT)),
             http_addr: self.http.addr.unwrap_or_else(|| local(HTTP_PORT)),
+            console: self.http.settle(self.s3.public_url)?,
             peer,
             snapshot_bytes_per_second,
             base_domain: self.s3.base_domain,

@@ -17,6 +17,7 @@ use vaultaire_storage::config::BackendConfig;
 use vaultaire_storage::config::location::ensure_apart;
 
 use crate::accesses::clock::TimeLapse;
+use crate::config::http::ConsoleSettings;
 
 /// The default number of index shards of a new cluster. It can never be changed.
 pub const SHARDS: u16 = 4;
@@ -49,6 +50,7 @@ pub struct Settings {
     pub s3_addr: SocketAddr,
     pub admin_addr: SocketAddr,
     pub http_addr: SocketAddr,
+    pub console: ConsoleSettings,
     /// `None` if the node has no peers.
     pub peer: Option<Peer>,
     /// The limit for sending snapshots, which nodes need that are too far behind for the log.

@@ -1,4 +1,4 @@
-//! Certificates for the S3 port: the operator's files, or an authority that the node creates, for
+//! Certificates for S3 and HTTP: the operator's files, or an authority that the node creates, for
 //! first steps and tests. The router accepts the connections.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -22,7 +22,7 @@ const FOLDER: &str = "tls";
 const CA_CERT: &str = "ca.pem";
 const CA_KEY: &str = "ca.key";
 
-/// The TLS configuration of the S3 port.
+/// The TLS configuration of a port.
 #[derive(Clone)]
 pub struct ServerTls {
     pub server: Arc<ServerConfig>,
@@ -36,22 +36,30 @@ pub struct ServerTls {
 pub fn load(settings: &Settings) -> Result<Option<ServerTls>, Error> {
     match &settings.tls {
         Tls::Off => Ok(None),
-        Tls::Files { cert_file, key_file } => {
-            let renewed = Arc::new(RenewedCertificate::load(cert_file, key_file)?);
-            let resolver = Arc::clone(&renewed) as _;
-            let server = ServerConfig::builder().with_no_client_auth().with_cert_resolver(resolver);
-            Ok(Some(ServerTls {
-                server: serve_http1(server),
-                renewed: Some(renewed),
-                ca_file: None,
-            }))
-        }
+        Tls::Files { cert_file, key_file } => load_files("S3", cert_file, key_file).map(Some),
         Tls::Own => {
             let domains = settings.base_domain.iter().chain(&settings.website_domain);
             let domains: Vec<&str> = domains.map(String::as_str).collect();
             load_own(&settings.data_dir, settings.s3_addr, &domains).map(Some)
         }
     }
+}
+
+/// The same for the HTTP port.
+pub fn load_for_http(settings: &Settings) -> Result<Option<ServerTls>, Error> {
+    settings
+        .console
+        .tls
+        .as_ref()
+        .map(|files| load_files("HTTP", &files.cert_file, &files.key_file))
+        .transpose()
+}
+
+fn load_files(port: &'static str, cert_file: &Path, key_file: &Path) -> Result<ServerTls, Error> {
+    let renewed = Arc::new(RenewedCertificate::load(port, cert_file, key_file)?);
+    let server =
+        ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::clone(&renewed) as _);
+    Ok(ServerTls { server: serve_http1(server), renewed: Some(renewed), ca_file: None })
 }
 
 /// S3 clients use HTTP/1.1, and would not gain from HTTP/2.

@@ -16,7 +16,7 @@ use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::{BucketId, Consistency, GroupId, NodeId, Operation, TimeMs};
+use vaultaire_proto::{BucketId, Consistency, GroupId, NodeId, Operation, Response, TimeMs};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_router::salvage::Salvager;
@@ -51,6 +51,9 @@ pub struct AdminContext {
     pub regions: Arc<RegionClients>,
     /// The authority of the S3 port, if this node has made its own.
     pub ca_file: Option<PathBuf>,
+    /// What links to the S3 port and to the console begin with.
+    pub s3_url: String,
+    pub console_url: String,
     /// Where this node's backends at stores have their blobs.
     pub stores: Vec<StoreLocation>,
     pub absent: Arc<MissingBackends>,
@@ -122,8 +125,16 @@ impl AdminContext {
     /// Commits a command once every node can apply it.
     pub async fn propose(&self, subject: &str, operation: Operation) -> Result<(), Error> {
         self.ensure_groups()?;
+        self.propose_anywhere(subject, operation).await.map(drop)
+    }
+
+    /// The same on a gateway too.
+    pub async fn propose_anywhere(
+        &self,
+        subject: &str,
+        operation: Operation,
+    ) -> Result<Response, Error> {
         self.ensure_supported(&operation).await?;
-        self.proposer.commit_accepted(subject, GroupId::CONTROL, operation).await?;
-        Ok(())
+        self.proposer.commit_accepted(subject, GroupId::CONTROL, operation).await
     }
 }

@@ -1,21 +1,27 @@
 //! What answers a call of the admin API. Every answer gets a request id here, and every change is
-//! logged.
+//! logged and gets its audit record.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use tonic::Response;
 use tonic::metadata::MetadataValue;
+use tonic::{Response, Status};
 use ulid::Ulid;
+use vaultaire_cluster::catalog::attribution;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::status::{self, Reply};
+use vaultaire_proto::row::audit::Attribution;
 
 use crate::grpc::context::AdminContext;
 use crate::grpc::method::{Answer, Answers, Method, decode};
+use crate::{admin, audit};
 
 /// Metadata of every answer and every error: the id under which the call is in the log.
 const REQUEST_ID: &str = "x-request-id";
+
+/// Enough for a bucket, a key and a tier.
+const SUBJECT_LEN_MAX: usize = 1500;
 
 /// A request that the server can answer. A method of the protobuf files without one does not compile.
 pub trait Handler: Method {
@@ -61,6 +67,10 @@ impl Effect {
         Self { request_id: request_id.to_owned(), ..self }
     }
 
+    pub fn changes(&self) -> bool {
+        self.subject.is_some()
+    }
+
     /// Nothing changes if the request is only validated.
     pub fn unless(self, validate_only: bool) -> Self {
         if validate_only { Self::default() } else { self }
@@ -76,40 +86,78 @@ pub fn reads<R>(_request: &R) -> Effect {
 #[derive(Clone, Copy, Debug)]
 pub struct Route {
     pub path: &'static str,
-    pub answer: fn(Arc<AdminContext>, Bytes) -> PendingReply,
+    prepare: fn(Arc<AdminContext>, Bytes) -> Result<PreparedCall, Status>,
 }
 
-type PendingReply = BoxFuture<'static, Reply<Answers<Bytes>>>;
+type PreparedCall = (Effect, BoxFuture<'static, Result<Answers<Bytes>, Error>>);
 
 impl Route {
     pub const fn of<H: Handler>() -> Self {
         Self {
             path: H::PATH,
-            answer: |ctx, message| {
-                Box::pin(async move {
-                    let request: H = decode(message)?;
-                    let effect = request.effect();
-                    reply(H::PATH, effect, request.answer(&ctx).await.map(Answer::into_messages))
-                })
+            prepare: |ctx, message| {
+                let request: H = decode(message)?;
+                let effect = request.effect();
+                Ok((
+                    effect,
+                    Box::pin(async move { request.answer(&ctx).await.map(Answer::into_messages) }),
+                ))
             },
         }
+    }
+
+    pub fn find(path: &str) -> Result<Self, Status> {
+        let found = admin::ROUTES.iter().find(|route| route.path == path);
+        found.copied().ok_or_else(|| status::unknown_method(path))
+    }
+
+    /// `caller` says who asks. Its action and subject follow from the call.
+    pub fn answer(
+        self,
+        ctx: Arc<AdminContext>,
+        caller: Attribution,
+        message: Bytes,
+    ) -> BoxFuture<'static, Reply<Answers<Bytes>>> {
+        Box::pin(async move {
+            let (effect, pending) = (self.prepare)(Arc::clone(&ctx), message)?;
+            let action = self.path.rsplit('/').next().unwrap_or_default().to_owned();
+            let subject =
+                effect.subject.iter().flat_map(|text| text.chars()).take(SUBJECT_LEN_MAX).collect();
+            let caller = Attribution { action, subject, ..caller };
+            let (outcome, unrecorded) =
+                attribution::scope(effect.changes().then(|| caller.clone()), pending).await;
+            if let Some(attribution) = unrecorded.filter(|_| outcome.is_ok()) {
+                audit::note(&ctx, attribution).await;
+            }
+            reply(caller, effect, outcome)
+        })
     }
 }
 
 /// Logs the outcome of a call, and makes an answer of it.
 fn reply(
-    path: &str,
+    caller: Attribution,
     effect: Effect,
     outcome: Result<Answers<Bytes>, Error>,
 ) -> Reply<Answers<Bytes>> {
-    let (call, id) = (path.rsplit('/').next(), Ulid::new().to_string());
+    let Attribution { user, via, address, action: call, .. } = caller;
+    let (user, id) = (user.map(|user| user.0), Ulid::new().to_string());
     let Effect { subject, request_id } = effect;
     // An id is letters and digits, which metadata takes.
     let value = MetadataValue::try_from(id.as_str()).ok();
     match outcome {
         Ok(answer) => {
             match subject {
-                Some(subject) => tracing::info!(call, id, subject, request_id, "admin change"),
+                Some(subject) => tracing::info!(
+                    call,
+                    id,
+                    subject,
+                    request_id,
+                    user,
+                    via,
+                    address,
+                    "admin change"
+                ),
                 None => tracing::debug!(call, id, "admin question answered"),
             }
             let mut response = Response::new(answer);

@@ -1,5 +1,4 @@
-//! The HTTP port: metrics, health, and pages for people. Nothing here changes anything; S3 and
-//! administration have their own ports.
+//! The HTTP port: metrics, health and the page of savings. All other paths are the console's.
 
 pub mod page_guard;
 
@@ -7,25 +6,28 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
+use axum::body::Body;
 use axum::error_handling::HandleErrorLayer;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, Request, StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
-use axum::serve::ListenerExt;
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tower::limit::GlobalConcurrencyLimitLayer;
-use tower::{BoxError, ServiceBuilder};
+use tower::{BoxError, ServiceBuilder, ServiceExt};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::directory::Directory;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_learner::page::savings::{self, SavingsPage};
+use vaultaire_router::reply::{Payload, Reply};
+use vaultaire_router::server::{Responder, Server};
 use vaultaire_router::service::Readiness;
 
+use crate::config::tls::ServerTls;
 use crate::learning::planner::Planner;
 use crate::observe::http::page_guard::PageGuard;
 use crate::observe::metrics::{self, Metrics};
@@ -33,13 +35,14 @@ use crate::observe::readiness::{NodeReadiness, check_leaders};
 
 const METRICS_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-const INDEX: &str = include_str!("http/index.html");
+/// However few files the process may open, browsers must leave room for health checks.
+const CONNECTIONS_MIN: usize = 64;
 
 /// A page reads the whole last plan from a backend. So few are made at once, and none for long.
 const PAGES_MAX: usize = 8;
 const PAGE_WAIT_MAX: Duration = Duration::from_secs(30);
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct HttpState {
     pub registry: Arc<RwLock<Registry>>,
     pub metrics: Arc<Metrics>,
@@ -48,6 +51,8 @@ pub struct HttpState {
     pub ready: Arc<NodeReadiness>,
     /// Empty while the node starts.
     pub planner: Arc<OnceLock<Arc<Planner>>>,
+    /// Empty while the node starts.
+    pub console: Arc<OnceLock<Arc<dyn Responder>>>,
     /// Of pages that name buckets. `None` if this process has no buckets.
     pub guard: Option<PageGuard>,
 }
@@ -60,40 +65,50 @@ impl HttpState {
         let registry = Arc::new(RwLock::new(registry));
         let ready = Arc::new(NodeReadiness::new(Arc::clone(directory)));
         let (groups, planner) = (Arc::default(), Arc::default());
-        Self { registry, metrics, groups, ready, planner, guard }
+        Self { registry, metrics, groups, ready, planner, console: Arc::default(), guard }
     }
 }
 
 /// Serves until `stop` is cancelled.
-///
-/// Boxed, so that the server is compiled here and not in the crate that awaits it.
-#[inline(never)]
 pub fn serve(
     listener: TcpListener,
+    tls: Option<ServerTls>,
+    connections_max: usize,
     state: HttpState,
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        let routes = Router::new()
-            .route("/", get(|| async { Html(INDEX) }))
-            .route("/savings", bounded(get(savings)))
-            .route("/livez", get(|| async { "ok\n" }))
-            .route("/readyz", get(readyz))
-            .route("/readyz/write", get(readyz_write))
-            .route("/readyz/home", get(readyz_home))
-            .route("/metrics", get(metrics_text))
-            .with_state(state);
-        // Without this a small answer waits for the client's delayed acknowledgement.
-        let listener = listener.tap_io(|stream| {
-            if let Err(error) = stream.set_nodelay(true) {
-                tracing::debug!(%error, "TCP_NODELAY was refused");
-            }
-        });
-        let served = axum::serve(listener, routes).with_graceful_shutdown(stop.cancelled_owned());
-        if let Err(error) = served.await {
-            tracing::error!(%error, "the HTTP port stopped");
-        }
-    })
+    let routes = Router::new()
+        .route("/savings", bounded(get(savings)))
+        .route("/livez", get(|| async { "ok\n" }))
+        .route("/readyz", get(readyz))
+        .route("/readyz/write", get(readyz_write))
+        .route("/readyz/home", get(readyz_home))
+        .route("/metrics", get(metrics_text))
+        .fallback(console)
+        .with_state(state);
+    let server = Server::new(listener, Arc::new(Routes(routes)), tls.map(|tls| tls.server));
+    server.at_most(connections_max.max(CONNECTIONS_MIN)).run(stop)
+}
+
+struct Routes(Router);
+
+impl Responder for Routes {
+    fn respond(&self, request: Request<Payload>) -> BoxFuture<'static, Reply> {
+        let answer = self.0.clone().oneshot(request);
+        Box::pin(async {
+            let Ok(response) = answer.await;
+            response.map(Payload::http_body_unsync)
+        })
+    }
+}
+
+async fn console(State(state): State<HttpState>, request: Request<Body>) -> Response {
+    if let Some(console) = state.console.get() {
+        return console.respond(request.map(Payload::http_body_unsync)).await.map(Body::new);
+    }
+    let starting = try_later(state.ready.ready().err().unwrap_or_default());
+    // Some load balancers ask for the first page to learn whether the process lives.
+    if request.uri().path() == "/" { (StatusCode::OK, starting).into_response() } else { starting }
 }
 
 fn bounded<S: Clone + Send + Sync + 'static>(page: MethodRouter<S>) -> MethodRouter<S> {
@@ -119,17 +134,22 @@ async fn savings(State(state): State<HttpState>, headers: HeaderMap) -> Response
             .into_response();
     }
     let page = match state.planner.get() {
-        Some(planner) => savings_page(planner).await.map_err(|error| error.to_string()),
+        Some(planner) => {
+            savings_page(planner, savings::html).await.map_err(|error| error.to_string())
+        }
         None => Err("the node starts".to_owned()),
     };
     page.map_or_else(try_later, |html| Html(html).into_response())
 }
 
-async fn savings_page(planner: &Planner) -> Result<String, Error> {
+pub async fn savings_page(
+    planner: &Planner,
+    render: fn(&SavingsPage<'_>) -> String,
+) -> Result<String, Error> {
     let savings = planner.savings().await?;
     let underway = planner.underway().await?;
     let now = planner.objects.proposer.clock().now();
-    Ok(savings::html(&SavingsPage {
+    Ok(render(&SavingsPage {
         savings: savings.as_ref(),
         moving_objects: underway.objects,
         moving_bytes: underway.size_bytes,
@@ -221,8 +241,6 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn pages_beyond_the_limit_are_refused_at_once_and_those_that_hang_later() {
-        use tower::ServiceExt;
-
         let routes = Router::new().route("/", bounded(get(std::future::pending::<()>)));
         let began = tokio::time::Instant::now();
         let ask = |_| async {

@@ -57,6 +57,7 @@ pub struct Watched {
     pub metrics: Arc<Metrics>,
     /// `None` unless an operator named the files.
     pub certificate: Option<Arc<RenewedCertificate>>,
+    pub http_certificate: Option<Arc<RenewedCertificate>>,
 }
 
 impl Watched {
@@ -84,6 +85,7 @@ impl Watched {
             data_dir,
             metrics: Arc::default(),
             certificate: None,
+            http_certificate: None,
         }
     }
 }
@@ -244,7 +246,12 @@ impl SelfDiagnosis for NodeReadiness {
         let Some(watched) = self.watched.get() else { return problems };
         let Watched { targets, registry, absent, data_dir, metrics, certificate, .. } = watched;
         problems.extend(watched.clock.held().map(|held| held.to_string()));
-        problems.extend(certificate.as_ref().and_then(|certificate| certificate.problem()));
+        problems.extend(
+            certificate
+                .iter()
+                .chain(&watched.http_certificate)
+                .filter_map(|certificate| certificate.problem()),
+        );
         if let Some(space) = self.data_space()
             && reserve::is_used_up(space)
         {

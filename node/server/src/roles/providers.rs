@@ -39,9 +39,12 @@ pub struct OpenIdProviders {
 }
 
 #[derive(Deserialize)]
-struct Discovery {
+pub struct Discovery {
     issuer: String,
     jwks_uri: String,
+    /// Providers of tokens for machines have neither.
+    pub authorization_endpoint: Option<String>,
+    pub token_endpoint: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -76,15 +79,22 @@ impl OpenIdProviders {
     }
 }
 
-async fn fetch(trusted: &TrustedTokens) -> Result<Vec<Jwk>, Failure> {
-    let get = |url: &str| outside::client(url, &trusted.authority).map(|client| client.get(url));
+fn get(trusted: &TrustedTokens, url: &str) -> Result<reqwest::RequestBuilder, Failure> {
+    Ok(outside::client(url, &trusted.authority)?.get(url))
+}
+
+pub async fn discover(trusted: &TrustedTokens) -> Result<Discovery, Failure> {
     let issuer = trusted.issuer.trim_end_matches('/');
     let found: Discovery =
-        outside::json(get(&format!("{issuer}/.well-known/openid-configuration"))?).await?;
+        outside::json(get(trusted, &format!("{issuer}/.well-known/openid-configuration"))?).await?;
     if found.issuer != trusted.issuer {
         return Err(Failure::Other(format!("it calls itself {:?}", found.issuer)));
     }
-    let set: KeySet = outside::json(get(&found.jwks_uri)?).await?;
+    Ok(found)
+}
+
+async fn fetch(trusted: &TrustedTokens) -> Result<Vec<Jwk>, Failure> {
+    let set: KeySet = outside::json(get(trusted, &discover(trusted).await?.jwks_uri)?).await?;
     // A key of a kind that is unknown here must not hide the others.
     let keys = set.keys.into_iter().filter_map(|key| serde_json::from_value(key).ok());
     Ok(keys.take(KEYS_MAX).collect())

@@ -17,8 +17,8 @@ use crate::tiers::mover::MoveLimits;
 pub struct LiveSettings {
     /// Those of the start, which count where no field below replaces them.
     started: Settings,
-    /// `None` unless an operator named the files.
-    pub certificate: Option<Arc<RenewedCertificate>>,
+    /// Those whose files an operator has named.
+    pub certificates: Vec<Arc<RenewedCertificate>>,
     pub defaults: Arc<SharedDefaults>,
     /// Limits the bytes that the repair worker copies.
     pub repair: Arc<Throttle>,
@@ -28,10 +28,10 @@ pub struct LiveSettings {
 }
 
 impl LiveSettings {
-    pub fn new(settings: &Settings, certificate: Option<Arc<RenewedCertificate>>) -> Self {
+    pub fn new(settings: &Settings, certificates: Vec<Arc<RenewedCertificate>>) -> Self {
         let live = Self {
             started: settings.clone(),
-            certificate,
+            certificates,
             defaults: Arc::default(),
             repair: Arc::new(Throttle::new(settings.repair.bytes_per_second)),
             replication: Arc::new(Throttle::new(replication_rate(settings))),
@@ -64,6 +64,10 @@ impl LiveSettings {
             ("s3.tls", new.tls == old.tls),
             ("admin.addr", new.admin_addr == old.admin_addr),
             ("http.addr", new.http_addr == old.http_addr),
+            ("s3.public_url", new.console.s3_public_url == old.console.s3_public_url),
+            ("http.public_url", new.console.public_url == old.console.public_url),
+            ("http.tls", new.console.tls == old.console.tls),
+            ("http.oidc", new.console.oidc == old.console.oidc),
             (
                 "peer",
                 (&new.peer, new.snapshot_bytes_per_second)
@@ -108,7 +112,7 @@ mod tests {
             let whole = format!("data_dir = \"/data\"\n{text}\n[backends.hot]\nkind = \"memory\"");
             Config::parse(&whole).unwrap().settle().unwrap()
         };
-        let live = LiveSettings::new(&settle("[tiering]\ncommands_per_second = 9"), None);
+        let live = LiveSettings::new(&settle("[tiering]\ncommands_per_second = 9"), Vec::new());
         assert_eq!(live.moves.commands.per_second(), 9);
         let other =
             "zone = \"b\"\n[s3]\ncors_origins = [\"*\"]\n[repair]\nbytes_per_second = \"5B\"";

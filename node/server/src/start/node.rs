@@ -40,6 +40,7 @@ use crate::observe::readiness::{NodeReadiness, Watched};
 use crate::regions::RegionClients;
 use crate::regions::homecoming::Homecoming;
 use crate::roles::providers::OpenIdProviders;
+use crate::start::console::{S3Port, StartConsole};
 use crate::start::engine::{Engine, PeerPort, StartInputs};
 use crate::start::listen::{self, Listeners, address, url};
 use crate::start::live_settings::LiveSettings;
@@ -58,12 +59,16 @@ const SERVERS_STOP_MAX: Duration = Duration::from_secs(35);
 /// a cluster to stop have no quorum for that.
 const CLOSE_MAX: Duration = Duration::from_secs(5);
 
+/// How many more connections the S3 port takes than the HTTP port.
+const S3_PER_HTTP_CONNECTION: usize = 32;
+
 /// What the S3 and admin servers need.
 struct ClientPorts {
     s3: TcpListener,
     admin: TcpListener,
     server_tls: Option<ServerTls>,
     token: Secret,
+    console: StartConsole,
 }
 
 #[derive(Debug)]
@@ -96,6 +101,7 @@ impl Node {
     pub fn start(
         data_dir: DataDir,
         settings: Settings,
+        console: StartConsole,
     ) -> LocalBoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
             settings.check()?;
@@ -104,7 +110,10 @@ impl Node {
             let identity = data_dir.identity()?;
             let server_tls = tls::load(&settings)?;
             let certificate = server_tls.as_ref().and_then(|tls| tls.renewed.clone());
-            let live = Arc::new(LiveSettings::new(&settings, certificate.clone()));
+            let http_tls = tls::load_for_http(&settings)?;
+            let http_certificate = http_tls.as_ref().and_then(|tls| tls.renewed.clone());
+            let certificates = certificate.iter().chain(&http_certificate).cloned().collect();
+            let live = Arc::new(LiveSettings::new(&settings, certificates));
             let token = discovery::load_or_create_token(data_dir.path())?;
             let listeners = listen::bind(&settings).await?;
             let peer_port = listen::bind_peer(&settings).await?;
@@ -119,13 +128,19 @@ impl Node {
                 servers: rest.clone(),
             });
             let inputs = StartInputs { port, directory: Arc::default() };
-            let announcement = announce(&listeners, server_tls.as_ref())?;
+            let announcement = announce(&listeners, server_tls.as_ref(), http_tls.as_ref())?;
             StartingNode { http_url: announcement.http_url.clone() }.write(data_dir.path())?;
             let is_open = !settings.http_addr.ip().is_loopback();
             let guard_of_pages = PageGuard { token: token.clone(), is_open };
             let http_state = HttpState::new(&inputs.directory, Some(guard_of_pages));
             // Health can be queried from here on: without a quorum, the start can take very long.
-            rest.spawn(http::serve(listeners.http, http_state.clone(), stop_rest.clone()));
+            rest.spawn(http::serve(
+                listeners.http,
+                http_tls,
+                connections_max / S3_PER_HTTP_CONNECTION,
+                http_state.clone(),
+                stop_rest.clone(),
+            ));
             let gateway = identity.as_ref().filter(|identity| identity.gateway);
             let engine = match gateway {
                 Some(identity) => {
@@ -165,11 +180,18 @@ impl Node {
                 data_dir: node.data_dir.path().to_owned(),
                 metrics: Arc::clone(&http_state.metrics),
                 certificate,
+                http_certificate,
             });
             // Each start calls this once.
             let _ = engine.about.diagnosis.set(Arc::clone(&node.ready) as _);
             time::wait(&engine.clock, &engine.proposer, &engine.support()).await;
-            let ports = ClientPorts { s3: listeners.s3, admin: listeners.admin, server_tls, token };
+            let ports = ClientPorts {
+                s3: listeners.s3,
+                admin: listeners.admin,
+                server_tls,
+                token,
+                console,
+            };
             node.serve(engine, &settings, ports, &http_state);
             node.announcement.write(node.data_dir.path())?;
             node.ready.serve();
@@ -266,11 +288,6 @@ impl Node {
         self.ready.watch_origins(service.origins());
         let (reader, salvager, custodian) =
             (service.reader(), service.salvager(), service.custodian());
-        let tls = ports.server_tls.map(|tls| tls.server);
-        let server = Server::new(ports.s3, service, tls)
-            .at_most(self.connections_max)
-            .idle_timeout(settings.idle_timeout);
-        self.s3.spawn(server.run(self.stop_s3.clone()));
         let comparer = Arc::new(Comparer::new(
             engine.proposer.clone(),
             Arc::clone(&engine.pool),
@@ -279,7 +296,7 @@ impl Node {
             Arc::clone(&metrics),
         ));
         let stores = settings.backends.iter().filter_map(|backend| backend.config.store());
-        let admin = AdminContext {
+        let admin = Arc::new(AdminContext {
             proposer: engine.proposer.clone().answering_within(WAIT_MAX),
             clock: Arc::clone(&engine.clock),
             registry: Arc::clone(&engine.backends.registry),
@@ -291,6 +308,18 @@ impl Node {
             custodian: custodian.clone(),
             regions: Arc::clone(&regions),
             ca_file: self.announcement.ca_file.clone(),
+            s3_url: settings
+                .console
+                .s3_public_url
+                .as_ref()
+                .unwrap_or(&self.announcement.s3_url)
+                .clone(),
+            console_url: settings
+                .console
+                .public_url
+                .as_ref()
+                .unwrap_or(&self.announcement.http_url)
+                .clone(),
             stores: stores.map(|store| store.location).collect(),
             absent: Arc::clone(&engine.backends.absent),
             sealer: Arc::clone(&engine.sealer),
@@ -311,7 +340,15 @@ impl Node {
             releases: RecentRequests::default(),
             workers: Arc::clone(&self.workers),
             stop: self.stop_rest.clone(),
-        };
+        });
+        let console =
+            (ports.console)(service.clone(), Arc::clone(&admin), settings.console.clone());
+        let _ = http_state.console.set(console.pages);
+        let tls = ports.server_tls.map(|tls| tls.server);
+        let server = Server::new(ports.s3, Arc::new(S3Port { service, links: console.links }), tls)
+            .at_most(self.connections_max)
+            .idle_timeout(settings.idle_timeout);
+        self.s3.spawn(server.run(self.stop_s3.clone()));
         self.rest.spawn(async move {
             if let Err(error) = grpc::serve(ports.admin, admin, ports.token).await {
                 tracing::error!(%error, "the admin port stopped");
@@ -396,14 +433,18 @@ fn warn_of_plain_admin(settings: &Settings) {
     }
 }
 
-fn announce(listeners: &Listeners, server_tls: Option<&ServerTls>) -> Result<Announcement, Error> {
-    let scheme = if server_tls.is_some() { "https" } else { "http" };
+fn announce(
+    listeners: &Listeners,
+    server_tls: Option<&ServerTls>,
+    http_tls: Option<&ServerTls>,
+) -> Result<Announcement, Error> {
+    let scheme = |tls: Option<_>| if tls.is_some() { "https" } else { "http" };
     Ok(Announcement {
         pid: std::process::id(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        s3_url: url(scheme, address(&listeners.s3)?),
+        s3_url: url(scheme(server_tls), address(&listeners.s3)?),
         admin_url: url("http", address(&listeners.admin)?),
-        http_url: url("http", address(&listeners.http)?),
+        http_url: url(scheme(http_tls), address(&listeners.http)?),
         ca_file: server_tls.and_then(|server_tls| server_tls.ca_file.clone()),
     })
 }

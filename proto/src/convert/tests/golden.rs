@@ -72,6 +72,7 @@ fn stored_bytes_never_change() {
     upload_rows(&mut golden);
     super::regions::check(&mut golden);
     super::roles::check(&mut golden);
+    super::people::check(&mut golden);
     super::origins::check(&mut golden, bucket());
 
     let Golden { lines, wrong } = golden;

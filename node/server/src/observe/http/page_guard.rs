@@ -25,7 +25,7 @@ impl PageGuard {
     }
 }
 
-fn is_for_this_machine(headers: &HeaderMap) -> bool {
+pub fn is_for_this_machine(headers: &HeaderMap) -> bool {
     let named = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     let Some(authority) = named.and_then(|host| host.parse::<Authority>().ok()) else {
         return false;

@@ -1,0 +1,56 @@
+//! `vaultaire console`: a link that signs one browser in, so that nobody types the admin token there.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::config::gc::millis;
+use vaultaire_server::grpc::names::USERS;
+use vaultaire_server::sign_in::CODE_VALID_MS_MAX;
+
+use crate::client::Target;
+use crate::output::{self, Output, bare};
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The user whose rights to buckets count [default: the first one of the cluster].
+    #[arg(long)]
+    user: Option<String>,
+    /// How long the link waits to be used, up to 1h.
+    #[arg(long, default_value = "60s", value_parser = humantime::parse_duration)]
+    valid: Duration,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let user = args.user.map(|name| format!("{USERS}{name}")).unwrap_or_default();
+    let admin::CreateSignInCodeResponse { code, url, user, expires_ms } =
+        create(&args.target, user, millis(args.valid)).await?;
+    let (user, valid) = (bare(&user), humantime::format_duration(args.valid));
+    output.print(&json!({ "url": url, "code": code, "user": user, "expires_ms": expires_ms }), || {
+        format!("Open this within {valid}. It works once, and signs you in as {user}, with all rights to the cluster:\n\n  {url}\n\nIf you reach the console under another address, enter this code there:\n\n  {code}")
+    })
+}
+
+/// Gives a newcomer a link. The node is of use without one, so nothing fails here.
+pub async fn welcome(data_dir: &Path, output: Output) {
+    if let Output::People = output
+        && let Ok(made) = create(&Target::local(data_dir), String::new(), CODE_VALID_MS_MAX).await
+    {
+        let _ = output::line(&format!(
+            "This link opens the console once; `vaultaire console` makes another:\n\n  {}\n",
+            made.url
+        ));
+    }
+}
+
+async fn create(
+    target: &Target,
+    user: String,
+    valid_ms: u64,
+) -> Result<admin::CreateSignInCodeResponse, Error> {
+    target.connect().await?.call(admin::CreateSignInCodeRequest { user, valid_ms }).await
+}

@@ -1,0 +1,104 @@
+//! The visitors of shared links, on the S3 port. They read with the rights that the link's user has now.
+
+use std::sync::Arc;
+
+use axum::http::Request;
+use futures::future::BoxFuture;
+use maud::{Markup, html};
+use vaultaire_proto::row::share::Share;
+use vaultaire_router::reply::{Payload, Reply, set_header};
+use vaultaire_router::server::Responder;
+use vaultaire_server::shares::{self, PATH};
+
+use crate::html::frame;
+use crate::html::parts::{link, next_page, prose, table};
+use crate::html::words::{size, time};
+use crate::pages::selection::Selection;
+use crate::problem::{Outcome, Problem};
+use crate::request::PageRequest;
+use crate::s3::S3;
+use crate::s3::lists::{ListScope, Listing};
+use crate::{Console, download, front};
+
+pub struct Guests(pub Arc<Console>);
+
+impl Responder for Guests {
+    fn respond(&self, request: Request<Payload>) -> BoxFuture<'static, Reply> {
+        let request = PageRequest::new(Arc::clone(&self.0), request);
+        Box::pin(async move {
+            let mut reply = answer(&request).await.unwrap_or_else(|problem| {
+                frame::with_status(
+                    problem.status,
+                    page(problem.title(), html! { p { (prose(&problem.message)) } }),
+                )
+            });
+            set_header(&mut reply, "x-robots-tag", "noindex");
+            front::guarded(reply)
+        })
+    }
+}
+
+async fn answer(request: &PageRequest) -> Outcome {
+    let token = request.path().strip_prefix(PATH).unwrap_or_default();
+    if let Some(asset) = frame::asset(token) {
+        return Ok(asset);
+    }
+    let (share, bucket) = shares::find(&request.console.admin, token).await?.ok_or_else(|| {
+        Problem::absent(
+            "This link has expired, was withdrawn, or is not complete. Ask its sender for another.",
+        )
+    })?;
+    let (s3, bucket) = (S3(request.sender().reading_as(share.user).await?), bucket.as_str());
+    let key = format!("{}{}", share.key, if share.is_folder { below(request)? } else { "" });
+    tracing::info!(
+        link = share.id,
+        address = s3.0.address(),
+        bucket,
+        ?key,
+        "a shared link is used"
+    );
+    if !share.is_folder || request.has("file") {
+        download::object(&s3, request, (bucket, &key, &share.version)).await
+    } else if request.has("zip") {
+        let objects =
+            Selection::whole(bucket, &key).objects(&s3, "", download::ZIPPED_MAX + 1).await?;
+        download::zip(&s3, bucket, &key, objects)
+    } else {
+        let listing = s3.objects(ListScope::folder(bucket, &key, request.field("after"))).await?;
+        Ok(page(key.rsplit('/').nth(1).unwrap_or(bucket), folder(request, &share, &key, &listing)))
+    }
+}
+
+/// The store of an adopted bucket may take `..` for the folder above.
+fn below(request: &PageRequest) -> Outcome<&str> {
+    let path = request.field(if request.has("file") { "file" } else { "folder" });
+    match path.split(['/', '\\']).any(|part| part == "..") {
+        true => Err(Problem::forbidden("A link to a folder opens no name with `..` in it.")),
+        false => Ok(path),
+    }
+}
+
+fn folder(request: &PageRequest, share: &Share, prefix: &str, listing: &Listing) -> Markup {
+    let name = |field, key: &str| {
+        let to = link(request.path(), &[(field, key.strip_prefix(&share.key).unwrap_or(key))]);
+        html! { th { a href=(to) { bdi { (key.strip_prefix(prefix).unwrap_or(key)) } } } }
+    };
+    html! {
+        p { "Shared with you until " (time(share.expires.0)) "." }
+        div.row {
+            a.button href=(request.target_with(&[("zip", "yes")])) { "Download all as ZIP" }
+            @if prefix != share.key { a href=(request.path()) { "Back to the top" } }
+        }
+        (table(&["Name", "Size", "Written"], "This folder is empty.", html! {
+            @for folder in &listing.folders { tr { (name("folder", folder)) td {} td {} } }
+            @for object in listing.entries.iter().filter(|object| object.key != prefix) {
+                tr { (name("file", &object.key)) td { (size(object.size_bytes)) } td { (time(object.modified_ms)) } }
+            }
+        }))
+        (next_page(request, &listing.next))
+    }
+}
+
+fn page(title: &str, content: Markup) -> Reply {
+    frame::document(PATH, title, html! { main { h1 { bdi { (title) } } (content) } })
+}

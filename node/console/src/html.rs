@@ -1,0 +1,5 @@
+//! What pages are made of. maud escapes all that is put into them.
+
+pub mod frame;
+pub mod parts;
+pub mod words;

@@ -1,0 +1,145 @@
+//! Links, forms and tables, which look and work alike on all pages.
+
+use maud::{Markup, html};
+use vaultaire_router::attributes::url_encode;
+
+use crate::html::words::folder_of;
+use crate::problem::Outcome;
+use crate::request::PageRequest;
+
+/// An address with those fields that are not empty.
+pub fn link(path: &str, fields: &[(&str, &str)]) -> String {
+    let mut link = path.to_owned();
+    for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
+        link.push(if link.contains('?') { '&' } else { '?' });
+        link.extend([url_encode(name), "=".to_owned(), url_encode(value)]);
+    }
+    link
+}
+
+pub fn folder_link(bucket: &str, prefix: &str) -> String {
+    link("/folder", &[("bucket", bucket), ("prefix", prefix)])
+}
+
+pub fn object_link(bucket: &str, key: &str) -> String {
+    link("/object", &[("bucket", bucket), ("key", key)])
+}
+
+pub fn named_link(path: &str, name: &str) -> String {
+    link(path, &[("name", name)])
+}
+
+/// The heading of a folder or an object, with a link to each folder above it.
+pub fn breadcrumbs(bucket: &str, key: &str) -> Markup {
+    /// A key can have a thousand of them.
+    const FOLDERS_MAX: usize = 12;
+    let ends: Vec<usize> = key.match_indices('/').map(|(at, _)| at + 1).collect();
+    let ends = &ends[ends.len().saturating_sub(FOLDERS_MAX)..];
+    html! {
+        h1.path {
+            a href=(folder_link(bucket, "")) { (bucket) "/" }
+            @for (start, end) in std::iter::once(&0).chain(ends).zip(ends) {
+                a href=(folder_link(bucket, &key[..*end])) { bdi { (&key[*start..*end]) } }
+            }
+            bdi { (&key[folder_of(key).len()..]) }
+        }
+    }
+}
+
+/// The pages of one section.
+pub fn tabs(path: &str, pages: &[(&str, &str)]) -> Markup {
+    html! {
+        nav.tabs aria-label="Pages" {
+            @for (name, to) in pages { a href=(to) aria-current=[(to.split('?').next() == Some(path)).then_some("page")] { (name) } }
+        }
+    }
+}
+
+pub fn form(target: &str, label: &str, fields: Markup) -> Markup {
+    html! { form method="post" action=(target) { (fields) button.main { (label) } } }
+}
+
+/// A form that changes nothing.
+pub fn question(path: &str, label: &str, fields: Markup) -> Markup {
+    html! { form action=(path) { (fields) button { (label) } } }
+}
+
+pub fn button(target: &str, label: &str) -> Markup {
+    html! { form.single method="post" action=(target) { button { (label) } } }
+}
+
+pub fn hidden(name: &str, value: &str) -> Markup {
+    html! { input type="hidden" name=(name) value=(value); }
+}
+
+pub fn input(label: &str, name: &str, value: &str) -> Markup {
+    html! { label { (label) input name=(name) value=(value) autocapitalize="off" spellcheck="false"; } }
+}
+
+pub fn editor(label: &str, name: &str, text: &str) -> Markup {
+    let rows = (text.lines().count() + 1).clamp(3, 24);
+    html! { label.whole { (label) textarea name=(name) rows=(rows) spellcheck="false" { (text) } } }
+}
+
+pub fn checkbox(label: &str, name: &str, value: &str, is_checked: bool) -> Markup {
+    html! { label.check { input type="checkbox" name=(name) value=(value) checked[is_checked]; (label) } }
+}
+
+/// Each option is a value with its words.
+pub fn select(label: &str, name: &str, chosen: &str, options: &[(&str, &str)]) -> Markup {
+    html! {
+        label { (label) select name=(name) { @for (value, words) in options { option value=(value) selected[*value == chosen] { (words) } } } }
+    }
+}
+
+pub fn select_name<'a>(
+    label: &str,
+    name: &str,
+    chosen: &str,
+    names: impl IntoIterator<Item = &'a str>,
+) -> Markup {
+    select(label, name, chosen, &names.into_iter().map(|name| (name, name)).collect::<Vec<_>>())
+}
+
+/// `without_rows` is said instead of an empty table.
+pub fn table(columns: &[&str], without_rows: &str, rows: Markup) -> Markup {
+    html! {
+        @if rows.0.is_empty() {
+            p { (prose(without_rows)) }
+        } @else {
+            table.list {
+                thead { tr { @for column in columns { @if column.is_empty() { td {} } @else { th scope="col" { (column) } } } } }
+                tbody { (rows) }
+            }
+        }
+    }
+}
+
+/// Names with their values, of which empty ones are left out.
+pub fn facts(pairs: &[(&str, &str)]) -> Markup {
+    html! { dl { @for (name, value) in pairs.iter().filter(|(_, value)| !value.is_empty()) { dt { (name) } dd { bdi { (value) } } } } }
+}
+
+pub fn figure(value: &str, meaning: &str) -> Markup {
+    html! { div { b { (value) } span { (meaning) } } }
+}
+
+/// Text that is shown in order to be pasted elsewhere.
+pub fn copyable(text: &str) -> Markup {
+    html! { div.copy { pre { (text) } button type="button" hidden { "Copy" } } }
+}
+
+/// A link to the next page, if `after` says that there is one.
+pub fn next_page(request: &PageRequest, after: &str) -> Markup {
+    html! { @if !after.is_empty() { p { a.button href=(request.target_with(&[("after", after)])) { "Next page" } } } }
+}
+
+/// A message that may have been written for a terminal, with its commands between backticks.
+pub fn prose(message: &str) -> Markup {
+    html! { @for (place, piece) in message.split('`').enumerate() { @if place % 2 == 1 { code { (piece) } } @else { (piece) } } }
+}
+
+/// A part of a page, or why it is missing. The other parts are still of use.
+pub fn or_why_not(part: Outcome<Markup>) -> Markup {
+    part.unwrap_or_else(|problem| html! { p { (prose(&problem.message)) } })
+}

@@ -1,0 +1,59 @@
+//! The console: pages for people, on the HTTP port of every node.
+//!
+//! It is one more client. Objects go through the S3 service and all else through the handlers of the admin
+//! API, so rights, quotas, events and audit records hold without code here.
+//!
+//! A request passes `front` (other websites, headers) and `session` (who asks), and reaches one of `pages`
+//! as a `visit`.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
+
+mod front;
+mod request;
+mod session;
+mod company;
+mod visit;
+mod routes;
+mod pages;
+mod guests;
+
+// What pages work with.
+mod s3;
+mod download;
+mod minutes;
+mod html;
+mod problem;
+
+use std::sync::Arc;
+
+use vaultaire_router::service::S3Service;
+use vaultaire_server::config::http::ConsoleSettings;
+use vaultaire_server::grpc::context::AdminContext;
+use vaultaire_server::roles::providers::OpenIdProviders;
+use vaultaire_server::start::console::ConsoleResponders;
+
+use crate::minutes::Minutes;
+
+/// What all requests share.
+struct Console {
+    s3: S3Service,
+    admin: Arc<AdminContext>,
+    settings: ConsoleSettings,
+    providers: OpenIdProviders,
+    minutes: Arc<Minutes>,
+}
+
+pub fn start(
+    s3: S3Service,
+    admin: Arc<AdminContext>,
+    settings: ConsoleSettings,
+) -> ConsoleResponders {
+    let minutes = Arc::new(Minutes::new(admin.data_dir.join("traffic")));
+    let console =
+        Arc::new(Console { s3, admin, settings, providers: OpenIdProviders::default(), minutes });
+    console.admin.workers.spawn(minutes::worker(Arc::clone(&console)));
+    ConsoleResponders {
+        pages: Arc::new(front::Front(Arc::clone(&console))),
+        links: Arc::new(guests::Guests(console)),
+    }
+}

@@ -1,0 +1,41 @@
+//! The pages, each with what its buttons do.
+
+pub mod home;
+pub mod account;
+pub mod search;
+
+// Buckets and objects.
+pub mod buckets;
+pub mod folder;
+pub mod selection;
+pub mod upload;
+pub mod past;
+pub mod object;
+pub mod moves;
+pub mod links;
+pub mod settings;
+pub mod documents;
+pub mod lifecycle;
+
+// People.
+pub mod people;
+pub mod user;
+pub mod groups;
+pub mod why;
+
+// The cluster.
+pub mod storage;
+pub mod backend;
+pub mod nodes;
+pub mod tiers;
+pub mod regions;
+pub mod adopted;
+pub mod keys;
+pub mod costs;
+pub mod activity;
+pub mod audit;
+pub mod traffic;
+
+// What several have in common.
+pub mod batch;
+pub mod edit;

@@ -1,0 +1,59 @@
+//! Who is signed in, and the session's key for a shell.
+
+use maud::html;
+use vaultaire_server::{admin, sign_in};
+
+use crate::html::parts::{button, copyable, facts};
+use crate::html::words::{bare, quoted, time};
+use crate::pages::links;
+use crate::problem::{Outcome, Problem};
+use crate::visit::{ClusterRight, Visit};
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let rules =
+        visit.ask_about_own(admin::GetUserRulesRequest { user: visit.person.user.clone() }).await?;
+    let ends = visit.s3.0.identity().session.as_ref().map(|session| time(session.expires.0));
+    let right = match visit.person.right {
+        ClusterRight::None => "no rights",
+        ClusterRight::View => "you may look at it",
+        ClusterRight::Operate => "you may change it",
+    };
+    visit.page("Your account", "aws sts get-caller-identity", html! {
+        h1 { (bare(&visit.person.user)) }
+        (facts(&[("Groups", &rules.groups.join(", ")), ("The cluster", right), ("Session ends", &ends.unwrap_or_default())]))
+        (button("/account/key", "Show this session's key for a shell"))
+    })
+}
+
+pub async fn show_key(visit: &Visit<'_>) -> Outcome {
+    let ctx = &visit.console.admin;
+    let row = sign_in::session(ctx, &visit.s3.0.identity().access_key)
+        .await?
+        .ok_or_else(|| Problem::forbidden("Your session has ended."))?;
+    let secret = ctx.sealer.unseal(&row.access_key, &row.sealed_secret)?;
+    let lines = exports(visit, &row.access_key, secret.expose())
+        + "\nexport AWS_SESSION_TOKEN="
+        + &row.session.unwrap_or_default().token;
+    visit.page(
+        "Your key",
+        "",
+        html! {
+            h1 { "This session's key" }
+            p { "It has your rights to buckets, and ends when you sign out." }
+            (copyable(&lines))
+        },
+    )
+}
+
+/// What makes S3 clients in a shell use a key.
+pub fn exports(visit: &Visit<'_>, access_key: &str, secret: &str) -> String {
+    let (url, region) =
+        (links::s3_origin(visit), &visit.console.admin.proposer.catalog().cluster().region);
+    let variables = [
+        ("ENDPOINT_URL_S3", url.as_str()),
+        ("REGION", region),
+        ("ACCESS_KEY_ID", access_key),
+        ("SECRET_ACCESS_KEY", secret),
+    ];
+    variables.map(|(name, value)| format!("export AWS_{name}={}", quoted(value))).join("\n")
+}

@@ -1,0 +1,109 @@
+//! What is under way, pausing it, and the webhooks.
+
+use maud::{Markup, html};
+use vaultaire_server::admin;
+
+use crate::html::parts::{button, form, input, named_link, table, tabs};
+use crate::html::words::{counted, grouped, size, variant};
+use crate::problem::Outcome;
+use crate::visit::Visit;
+
+pub fn heading(visit: &Visit<'_>) -> Markup {
+    html! { h1 { "Activity" } (tabs(visit.path(), &[("Under way", "/activity"), ("Who changed what", "/activity/audit"), ("Traffic", "/activity/traffic")])) }
+}
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let (tiers, info) =
+        (visit.ask(admin::ListTiersRequest {}).await?, visit.ask(admin::GetInfoRequest {}).await?);
+    let (underway, webhooks) =
+        (underway(visit, &tiers).await?, visit.ask(admin::ListWebhooksRequest {}).await?.webhooks);
+    let switch = |what: &str, paused_since_ms: Option<u64>| match paused_since_ms {
+        Some(_) => button(&format!("/activity/{what}"), &format!("Resume {what}")),
+        None => button(&format!("/activity/{what}?paused=yes"), &format!("Pause {what}")),
+    };
+    visit.page("Activity", "vaultaire operations list\nvaultaire webhook list", html! {
+        (heading(visit))
+        div data-refresh="5" { @if underway.0.is_empty() { p { "No object, disk or node is on its way." } } (underway) }
+        div.row { (switch("moves", tiers.paused_since_ms)) (switch("deletions", info.deletions_paused_since_ms)) }
+        h2 { "Webhooks" }
+        (table(&["Webhook", "Waiting", "Missed", ""], "There are none.", html! {
+            @for webhook in &webhooks {
+                tr {
+                    // An address may hold a secret.
+                    th { (webhook.name) @if visit.may_operate() { small { (webhook.url) } } }
+                    td { (grouped(webhook.waiting)) " waiting" } td { (grouped(webhook.lost)) " missed" }
+                    td { (button(&named_link("/activity/webhooks/delete", &webhook.name), "Delete…")) }
+                }
+            }
+        }))
+        (form("/activity/webhooks", "Set the webhook", html! {
+            (input("Name", "name", "")) (input("Address", "url", ""))
+            label { "Bearer token (optional)" input type="password" name="token" autocomplete="new-password"; }
+        }))
+    })
+}
+
+/// Empty if nothing is.
+pub async fn underway(visit: &Visit<'_>, tiers: &admin::ListTiersResponse) -> Outcome<Markup> {
+    let operations = visit.ask(admin::ListOperationsRequest {}).await?.operations;
+    Ok(html! {
+        @if tiers.moving_objects > 0 { p { "Moving between tiers: " (counted(tiers.moving_objects, "object")) " (" (size(tiers.moving_bytes)) ")." } }
+        @for operation in &operations {
+            p {
+                "Under way: " (variant(operation.kind().as_str_name())) " " (operation.subject.replacen("s/", " ", 1))
+                @if let Some(left) = operation.left { ", " (grouped(left)) " " (variant(operation.unit().as_str_name())) " left" } "."
+            }
+        }
+    })
+}
+
+pub async fn pause_moves(visit: &Visit<'_>) -> Outcome {
+    visit.ask(admin::PauseTransitionsRequest { paused: visit.has("paused") }).await?;
+    visit.done(
+        "/activity",
+        if visit.has("paused") {
+            "No object moves between tiers until you resume."
+        } else {
+            "Moves go on."
+        },
+    )
+}
+
+pub async fn pause_deletions(visit: &Visit<'_>) -> Outcome {
+    visit.ask(admin::PauseDeletionsRequest { paused: visit.has("paused") }).await?;
+    visit.done(
+        "/activity",
+        if visit.has("paused") {
+            "Clients can still delete, but all bytes stay until you resume."
+        } else {
+            "Deletions go on."
+        },
+    )
+}
+
+pub async fn put_webhook(visit: &Visit<'_>) -> Outcome {
+    visit
+        .ask(admin::PutWebhookRequest {
+            name: visit.text("name"),
+            url: visit.text("url"),
+            token: visit.text("token"),
+        })
+        .await?;
+    visit.done(
+        "/activity",
+        "Saved. A bucket says under Events in its settings what it reports there.",
+    )
+}
+
+pub async fn delete_webhook(visit: &Visit<'_>) -> Outcome {
+    let name = visit.text("name");
+    if !visit.is_confirmed() {
+        return visit.confirm(
+            &format!("Delete the webhook {name}?"),
+            "Delete",
+            html! { p { "What still waits for it is never sent." } },
+        );
+    }
+    visit.ask(admin::DeleteWebhookRequest { name }).await?;
+    visit.done("/activity", "The webhook is deleted.")
+}

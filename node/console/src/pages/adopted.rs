@@ -1,0 +1,60 @@
+//! Buckets at other stores: how they are, what they would save and have saved, and giving them back.
+
+use maud::{Markup, html};
+use vaultaire_server::admin;
+
+use crate::html::parts::{button, facts, figure, folder_link, link, or_why_not, prose};
+use crate::html::words::{bare, money, size, time, variant};
+use crate::pages::{settings, storage};
+use crate::problem::Outcome;
+use crate::visit::Visit;
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let mut sections = Vec::new();
+    for adoption in visit.ask(admin::ListAdoptionsRequest::default()).await?.adoptions {
+        sections.push(section(
+            &adoption,
+            or_why_not(settings::tiering(visit, bare(&adoption.name)).await),
+        ));
+    }
+    visit.page("Adopted buckets", "vaultaire adopt status", html! {
+        (storage::heading(visit))
+        @if sections.is_empty() { p { (prose("None yet. `vaultaire adopt s3://BUCKET` serves a bucket of another store and makes it cheaper, without copying it.")) } }
+        @for section in sections { (section) }
+    })
+}
+
+fn section(adoption: &admin::Adoption, tiering: Markup) -> Markup {
+    let name = bare(&adoption.name);
+    let custody = adoption
+        .custody
+        .as_ref()
+        .map(|own| format!("{}, with {} only at the store", own.stage, size(own.original_bytes)));
+    html! {
+        h2 { a href=(folder_link(name, "")) { (name) } }
+        @for problem in &adoption.problems { p.problem { (prose(problem)) } }
+        (facts(&[("Store", &adoption.url), ("Name there", &adoption.origin), ("Mode", &variant(adoption.mode().as_str_name())), ("Stage", &custody.unwrap_or_default())]))
+        @if let Some(saving) = adoption.saving.as_ref().filter(|saving| saving.listed_ms > 0) {
+            div.figures {
+                (figure(&money(saving.month_nano_usd), &format!("a month for {}", size(saving.size_bytes))))
+                (figure(&money(saving.year_saving_nano_usd), "to be saved in a year"))
+                (figure(&money(saving.saved_nano_usd), "saved so far"))
+            }
+            @if saving.decides_ms > 0 { p { "The log is too short for a plan until " (time(saving.decides_ms)) "." } }
+        }
+        (tiering)
+        (button(&link("/storage/adopted/give-back", &[("bucket", name)]), "Give it back…"))
+    }
+}
+
+pub async fn give_back(visit: &Visit<'_>) -> Outcome {
+    if !visit.is_confirmed() {
+        return visit.confirm(&format!("Give {} back?", visit.bucket()), "Give it back", html! {
+            p { "It is no longer served here, and its policy and links here end. Its objects stay at their store, in the storage classes that they have now." }
+        });
+    }
+    visit
+        .ask(admin::UnadoptBucketRequest { name: visit.bucket_resource(), keep_tags: false })
+        .await?;
+    visit.done("/storage/adopted", "The bucket is given back.")
+}

@@ -1,0 +1,79 @@
+//! Work on many objects, a batch for each request. So no request is long, and leaving the page stops it.
+
+use futures::future::BoxFuture;
+use futures::{StreamExt, stream};
+use maud::html;
+
+use crate::html::parts::{folder_link, prose, table};
+use crate::html::words::{counted, grouped, size};
+use crate::problem::{Outcome, Problem};
+use crate::s3::lists::Listed;
+use crate::visit::Visit;
+
+const AT_ONCE: usize = 32;
+const FAILURES_SHOWN_MAX: usize = 20;
+
+/// How many objects are counted before somebody is asked.
+pub const COUNTED_MAX: usize = 10_000;
+
+/// A key, with what is done to it.
+pub type Job<'a> = (&'a str, BoxFuture<'a, Outcome<()>>);
+
+pub struct Progress {
+    /// Since the first batch.
+    done: u64,
+    skipped: u64,
+    /// Of this batch.
+    failures: Vec<(String, Problem)>,
+}
+
+pub async fn run(visit: &Visit<'_>, jobs: Vec<Job<'_>>) -> Outcome<Progress> {
+    let before = |name| visit.number::<u32>(name).map(|count| u64::from(count.unwrap_or(0)));
+    let mut progress =
+        Progress { done: before("done")?, skipped: before("skipped")?, failures: Vec::new() };
+    let (keys, work): (Vec<_>, Vec<_>) = jobs.into_iter().unzip();
+    let outcomes: Vec<_> = stream::iter(work).buffered(AT_ONCE).boxed().collect().await;
+    for (key, outcome) in keys.into_iter().zip(outcomes) {
+        match outcome {
+            Ok(()) => progress.done += 1,
+            Err(problem) => progress.failures.push((key.to_owned(), problem)),
+        }
+    }
+    progress.skipped += progress.failures.len() as u64;
+    Ok(progress)
+}
+
+impl Progress {
+    /// `next` is the key after which the next batch begins, if there is one. It waits after a failure.
+    pub fn answer(&self, visit: &Visit<'_>, verb: &str, next: Option<&str>) -> Outcome {
+        let mut said = format!("{verb} {}.", counted(self.done, "object"));
+        said.extend(
+            (self.skipped > 0).then(|| format!(" It did not work for {}.", grouped(self.skipped))),
+        );
+        let back = folder_link(visit.bucket(), visit.field("prefix"));
+        if next.is_none() && self.failures.is_empty() {
+            return visit.done(&back, &said);
+        }
+        visit.page(&said, "", html! {
+            h1 { (said) }
+            (table(&["Object", "Why not"], "There is more to do. It stops if you leave this page.", html! {
+                @for (key, problem) in self.failures.iter().take(FAILURES_SHOWN_MAX) { tr { th { bdi { (key) } } td { (prose(&problem.message)) } } }
+            }))
+            @if let Some(after) = next {
+                @let target = visit.target_with(&[("after", after), ("done", &self.done.to_string()), ("skipped", &self.skipped.to_string())]);
+                form method="post" action=(target) data-go-on[self.failures.is_empty()] { (visit.same_form()) button.main { "Go on" } }
+            }
+            p { a href=(back) { "Back to the folder" } }
+        })
+    }
+}
+
+/// How much some objects are, which were listed until there were too many.
+pub fn amount(objects: &[Listed]) -> String {
+    let more = if objects.len() >= COUNTED_MAX { "at least " } else { "" };
+    format!(
+        "{more}{} ({})",
+        counted(objects.len() as u64, "object"),
+        size(objects.iter().map(|object| object.size_bytes).sum())
+    )
+}

@@ -1,0 +1,149 @@
+//! The list of buckets; creating and deleting one.
+
+use axum::http::{Method, StatusCode};
+use maud::{Markup, html};
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::html::parts::{
+    breadcrumbs, checkbox, folder_link, form, hidden, input, link, next_page, or_why_not, question,
+    table, tabs,
+};
+use crate::html::words::{bare, counted, size};
+use crate::pages::{batch, settings};
+use crate::problem::{Outcome, Problem, optional};
+use crate::s3::lists::{ListScope, SHOWN_MAX};
+use crate::visit::Visit;
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let list = list(visit).await;
+    visit.page("Buckets", "aws s3 ls\naws s3 mb s3://NAME", html! {
+        h1 { "Buckets" }
+        (list)
+        h2 { "New bucket" }
+        (form("/buckets", "Create", html! {
+            (input("Name", "bucket", ""))
+            (checkbox("Keep versions, so that deletions can be undone", "status", "Enabled", false))
+        }))
+    })
+}
+
+pub async fn list(visit: &Visit<'_>) -> Markup {
+    let page = visible(visit).await.map(|page| html! {
+        (table(&["Bucket", "Objects", "Size", "Versions", "Owner"], "There is no bucket for you yet.", html! { @for bucket in &page.buckets { (row(bucket)) } }))
+        (next_page(visit, &page.next_page_token))
+    });
+    html! {
+        (or_why_not(page))
+        // S3 does not list what only the policy of a bucket opens.
+        @if !visit.may_view() {
+            details { summary { "Open another bucket" } (question("/folder", "Open", html! { (input("Bucket", "bucket", "")) (input("Folder", "prefix", "")) })) }
+        }
+    }
+}
+
+async fn visible(visit: &Visit<'_>) -> Outcome<admin::ListBucketsResponse> {
+    let page_token = visit.text("after");
+    if visit.may_view() {
+        return visit
+            .ask(admin::ListBucketsRequest {
+                page_size: SHOWN_MAX as u32,
+                page_token,
+                prefix: String::new(),
+            })
+            .await;
+    }
+    let ((names, next_page_token), mut buckets) =
+        (visit.s3.buckets(&page_token, SHOWN_MAX).await?, Vec::new());
+    for name in names {
+        let found = optional(
+            visit.ask_about_own(admin::GetBucketRequest { name: format!("{BUCKETS}{name}") }).await,
+        )?;
+        buckets.extend(found.and_then(|found| found.bucket));
+    }
+    Ok(admin::ListBucketsResponse { buckets, next_page_token })
+}
+
+fn row(bucket: &admin::Bucket) -> Markup {
+    let name = bare(&bucket.name);
+    html! {
+        tr {
+            th { a href=(folder_link(name, "")) { (name) } }
+            @if bucket.is_adopted && !bucket.is_owned {
+                td colspan="3" { "adopted: it is at another store" }
+            } @else {
+                td { (counted(bucket.objects, "object")) }
+                td { (size(bucket.size_bytes)) }
+                td { @if bucket.versioning() == admin::Versioning::Enabled { "versioned" } }
+            }
+            td { (bare(&bucket.owner)) }
+        }
+    }
+}
+
+/// The heading of all pages about a bucket.
+pub fn heading(visit: &Visit<'_>) -> Markup {
+    let fields = [("bucket", visit.bucket()), ("prefix", visit.field("prefix"))];
+    let [now, past, costs] = ["/folder", "/folder/past", "/costs"].map(|path| link(path, &fields));
+    let pages: [(_, &str); 4] = [
+        ("Objects", &now),
+        ("Deleted and earlier", &past),
+        ("Settings", &settings::address(visit)),
+        ("What it costs", &costs),
+    ];
+    html! { (breadcrumbs(visit.bucket(), visit.field("prefix"))) (tabs(visit.path(), &pages[..if visit.may_view() { 4 } else { 3 }])) }
+}
+
+pub async fn create(visit: &Visit<'_>) -> Outcome {
+    // S3 lets owners create a bucket twice.
+    if visit.s3.bucket(Method::HEAD, visit.bucket(), "").send().await.is_ok() {
+        return Err(Problem::new(StatusCode::CONFLICT, "A bucket of this name exists already."));
+    }
+    visit.s3.bucket(Method::PUT, visit.bucket(), "").send().await?;
+    if visit.has("status") {
+        settings::set_versioning(visit).await?;
+    }
+    visit.done(&folder_link(visit.bucket(), ""), "The bucket is created.")
+}
+
+pub async fn delete(visit: &Visit<'_>) -> Outcome {
+    let name = visit.bucket();
+    let versions = visit.s3.versions(ListScope::tree(name, "", ""), "").await?.entries;
+    let bucket = visit
+        .ask_about_own(admin::GetBucketRequest { name: visit.bucket_resource() })
+        .await?
+        .bucket
+        .unwrap_or_default();
+    if bucket.is_adopted {
+        return Err(Problem::input(
+            "This bucket is adopted. Give it back instead, which leaves its objects at their store.",
+        ));
+    }
+    if !visit.is_confirmed() {
+        return visit.confirm(&format!("Delete the bucket {name}?"), "Delete for good", html! {
+            p { "It has " (counted(bucket.objects, "object")) ", and " (size(bucket.size_bytes)) " with all versions. Nothing brings them back." }
+            (hidden("id", &bucket.bucket_id.to_string()))
+            (input("Type its name", "typed", ""))
+        });
+    }
+    if visit.text("typed") != name || visit.number("id")? != Some(bucket.bucket_id) {
+        return Err(Problem::input(
+            "That is not the name of this bucket, or it was created anew. Nothing was deleted.",
+        ));
+    }
+    // Trying comes first, so that nobody empties a bucket who may not delete it.
+    match visit.s3.bucket(Method::DELETE, name, "").send().await {
+        Err(problem) if problem.code == "BucketNotEmpty" && !versions.is_empty() => {}
+        outcome => {
+            return outcome
+                .and_then(|_| visit.done("/buckets", &format!("The bucket {name} is deleted.")));
+        }
+    }
+    let mut jobs: Vec<batch::Job<'_>> = Vec::new();
+    for listed in &versions {
+        let delete =
+            visit.s3.object(Method::DELETE, name, &listed.key, "").version(&listed.version);
+        jobs.push((&listed.key, Box::pin(async { delete.send().await.map(drop) })));
+    }
+    batch::run(visit, jobs).await?.answer(visit, "Deleted", Some(""))
+}

@@ -1,0 +1,86 @@
+//! What costs most, down to single objects, and what tiers have saved.
+
+use maud::{Markup, PreEscaped, html};
+use vaultaire_learner::live::savings::Savings;
+use vaultaire_learner::page::savings::content;
+use vaultaire_server::admin;
+use vaultaire_server::learning::month_nano_usd;
+use vaultaire_server::observe::http::savings_page;
+
+use crate::html::parts::{button, figure, link, object_link, table, tabs};
+use crate::html::words::{formatted, money, s3_url, size};
+use crate::pages::{buckets, tiers};
+use crate::problem::Outcome;
+use crate::visit::{ClusterRight, Visit};
+
+const PAGES: [(&str, &str); 2] = [("What costs most", "/costs"), ("Savings", "/costs/savings")];
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let (bucket, prefix, is_in_bucket) =
+        (visit.bucket(), visit.field("prefix"), visit.has("bucket"));
+    let request = is_in_bucket.then(|| admin::MeasureCostsRequest {
+        bucket: visit.bucket_resource(),
+        prefix: prefix.to_owned(),
+    });
+    let admin::MeasureCostsResponse { costs, stopped_at } =
+        visit.ask(request.unwrap_or_default()).await?;
+    let below = |name: &str| match (is_in_bucket, format!("{prefix}{name}")) {
+        (false, _) => link("/costs", &[("bucket", name)]),
+        (true, key) if name.ends_with('/') => {
+            link("/costs", &[("bucket", bucket), ("prefix", &key)])
+        }
+        (true, key) => object_link(bucket, &key),
+    };
+    visit.page("Costs", &format!("vaultaire costs {}", if is_in_bucket { s3_url(bucket, prefix) } else { String::new() }), html! {
+        @if is_in_bucket { (buckets::heading(visit)) } @else { h1 { "Costs" } (tabs(visit.path(), &PAGES)) }
+        p { "What keeping all versions and copies costs, the dearest first. Requests are not in it." }
+        @if costs.iter().any(|cost| cost.month_nano_usd.is_none()) { p.problem { a href="/storage/tiers" { "Say what the tiers cost" } " to see dollars here." } }
+        @if !stopped_at.is_empty() { p.problem { "This counts only keys up to " bdi { (stopped_at) } ". Open a smaller folder." } }
+        (table(&["Name", "Size", "Cost"], "Nothing is stored.", html! {
+            @for cost in &costs {
+                tr {
+                    th { a href=(below(&cost.name)) { bdi { @if cost.name.is_empty() { "(the folder itself)" } (cost.name) } } }
+                    td { (size(cost.size_bytes)) }
+                    td { @if let Some(month) = cost.month_nano_usd { @if cost.is_estimate { "about " } (money(month)) " a month" } }
+                }
+            }
+        }))
+    })
+}
+
+pub async fn savings(visit: &Visit<'_>) -> Outcome {
+    visit.require(ClusterRight::View)?;
+    let content = savings_page(&visit.console.admin.planner, content).await?;
+    visit.page(
+        "Savings",
+        "vaultaire savings",
+        html! {
+            (tabs(visit.path(), &PAGES))
+            div.savings { (PreEscaped(content)) }
+            @if visit.may_operate() { (button("/costs/plan", "Plan now")) }
+        },
+    )
+}
+
+pub async fn plan(visit: &Visit<'_>) -> Outcome {
+    visit.ask(admin::RunLearnerRequest { compare: false }).await?;
+    visit.done("/costs/savings", "The plan is made.")
+}
+
+/// For the first page. What is not known is left out.
+pub async fn figures(visit: &Visit<'_>, listed: &admin::ListTiersResponse) -> Markup {
+    let month = tiers::book(visit).await.ok().flatten().and_then(|book| {
+        let of_tier = |tier: &admin::Tier| {
+            Some(month_nano_usd(&book, &book.tiers[book.tier(&tier.price)?], tier.live_bytes))
+        };
+        listed.tiers.iter().filter(|tier| tier.live_bytes > 0).map(of_tier).sum::<Option<i64>>()
+    });
+    let ledger = visit.ask(admin::GetSavingsRequest {}).await.unwrap_or_default().savings_json;
+    let this_month = formatted(visit.now_ms(), "%Y-%m");
+    html! {
+        @if let Some(month) = month { (figure(&money(month), "a month to keep")) }
+        @if let Ok(Savings { days, .. }) = serde_json::from_str(&ledger) {
+            (figure(&money(days.iter().filter(|day| day.day.starts_with(&this_month)).map(|day| day.all_hot - day.paid).sum()), "saved this month"))
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Lifecycle rules. None is saved before its effect was shown.
+
+use axum::http::Method;
+use maud::{Markup, html};
+use vaultaire_server::admin;
+
+use crate::html::parts::{button, facts, form, input, link, select, table};
+use crate::html::words::{counted, grouped, money, size};
+use crate::pages::settings;
+use crate::problem::{Outcome, Problem, optional};
+use crate::request::header;
+use crate::s3::lists::ListScope;
+use crate::s3::xml::Element;
+use crate::visit::{ClusterRight, Visit};
+
+/// It belongs to the rules, and S3 has it in a header.
+const SMALLEST: &str = "x-amz-transition-default-minimum-object-size";
+
+const EFFECTS: [(&str, &str); 4] = [
+    ("objects", "delete objects"),
+    ("versions", "remove replaced and deleted versions"),
+    ("uploads", "end unfinished uploads"),
+    ("move", "move objects to a storage class"),
+];
+
+/// The parts of a rule that are told, each between two words.
+const TOLD: [(&str, &str, &str); 8] = [
+    ("Expiration/Days", "deletes after ", " days"),
+    ("Expiration/Date", "deletes on ", ""),
+    ("NoncurrentVersionExpiration/NoncurrentDays", "removes old versions after ", " days"),
+    ("AbortIncompleteMultipartUpload/DaysAfterInitiation", "ends uploads after ", " days"),
+    ("Transition/StorageClass", "moves to ", ""),
+    ("Filter/Prefix", "below ", ""),
+    ("Filter/And/Prefix", "some below ", ""),
+    ("Prefix", "below ", ""),
+];
+
+pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
+    let rules = stored(visit).await?;
+    let bucket = visit
+        .ask_about_own(admin::GetBucketRequest { name: visit.bucket_resource() })
+        .await?
+        .bucket
+        .unwrap_or_default();
+    let told = |rule: &Element| {
+        let present = TOLD.iter().filter(|(path, ..)| !rule.text(path).is_empty());
+        present
+            .map(|(path, before, after)| [*before, rule.text(path), after].concat())
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
+    Ok(html! {
+        @if bucket.is_lifecycle_held {
+            div.problem {
+                p { "These rules would remove much at once, so they wait for an operator." }
+                @if visit.may_operate() { (button(&visit.sibling("/settings/lifecycle/release"), "Let them run…")) }
+            }
+        }
+        (table(&["Rule", "In short", "State", ""], "No rule deletes or moves anything by its age.", html! {
+            @for rule in &rules {
+                tr {
+                    th { bdi { (rule.text("ID")) } } td { (told(rule)) } td { (rule.text("Status").to_lowercase()) }
+                    td { (button(&link(&visit.sibling("/settings/lifecycle/remove"), &[("id", rule.text("ID"))]), "Remove")) }
+                }
+            }
+        }))
+        (form(&visit.sibling("/settings/lifecycle"), "See its effect…", html! {
+            (select("A new rule is to", "effect", "", &EFFECTS))
+            (input("After how many days", "days", ""))
+            (input("Only below (optional)", "below", ""))
+            (input("Storage class, for a move", "class", ""))
+        }))
+    })
+}
+
+pub async fn add(visit: &Visit<'_>) -> Outcome {
+    let days: u32 =
+        visit.number("days")?.ok_or_else(|| Problem::input("Say after how many days."))?;
+    let rules = stored(visit).await?;
+    let id = (1..=rules.len() + 1)
+        .map(|number| format!("rule {number}"))
+        .find(|id| rules.iter().all(|rule| rule.text("ID") != id));
+    let effect = match visit.field("effect") {
+        "objects" => html! { Expiration { Days { (days) } } },
+        "versions" => html! { NoncurrentVersionExpiration { NoncurrentDays { (days) } } },
+        "uploads" => html! { AbortIncompleteMultipartUpload { DaysAfterInitiation { (days) } } },
+        _ => html! { Transition { Days { (days) } StorageClass { (visit.text("class")) } } },
+    };
+    // Somebody who names a class wants to move objects, and must not delete them by an oversight.
+    if visit.has("class") != (visit.field("effect") == "move") {
+        return Err(Problem::input(
+            "A rule that moves objects needs a storage class, and no other rule takes one.",
+        ));
+    }
+    let new = html! { Rule { ID { (id.unwrap_or_default()) } Status { "Enabled" } Filter { Prefix { (visit.field("below")) } } (effect) } };
+    propose(visit, document(&rules, &new)).await
+}
+
+pub async fn remove(visit: &Visit<'_>) -> Outcome {
+    let mut rules = stored(visit).await?;
+    rules.retain(|rule| rule.text("ID") != visit.field("id"));
+    if !rules.is_empty() {
+        return put(visit, document(&rules, &html! {})).await;
+    }
+    visit.s3.bucket(Method::DELETE, visit.bucket(), "lifecycle").send().await?;
+    settings::saved(visit)
+}
+
+/// Shows what rules would do, and saves them once that is confirmed.
+pub async fn propose(visit: &Visit<'_>, rules_xml: String) -> Outcome {
+    if visit.is_confirmed() {
+        return put(visit, rules_xml).await;
+    }
+    // Counts by prefix would tell keys to somebody who may not list them.
+    visit
+        .s3
+        .versions(ListScope { limit: 1, ..ListScope::tree(visit.bucket(), "", "") }, "")
+        .await?;
+    visit.confirm("Save these rules?", "Save the rules", effects(visit, &rules_xml).await?)
+}
+
+pub async fn release(visit: &Visit<'_>) -> Outcome {
+    visit.require(ClusterRight::Operate)?;
+    if !visit.is_confirmed() {
+        return visit.confirm("Let these rules run?", "Let them run", effects(visit, "").await?);
+    }
+    visit.ask(admin::ConfirmLifecycleRequest { bucket: visit.bucket_resource() }).await?;
+    settings::saved(visit)
+}
+
+async fn effects(visit: &Visit<'_>, rules_xml: &str) -> Outcome<Markup> {
+    let mut previews = Vec::new();
+    for (when, days) in [("At once", 0), ("Within a year", 366)] {
+        let request = admin::PreviewLifecycleRequest {
+            bucket: visit.bucket_resource(),
+            days,
+            rules_xml: rules_xml.to_owned(),
+        };
+        previews.push((when, visit.ask_about_own(request).await?));
+    }
+    let amount = |stored: Option<admin::StoredAmount>| {
+        let stored = stored.unwrap_or_default();
+        format!("{} ({})", counted(stored.versions, "version"), size(stored.size_bytes))
+    };
+    Ok(html! {
+        p { "The bucket has " (amount(previews[0].1.all)) ". This is what all its rules together would do to them." }
+        @for (when, preview) in &previews {
+            h2 { (when) }
+            (facts(&[
+                ("Removed for good", &amount(preview.removed)),
+                ("That saves a month", &preview.month_nano_usd.map(money).unwrap_or_default()),
+                ("Deleted, but kept", &amount(preview.hidden)),
+                ("Moved", &amount(preview.moved)),
+                ("Uploads ended", &grouped(preview.uploads)),
+            ]))
+        }
+    })
+}
+
+async fn put(visit: &Visit<'_>, rules_xml: String) -> Outcome {
+    let request = |method| visit.s3.bucket(method, visit.bucket(), "lifecycle");
+    let former = optional(request(Method::GET).send().await)?.unwrap_or_default();
+    request(Method::PUT)
+        .header(SMALLEST, header(former.headers(), SMALLEST))
+        .body(rules_xml)
+        .send()
+        .await?;
+    settings::saved(visit)
+}
+
+async fn stored(visit: &Visit<'_>) -> Outcome<Vec<Element>> {
+    Ok(optional(visit.s3.bucket(Method::GET, visit.bucket(), "lifecycle").xml().await)?
+        .unwrap_or_default()
+        .children)
+}
+
+fn document(rules: &[Element], new: &Markup) -> String {
+    html! { LifecycleConfiguration { @for rule in rules { (rule) } (new) } }.into_string()
+}

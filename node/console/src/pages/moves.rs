@@ -1,0 +1,112 @@
+//! Sending an object or a folder to a tier, and restoring it from an archive at a known price.
+
+use axum::http::Method;
+use maud::{Markup, html};
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::TIERS;
+
+use crate::html::parts::{form, hidden, select_name};
+use crate::html::words::{bare, counted, money, size};
+use crate::pages::object::on_object;
+use crate::problem::Outcome;
+use crate::visit::{Visit, result_of};
+
+/// How long restored copies are kept.
+const DAYS: u32 = 7;
+
+pub async fn tier_form(visit: &Visit<'_>) -> Markup {
+    let tiers = if visit.may_operate() {
+        visit.ask(admin::ListTiersRequest {}).await.unwrap_or_default().tiers
+    } else {
+        Vec::new()
+    };
+    html! {
+        @if tiers.len() > 1 { (form(&visit.sibling("/folder/tier"), "Send…", select_name("Send it to the tier", "tier", "", tiers.iter().map(|tier| bare(&tier.name))))) }
+    }
+}
+
+pub async fn send(visit: &Visit<'_>) -> Outcome {
+    let ((key, is_prefix), tier) = (subject(visit), visit.field("tier"));
+    let request = admin::SendToTierRequest {
+        bucket: visit.bucket_resource(),
+        key,
+        is_prefix,
+        tier: format!("{TIERS}{tier}"),
+        validate_only: !visit.is_confirmed(),
+        ..Default::default()
+    };
+    let sent = result_of(visit.ask(request).await?).await?;
+    let amount = format!("{} ({})", counted(sent.objects, "object"), size(sent.size_bytes));
+    match visit.is_confirmed() {
+        true => visit.done(&visit.sibling(if is_prefix { "/folder" } else { "/object" }), &format!("On the way to {tier}: {amount}.")),
+        false => visit.confirm(&format!("Send {amount} to {tier}?"), "Send", html! {
+            p { "Providers charge for each move, and for leaving a tier early. What lies in an archive must be restored before it is read." }
+        }),
+    }
+}
+
+/// For somebody who may read the object. Empty unless it has to be restored.
+pub async fn restore_form(visit: &Visit<'_>) -> Markup {
+    let quote = async { result_of(visit.ask_about_own(restore_request(visit, "")).await?).await }
+        .await
+        .unwrap_or_default();
+    html! {
+        @if quote.objects > 0 {
+            div.notice {
+                p { "It lies in an archive. Restore it to read it for " (DAYS) " days." }
+                (form(&visit.sibling("/object/restore"), "Restore", offers(&quote)))
+            }
+        }
+    }
+}
+
+/// It goes through S3, so that it needs no right to the cluster.
+pub async fn restore_object(visit: &Visit<'_>) -> Outcome {
+    let speed = ["Bulk", "Standard", "Expedited"]
+        .into_iter()
+        .find(|name| name.eq_ignore_ascii_case(visit.field("speed")));
+    let request = html! { RestoreRequest { Days { (DAYS) } GlacierJobParameters { Tier { (speed.unwrap_or_default()) } } } };
+    on_object(visit, Method::POST, "restore").body(request.0).send().await?;
+    visit.done(&visit.sibling("/object"), "It is being restored.")
+}
+
+pub async fn restore_folder(visit: &Visit<'_>) -> Outcome {
+    let found = result_of(visit.ask(restore_request(visit, visit.field("speed"))).await?).await?;
+    let amount = format!("{} ({})", counted(found.objects, "object"), size(found.size_bytes));
+    match (found.objects, visit.has("speed")) {
+        (0, _) => visit.done(&visit.sibling("/folder"), "Nothing here has to be restored."),
+        (_, true) => visit.done(&visit.sibling("/folder"), &format!("Being restored: {amount}.")),
+        (_, false) => {
+            visit.confirm(&format!("Restore {amount} for {DAYS} days?"), "Restore", offers(&found))
+        }
+    }
+}
+
+fn offers(quote: &admin::RestoreObjectsResponse) -> Markup {
+    html! {
+        @for (place, offer) in quote.offers.iter().enumerate() {
+            label.check.whole {
+                input type="radio" name="speed" value=(offer.speed) checked[place == 0];
+                (money(offer.nano_usd)) ", within " (counted(offer.hours.into(), "hour")) " (" (offer.speed) ")"
+            }
+        }
+        @if quote.offers.is_empty() { (hidden("speed", "standard")) }
+        @if quote.unpriced_objects > 0 { p.whole { "No price is known for " (counted(quote.unpriced_objects, "object")) "." } }
+    }
+}
+
+fn restore_request(visit: &Visit<'_>, speed: &str) -> admin::RestoreObjectsRequest {
+    let (key, is_prefix) = subject(visit);
+    admin::RestoreObjectsRequest {
+        bucket: visit.bucket_resource(),
+        key,
+        is_prefix,
+        days: DAYS,
+        speed: speed.to_owned(),
+    }
+}
+
+/// The key of the page's object, or else its folder, and whether it is the folder.
+pub fn subject(visit: &Visit<'_>) -> (String, bool) {
+    (visit.field(if visit.has("key") { "key" } else { "prefix" }).to_owned(), !visit.has("key"))
+}

@@ -1,0 +1,145 @@
+//! One object: what it is, where it lies and why, and its versions.
+
+pub mod place;
+pub mod versions;
+pub mod guards;
+
+use axum::http::{HeaderMap, Method};
+use maud::{Markup, html};
+use vaultaire_router::attributes::url_encode;
+use vaultaire_router::http_date;
+
+use crate::download;
+use crate::html::parts::{breadcrumbs, button, facts, link, or_why_not};
+use crate::html::words::{folder_of, s3_url, size, time};
+use crate::pages::{links, moves};
+use crate::problem::{Outcome, optional};
+use crate::request::header;
+use crate::s3::S3Request;
+use crate::visit::Visit;
+
+const PREVIEW_BYTES_MAX: u64 = 16 * 1024;
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let (bucket, key) = (visit.bucket(), visit.field("key"));
+    let head = match on_object(visit, Method::HEAD, "").send().await {
+        Ok(reply) => Ok(reply.into_parts().0.headers),
+        // The answer to a HEAD tells no reason.
+        Err(problem) => Err(on_object(visit, Method::GET, "")
+            .header("range", "bytes=0-0")
+            .send()
+            .await
+            .err()
+            .unwrap_or(problem)),
+    };
+    let about = match optional(head)? {
+        Some(headers) => about(visit, &headers).await,
+        None => html! { p.problem { "There is no such object now. It may have been deleted." } },
+    };
+    let versions = versions::list(visit).await;
+    visit.page(key, &format!("aws s3 cp {0} .\nvaultaire explain {0}", s3_url(bucket, key)), html! {
+        (breadcrumbs(bucket, key))
+        (about)
+        (versions)
+        @if visit.may_view() { p { a href=(link("/activity/audit", &[("text", &format!("s3://{bucket}/{key}"))])) { "Who has deleted, moved or shared it?" } } }
+    })
+}
+
+pub async fn bytes(visit: &Visit<'_>) -> Outcome {
+    download::object(&visit.s3, visit, (visit.bucket(), visit.field("key"), visit.field("version")))
+        .await
+}
+
+/// A request about the version that the page shows.
+pub fn on_object<'a>(visit: &'a Visit<'_>, method: Method, part: &str) -> S3Request<'a> {
+    visit
+        .s3
+        .object(method, visit.bucket(), visit.field("key"), part)
+        .version(visit.field("version"))
+}
+
+async fn about(visit: &Visit<'_>, headers: &HeaderMap) -> Markup {
+    let (key, is_current) = (visit.field("key"), !visit.has("version"));
+    let shown_as = download::shown_as(key, header(headers, "content-type"));
+    let preview = match shown_as.filter(|_| visit.has("preview")) {
+        Some(kind) => or_why_not(preview(visit, kind).await),
+        None => html! {},
+    };
+    let (restore, place) = if is_current {
+        (moves::restore_form(visit).await, place::section(visit).await)
+    } else {
+        Default::default()
+    };
+    let guards = guards::section(visit, headers).await;
+    let chosen = |path| {
+        link(
+            path,
+            &[
+                ("bucket", visit.bucket()),
+                ("prefix", folder_of(key)),
+                ("chosen", &url_encode(&key[folder_of(key).len()..])),
+            ],
+        )
+    };
+    html! {
+        div.row {
+            a.button.main href=(visit.sibling("/object/bytes")) { "Download" }
+            // Reading costs money in cold tiers and teaches the learner, so looking at this page reads nothing.
+            @if shown_as.is_some() { a.button href=(visit.target_with(&[("preview", "yes")])) { "Preview" } }
+            @if is_current && !key.ends_with('/') { (button(&chosen("/folder/copy"), "Copy or move…")) (button(&chosen("/folder/delete"), "Delete…")) }
+        }
+        (preview)
+        (restore)
+        (details(headers))
+        (links::field(visit))
+        (place)
+        (guards)
+    }
+}
+
+fn details(headers: &HeaderMap) -> Markup {
+    let length = size(header(headers, "content-length").parse().unwrap_or(0));
+    let written =
+        http_date::parse(header(headers, "last-modified")).map(|at| time(at.0)).unwrap_or_default();
+    let restore = match header(headers, "x-amz-restore") {
+        "" => String::new(),
+        state => state
+            .split('"')
+            .nth(3)
+            .map_or("under way".to_owned(), |until| format!("readable until {until}")),
+    };
+    let mut pairs: Vec<(_, &str)> =
+        vec![("Size", &length), ("Written", &written), ("Restore", &restore)];
+    let named = [
+        ("Type", "content-type"),
+        ("ETag", "etag"),
+        ("Version", "x-amz-version-id"),
+        ("Storage class", "x-amz-storage-class"),
+        ("Encryption", "x-amz-server-side-encryption"),
+        ("Replication", "x-amz-replication-status"),
+        ("Expires", "x-amz-expiration"),
+        ("Lock", "x-amz-object-lock-mode"),
+        ("Locked until", "x-amz-object-lock-retain-until-date"),
+    ];
+    pairs.extend(named.map(|(label, name)| (label, header(headers, name))));
+    pairs.extend(headers.keys().filter_map(|name| {
+        Some((name.as_str().strip_prefix("x-amz-meta-")?, header(headers, name.as_str())))
+    }));
+    facts(&pairs)
+}
+
+async fn preview(visit: &Visit<'_>, kind: &str) -> Outcome<Markup> {
+    let source = link(&visit.sibling("/object/bytes"), &[("inline", "yes")]);
+    Ok(match kind.split('/').next() {
+        Some("image") => html! { img.preview src=(source) alt="The picture"; },
+        Some("audio") => html! { audio.preview src=(source) controls {} },
+        Some("video") => html! { video.preview src=(source) controls {} },
+        _ => {
+            let text = on_object(visit, Method::GET, "")
+                .header("range", &format!("bytes=0-{}", PREVIEW_BYTES_MAX - 1))
+                .text()
+                .await?;
+            html! { pre { (text) } @if text.len() as u64 >= PREVIEW_BYTES_MAX { p { "These are the first " (size(PREVIEW_BYTES_MAX)) "." } } }
+        }
+    })
+}

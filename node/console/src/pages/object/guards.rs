@@ -1,0 +1,73 @@
+//! The tags and locks of a version.
+
+use axum::http::{HeaderMap, Method};
+use maud::{Markup, html};
+use vaultaire_proto::TimeMs;
+use vaultaire_router::http_date;
+
+use crate::html::parts::{button, form, input, link, select};
+use crate::html::words::{DAY_MS, time};
+use crate::pages::object::on_object;
+use crate::problem::{Outcome, Problem};
+use crate::request::header;
+use crate::visit::Visit;
+
+const MODES: [(&str, &str); 2] =
+    [("GOVERNANCE", "those with a special right"), ("COMPLIANCE", "nobody")];
+
+pub async fn section(visit: &Visit<'_>, headers: &HeaderMap) -> Markup {
+    let tagging = on_object(visit, Method::GET, "tagging").xml().await;
+    let can_lock = visit.s3.bucket(Method::GET, visit.bucket(), "object-lock").send().await.is_ok();
+    let (hold, label) = match header(headers, "x-amz-object-lock-legal-hold") {
+        "ON" => ("OFF", "End the legal hold"),
+        _ => ("ON", "Put it on legal hold"),
+    };
+    html! {
+        @if let Ok(tagging) = tagging {
+            h2 { "Tags" }
+            (form(&visit.sibling("/object/tags"), "Save the tags", html! {
+                @for tag in tagging.all("TagSet").flat_map(|set| &set.children) {
+                    div.row.whole { (input("Tag (empty it to remove it)", "tag", tag.text("Key"))) (input("Value", "value", tag.text("Value"))) }
+                }
+                (input("New tag", "tag", "")) (input("Its value", "value", ""))
+            }))
+        }
+        @if can_lock {
+            h2 { "Lock" }
+            (form(&visit.sibling("/object/retain"), "Lock…", html! { (input("For how many days", "days", "")) (select("Who can end it early", "mode", "", &MODES)) }))
+            (button(&link(&visit.sibling("/object/hold"), &[("status", hold)]), label))
+        }
+    }
+}
+
+pub async fn set_tags(visit: &Visit<'_>) -> Outcome {
+    let tagging = html! {
+        Tagging { TagSet { @for (tag, value) in visit.fields("tag").iter().zip(visit.fields("value")) { @if !tag.is_empty() { Tag { Key { (tag) } Value { (value) } } } } } }
+    };
+    put(visit, "tagging", tagging).await
+}
+
+pub async fn hold(visit: &Visit<'_>) -> Outcome {
+    put(visit, "legal-hold", html! { LegalHold { Status { (visit.field("status")) } } }).await
+}
+
+pub async fn retain(visit: &Visit<'_>) -> Outcome {
+    let days: u16 =
+        visit.number("days")?.ok_or_else(|| Problem::input("Say for how many days."))?;
+    let (until_ms, mode) = (visit.now_ms() + u64::from(days) * DAY_MS, visit.field("mode"));
+    if !visit.is_confirmed() {
+        let who =
+            MODES.iter().find(|(name, _)| *name == mode).map(|(_, who)| *who).unwrap_or_default();
+        return visit.confirm(
+            &format!("Lock it until {}?", time(until_ms)),
+            "Lock",
+            html! { p { "Until then it is stored and paid for, and " (who) " can remove it." } },
+        );
+    }
+    put(visit, "retention", html! { Retention { Mode { (mode) } RetainUntilDate { (http_date::iso8601(TimeMs(until_ms))) } } }).await
+}
+
+async fn put(visit: &Visit<'_>, part: &str, document: Markup) -> Outcome {
+    on_object(visit, Method::PUT, part).body(document.0).send().await?;
+    visit.done(&visit.sibling("/object"), "Saved.")
+}

@@ -1,0 +1,56 @@
+//! Where an object lies, why, and what each tier would cost.
+
+use maud::{Markup, html};
+use vaultaire_learner::live::terms::COPIES_COUNTED;
+use vaultaire_learner::page::text::likely_spans;
+use vaultaire_learner::planner::record::Record;
+use vaultaire_server::admin;
+
+use crate::html::parts::{or_why_not, prose, table};
+use crate::html::words::{bare, formatted, money, time};
+use crate::pages::moves;
+use crate::visit::Visit;
+
+/// For somebody who may read the object.
+pub async fn section(visit: &Visit<'_>) -> Markup {
+    let found = visit
+        .ask_about_own(admin::ExplainObjectRequest {
+            bucket: visit.bucket_resource(),
+            key: visit.field("key").to_owned(),
+        })
+        .await;
+    let tiers = moves::tier_form(visit).await;
+    html! { h2 { "Where it lies, and why" } (or_why_not(found.map(|found| explanation(&found)))) (tiers) }
+}
+
+fn explanation(found: &admin::ExplainObjectResponse) -> Markup {
+    let tiers: Vec<_> = found.tiers.iter().map(|tier| bare(tier)).collect();
+    html! {
+        p {
+            @if !tiers.is_empty() {
+                "It is in " b { (tiers.join(" and ")) }
+                @if !found.moves_to.is_empty() { ", and on its way to " b { (bare(&found.moves_to)) } }
+                " since " (time(found.since_ms)) ". "
+            }
+            @match serde_json::from_str::<Record>(&found.record_json) {
+                Ok(record) => {
+                    "The plan of " (formatted(record.timestamp * 1000, "%Y-%m-%d")) " found " b { (record.to) } " cheapest for it. "
+                    "Its next read: " (likely_spans(&record.read)) ". Its deletion: " (likely_spans(&record.end)) "."
+                }
+                Err(_) if found.without_record.is_empty() => "No plan has chosen this: it was written there, or moved by hand or by a lifecycle rule.",
+                Err(_) => (prose(&found.without_record)),
+            }
+        }
+        (table(&["Tier", "Keeping it", "Moving it there", "Reading it"], "No prices are known for it.", html! {
+            @for cost in &found.costs {
+                tr {
+                    th { (bare(&cost.tier)) }
+                    td { (money(cost.month_nano_usd)) " a month" }
+                    td { @if found.tiers.contains(&cost.tier) { "it is here" } @else { (money(cost.move_nano_usd)) " to move" } }
+                    td { (money(cost.read_nano_usd)) " a read" }
+                }
+            }
+        }))
+        @if !found.costs.is_empty() { p { small { (COPIES_COUNTED) } } }
+    }
+}

@@ -1,0 +1,105 @@
+//! The versions of one key.
+
+use axum::http::Method;
+use maud::{Markup, html};
+
+use crate::html::parts::{button, link, next_page, object_link, table};
+use crate::html::words::{size, time};
+use crate::pages::object::on_object;
+use crate::problem::{Outcome, Problem};
+use crate::request::header;
+use crate::s3::history::KeyHistory;
+use crate::s3::lists::{ListScope, Listed, Listing, PAGE_MAX};
+use crate::visit::Visit;
+
+/// Each line names the key three times.
+const SHOWN_VERSIONS_MAX: usize = 25;
+
+/// Who may not list versions is shown none.
+pub async fn list(visit: &Visit<'_>) -> Markup {
+    let Listing { entries, next_version, .. } =
+        read(visit, SHOWN_VERSIONS_MAX).await.unwrap_or_default();
+    let of = |path, listed: &Listed| {
+        link(
+            path,
+            &[("bucket", visit.bucket()), ("key", &listed.key), ("version", &listed.version)],
+        )
+    };
+    html! {
+        @if visit.has("after") || entries.iter().any(|listed| listed.version != "null") {
+            h2 { "Versions" }
+            (table(&["Written", "Size", "", ""], "There are no older ones.", html! {
+                @for (place, listed) in entries.iter().enumerate() {
+                    tr {
+                        @if listed.is_marker {
+                            th { (time(listed.modified_ms)) } td { "deleted" } td {} td {}
+                        } @else {
+                            th { a href=(of("/object", listed)) { (time(listed.modified_ms)) } }
+                            td { (size(listed.size_bytes)) }
+                            td { @if place == 0 && !visit.has("after") { "current" } @else { (button(&of("/object/bring-back", listed), "Bring back")) } }
+                            td { (button(&of("/object/remove", listed), "Remove…")) }
+                        }
+                    }
+                }
+            }))
+            (next_page(visit, &next_version))
+        }
+    }
+}
+
+async fn read(visit: &Visit<'_>, limit: usize) -> Outcome<Listing> {
+    let key = visit.field("key");
+    let scope = ListScope {
+        limit,
+        ..ListScope::tree(visit.bucket(), key, if visit.has("after") { key } else { "" })
+    };
+    let mut page = visit.s3.versions(scope, visit.field("after")).await?;
+    page.entries.retain(|listed| listed.key == key);
+    if page.next != key {
+        page.next_version.clear();
+    }
+    Ok(page)
+}
+
+pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
+    visit.s3.require_versioning(visit.bucket()).await?;
+    let then = version(visit).await?;
+    let since = read(visit, PAGE_MAX)
+        .await?
+        .entries
+        .into_iter()
+        .take_while(|later| later.version != then.version)
+        .collect();
+    visit.s3.bring_back(visit.bucket(), &KeyHistory { since, then: Some(then) }).await?;
+    visit.done(
+        &object_link(visit.bucket(), visit.field("key")),
+        "That version is the current one again.",
+    )
+}
+
+pub async fn remove(visit: &Visit<'_>) -> Outcome {
+    let version = version(visit).await?;
+    if !visit.is_confirmed() {
+        return visit.confirm("Remove this version for good?", "Remove", html! {
+            p { "It is one of " bdi { (version.key) } ", and has " (size(version.size_bytes)) ". Nothing brings it back." }
+        });
+    }
+    on_object(visit, Method::DELETE, "").send().await?;
+    visit.done(&object_link(visit.bucket(), &version.key), "The version is removed.")
+}
+
+async fn version(visit: &Visit<'_>) -> Outcome<Listed> {
+    if !visit.has("version") {
+        return Err(Problem::input("No version is named."));
+    }
+    let size_bytes =
+        header(on_object(visit, Method::HEAD, "").send().await?.headers(), "content-length")
+            .parse()
+            .unwrap_or(0);
+    Ok(Listed {
+        key: visit.field("key").to_owned(),
+        version: visit.text("version"),
+        size_bytes,
+        ..Listed::default()
+    })
+}

@@ -1,0 +1,114 @@
+//! A folder with what was deleted, or as it was at a time, and bringing that back.
+
+use maud::html;
+
+use crate::html::parts::{
+    button, checkbox, form, hidden, link, next_page, object_link, question, table,
+};
+use crate::html::words::{folder_of, parse_time, quoted, size, time};
+use crate::pages::batch::{self, COUNTED_MAX, Job};
+use crate::pages::{buckets, settings};
+use crate::problem::{Outcome, Problem};
+use crate::s3::history::{Fate, KeyHistory};
+use crate::s3::lists::{ListScope, Listing, PAGE_MAX};
+use crate::visit::Visit;
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let (bucket, prefix, at) = (visit.bucket(), visit.field("prefix"), visit.field("at"));
+    let listing = visit
+        .s3
+        .history(ListScope::folder(bucket, prefix, visit.field("after")), at_ms(visit)?)
+        .await?;
+    let is_unversioned = visit.s3.versioning(bucket).await.is_ok_and(|status| status != "Enabled");
+    let of_folder =
+        |prefix| link("/folder/past", &[("bucket", bucket), ("prefix", prefix), ("at", at)]);
+    let own = |key: &str| html! { bdi { (key.strip_prefix(folder_of(prefix)).unwrap_or(key)) } };
+    let command =
+        format!("aws s3api list-object-versions --bucket {bucket} --prefix {}", quoted(prefix));
+    visit.page("Deleted and earlier", &command, html! {
+        (buckets::heading(visit))
+        @if is_unversioned { p.problem { "This bucket does not keep versions. " a href=(settings::address(visit)) { "Turn that on" } " to undo deletions from then on." } }
+        div.tools {
+            (question("/folder/past", "Show", html! {
+                (hidden("bucket", bucket)) (hidden("prefix", prefix))
+                label { "As it was at (UTC)" input type="datetime-local" step="1" name="at" value=(at); }
+            }))
+            (form(&of_folder(prefix), "Bring back this folder…", html! {}))
+        }
+        (table(&["Name", "Size", "Written", "Since then"], "Nothing on this page was there then.", html! {
+            @for folder in &listing.folders { tr { th { a href=(of_folder(folder)) { (own(folder)) } } td {} td {} td { (button(&of_folder(folder), "Bring back…")) } } }
+            @for (object, fate) in listing.entries.iter().filter_map(KeyHistory::object).filter(|(object, _)| object.key != folder_of(prefix)) {
+                tr {
+                    th { a href=(link(&object_link(bucket, &object.key), &[("version", &object.version)])) { (own(&object.key)) } }
+                    td { (size(object.size_bytes)) }
+                    td { (time(object.modified_ms)) }
+                    td { @match fate { Fate::Unchanged => "unchanged", Fate::Replaced => b { "replaced" }, Fate::Deleted => b { "deleted" } } }
+                }
+            }
+        }))
+        (next_page(visit, &listing.next))
+    })
+}
+
+pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
+    visit.s3.require_versioning(visit.bucket()).await?;
+    if !visit.is_confirmed() {
+        return ask(visit).await;
+    }
+    let (page, mut jobs) = (page(visit, visit.field("after")).await?, Vec::<Job<'_>>::new());
+    for history in &page.entries {
+        if let Some((object, fate)) = history.object()
+            && (fate == Fate::Deleted || fate == Fate::Replaced && visit.has("replaced"))
+        {
+            jobs.push((&object.key, Box::pin(visit.s3.bring_back(visit.bucket(), history))));
+        }
+    }
+    batch::run(visit, jobs).await?.answer(
+        visit,
+        "Brought back",
+        Some(page.next.as_str()).filter(|next| !next.is_empty()),
+    )
+}
+
+async fn ask(visit: &Visit<'_>) -> Outcome {
+    let (mut deleted, mut replaced, mut after) = (Vec::new(), Vec::new(), String::new());
+    for _ in 0..COUNTED_MAX / PAGE_MAX {
+        let page = page(visit, &after).await?;
+        for (object, fate) in page.entries.iter().filter_map(KeyHistory::object) {
+            match fate {
+                Fate::Deleted => deleted.push(object.clone()),
+                Fate::Replaced => replaced.push(object.clone()),
+                Fate::Unchanged => {}
+            }
+        }
+        after = page.next;
+        if after.is_empty() {
+            break;
+        }
+    }
+    let since =
+        at_ms(visit)?.map_or("at any time".to_owned(), |at_ms| format!("since {}", time(at_ms)));
+    visit.confirm(&format!("Bring back {}/{}?", visit.bucket(), visit.field("prefix")), "Bring back", html! {
+        p { "Deleted " (since) ": " (batch::amount(&deleted)) "." }
+        @if visit.has("at") { (checkbox(&format!("Also what was replaced since: {}", batch::amount(&replaced)), "replaced", "yes", false)) }
+        @if !after.is_empty() { p { "That counts only as far as " bdi { (after) } ". The rest comes back too." } }
+        p { "Each comes back as a copy of its old version. Newer objects and all versions stay." }
+    })
+}
+
+async fn page(visit: &Visit<'_>, after: &str) -> Outcome<Listing<KeyHistory>> {
+    visit
+        .s3
+        .history(ListScope::tree(visit.bucket(), visit.field("prefix"), after), at_ms(visit)?)
+        .await
+}
+
+fn at_ms(visit: &Visit<'_>) -> Outcome<Option<u64>> {
+    visit
+        .has("at")
+        .then(|| {
+            parse_time(visit.field("at"))
+                .ok_or_else(|| Problem::input("Write the time as 2027-01-31T17:30."))
+        })
+        .transpose()
+}

@@ -1,0 +1,250 @@
+//! The settings of a bucket. Its owner decides those that S3 knows, and operators decide the others.
+
+use axum::http::Method;
+use bytesize::ByteSize;
+use maud::{Markup, html};
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::{BUCKETS, TIERS, USERS};
+
+use crate::html::parts::{button, form, hidden, input, link, or_why_not, select, select_name};
+use crate::html::words::{bare, counted, money, quoted, size};
+use crate::pages::{buckets, documents, lifecycle};
+use crate::problem::{Outcome, Problem};
+use crate::visit::Visit;
+
+pub fn address(visit: &Visit<'_>) -> String {
+    link("/settings", &[("bucket", visit.bucket())])
+}
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let public = visit
+        .s3
+        .bucket(Method::GET, visit.bucket(), "policyStatus")
+        .xml()
+        .await
+        .unwrap_or_default();
+    let mut sections = vec![
+        ("Versions", versioning(visit).await),
+        ("Lifecycle", lifecycle::section(visit).await),
+        ("Access and other rules", Ok(documents::list(visit).await)),
+    ];
+    if visit.may_view() {
+        sections.push(("Tiers", tiering(visit, visit.bucket()).await));
+        sections.push(("Archives", archives(visit).await));
+        sections.push(("Copies", copies(visit).await));
+        sections.push(("Quota", quota(visit).await));
+    }
+    visit.page("Settings", &format!("vaultaire bucket info {}", quoted(visit.bucket())), html! {
+        (buckets::heading(visit))
+        @if public.text("IsPublic") == "true" { p.problem { "This bucket is public: its rules let in people who are not signed in." } }
+        @for (title, section) in sections { h2 { (title) } (or_why_not(section)) }
+        h2 { "Delete" }
+        (button(&visit.sibling("/buckets/delete"), "Delete this bucket…"))
+    })
+}
+
+async fn versioning(visit: &Visit<'_>) -> Outcome<Markup> {
+    let (now, status, label) = match visit.s3.versioning(visit.bucket()).await?.as_str() {
+        "Enabled" => (
+            "What is deleted or replaced is kept, and paid for, until a lifecycle rule removes it.",
+            "Suspended",
+            "Stop keeping versions",
+        ),
+        _ => ("What is deleted or replaced is gone for good.", "Enabled", "Keep versions"),
+    };
+    Ok(
+        html! { p { (now) } (button(&link(&visit.sibling("/settings/versioning"), &[("status", status)]), label)) },
+    )
+}
+
+pub async fn set_versioning(visit: &Visit<'_>) -> Outcome {
+    let document = html! { VersioningConfiguration { Status { (visit.field("status")) } } };
+    visit.s3.bucket(Method::PUT, visit.bucket(), "versioning").body(document.0).send().await?;
+    saved(visit)
+}
+
+pub async fn tiering(visit: &Visit<'_>, bucket: &str) -> Outcome<Markup> {
+    let now = visit
+        .ask(admin::GetTieringRequest { bucket: format!("{BUCKETS}{bucket}") })
+        .await?
+        .tiering
+        .unwrap_or_default();
+    let tiers: Vec<_> = now.tiers.iter().map(|tier| bare(tier)).collect();
+    let mode = if tiers.is_empty() {
+        "off"
+    } else if now.live {
+        "live"
+    } else {
+        "watch"
+    };
+    let modes = [
+        ("off", "leaves it alone"),
+        ("watch", "tells what moving would save"),
+        ("live", "moves objects"),
+    ];
+    let amount = |nano_usd: u64| money(nano_usd.try_into().unwrap_or(i64::MAX));
+    Ok(html! {
+        @if now.live { p { "Moves have risked " (amount(now.risked_nano_usd)) ". The budget for losses is " (amount(now.budget_nano_usd)) "." } }
+        (form(&link("/settings/tiering", &[("bucket", bucket)]), "Save", html! {
+            (select("The learner", "mode", mode, &modes))
+            (input("Tiers (optional)", "tiers", &tiers.join(", ")))
+            (input("Budget in dollars (optional)", "budget", ""))
+        }))
+    })
+}
+
+pub async fn set_tiering(visit: &Visit<'_>) -> Outcome {
+    let budget = NanoUsd::from_dollars(visit.text("budget").trim_start_matches('$'))
+        .and_then(|amount| amount.0.try_into().ok());
+    if budget.is_none() && visit.has("budget") {
+        return Err(Problem::input("Write the budget in dollars, such as 12.50."));
+    }
+    let off = visit.field("mode") == "off";
+    let tiers = visit
+        .field("tiers")
+        .split([',', ' '])
+        .filter(|name| !name.is_empty() && !off)
+        .map(|name| format!("{TIERS}{name}"))
+        .collect();
+    let (bucket, live) = (visit.bucket_resource(), visit.field("mode") == "live");
+    visit
+        .ask(admin::SetTieringRequest {
+            bucket,
+            tiers,
+            live,
+            off,
+            risk_nano_usd: budget,
+            risk_millimonths: 0,
+        })
+        .await?;
+    saved(visit)
+}
+
+async fn archives(visit: &Visit<'_>) -> Outcome<Markup> {
+    let now =
+        visit.ask(admin::GetArchiveRulesRequest { bucket: visit.bucket_resource() }).await?.rules;
+    let mode = now.as_ref().map_or("never", |rules| if rules.restores { "read" } else { "ask" });
+    let modes = [
+        ("never", "never go there"),
+        ("ask", "are restored on request"),
+        ("read", "are restored when read"),
+    ];
+    let rules = now.unwrap_or(admin::ArchiveRules {
+        days: 7,
+        speed: "standard".to_owned(),
+        ..Default::default()
+    });
+    Ok(form(
+        &visit.sibling("/settings/archives"),
+        "Save",
+        html! {
+            (select("Objects", "mode", mode, &modes))
+            (select_name("Speed", "speed", &rules.speed, ["bulk", "standard", "expedited"]))
+            (input("Days that a copy is kept", "days", &rules.days.to_string()))
+            (hidden("wait", &rules.wait_s.to_string()))
+        },
+    ))
+}
+
+pub async fn set_archives(visit: &Visit<'_>) -> Outcome {
+    let restores = visit.field("mode") == "read";
+    let (days, wait_s) = (
+        visit.number("days")?.unwrap_or(0),
+        visit.number("wait")?.filter(|_| restores).unwrap_or(0),
+    );
+    let rules = (visit.field("mode") != "never").then(|| admin::ArchiveRules {
+        restores,
+        days,
+        speed: visit.text("speed"),
+        wait_s,
+    });
+    visit.ask(admin::SetArchiveRulesRequest { bucket: visit.bucket_resource(), rules }).await?;
+    saved(visit)
+}
+
+async fn copies(visit: &Visit<'_>) -> Outcome<Markup> {
+    let bucket = visit
+        .ask(admin::GetBucketRequest { name: visit.bucket_resource() })
+        .await?
+        .bucket
+        .unwrap_or_default();
+    Ok(form(
+        &visit.sibling("/settings/copies"),
+        "Save…",
+        html! {
+            (select_name("Copies on disks", "copies", &bucket.copies.to_string(), ["1", "2", "3", "4", "5"]))
+            (select("No two in one", "spread", bucket.spread().as_str_name(), &[("SPREAD_NODE", "node"), ("SPREAD_ZONE", "zone"), ("SPREAD_REGION", "region")]))
+        },
+    ))
+}
+
+pub async fn set_copies(visit: &Visit<'_>) -> Outcome {
+    let (copies, spread) = (
+        visit.number("copies")?.unwrap_or(0),
+        admin::Spread::from_str_name(visit.field("spread")).unwrap_or_default().into(),
+    );
+    let (name, validate_only) = (visit.bucket_resource(), !visit.is_confirmed());
+    let bucket = visit
+        .ask(admin::SetBucketCopiesRequest {
+            name,
+            copies,
+            spread,
+            validate_only,
+            request_id: String::new(),
+        })
+        .await?
+        .bucket;
+    match validate_only {
+        false => saved(visit),
+        true => visit.confirm(&format!("Keep {copies} of each object?"), "Save", html! {
+            p { "Copies of " (size(bucket.unwrap_or_default().size_bytes)) " are added or removed. With one, a lost disk loses objects." }
+        }),
+    }
+}
+
+/// Of the page's bucket, or else of its user.
+pub async fn quota(visit: &Visit<'_>) -> Outcome<Markup> {
+    let quota = visit
+        .ask(admin::GetQuotaRequest { name: quota_holder(visit) })
+        .await?
+        .quota
+        .unwrap_or_default();
+    // Saving the form unchanged must not round the quota.
+    let exact = |bytes| {
+        Some(size(bytes))
+            .filter(|text| text.parse() == Ok(ByteSize(bytes)))
+            .unwrap_or_else(|| format!("{bytes} B"))
+    };
+    Ok(html! {
+        p { (size(quota.size_bytes)) " in " (counted(quota.objects, "object")) " are stored. An empty field is no limit." }
+        (form(&visit.sibling("/settings/quota"), "Save", html! {
+            (input("Most bytes, such as 500 GiB", "size", &quota.size_bytes_max.map(exact).unwrap_or_default()))
+            (input("Most objects", "objects", &quota.objects_max.map(|count| count.to_string()).unwrap_or_default()))
+        }))
+    })
+}
+
+pub async fn set_quota(visit: &Visit<'_>) -> Outcome {
+    let (size_bytes_max, objects_max) =
+        (visit.number("size")?.map(|ByteSize(bytes)| bytes), visit.number("objects")?);
+    visit
+        .ask(admin::SetQuotaRequest { name: quota_holder(visit), size_bytes_max, objects_max })
+        .await?;
+    visit.done(
+        &visit.sibling(if visit.has("bucket") { "/settings" } else { "/people/user" }),
+        "Saved.",
+    )
+}
+
+fn quota_holder(visit: &Visit<'_>) -> String {
+    if visit.has("bucket") {
+        visit.bucket_resource()
+    } else {
+        format!("{USERS}{}", visit.field("name"))
+    }
+}
+
+pub fn saved(visit: &Visit<'_>) -> Outcome {
+    visit.done(&address(visit), "Saved.")
+}

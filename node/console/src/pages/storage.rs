@@ -1,0 +1,52 @@
+//! All nodes and backends, with their room and health.
+
+use maud::{Markup, html};
+use vaultaire_server::admin;
+
+use crate::html::parts::{named_link, or_why_not, prose, table, tabs};
+use crate::html::words::{bare, size, variant};
+use crate::pages::nodes;
+use crate::problem::Outcome;
+use crate::visit::Visit;
+
+const PAGES: [(&str, &str); 5] = [
+    ("Nodes and disks", "/storage"),
+    ("Tiers and prices", "/storage/tiers"),
+    ("Regions", "/storage/regions"),
+    ("Adopted buckets", "/storage/adopted"),
+    ("Encryption", "/storage/keys"),
+];
+
+pub fn heading(visit: &Visit<'_>) -> Markup {
+    html! { h1 { "Storage" } (tabs(visit.path(), &PAGES)) }
+}
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let (nodes, backends) = (nodes::list(visit).await?, backends(visit).await);
+    visit.page("Storage", "vaultaire info\nvaultaire backend list", html! {
+        (heading(visit))
+        h2 { "Nodes" }
+        (nodes)
+        h2 { "Disks and other backends" }
+        (or_why_not(backends.map(|all| table(&["Backend", "Kind", "State", "Holds", "Room"], "There are none.", html! {
+            @for backend in &all {
+                tr {
+                    th { a href=(named_link("/storage/backend", bare(&backend.name))) { (bare(&backend.name)) } small { (prose(&backend.problem)) } }
+                    td { (backend.kind) } td { (variant(backend.state().as_str_name())) } td { (size(backend.live_bytes)) } td { (room(backend)) }
+                }
+            }
+        }))))
+    })
+}
+
+pub async fn backends(visit: &Visit<'_>) -> Outcome<Vec<admin::Backend>> {
+    Ok(visit.ask(admin::GetStatusRequest {}).await?.backends)
+}
+
+pub fn room(backend: &admin::Backend) -> String {
+    backend
+        .free_bytes
+        .zip(backend.total_bytes)
+        .map(|(free, total)| format!("{} of {} free", size(free), size(total)))
+        .unwrap_or_default()
+}

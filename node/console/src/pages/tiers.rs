@@ -1,0 +1,65 @@
+//! Tiers, what they hold, and their prices.
+
+use maud::html;
+use vaultaire_proto::prices::{Book, books};
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::TIERS;
+
+use crate::html::parts::{copyable, form, select_name, table};
+use crate::html::words::{bare, money, size};
+use crate::pages::storage;
+use crate::problem::Outcome;
+use crate::visit::Visit;
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let (listed, book) = (visit.ask(admin::ListTiersRequest {}).await?, book(visit).await?);
+    visit.page("Tiers and prices", "vaultaire tier list", html! {
+        (storage::heading(visit))
+        (table(&["Tier", "Holds", "Priced as", "Keeping it"], "There are none.", html! {
+            @for tier in &listed.tiers {
+                tr {
+                    th { (bare(&tier.name)) @if tier.takes_new_objects { small { "takes new objects" } } }
+                    td { (size(tier.live_bytes)) } td { (tier.price) }
+                    td { @match tier.storage_nano_usd { Some(price) => { (money(price)) " a GB and month" } None => "no price" } }
+                }
+            }
+        }))
+        h2 { "Prices" }
+        p { @if book.is_some() { "The price book is " (listed.price_book) "." } @else { "Choose a price book first, and then a price for each tier." } }
+        @if let Some(book) = &book {
+            (form("/storage/tiers/price", "Set the price", html! {
+                (select_name("The tier", "name", "", listed.tiers.iter().map(|tier| bare(&tier.name))))
+                (select_name("Costs as much as", "price", "", book.tiers.iter().map(|tier| tier.name.as_str())))
+            }))
+        }
+        (form("/storage/tiers/book", "Use this book…", select_name("Price book", "name", &listed.price_book, books::names())))
+    })
+}
+
+pub async fn book(visit: &Visit<'_>) -> Outcome<Option<Book>> {
+    Ok(Book::parse(&visit.ask(admin::GetPriceBookRequest {}).await?.text).ok())
+}
+
+pub async fn set_price(visit: &Visit<'_>) -> Outcome {
+    visit
+        .ask(admin::SetTierPriceRequest {
+            name: format!("{TIERS}{}", visit.field("name")),
+            price: visit.text("price"),
+        })
+        .await?;
+    visit.done("/storage/tiers", "Saved.")
+}
+
+pub async fn set_book(visit: &Visit<'_>) -> Outcome {
+    let former = visit.ask(admin::GetPriceBookRequest {}).await?.text;
+    if !visit.is_confirmed() && !former.is_empty() {
+        return visit.confirm("Replace the price book?", "Replace", html! {
+            p { "Plans and savings then go by " (visit.field("name")) ". The present book is not kept." }
+            details { summary { "Its text" } (copyable(&former)) }
+        });
+    }
+    visit
+        .ask(admin::SetPriceBookRequest { text: format!("builtin/{}", visit.field("name")) })
+        .await?;
+    visit.done("/storage/tiers", "Saved.")
+}

@@ -1,0 +1,108 @@
+//! What this node has answered in the last day, and its latest requests.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use percent_encoding::percent_decode_str;
+use vaultaire_proto::TimeMs;
+use vaultaire_server::buckets::owner;
+
+use crate::html::frame;
+use crate::html::parts::{input, link, question, table};
+use crate::html::words::{bare, grouped, size, time};
+use crate::minutes::{self, Counts, KEPT_MINUTES};
+use crate::pages::{activity, why};
+use crate::problem::Outcome;
+use crate::visit::{ClusterRight, Visit};
+
+const MINUTES_PER_POINT: usize = 5;
+const REQUESTS_SHOWN_MAX: usize = 50;
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    visit.require(ClusterRight::View)?;
+    let day = if frame::is_for_script(visit) {
+        Vec::new()
+    } else {
+        minutes::last_day(&visit.console).await
+    };
+    let requests = requests(visit, visit.field("text")).await?;
+    visit.page("Traffic", &format!("curl {}/metrics", visit.console.admin.console_url), html! {
+        (activity::heading(visit))
+        p { "The last 24 hours of the node " (visit.console.admin.node_name) ". Each node counts its own." }
+        div.figures { (graph(&day, 0, "requests", grouped)) (graph(&day, 1, "errors but for 404", grouped)) (graph(&day, 2, "sent and received", size)) }
+        h2 { "Latest requests" }
+        p { "Those that succeed are listed only while somebody has this page open." }
+        (question("/activity/traffic", "Filter", input("User, path, operation or status", "text", visit.field("text"))))
+        div data-refresh="3" { (requests) }
+    })
+}
+
+fn graph(day: &[Counts], kind: usize, meaning: &str, words: fn(u64) -> String) -> Markup {
+    let values: Vec<u64> = day
+        .chunks(MINUTES_PER_POINT)
+        .map(|minutes| minutes.iter().map(|counts| counts[kind]).max().unwrap_or(0))
+        .collect();
+    let most = values.iter().copied().max().unwrap_or(0);
+    let points: Vec<_> = values
+        .iter()
+        .enumerate()
+        .map(|(x, value)| format!("{x},{:.0}", 78.0 - *value as f64 * 76.0 / most.max(1) as f64))
+        .collect();
+    html! {
+        div {
+            b { (words(day.iter().map(|counts| counts[kind]).fold(0, u64::saturating_add))) }
+            span { (meaning) ", up to " (words(most)) " a minute" }
+            svg viewBox={ "0 0 " (KEPT_MINUTES as usize / MINUTES_PER_POINT) " 80" } aria-hidden="true" { polyline.c2 points=(points.join(" ")) {} }
+        }
+    }
+}
+
+/// The latest requests that have all words of a filter. The caller checks the right to see them.
+pub async fn requests(visit: &Visit<'_>, filter: &str) -> Outcome<Markup> {
+    let (mut rows, mut users) = (Vec::new(), BTreeMap::new());
+    for request in visit.console.s3.traffic().watch(TimeMs(visit.now_ms())) {
+        if let Some(id) = request.user.filter(|id| !users.contains_key(id)) {
+            users.insert(id, owner(&visit.console.admin, id).await?);
+        }
+        let (user, path) = (
+            request.user.map_or("", |id| bare(&users[&id])),
+            percent_decode_str(&request.path).decode_utf8_lossy(),
+        );
+        let line = format!(
+            "{user} {path} {} {} {}",
+            request.operation,
+            request.status.as_str(),
+            request.error
+        )
+        .to_lowercase();
+        if rows.len() == REQUESTS_SHOWN_MAX
+            || !filter.to_lowercase().split(' ').all(|word| line.contains(word))
+        {
+            continue;
+        }
+        let can_tell = request.error == "AccessDenied"
+            && why::OPERATIONS.iter().any(|(operation, _)| operation.name() == request.operation);
+        let (bucket, key) = path
+            .trim_start_matches('/')
+            .split_once('/')
+            .unwrap_or((path.trim_start_matches('/'), ""));
+        let check = link(
+            "/people/why",
+            &[("name", user), ("operation", request.operation), ("bucket", bucket), ("key", key)],
+        );
+        rows.push(html! {
+            tr {
+                th { (request.operation) small { bdi { (path) } } }
+                td { (user) }
+                td { (request.status.as_str()) " " (request.error) @if can_tell { " " a href=(check) { "Why?" } } }
+                td { (request.elapsed.as_millis()) " ms" }
+                td { (time(request.at.0)) }
+            }
+        });
+    }
+    Ok(table(
+        &["Request", "Who", "Answer", "Took", "When"],
+        "None so far.",
+        html! { @for row in rows { (row) } },
+    ))
+}

@@ -1,0 +1,123 @@
+//! Uploads. The script sends files in slices, each as a request of its own. Without it, a form sends one file.
+
+use axum::http::{Method, StatusCode};
+use maud::{Markup, html};
+use vaultaire_router::attributes::url_encode;
+
+use crate::html::frame;
+use crate::html::parts::{button, folder_link, hidden, link, table};
+use crate::html::words::{folder_of, time};
+use crate::problem::{Outcome, Problem};
+use crate::request::header;
+use crate::s3::S3Request;
+use crate::visit::Visit;
+
+pub fn field(visit: &Visit<'_>) -> Markup {
+    let prefix = folder_of(visit.field("prefix"));
+    html! {
+        form #upload method="post" enctype="multipart/form-data" action=(visit.sibling("/upload/form"))
+            data-bucket=(visit.bucket()) data-prefix=(url_encode(prefix)) {
+            noscript {
+                (hidden("key", &format!("{prefix}${{filename}}")))
+                div.row { label { "File" input type="file" name="file" required; } button.main { "Upload" } }
+            }
+            div.row hidden {
+                label.button.main { "Upload files" input.unseen type="file" multiple; }
+                label.button { "Upload a folder" input.unseen type="file" webkitdirectory; }
+                label.check { input #replace type="checkbox"; "Replace what exists" }
+            }
+        }
+        div #progress hidden { progress aria-label="Upload" {} p role="status" {} ul {} }
+    }
+}
+
+/// Who may not list uploads is shown none.
+pub async fn unfinished(visit: &Visit<'_>) -> Markup {
+    let list =
+        visit.s3.bucket(Method::GET, visit.bucket(), "uploads&encoding-type=url&max-uploads=10");
+    let root = list.query(&[("prefix", visit.field("prefix"))]).xml().await.unwrap_or_default();
+    html! {
+        @if root.all("Upload").next().is_some() {
+            details {
+                summary { "Some uploads here are not finished" }
+                p { "To go on with one of yours, upload the same file again in the same browser. Others may still be running." }
+                (table(&["Upload", "Begun", ""], "", html! {
+                    @for upload in root.all("Upload") {
+                        @let target = link(&visit.sibling("/upload/discard"), &[("key", &upload.key("Key")), ("upload", upload.text("UploadId"))]);
+                        tr { th { bdi { (upload.key("Key")) } } td { (time(upload.time_ms("Initiated"))) } td { (button(&target, "Discard")) } }
+                    }
+                }))
+            }
+        }
+    }
+}
+
+pub async fn from_form(visit: &Visit<'_>) -> Outcome {
+    let post = visit
+        .s3
+        .bucket(Method::POST, visit.bucket(), "")
+        .header("content-type", visit.header("content-type"));
+    post.header("if-none-match", "*").body_of(visit).send().await?;
+    visit.done(&visit.sibling("/folder"), "The file is uploaded.")
+}
+
+/// A small file, or a slice of a large one. It answers with the ETag.
+pub async fn put(visit: &Visit<'_>) -> Outcome {
+    let put = match visit.has("upload") {
+        true => of_upload(visit, Method::PUT).query(&[("partNumber", visit.field("part"))]),
+        false => on_key(visit, Method::PUT, "")
+            .header("content-type", visit.field("type"))
+            .header("if-none-match", unless_exists(visit)),
+    };
+    Ok(frame::plain(header(put.body_of(visit).send().await?.headers(), "etag").to_owned()))
+}
+
+/// Answers with the id of the upload.
+pub async fn begin(visit: &Visit<'_>) -> Outcome {
+    // The end would be refused too, but only after all bytes were sent.
+    if !visit.has("replace") && on_key(visit, Method::HEAD, "").send().await.is_ok() {
+        return Err(Problem::new(StatusCode::PRECONDITION_FAILED, crate::s3::KEPT));
+    }
+    let begun = on_key(visit, Method::POST, "uploads")
+        .header("content-type", visit.field("type"))
+        .xml()
+        .await?;
+    Ok(frame::plain(begun.text("UploadId").to_owned()))
+}
+
+pub async fn complete(visit: &Visit<'_>) -> Outcome {
+    let parts = html! {
+        CompleteMultipartUpload { @for (place, etag) in visit.fields("etag").iter().enumerate() { Part { PartNumber { (place + 1) } ETag { (etag) } } } }
+    };
+    of_upload(visit, Method::POST)
+        .header("if-none-match", unless_exists(visit))
+        .body(parts.0)
+        .xml()
+        .await?;
+    Ok(frame::plain(String::new()))
+}
+
+pub async fn discard(visit: &Visit<'_>) -> Outcome {
+    // Without an upload, the request would delete the object.
+    if !visit.has("upload") {
+        return Err(Problem::input("No upload is named."));
+    }
+    of_upload(visit, Method::DELETE).send().await?;
+    visit.done(&folder_link(visit.bucket(), visit.field("prefix")), "The upload is discarded.")
+}
+
+/// The script repeats a request under one id, so that a lost answer does not look like another writer.
+fn on_key<'a>(visit: &'a Visit<'_>, method: Method, part: &str) -> S3Request<'a> {
+    visit
+        .s3
+        .object(method, visit.bucket(), visit.field("key"), part)
+        .header("amz-sdk-invocation-id", visit.field("request"))
+}
+
+fn of_upload<'a>(visit: &'a Visit<'_>, method: Method) -> S3Request<'a> {
+    on_key(visit, method, "").query(&[("uploadId", visit.field("upload"))])
+}
+
+fn unless_exists(visit: &Visit<'_>) -> &'static str {
+    if visit.has("replace") { "" } else { "*" }
+}

@@ -1,0 +1,101 @@
+//! Whether somebody may do something, and what decides it. The code that checks requests answers.
+
+use axum::http::HeaderMap;
+use maud::{Markup, html};
+use vaultaire_proto::ObjectKey;
+use vaultaire_router::access::Refusal;
+use vaultaire_router::host::ClientConnection;
+use vaultaire_router::local::LocalClient;
+use vaultaire_router::operation::Operation;
+use vaultaire_server::buckets::owner;
+use vaultaire_server::grpc::names;
+use vaultaire_server::grpc::names::USERS;
+
+use crate::html::parts::{checkbox, input, link, named_link, or_why_not, question, select};
+use crate::html::words::bare;
+use crate::pages::{people, traffic};
+use crate::problem::{Outcome, Problem};
+use crate::visit::{ClusterRight, Visit};
+
+pub const OPERATIONS: [(Operation, &str); 4] = [
+    (Operation::GetObject, "read"),
+    (Operation::PutObject, "write"),
+    (Operation::DeleteObject, "delete"),
+    (Operation::ListObjectsV2, "list"),
+];
+
+pub fn field(visit: &Visit<'_>) -> Markup {
+    let name = if visit.path() == "/people/why" { visit.field("name") } else { "" };
+    question(
+        "/people/why",
+        "Check",
+        html! {
+            (input("May the user (empty: anybody)", "name", name))
+            (select("Do this", "operation", visit.field("operation"), &OPERATIONS.map(|(operation, verb)| (operation.name(), verb))))
+            (input("In the bucket", "bucket", visit.bucket()))
+            (input("To the key or prefix", "key", visit.field("key")))
+            (input("From the address (optional)", "address", visit.field("address")))
+            (checkbox("Without TLS", "plain", "yes", visit.has("plain")))
+        },
+    )
+}
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    visit.require(ClusterRight::View)?;
+    let verdict = if visit.has("bucket") {
+        or_why_not(verdict(visit).await)
+    } else {
+        html! {}
+    };
+    let refused = traffic::requests(visit, &format!("403 {}", visit.field("name"))).await?;
+    visit.page("Why 403?", "vaultaire policy check policy.json --bucket BUCKET --user NAME --action s3:GetObject --key KEY", html! {
+        (people::heading(visit, "People"))
+        (field(visit))
+        (verdict)
+        h2 { "Refused lately by this node" }
+        (refused)
+    })
+}
+
+async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
+    let (ctx, name) = (&visit.console.admin, visit.text("name"));
+    let bucket = names::find_any_bucket(ctx, &visit.bucket_resource()).await?;
+    let (operation, verb) = OPERATIONS
+        .into_iter()
+        .find(|(operation, _)| operation.name() == visit.field("operation"))
+        .unwrap_or(OPERATIONS[0]);
+    let key = ObjectKey::parse(visit.field("key")).ok();
+    if key.is_none() && operation != Operation::ListObjectsV2 {
+        return Err(Problem::input("Name the key of an object."));
+    }
+    let ip =
+        visit.number("address").map_err(|_| Problem::input("Write the address as 192.0.2.1."))?;
+    let connection = ClientConnection { ip, tls_version: (!visit.has("plain")).then_some("1.3") };
+    let mut client = LocalClient::new(visit.console.s3.clone(), connection, &HeaderMap::new());
+    if !name.is_empty() {
+        client = client.reading_as(names::find_user(ctx, &format!("{USERS}{name}")).await?).await?;
+    }
+    let refusal = client
+        .refusal(operation, &bucket, key)
+        .await
+        .map_err(|error| Problem::forbidden(error.message()))?;
+    let (who, owner) =
+        (if name.is_empty() { "anybody" } else { &name }, owner(ctx, bucket.owner).await?);
+    Ok(html! {
+        div class=(if refusal.is_some() { "problem" } else { "notice" }) role="status" {
+            p {
+                @match &refusal {
+                    None => { "Yes, " (who) " may " (verb) " this. A 403 can still come from a wrong secret, a clock that is off, or the policy of a session." }
+                    Some(Refusal::Denied { policy, statement }) => { "No: " b { (statement) } " of " (policy) " denies it, which wins over all that allows it." }
+                    Some(Refusal::PublicAccessBlocked) => "No: the bucket's block of public access keeps out whoever does not sign.",
+                    Some(Refusal::NotAllowed | Refusal::BySession) => {
+                        "No: no policy allows " (who) " to " (verb) " this. The bucket belongs to " (bare(&owner)) "."
+                        @if client.identity().policies_changed > 0 { " A user with a policy or a group may do only what policies allow." }
+                    }
+                }
+            }
+            @if !name.is_empty() { a href=(named_link("/people/user", &name)) { "The user's policy" } }
+            a href=(link("/settings/document", &[("bucket", visit.bucket()), ("name", "policy")])) { "The bucket's policy" }
+        }
+    })
+}

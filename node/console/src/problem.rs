@@ -1,0 +1,87 @@
+//! Why a request is not done, in words for people.
+
+use axum::http::StatusCode;
+use tonic::{Code, Status};
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::status;
+use vaultaire_proto::CatalogError;
+use vaultaire_router::reply::Reply;
+
+pub type Outcome<T = Reply> = Result<T, Problem>;
+
+#[derive(Clone, Debug)]
+pub struct Problem {
+    pub status: StatusCode,
+    /// S3's code, if S3 has refused.
+    pub code: String,
+    pub message: String,
+}
+
+impl Problem {
+    pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
+        Self { status, code: String::new(), message: message.into() }
+    }
+
+    pub fn input(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub fn forbidden(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, message)
+    }
+
+    pub fn absent(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, message)
+    }
+
+    pub fn internal(error: impl ToString) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+    }
+
+    pub fn title(&self) -> &'static str {
+        match self.status {
+            StatusCode::FORBIDDEN => "You may not do this",
+            StatusCode::NOT_FOUND => "This is not there",
+            StatusCode::SERVICE_UNAVAILABLE => "No answer at the moment",
+            _ => "This did not work",
+        }
+    }
+}
+
+/// For what need not exist.
+pub fn optional<T>(outcome: Outcome<T>) -> Outcome<Option<T>> {
+    match outcome {
+        Err(problem)
+            if problem.status == StatusCode::NOT_FOUND && problem.code != "NoSuchBucket" =>
+        {
+            Ok(None)
+        }
+        other => other.map(Some),
+    }
+}
+
+impl From<Status> for Problem {
+    fn from(refusal: Status) -> Self {
+        let status = match refusal.code() {
+            Code::InvalidArgument => StatusCode::BAD_REQUEST,
+            Code::NotFound => StatusCode::NOT_FOUND,
+            Code::PermissionDenied => StatusCode::FORBIDDEN,
+            Code::AlreadyExists | Code::FailedPrecondition | Code::Aborted => StatusCode::CONFLICT,
+            Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::new(status, refusal.message())
+    }
+}
+
+impl From<Error> for Problem {
+    fn from(error: Error) -> Self {
+        status::of(&error).into()
+    }
+}
+
+impl From<CatalogError> for Problem {
+    fn from(error: CatalogError) -> Self {
+        Error::from(error).into()
+    }
+}

@@ -1,0 +1,151 @@
+//! What keys had at a time, and bringing that back. No version is ever removed for it.
+
+use axum::http::Method;
+
+use crate::problem::{Outcome, Problem};
+use crate::s3::S3;
+use crate::s3::lists::{ListScope, Listed, Listing, PAGE_MAX};
+
+/// How many more pages are read for one key with very many versions.
+const PAGES_OF_KEY_MAX: usize = 100;
+
+/// The largest object that S3 copies.
+const COPY_BYTES_MAX: u64 = 5 << 30;
+
+#[derive(Debug, Default)]
+pub struct KeyHistory {
+    /// What came later, the newest first.
+    pub since: Vec<Listed>,
+    /// None: the key had no version yet.
+    pub then: Option<Listed>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    Unchanged,
+    Replaced,
+    Deleted,
+}
+
+impl KeyHistory {
+    /// The object of that time, and what has become of it. One that was brought back counts as unchanged.
+    pub fn object(&self) -> Option<(&Listed, Fate)> {
+        let then = self.then.as_ref().filter(|then| !then.is_marker)?;
+        let fate = match self.since.first() {
+            Some(now) if now.is_marker => Fate::Deleted,
+            Some(now) if now.etag != then.etag => Fate::Replaced,
+            Some(_) | None => Fate::Unchanged,
+        };
+        Some((then, fate))
+    }
+
+    /// Takes the next older version. Without a time, the last object is meant that the key has had.
+    fn add(&mut self, older: Listed, at_ms: Option<u64>) {
+        match (&self.then, at_ms.map_or(!older.is_marker, |at_ms| older.modified_ms <= at_ms)) {
+            (Some(_), _) => {}
+            (None, true) => self.then = Some(older),
+            (None, false) => self.since.push(older),
+        }
+    }
+}
+
+impl S3 {
+    /// A page of keys. It never ends within the versions that matter of one.
+    pub async fn history(
+        &self,
+        scope: ListScope<'_>,
+        at_ms: Option<u64>,
+    ) -> Outcome<Listing<KeyHistory>> {
+        let Listing { folders, entries, next, mut next_version } = self.versions(scope, "").await?;
+        let mut keys = Vec::new();
+        for versions in entries.chunk_by(|one, other| one.key == other.key) {
+            let mut history = KeyHistory::default();
+            versions.iter().for_each(|version| history.add(version.clone(), at_ms));
+            let mut goes_on = versions[0].key == next;
+            while goes_on && history.then.is_none() {
+                if history.since.len() > PAGES_OF_KEY_MAX * PAGE_MAX {
+                    return Err(Problem::input(format!(
+                        "{next} has too many versions since then. Choose a later time or another folder."
+                    )));
+                }
+                let older = self
+                    .versions(ListScope { after: &next, limit: PAGE_MAX, ..scope }, &next_version)
+                    .await?;
+                older
+                    .entries
+                    .into_iter()
+                    .take_while(|version| version.key == next)
+                    .for_each(|version| history.add(version, at_ms));
+                (goes_on, next_version) = (older.next == next, older.next_version);
+            }
+            keys.push(history);
+        }
+        Ok(Listing { folders, entries: keys, next, next_version: String::new() })
+    }
+
+    /// While versioning is suspended, a copy would take the place of the null version.
+    pub async fn require_versioning(&self, bucket: &str) -> Outcome<()> {
+        match self.versioning(bucket).await?.as_str() {
+            "Enabled" => Ok(()),
+            _ => Err(Problem::input(
+                "Turn versioning on in the bucket's settings first, so that no version is lost.",
+            )),
+        }
+    }
+
+    /// Makes a copy of the old version the current one, unless the key was written meanwhile. Other regions
+    /// get that like any write. What cannot be copied comes back by removing the delete markers above it.
+    pub async fn bring_back(&self, bucket: &str, history: &KeyHistory) -> Outcome<()> {
+        let Some((then, now)) = history.then.as_ref().zip(history.since.first()) else {
+            return Ok(());
+        };
+        let copy = self.copy((bucket, &then.key, &then.version), bucket, &then.key);
+        let copy = if now.is_marker {
+            copy.header("if-none-match", "*")
+        } else {
+            copy.header("if-match", &now.etag)
+        };
+        let Err(problem) = copy.xml().await else { return Ok(()) };
+        let is_impossible =
+            problem.code == "InvalidObjectState" || then.size_bytes > COPY_BYTES_MAX;
+        if !is_impossible || !history.since.iter().all(|later| later.is_marker) {
+            return Err(problem);
+        }
+        for marker in history.since.iter().rev() {
+            self.object(Method::DELETE, bucket, &marker.key, "")
+                .version(&marker.version)
+                .send()
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_as_its_last_version_until_then_has_left_it() {
+        let at = |versions: &[(u64, &str)], at_ms| {
+            let mut history = KeyHistory::default();
+            for &(modified_ms, etag) in versions {
+                history.add(
+                    Listed {
+                        modified_ms,
+                        etag: etag.to_owned(),
+                        is_marker: etag.is_empty(),
+                        ..Listed::default()
+                    },
+                    at_ms,
+                );
+            }
+            history.object().map(|(then, fate)| (then.modified_ms, fate))
+        };
+        let versions = [(50, "a"), (40, ""), (30, "b"), (20, ""), (10, "a")];
+        assert_eq!([at(&versions, Some(9)), at(&versions, Some(25))], [None, None]);
+        assert_eq!(at(&versions, Some(30)), Some((30, Fate::Replaced)));
+        assert_eq!(at(&versions, Some(15)), Some((10, Fate::Unchanged)));
+        assert_eq!(at(&versions[1..], None), Some((30, Fate::Deleted)));
+    }
+}

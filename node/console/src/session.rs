@@ -1,0 +1,212 @@
+//! Signing in and out. A session is a temporary key, which a sealed cookie names. Its row is read for
+//! every request, so it ends at once on all nodes.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use maud::html;
+use subtle::ConstantTimeEq;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::policy::actions::{OPERATE, VIEW};
+use vaultaire_proto::row::audit::Attribution;
+use vaultaire_proto::row::role::Session;
+use vaultaire_proto::{Consistency, Operation, TimeMs, UserId};
+use vaultaire_router::audit::CONSOLE;
+use vaultaire_router::auth::Identity;
+use vaultaire_router::reply::Reply;
+use vaultaire_server::observe::http::page_guard::is_for_this_machine;
+use vaultaire_server::{buckets, sign_in};
+
+use crate::html::frame;
+use crate::html::parts::{form, link, prose};
+use crate::problem::{Outcome, Problem};
+use crate::request::PageRequest;
+use crate::s3::S3;
+use crate::visit::{ClusterRight, Person, Visit};
+
+const COOKIE: &str = "session";
+const LASTS: Duration = Duration::from_secs(12 * 60 * 60);
+
+/// Access keys stand in every presigned URL, so wrong secrets must not lock anybody out.
+const WRONG_PAUSE: Duration = Duration::from_secs(1);
+
+/// What somebody has shown to sign in.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Proof<'a> {
+    /// The session ends with this key.
+    AccessKey(&'a str),
+    /// It was made with the admin token, and gives all rights to the cluster.
+    Code,
+    CompanyAccount,
+}
+
+impl Proof<'_> {
+    fn action(self) -> &'static str {
+        match self {
+            Self::AccessKey(_) => "SignInWithKey",
+            Self::Code => "SignInWithCode",
+            Self::CompanyAccount => "SignInWithAccount",
+        }
+    }
+}
+
+/// None: nobody is signed in.
+pub async fn resume(request: &PageRequest) -> Outcome<Option<Visit<'_>>> {
+    let (cookie, ctx) = (request.cookie(COOKIE).unwrap_or_default(), &request.console.admin);
+    let Some((access_key, action)) = cookie.split_once(' ') else { return Ok(None) };
+    let Some(row) = sign_in::session(ctx, access_key).await? else { return Ok(None) };
+    let user = buckets::owner(ctx, row.user).await?;
+    let client = request.sender().acting_as(Identity::of(row));
+    let right = if action == Proof::Code.action() || client.may_on_cluster(OPERATE).await {
+        ClusterRight::Operate
+    } else if client.may_on_cluster(VIEW).await {
+        ClusterRight::View
+    } else {
+        ClusterRight::None
+    };
+    Ok(Some(Visit { request, person: Person { user, right }, s3: S3(client) }))
+}
+
+pub fn ask_to_sign_in(request: &PageRequest) -> Reply {
+    if request.head.method.is_safe() && !frame::is_for_script(request) {
+        return sign_in_page(request, request.target(), None);
+    }
+    let why = "Your session has ended, so this was not done. Sign in again in another tab, and repeat it.";
+    frame::refusal(request, None, &Problem::new(StatusCode::UNAUTHORIZED, why))
+}
+
+pub async fn show(request: &PageRequest) -> Outcome {
+    Ok(sign_in_page(request, request.field("to"), None))
+}
+
+fn sign_in_page(request: &PageRequest, to: &str, wrong: Option<&str>) -> Reply {
+    let target = link("/sign-in", &[("to", to)]);
+    let content = html! {
+        h1 { "Sign in" }
+        @if let Some(why) = wrong { p.problem role="alert" { (prose(why)) } }
+        @if !request.is_over_tls() && !is_for_this_machine(&request.head.headers) {
+            p.problem #plain { "This connection is not encrypted: others on the network can read what you enter." }
+        }
+        @if request.console.settings.oidc.is_some() {
+            p { a.button href=(link("/sign-in/company", &[("to", to)])) { "Sign in with your company account" } }
+        }
+        (form(&target, "Sign in", html! {
+            label { "Access key" input name="access_key" value=(request.field("access_key")) autocomplete="username" required; }
+            label { "Secret key" input name="secret" type="password" autocomplete="current-password" required; }
+        }))
+        h2 { "For operators" }
+        p { "Run " code { "vaultaire console" } " on a node. Open the link that it prints, or enter its code." }
+        (form(&target, "Sign in with the code", html! { label { "Code" input #code name="code" autocomplete="off" required; } }))
+    };
+    frame::page(request, None, "Sign in", content)
+}
+
+pub async fn sign_in(request: &PageRequest) -> Outcome {
+    let access_key = request.text("access_key");
+    let (user, proof, why) = match request.text("code").as_str() {
+        "" => (
+            holder(request, &access_key).await?,
+            Proof::AccessKey(&access_key),
+            "The access key or its secret is wrong.",
+        ),
+        code => (
+            sign_in::redeem(&request.console.admin, code).await?,
+            Proof::Code,
+            "This code is wrong, used or too old. `vaultaire console` makes another.",
+        ),
+    };
+    if let Some(user) = user {
+        return begin(request, user, proof, request.field("to")).await;
+    }
+    tracing::info!(address = request.sender().address(), "a sign-in to the console is refused");
+    tokio::time::sleep(WRONG_PAUSE).await;
+    Ok(frame::with_status(
+        StatusCode::FORBIDDEN,
+        sign_in_page(request, request.field("to"), Some(why)),
+    ))
+}
+
+/// A temporary key signs nobody in: it would outlast itself, and leave its policy behind.
+async fn holder(request: &PageRequest, access_key: &str) -> Outcome<Option<UserId>> {
+    const LEN_MAX: usize = 1024;
+    let (ctx, id) = (&request.console.admin, access_key.chars().take(LEN_MAX).collect());
+    let row = queries::access_key(ctx.proposer.catalog(), Consistency::Linearizable, id).await?;
+    let Some(row) = row.filter(|row| row.session.is_none()) else { return Ok(None) };
+    let secret = ctx.sealer.unseal(access_key, &row.sealed_secret)?;
+    let is_right = secret.expose().trim().as_bytes().ct_eq(request.text("secret").as_bytes());
+    Ok(bool::from(is_right).then_some(row.user))
+}
+
+/// Makes a session, and sends the browser to a page of the console.
+pub async fn begin(request: &PageRequest, user: UserId, proof: Proof<'_>, to: &str) -> Outcome {
+    let ctx = &request.console.admin;
+    let issuer = if let Proof::AccessKey(id) = proof { id.to_owned() } else { String::new() };
+    let expires = TimeMs(request.now_ms()).plus_ms(LASTS.as_secs() * 1000);
+    let session =
+        Session { name: CONSOLE.to_owned(), expires, issuer: issuer.clone(), ..Session::default() };
+    let key = sign_in::temporary_key(ctx, user, session);
+    let attribution = Attribution {
+        user: Some(user),
+        access_key: issuer,
+        action: proof.action().to_owned(),
+        subject: format!("session {}", key.access_key),
+        ..caller(request)
+    };
+    let mut reply = frame::redirect(own_page(to));
+    request.set_cookie(
+        &mut reply,
+        COOKIE,
+        &format!("{} {}", key.access_key, proof.action()),
+        LASTS,
+    );
+    ctx.propose_anywhere(
+        "a session",
+        Operation::CreateSession { key, role: None }.attributed(attribution),
+    )
+    .await?;
+    Ok(reply)
+}
+
+/// Where a change comes from.
+pub fn caller(request: &PageRequest) -> Attribution {
+    Attribution {
+        via: CONSOLE.to_owned(),
+        address: request.sender().address(),
+        ..Attribution::default()
+    }
+}
+
+pub async fn sign_out(visit: &Visit<'_>) -> Outcome {
+    let access_key = visit.s3.0.identity().access_key.clone();
+    visit
+        .console
+        .admin
+        .propose_anywhere("your session", Operation::DeleteAccessKey { access_key })
+        .await?;
+    let mut reply = frame::redirect("/");
+    visit.remove_cookie(&mut reply, COOKIE);
+    Ok(reply)
+}
+
+/// A link to the sign-in must not lead on to another website.
+fn own_page(to: &str) -> &str {
+    let is_own = to
+        .strip_prefix('/')
+        .is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_lowercase()));
+    if is_own && to.bytes().all(|byte| byte.is_ascii_graphic()) { to } else { "/" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signing_in_leads_to_no_other_website() {
+        assert_eq!(own_page("/folder?bucket=a"), "/folder?bucket=a");
+        for other in
+            ["//a.example", "/\\a.example", "/\t/a.example", "https://a.example", "/a\r\nb: c", ""]
+        {
+            assert_eq!(own_page(other), "/", "{other}");
+        }
+    }
+}

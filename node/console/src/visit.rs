@@ -1,0 +1,168 @@
+//! A request of somebody who is signed in, and the ways that a page has to ask and to answer.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use maud::{Markup, html};
+use vaultaire_proto::policy::actions::{OPERATE, VIEW};
+use vaultaire_proto::row::audit::Attribution;
+use vaultaire_server::grpc::context::AdminContext;
+use vaultaire_server::grpc::handler::{Handler, Route};
+use vaultaire_server::grpc::method::{Answer, Answers, encode};
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::html::frame;
+use crate::html::parts::{hidden, link};
+use crate::problem::{Outcome, Problem};
+use crate::request::PageRequest;
+use crate::s3::S3;
+use crate::session;
+
+/// The field that a second step adds.
+const CONFIRMED: &str = "confirmed";
+
+pub struct Visit<'a> {
+    pub request: &'a PageRequest,
+    pub person: Person,
+    pub s3: S3,
+}
+
+pub struct Person {
+    /// `users/alice`.
+    pub user: String,
+    pub right: ClusterRight,
+}
+
+/// Each includes the one before.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ClusterRight {
+    None,
+    View,
+    Operate,
+}
+
+impl Deref for Visit<'_> {
+    type Target = PageRequest;
+
+    fn deref(&self) -> &PageRequest {
+        self.request
+    }
+}
+
+impl Visit<'_> {
+    pub fn may_view(&self) -> bool {
+        self.person.right >= ClusterRight::View
+    }
+
+    pub fn may_operate(&self) -> bool {
+        self.person.right == ClusterRight::Operate
+    }
+
+    pub fn require(&self, right: ClusterRight) -> Outcome<()> {
+        let action = if right == ClusterRight::Operate { OPERATE } else { VIEW };
+        match self.person.right >= right {
+            true => Ok(()),
+            false => Err(Problem::forbidden(format!(
+                "This needs a policy that allows `{action}`, or a link from `vaultaire console`."
+            ))),
+        }
+    }
+
+    /// Calls the admin API. The right that this needs follows from whether the call changes something.
+    pub async fn ask<H: Handler>(&self, request: H) -> Outcome<H::Answer> {
+        self.require(if request.effect().changes() {
+            ClusterRight::Operate
+        } else {
+            ClusterRight::View
+        })?;
+        self.ask_about_own(request).await
+    }
+
+    /// The same without a right to the cluster: for the person's own user, and for what S3 has just shown.
+    pub async fn ask_about_own<H: Handler>(&self, request: H) -> Outcome<H::Answer> {
+        let identity = self.s3.0.identity();
+        let caller = Attribution {
+            user: identity.user,
+            access_key: identity.access_key.clone(),
+            ..session::caller(self)
+        };
+        call(&self.console.admin, caller, request).await
+    }
+
+    pub fn bucket(&self) -> &str {
+        self.field("bucket")
+    }
+
+    /// As the admin API names it.
+    pub fn bucket_resource(&self) -> String {
+        format!("{BUCKETS}{}", self.bucket())
+    }
+
+    /// Another page about the same bucket, folder, object or name.
+    pub fn sibling(&self, path: &str) -> String {
+        link(
+            path,
+            &["bucket", "prefix", "key", "version", "name"].map(|name| (name, self.field(name))),
+        )
+    }
+
+    /// A page, which ends with the command that does the same.
+    pub fn page(&self, title: &str, command: &str, content: Markup) -> Outcome {
+        let content = html! {
+            (content)
+            @if !command.is_empty() { footer { p { "In a shell" } pre { code { (command) } } } }
+        };
+        Ok(frame::page(self, Some(&self.person), title, content))
+    }
+
+    /// Goes on to a page, which says what was done.
+    pub fn done(&self, to: &str, notice: &str) -> Outcome {
+        let mut reply = frame::redirect(to);
+        frame::leave_notice(self, &mut reply, notice);
+        Ok(reply)
+    }
+
+    pub fn is_confirmed(&self) -> bool {
+        self.has(CONFIRMED)
+    }
+
+    /// Tells what the request would do, with a button that repeats it.
+    pub fn confirm(&self, question: &str, label: &str, effects: Markup) -> Outcome {
+        self.page(
+            question,
+            "",
+            html! {
+                h1 { (question) }
+                form.stacked method="post" action=(self.target_with(&[(CONFIRMED, "yes")])) {
+                    (effects)
+                    (self.same_form())
+                    div.row { button.grave { (label) } (frame::way_back(self, "Cancel")) }
+                }
+            },
+        )
+    }
+
+    /// The fields that were sent, to send them again.
+    pub fn same_form(&self) -> Markup {
+        html! { @for (name, value) in &self.form { (hidden(name, value)) } }
+    }
+}
+
+/// Goes the way of a call over gRPC, which also keeps handlers from being compiled a second time.
+pub async fn call<H: Handler>(
+    ctx: &Arc<AdminContext>,
+    caller: Attribution,
+    request: H,
+) -> Outcome<H::Answer> {
+    let reply = Route::find(H::PATH)?.answer(Arc::clone(ctx), caller, encode(&request)).await?;
+    Ok(H::Answer::from_messages(reply.into_inner()).await?)
+}
+
+/// The last message of a stream that tells of its progress.
+pub async fn result_of<T: 'static>(mut answers: Answers<T>) -> Outcome<T> {
+    let mut last = None;
+    while let Some(message) = answers.message().await? {
+        last = Some(message);
+    }
+    last.ok_or_else(|| Problem::internal("The node stopped before it had answered."))
+}

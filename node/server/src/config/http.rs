@@ -1,0 +1,147 @@
+//! `[http]`: the port of the console, of metrics and of health checks.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use reqwest::Url;
+use serde::Deserialize;
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::row::role::TrustedTokens;
+use vaultaire_storage::config::secret::SecretSource;
+
+use crate::config::file::TlsSection;
+use crate::outside;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HttpSection {
+    /// Address and port to listen on. Default: `127.0.0.1:9002`.
+    pub addr: Option<SocketAddr>,
+    /// Where people open the console, such as `"https://storage.example.com"`. Required with
+    /// `[http.oidc]`, and behind a proxy that changes the header `Host`.
+    pub public_url: Option<String>,
+    /// TLS for the whole port, health checks and metrics included. Default: plain HTTP.
+    pub tls: Option<TlsSection>,
+    /// [Signing in with a company account](../deploy/console.md#company-accounts). The same on every node.
+    pub oidc: Option<OidcSection>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OidcSection {
+    /// The OpenID Connect provider, as the claim `iss` has it. Required.
+    pub issuer: String,
+    /// What the provider calls the console. Required.
+    pub client_id: String,
+    /// As `{ file = "PATH" }` or `{ env = "NAME" }`. Required.
+    pub client_secret: SecretSource,
+    /// Certificates to trust for the provider, in PEM. Default: those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// What to ask the provider for. Default: `"openid profile email"`.
+    pub scope: Option<String>,
+    /// For each group in the claim `groups`, the group that it means here, such as
+    /// `{ storage-team = "operators" }`.
+    #[serde(default)]
+    pub groups: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConsoleSettings {
+    pub public_url: Option<String>,
+    pub s3_public_url: Option<String>,
+    pub tls: Option<TlsSection>,
+    pub oidc: Option<OidcSettings>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OidcSettings {
+    /// Its audience is the id of the client.
+    pub tokens: TrustedTokens,
+    pub client_secret: Secret,
+    pub scope: String,
+    pub groups: BTreeMap<String, String>,
+}
+
+impl HttpSection {
+    /// The files that it names.
+    pub fn paths(&mut self) -> Vec<&mut PathBuf> {
+        let mut paths: Vec<_> =
+            self.tls.iter_mut().flat_map(|tls| [&mut tls.cert_file, &mut tls.key_file]).collect();
+        if let Some(oidc) = &mut self.oidc {
+            paths.extend(&mut oidc.ca_file);
+            if let SecretSource::File(path) = &mut oidc.client_secret {
+                paths.push(path);
+            }
+        }
+        paths
+    }
+
+    pub fn settle(self, s3_public_url: Option<String>) -> Result<ConsoleSettings, Error> {
+        if self.oidc.is_some() && self.public_url.is_none() {
+            return Err(Error::setting(
+                "http.public_url",
+                "is missing: the provider of [http.oidc] sends people back there",
+            ));
+        }
+        Ok(ConsoleSettings {
+            public_url: self.public_url.map(|url| origin("http.public_url", &url)).transpose()?,
+            s3_public_url: s3_public_url.map(|url| origin("s3.public_url", &url)).transpose()?,
+            tls: self.tls,
+            oidc: self.oidc.map(OidcSection::settle).transpose()?,
+        })
+    }
+}
+
+impl OidcSection {
+    fn settle(self) -> Result<OidcSettings, Error> {
+        let read = |path: PathBuf| {
+            std::fs::read_to_string(&path).map_err(|source| Error::file("read", &path, source))
+        };
+        let authority = self.ca_file.map(read).transpose()?.unwrap_or_default();
+        let wrong = |why: String| Error::setting("http.oidc", why);
+        outside::check_url(&self.issuer, "https://login.example.com")
+            .and(outside::check_authority(&authority))
+            .map_err(|error| wrong(error.to_string()))?;
+        let secret =
+            self.client_secret.read("client_secret").map_err(|error| wrong(error.to_string()))?;
+        Ok(OidcSettings {
+            tokens: TrustedTokens {
+                issuer: self.issuer,
+                audience: self.client_id,
+                subjects: Vec::new(),
+                authority,
+            },
+            client_secret: Secret::new(secret.reveal()),
+            scope: self.scope.unwrap_or_else(|| "openid profile email".to_owned()),
+            groups: self.groups,
+        })
+    }
+}
+
+/// The address as a browser writes it in the header `Origin`.
+fn origin(key: &str, text: &str) -> Result<String, Error> {
+    let url = Url::parse(text)
+        .ok()
+        .filter(|url| matches!(url.scheme(), "http" | "https") && url.path() == "/");
+    url.map(|url| url.origin().ascii_serialization()).ok_or_else(|| {
+        Error::setting(key, format!("is {text:?}: write an address without a path, such as \"https://storage.example.com\""))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_public_address_is_an_origin() {
+        assert_eq!(
+            origin("key", "https://Example.com:443/").ok().as_deref(),
+            Some("https://example.com")
+        );
+        for wrong in ["example.com:9002", "https://example.com/console", "ftp://example.com", ""] {
+            assert!(origin("key", wrong).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! Converts the records of who has changed what, and shared links.
+
+use super::shape::{ConversionError, Field, Wire};
+use crate::row::audit::{Attribution, AuditRecord};
+use crate::row::share::Share;
+use crate::wire::v1 as wire;
+
+record!(Attribution, "attribution", { user, access_key, via, address, action, subject });
+record!(AuditRecord, "audit record", { number, attribution }, renamed { at: at_ms });
+record!(
+    Share, "shared link", { user, id, bucket, key, is_folder, version },
+    renamed { created: created_ms, expires: expires_ms }
+);

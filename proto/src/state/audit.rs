@@ -1,0 +1,51 @@
+//! The latest records of who has changed what. Each group keeps those of its own commands, so a change
+//! and its record are one step. A new record takes the slot of the oldest, which leaves no tombstones.
+
+use std::ops::Bound::{Excluded, Included};
+
+use crate::id::UserId;
+use crate::row::audit::{Attribution, AuditRecord};
+use crate::state::context::Context;
+use crate::state::key::{self, Prefix};
+use crate::state::rows;
+use crate::tables::Reader;
+
+/// How many records one group keeps. Slots follow from it, so it never changes.
+pub const RECORDS_MAX: u64 = 100_000;
+
+pub(crate) fn record(context: &mut Context<'_>, attribution: &Attribution) {
+    let number = count(context.tables);
+    let row = AuditRecord { number, at: context.now, attribution: attribution.clone() };
+    rows::put(context.tables, key::audit_record(number % RECORDS_MAX), &row);
+    context
+        .tables
+        .put(key::all(Prefix::AuditCount), number.saturating_add(1).to_be_bytes().to_vec());
+}
+
+/// The records before a number that are of this user and mention this text, the newest first.
+pub fn search(
+    reader: &dyn Reader,
+    before: u64,
+    (user, text): (Option<UserId>, &str),
+    limit: usize,
+) -> Vec<AuditRecord> {
+    let (before, text) = (before.min(count(reader)), text.to_lowercase());
+    let [first, split, end] = [0, before % RECORDS_MAX, RECORDS_MAX].map(key::audit_record);
+    let newer = (first < split).then(|| reader.range_reverse(Included(&first), Excluded(&split)));
+    let older = reader.range_reverse(Included(&split), Excluded(&end));
+    let is_wanted = |AuditRecord { attribution, .. }: &AuditRecord| {
+        (user.is_none() || attribution.user == user)
+            && attribution.texts().iter().any(|own| own.to_lowercase().contains(&text))
+    };
+    let all = newer.into_iter().flatten().chain(older);
+    let all = all.map(|(row_key, value)| rows::decode::<AuditRecord>(&row_key, &value));
+    all.take_while(|row| row.number < before).filter(is_wanted).take(limit).collect()
+}
+
+fn count(reader: &(impl Reader + ?Sized)) -> u64 {
+    let row_key = key::all(Prefix::AuditCount);
+    reader.get(&row_key).map_or(0, |value| match value.as_ref().try_into() {
+        Ok(bytes) => u64::from_be_bytes(bytes),
+        Err(error) => rows::damaged(&row_key, error),
+    })
+}

@@ -1,0 +1,78 @@
+"""Odd names, many objects, and what goes wrong in the middle of an upload."""
+
+import concurrent.futures
+import os
+import pathlib
+import zipfile
+
+from cluster import BUCKET
+from harness import check, same
+from person import Person, keys, put, read
+
+ODD = ["a//b", "<img src=x onerror=alert(1)>.jpg", "k" * 1024, "\u202eשלום.txt", "..", "../up", "/lead", "1+1 %41&b=#?", "two\nlines"]
+
+
+def odd_keys(case):
+    """Each is shown as text, opens, downloads and is deleted. In a ZIP none leaves its folder."""
+    region = case.region("eu")
+    for key in ODD:
+        put(region, key, key.encode())
+    person = Person(case, region).as_operator()
+    with zipfile.ZipFile(person.click(BUCKET).download("Download as ZIP")) as archive:
+        same(sorted(archive.read(name).decode() for name in archive.namelist()), sorted(ODD), "the ZIP")
+        check(not any({"", ".."} & set(name.split("/")) for name in archive.namelist()), "a name leaves the folder")
+    left = set(ODD)
+    while left:
+        while "/object" not in person.page.url:
+            with person.page.expect_navigation():
+                person.page.locator("tbody a").first.click()
+        key = person.download("Download").read_bytes().decode()
+        same(person.page.locator("h1").text_content(), f"{BUCKET}/{key}", "the heading")
+        person.click("Delete…").sees("nothing brings them back").click("Delete").click(f"{BUCKET}/")
+        left.remove(key)
+        same(set(keys(region)), left, "what is left")
+
+
+def uploads(case):
+    """A large file outlasts a killed node and an ended session. A taken name and a quota are told."""
+    region = case.region("eu")
+    person, held = Person(case, region).as_operator().click(BUCKET), []
+    file = pathlib.Path(region.folder, "large.bin")
+    file.write_bytes(os.urandom(20 << 20))
+    person.page.route("**/upload?*part=3*", lambda route: route.continue_() if held else held.append(route))
+    person.choose("Upload files", file).sees("80 %")
+    region.kill()
+    region.start()
+    region.cli("session", "revoke", "--user", "admin")
+    held[0].abort()
+    person.sees("Your session has ended")
+    person.context.new_page().goto(region.cli("console")["url"], wait_until="commit")
+    person.sees("20.0 MiB")
+    check(read(region, "large.bin") == file.read_bytes(), "the bytes differ")
+    person.choose("Upload files", file).sees("large.bin: Another object has this name", "These were not")
+    region.cli("bucket", "quota", BUCKET, "--objects", "1")
+    person.choose("Upload files", region.file("small", "x")).sees("small: ", "quota")
+
+
+def many_objects(case):
+    """More than a batch is deleted and brought back, each with its audit record; then the full bucket is deleted."""
+    region = case.region("eu")
+    region.make_versioned()
+    many = [f"many/{number:04}" for number in range(1010)]
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        # With one more version in front, a page of the list ends between a marker and its object.
+        list(pool.map(lambda key: put(region, key, b""), [*many, many[0], "many"]))
+    person = Person(case, region).as_operator().click(BUCKET)
+    person.page.get_by_label("many/").check()
+    person.click("Delete…").sees("1,010 objects").find("Delete").click()
+    person.sees("Deleted 1,010 objects.")
+    same(keys(region), ["many"], "what is left")
+    records = region.cli("audit", "DeleteObject", "--limit", "2000")["records"]
+    same(sorted(row["subject"] for row in records), [f"s3://{BUCKET}/{key}" for key in many], "the records")
+    person.click("Deleted and earlier").click("Bring back this folder…").find("Bring back").click()
+    person.sees("Brought back 1,010 objects.")
+    same(keys(region, "many/"), many, "what came back")
+    person.click("Settings").click("Delete this bucket…").fill({"Type its name": "other"}).click("Delete for good").sees("Nothing was deleted")
+    person.open("/settings", bucket=BUCKET)
+    person.click("Delete this bucket…").fill({"Type its name": BUCKET}).find("Delete for good").click()
+    person.sees(f"The bucket {BUCKET} is deleted.")

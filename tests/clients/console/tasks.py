@@ -1,0 +1,123 @@
+"""What people come to the console for. S3 and the command line tell whether it was done."""
+
+import pathlib
+import time
+
+from botocore.exceptions import ClientError
+
+from case import client
+from cluster import BUCKET
+from harness import Endpoint, check, same
+from person import Person, keys, priced_region, put, read
+
+CLICKS_MAX = 5
+
+
+def twelve_tasks(case):
+    """Each takes five clicks at most from the first page. Typing is not counted."""
+    region = priced_region(case)
+    region.cli("bucket", "archive", BUCKET, "--allow")
+    put(region, "reports/2026/Invoice 17.txt", b"seventeen")
+    put(region, "film.bin", bytes(300_000))
+    person, counts = Person(case, region), {}
+    person.page.goto(region.cli("console")["url"], wait_until="commit")
+    person.sees("a month to keep")
+    for task in (find, undelete, share, upload, add_reader, why_refused, costs, restore, lifecycle, who_deleted, rotate, replace_disk):
+        person.open("/")
+        person.clicks = 0
+        task(person, region)
+        counts[task.__name__] = person.clicks
+    print("clicks:", counts)
+    check(max(counts.values()) <= CLICKS_MAX, "a task takes too many clicks")
+
+
+def answer(region, key, operation, **more):
+    try:
+        getattr(client(Endpoint(region.endpoint.url, *key, None)), operation)(**{"Bucket": BUCKET, **more})
+        return "OK"
+    except ClientError as error:
+        return error.response["Error"]["Code"]
+
+
+def find(person, _):
+    person.fill({"Part of a path": "invoice"}).click("Find").click(f"{BUCKET}/reports/2026/Invoice 17.txt").sees("It is in hot", "to move")
+    person.click("Preview").sees("seventeen")
+
+
+def undelete(person, region):
+    for key in ("docs/kept", "docs/gone before", "docs/deep/lost"):
+        put(region, key, b"Tuesday")
+    region.s3.delete_object(Bucket=BUCKET, Key="docs/gone before")
+    tuesday = region.s3.list_object_versions(Bucket=BUCKET)["DeleteMarkers"][0]["LastModified"]
+    # Times are chosen by the second.
+    time.sleep(1.5)
+    for key in ("docs/kept", "docs/deep/lost"):
+        put(region, key, b"Wednesday")
+    region.s3.delete_object(Bucket=BUCKET, Key="docs/deep/lost")
+    person.click(BUCKET).click("Deleted and earlier").fill({"As it was": f"{tuesday:%Y-%m-%dT%H:%M:%S}".removesuffix(":00")}).click("Show")
+    person.click("Bring back…", row="docs/").click("Bring back").sees("Brought back 1 object.")
+    same({key: read(region, key) for key in keys(region, "docs/")}, {"docs/deep/lost": b"Tuesday", "docs/kept": b"Wednesday"}, "the folder")
+
+
+def share(person, _):
+    url = person.click(BUCKET).click("film.bin").click("Make a link").text(".copy pre")
+    guest = person.context.browser.new_context().request
+    same(len(guest.get(url).body()), 300_000, "what a guest gets")
+    person.click("Links").click("Withdraw")
+    same(guest.get(url).status, 404, "a withdrawn link")
+
+
+def upload(person, region):
+    folder = pathlib.Path(region.folder, "holiday")
+    (folder / "day 1").mkdir(parents=True)
+    (folder / "day 1" / "sea+sun.txt").write_text("sea")
+    (folder / "empty").touch()
+    person.click(BUCKET).choose("Upload a folder", folder).sees("holiday/")
+    same({key: read(region, key) for key in keys(region, "holiday/")}, {"holiday/day 1/sea+sun.txt": b"sea", "holiday/empty": b""}, "the folder")
+
+
+def add_reader(person, region):
+    region.alice = person.click("People").fill({"Name": "alice", "That bucket": BUCKET}).click("Add the user").shown_key()
+    same(answer(region, region.alice, "get_object", Key="docs/kept"), "OK", "her read")
+    same(answer(region, region.alice, "create_bucket", Bucket="hers"), "AccessDenied", "her new bucket")
+
+
+def why_refused(person, region):
+    same(answer(region, region.alice, "put_object", Key="mine"), "AccessDenied", "her write")
+    person.click("People").click("Why 403?").click("Why?", row="alice").sees("No: no policy allows alice to write")
+
+
+def costs(person, _):
+    dearest = person.click("Costs").click(BUCKET).text("tbody tr")
+    # 300,000 bytes at $0.023 for a GiB.
+    check("film.bin" in dearest and "$0.0000064 a month" in dearest, f"the dearest is {dearest}")
+
+
+def restore(person, region):
+    region.cli("tier", "move", f"s3://{BUCKET}/film.bin", "--to", "deep", "--wait")
+    person.click(BUCKET).click("film.bin").sees("hours (bulk)").click("Restore").sees("It is being restored")
+    check("Restore" in region.s3.head_object(Bucket=BUCKET, Key="film.bin"), "no restore was asked for")
+
+
+def lifecycle(person, region):
+    person.click(BUCKET).click("Settings").fill({"After how many days": "30", "Only below": "holiday/"}).click("See its effect…").sees("2 versions (3 B)")
+    region.refuses("lifecycle", "preview", BUCKET, saying=["no lifecycle rules"])
+    person.click("Save the rules").sees("deletes after 30 days, below holiday/")
+
+
+def who_deleted(person, _):
+    record = person.click("Activity").click("Who changed what").fill({"Key, name": "gone before"}).click("Find").text("tbody")
+    check(all(word in record for word in ("DeleteObject", "admin by S3", "127.0.0.1")), f"the record is {record}")
+
+
+def rotate(person, region):
+    new = person.click("People").click("alice").click("Rotate").shown_key()
+    person.click("Delete the old key…").click("Delete")
+    same([answer(region, key, "list_objects") for key in (region.alice, new)], ["InvalidAccessKeyId", "OK"], "her keys")
+    same([(row["user"], row["via"]) for row in region.cli("audit", "DeleteKey")["records"]], [("admin", "console")], "the record")
+
+
+def replace_disk(person, region):
+    region.cli("tier", "move", f"s3://{BUCKET}/docs/kept", "--to", "cold", "--wait")
+    person.click("Storage").click("cold").click("Empty it…").click("Empty it").sees("in 0 blobs").click("Remove it").sees("Done.")
+    same(read(region, "docs/kept"), b"Wednesday", "what it held")
