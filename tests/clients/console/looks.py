@@ -27,6 +27,8 @@ def every_page(case):
         put(region, key, b"Some words.")
     region.cli("share", "create", f"s3://{BUCKET}/photos/")
     region.cli("bucket", "tiering", BUCKET, "--tiers", "hot,cold")
+    # A node that stops stores its access log.
+    region.configure("")
     region.cli("tier", "plan")
     region.cli("gc", "pause")
     person, faults = Person(case, region).as_operator(), []

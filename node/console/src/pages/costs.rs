@@ -3,6 +3,7 @@
 use maud::{Markup, PreEscaped, html};
 use vaultaire_learner::live::savings::Savings;
 use vaultaire_learner::page::savings::content;
+use vaultaire_learner::page::text::dollars;
 use vaultaire_server::admin;
 use vaultaire_server::learning::month_nano_usd;
 use vaultaire_server::observe::http::savings_page;
@@ -78,9 +79,9 @@ pub async fn figures(visit: &Visit<'_>, listed: &admin::ListTiersResponse) -> Ma
     let ledger = visit.ask(admin::GetSavingsRequest {}).await.unwrap_or_default().savings_json;
     let this_month = formatted(visit.now_ms(), "%Y-%m");
     html! {
-        @if let Some(month) = month { (figure(&money(month), "a month to keep")) }
+        @if let Some(month) = month { (figure(&dollars(month.into()), "a month to keep")) }
         @if let Ok(Savings { days, .. }) = serde_json::from_str(&ledger) {
-            (figure(&money(days.iter().filter(|day| day.day.starts_with(&this_month)).map(|day| day.all_hot - day.paid).sum()), "saved this month"))
+            (figure(&dollars(days.iter().filter(|day| day.day.starts_with(&this_month)).map(|day| i128::from(day.all_hot - day.paid)).sum()), "saved this month"))
         }
     }
 }

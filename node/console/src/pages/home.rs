@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use vaultaire_server::admin;
 
+use crate::html::frame;
 use crate::html::parts::{button, figure, named_link, or_why_not, prose};
 use crate::html::words::{bare, counted, grouped, size, time};
 use crate::pages::{activity, buckets, costs, search};
@@ -16,7 +17,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         html! { h1 { "Your buckets" } }
     };
     // The script asks only for the part that changes.
-    let buckets = if crate::html::frame::is_for_script(visit) {
+    let buckets = if frame::is_for_script(visit) {
         html! {}
     } else {
         buckets::list(visit).await

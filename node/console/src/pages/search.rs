@@ -29,7 +29,7 @@ pub fn field(visit: &Visit<'_>) -> Markup {
         "Find",
         html! {
             (hidden("bucket", visit.bucket())) (hidden("prefix", visit.field("prefix")))
-            label.grow { "Part of a path" input type="search" name="text" value=(visit.field("text")) required; }
+            label { "Part of a path" input type="search" name="text" value=(visit.field("text")) required; }
         },
     )
 }

@@ -136,7 +136,13 @@ pub async fn copy(visit: &Visit<'_>) -> Outcome {
         Some(key) => (key.as_str(), as_folder(visit.field("to_folder")) + visit.field("to_name")),
         None => (folder(visit), as_folder(visit.field("to_folder"))),
     };
-    let is_within = |key: &String| key.ends_with('/') && to.starts_with(key);
+    // A later batch would find the copies, and copy them again.
+    let is_within = |key: &String| {
+        let copy = key.replacen(from, &to, 1);
+        selection.keys.iter().filter(|chosen| chosen.ends_with('/')).any(|chosen| {
+            copy.starts_with(chosen) || chosen.starts_with(&copy) && copy.ends_with('/')
+        })
+    };
     if visit.field("to_bucket") == visit.bucket()
         && (from == to || selection.keys.iter().any(is_within))
     {

@@ -30,7 +30,7 @@ pub fn field(visit: &Visit<'_>) -> Markup {
         "/people/why",
         "Check",
         html! {
-            (input("May the user (empty: anybody)", "name", name))
+            (input("May the user (empty: the public)", "name", name))
             (select("Do this", "operation", visit.field("operation"), &OPERATIONS.map(|(operation, verb)| (operation.name(), verb))))
             (input("In the bucket", "bucket", visit.bucket()))
             (input("To the key or prefix", "key", visit.field("key")))
@@ -80,7 +80,7 @@ async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
         .await
         .map_err(|error| Problem::forbidden(error.message()))?;
     let (who, owner) =
-        (if name.is_empty() { "anybody" } else { &name }, owner(ctx, bucket.owner).await?);
+        (if name.is_empty() { "the public" } else { &name }, owner(ctx, bucket.owner).await?);
     Ok(html! {
         div class=(if refusal.is_some() { "problem" } else { "notice" }) role="status" {
             p {

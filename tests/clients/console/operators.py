@@ -1,0 +1,48 @@
+"""The buttons that are pressed seldom, and on bad days."""
+
+from cluster import ACCESS_KEY, BUCKET, SECRET_KEY
+from harness import check, same
+from person import Person, keys, put, read
+
+
+def dead_node(case):
+    """The first page tells of a node that is gone. Its disk is given up and it is removed, and no object is lost."""
+    region = case.region("eu", count=3)
+    for key in "abcdef":
+        put(region, key)
+    person = Person(case, region).as_operator().click("Storage").click("Add a node").sees("vaultaire cluster join")
+    person.click("Storage").click("hot@2").click("Give it up…").click("Give it up").sees("This did not work")
+    region.nodes[2].stop()
+    person.click("Home").sees("node-3 does not answer").click("See nodes and disks").click("hot@3").click("Give it up…")
+    person.sees("has a copy elsewhere").fill({"If it still answers": "hot@3"}).click("Give it up").sees("It is given up")
+    person.click("Remove…", row="3: node-3").page.get_by_label("It is dead").check()
+    person.click("Remove").sees("is being removed")
+    same([read(region, key) for key in "abcdef"], [b"x"] * 6, "the objects")
+
+
+def other_places(case):
+    """A region is paused; an adopted bucket is browsed and given back; versions, groups, roles and webhooks come and go."""
+    eu, us = case.one_way()
+    person = Person(case, eu).as_operator().click("Storage").click("Regions").sees(f"{BUCKET} to us").click("Pause")
+    check(eu.sending()["is_paused"], "the remote is not paused")
+    put(us, "far/a b+c")
+    eu.cli("adopt", f"s3://{BUCKET}", "--as", "old", "--owner", "admin", "--endpoint", us.endpoint.url, "--access-key", ACCESS_KEY,
+           "--secret-key-file", eu.file("us.secret", SECRET_KEY))
+    same(person.click("Adopted buckets").click("old").click("far/").click("a b+c").download("Download").read_bytes(), b"x", "its object")
+    person.click("old/").click("Settings").click("Delete this bucket…").sees("Give it back instead")
+    person.click("Storage").click("Adopted buckets").click("Give it back…").click("Give it back").sees("None yet")
+    same(keys(us), ["far/a b+c"], "what its store has")
+
+    for body in (b"old", b"newer"):
+        put(eu, "k", body)
+    person.click("Home").click(BUCKET).click("k").click("Bring back").click("Remove…", row="5 B").click("Remove")
+    same([row["Size"] for row in eu.s3.list_object_versions(Bucket=BUCKET)["Versions"]], [3, 3], "the versions")
+    person.click("People").click("Groups and roles")
+    for kind, fields in (("group", {"name": "team"}), ("role", {"name": "team", "users": "admin"})):
+        person.page.get_by_text(f"New {kind}").click()
+        for name, text in fields.items():
+            person.page.locator(f"details[open] [name={name}]").fill(text)
+        person.click(f"Add the {kind}").page.get_by_text("team", exact=True).click()
+        person.click("Delete…").click("Delete").sees(f"The {kind} is deleted")
+    person.click("Activity").fill({"Name": "hook", "Address": us.endpoint.url}).click("Set the webhook").click("Delete…").click("Delete").sees("is deleted")
+    check(int(person.click("Traffic").text(".figures b")) >= 2, "the requests were not counted")
