@@ -107,11 +107,10 @@ async fn after_an_export_nothing_on_the_disks_can_be_read_and_every_node_serves_
     // Copies are compared without a key.
     assert_verified(&cluster, 1);
     // A node that stops stores its part of the access log, which names buckets and keys.
-    let stored = |cluster: &Cluster| (1..=3).flat_map(|node| blobs(cluster, node)).count();
-    let before = stored(&cluster);
+    let before = blobs(&cluster, 1).len();
     cluster.stop(gateway);
     cluster.stop(3);
-    assert!(stored(&cluster) > before);
+    assert!(blobs(&cluster, 1).len() > before);
     assert_eq!(&plain_blobs(&cluster, 3) - &plain, BTreeSet::new());
 }
 
