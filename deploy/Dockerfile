@@ -7,7 +7,7 @@ RUN apk add --no-cache gcc musl-dev make
 WORKDIR /build
 COPY . .
 # musl's target links everything in; the profile is the smallest and fastest one.
-RUN cargo build --profile dist --locked \
+RUN cargo build --profile dist --locked --features graphql \
     && mkdir -p /image/etc/vaultaire /image/var/lib/vaultaire \
     && cp target/dist/vaultaire /image/vaultaire \
     && cp deploy/vaultaire.toml /image/etc/vaultaire/vaultaire.toml

@@ -112,7 +112,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Webhook {{ $labels.webhook }} is {{ $value }} messages behind"
-          action: "`vaultaire webhook list` shows since when, and the nodes' logs why."
+          action: "`vaultaire webhook list` shows since when, and the nodes' logs why. For a database: `vaultaire postgres list`."
       - alert: VaultaireReplicationLags
         expr: max by (cluster, job, namespace, service, bucket, remote) (vaultaire_replication_lag_seconds) > 300
         for: 5m

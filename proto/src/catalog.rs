@@ -17,6 +17,7 @@ use crate::response::Response;
 use crate::row::audit::AuditRecord;
 use crate::row::custody::{Deviation, OriginTotals, Stray};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
+use crate::row::inventory::Inventory;
 use crate::row::link::{Lane, Links, Taken, Unsent};
 use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
@@ -129,6 +130,8 @@ pub enum Query {
     MarkNotes,
     /// All roles, or the one of a name.
     Roles { name: Option<String> },
+    /// The inventories of one bucket, or all.
+    Inventories { bucket: Option<BucketId> },
     /// The links of a user, or the one with an id.
     Shares { user: UserId, id: Option<String> },
     /// The records of any group before a number that are of this user and mention this text, newest first.
@@ -372,6 +375,7 @@ pub enum Answer {
     Unsent(Vec<Unsent>),
     Taken(Vec<Taken>),
     Roles(Vec<Role>),
+    Inventories(Vec<Inventory>),
     Shares(Vec<Share>),
     AuditRecords(Vec<AuditRecord>),
     NamedKeys(Vec<NamedKey>),
@@ -411,6 +415,7 @@ impl Query {
             | Self::Remotes
             | Self::MarkNotes
             | Self::Roles { .. }
+            | Self::Inventories { .. }
             | Self::Shares { .. }
             | Self::Sessions { .. }
             | Self::NamedKeys { .. }

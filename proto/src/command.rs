@@ -24,6 +24,7 @@ use crate::object::{Attributes, Blob, Checksum, ChecksumAlgorithm, ChecksumScope
 use crate::row::audit::Attribution;
 use crate::row::custody::Fingerprint;
 use crate::row::events::{Origin, ShardEvents, Webhook};
+use crate::row::inventory::{Inventory, NightlyRun};
 use crate::row::named_key::NamedKey;
 use crate::row::origin::{AdoptionMode, OriginBucket};
 use crate::row::replication::{MarkNote, Remote, ShardReplication};
@@ -116,6 +117,16 @@ pub enum Operation {
     RevokeSessions { user: UserId },
     /// Finds the user of an account at an identity provider. The first time adds one that may do nothing.
     EnrolAccount { issuer: String, subject: String, name: String },
+    /// Adds an inventory, or replaces the one of its bucket and id.
+    PutInventory(Inventory),
+    /// Ends an inventory. Its files stay.
+    DeleteInventory { bucket: Option<BucketId>, id: String },
+    /// Says how a run of an inventory has ended.
+    NoteInventory { bucket: Option<BucketId>, id: String, attempt: NightlyRun },
+    /// The same for the load of a database.
+    NoteLoad { name: String, attempt: NightlyRun },
+    /// Says why a database does not take changes, or with an empty text that it does again.
+    NoteDelivery { name: String, problem: String },
     /// Adds a link, and removes the expired ones of its user.
     PutShare(Share),
     /// Withdraws a link.

@@ -97,6 +97,9 @@ macro_rules! with_rejections {
                 "the cluster owns the bucket, so its store may lack objects; `vaultaire adopt BUCKET --mode shared` brings them home first";
             NoSuchShare: Missing, Final, "no such link";
             TooManyShares: Unmet, Again, "a user has 1,000 links at most; withdraw one first";
+            NoSuchInventory: Missing, Final, "no such inventory; `vaultaire inventory list` shows them";
+            TooManyInventories: Unmet, Again, "a bucket has 20 inventories at most; delete one first";
+            WebhookNameTaken: Unmet, Again, "a webhook and a database cannot have the same name; choose another";
         }
     };
 }

@@ -6,6 +6,7 @@ pub mod archive;
 pub mod audit;
 pub mod custody;
 pub mod events;
+pub mod inventory;
 pub mod lifecycle;
 pub mod link;
 pub mod named_key;

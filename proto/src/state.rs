@@ -24,6 +24,7 @@ pub mod expiry;
 pub mod generation;
 pub mod guard;
 pub mod invariants;
+pub mod inventory;
 pub mod key;
 pub mod key_ring;
 pub mod named_key;
@@ -194,6 +195,17 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::RevokeSessions { user } => role::revoke_sessions(context, *user),
         Operation::EnrolAccount { issuer, subject, name } => {
             user::enrol(context, (issuer, subject), name)
+        }
+        Operation::PutInventory(new) => inventory::put(context, new),
+        Operation::DeleteInventory { bucket, id } => inventory::delete(context, *bucket, id),
+        Operation::NoteInventory { bucket, id, attempt } => {
+            Ok(inventory::note(context, (*bucket, id), attempt))
+        }
+        Operation::NoteLoad { name, attempt } => {
+            Ok(events::note_database(context, name, |row| row.load.note(attempt)))
+        }
+        Operation::NoteDelivery { name, problem } => {
+            Ok(events::note_database(context, name, |row| row.problem.clone_from(problem)))
         }
         Operation::PutShare(new) => share::put(context, new),
         Operation::DeleteShare { user, id } => share::delete(context, *user, id),

@@ -236,7 +236,7 @@ pub async fn confirm(
     bucket: &Bucket,
     began: Instant,
 ) -> Result<(), Error> {
-    if call.identity.user.is_none() || began.elapsed() < limits::ACCESS_GOOD_FOR {
+    if call.identity.access_key.is_empty() || began.elapsed() < limits::ACCESS_GOOD_FOR {
         return Ok(());
     }
     let access_key = call.identity.access_key.clone();

@@ -17,8 +17,8 @@ use crate::error::code::Code;
 use crate::listing;
 
 const CANNED: &str = "x-amz-acl";
-const EVERYONE: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
-const SIGNERS: &str = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers";
+pub const EVERYONE: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
+pub const SIGNERS: &str = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers";
 
 const GRANTS: [(&str, Permission); 5] = [
     ("x-amz-grant-full-control", Permission::FullControl),
@@ -41,6 +41,16 @@ pub struct NewOwner {
 /// The rule of a bucket, or the default of this cluster.
 pub fn ownership(ctx: &Context, bucket: &Bucket) -> ObjectOwnership {
     bucket.rules.ownership.unwrap_or(ctx.defaults().object_ownership)
+}
+
+pub fn permission_name(permission: Permission) -> &'static str {
+    match permission {
+        Permission::Read => dto::Permission::READ,
+        Permission::Write => dto::Permission::WRITE,
+        Permission::ReadAcl => dto::Permission::READ_ACP,
+        Permission::WriteAcl => dto::Permission::WRITE_ACP,
+        Permission::FullControl => dto::Permission::FULL_CONTROL,
+    }
 }
 
 pub fn counts(ctx: &Context, bucket: &Bucket) -> bool {
@@ -230,13 +240,7 @@ pub async fn of_xml(
 pub async fn shown(ctx: &Context, acl: &Acl) -> Result<Vec<dto::Grant>, Error> {
     let (mut groups, mut users) = (Vec::new(), Vec::new());
     for grant in &acl.grants {
-        let permission = dto::Permission::from_static(match grant.permission {
-            Permission::Read => dto::Permission::READ,
-            Permission::Write => dto::Permission::WRITE,
-            Permission::ReadAcl => dto::Permission::READ_ACP,
-            Permission::WriteAcl => dto::Permission::WRITE_ACP,
-            Permission::FullControl => dto::Permission::FULL_CONTROL,
-        });
+        let permission = dto::Permission::from_static(permission_name(grant.permission));
         let group = |uri: &str| dto::Grantee {
             display_name: None,
             email_address: None,

@@ -25,10 +25,15 @@ pub fn of_object(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>, command: Co
 }
 
 fn attribution(ctx: &Context, call: &Call, subject: String) -> Attribution {
+    let via = match (call.identity.is_local, call.identity.access_key.as_str()) {
+        (false, _) => "S3",
+        (true, "") => "the cluster",
+        (true, _) => CONSOLE,
+    };
     Attribution {
         user: call.identity.user,
         access_key: call.identity.access_key.clone(),
-        via: if call.identity.is_local { CONSOLE } else { "S3" }.to_owned(),
+        via: via.to_owned(),
         address: facts::client_address(ctx, call),
         action: call.operation.name().to_owned(),
         subject,

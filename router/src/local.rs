@@ -1,6 +1,8 @@
 //! S3 for a client within the process, which has found out by itself who is asking. Its requests pass
 //! all checks but that of a signature. Futures are boxed, so that they are compiled here.
 
+use std::fmt;
+
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request};
 use s3s::Body;
@@ -10,7 +12,7 @@ use vaultaire_proto::{CatalogError, Consistency, ObjectKey, UserId};
 
 use crate::access::{self, Refusal, Wanted, facts};
 use crate::auth::Identity;
-use crate::call::Call;
+use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::host::{ClientAddress, ClientConnection};
 use crate::operation::Operation;
@@ -35,16 +37,23 @@ impl LocalClient {
         Self { service, identity: Identity::default(), connection, of_sender }
     }
 
+    /// For the cluster's own work. It crosses no network, so policies that demand TLS let it pass.
+    pub fn of_cluster(service: S3Service) -> Self {
+        Self::new(
+            service,
+            ClientConnection { tls_version: Some("1.3"), ip: None },
+            &HeaderMap::new(),
+        )
+    }
+
     pub fn acting_as(self, identity: Identity) -> Self {
         Self { identity: Identity { is_local: true, ..identity }, ..self }
     }
 
-    /// With the rights that a user has now. It is for reading: a long upload needs an access key.
-    pub async fn reading_as(self, user: UserId) -> Result<Self, CatalogError> {
-        let catalog = &*self.service.context().catalog;
-        let (rules, groups) = queries::user_rules(catalog, Consistency::Linearizable, user).await?;
-        let policies_changed = rules.policies_changed(&groups);
-        Ok(self.acting_as(Identity { user: Some(user), policies_changed, ..Identity::default() }))
+    /// With the rights that a user has now.
+    pub async fn with_rights_of(self, user: UserId) -> Result<Self, CatalogError> {
+        let identity = identity_of(self.service.context(), user).await?;
+        Ok(self.acting_as(identity))
     }
 
     pub fn identity(&self) -> &Identity {
@@ -112,4 +121,21 @@ impl LocalClient {
             address: ClientAddress { connection: self.connection, ..ClientAddress::default() },
         }
     }
+}
+
+impl fmt::Debug for LocalClient {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("LocalClient").field(&self.identity.user).finish()
+    }
+}
+
+/// A user without any of its keys.
+pub(crate) async fn identity_of(ctx: &Context, user: UserId) -> Result<Identity, CatalogError> {
+    let (rules, groups) =
+        queries::user_rules(&*ctx.catalog, Consistency::Linearizable, user).await?;
+    Ok(Identity {
+        user: Some(user),
+        policies_changed: rules.policies_changed(&groups),
+        ..Identity::default()
+    })
 }

@@ -33,6 +33,8 @@ operations! {
     PutPublicAccessBlock, DeletePublicAccessBlock, PutBucketPolicy, PutBucketLogging, PutBucketNotificationConfiguration,
     DeleteBucketPolicy, DeleteBucketCors, DeleteBucketTagging, DeleteBucketLifecycle,
     PutBucketWebsite, DeleteBucketWebsite, PutBucketReplication, DeleteBucketReplication, Replicate,
+    PutBucketInventoryConfiguration, GetBucketInventoryConfiguration, ListBucketInventoryConfigurations,
+    DeleteBucketInventoryConfiguration,
     ListObjects, ListObjectsV2, ListObjectVersions, ListMultipartUploads,
     DeleteObjects, GetObject, HeadObject, PutObject, PostObject, CopyObject, DeleteObject,
     GetObjectAttributes, GetObjectAcl, PutObjectAcl,

@@ -11,6 +11,7 @@ pub mod bucket_notification;
 pub mod bucket_policy;
 pub mod bucket_replication;
 pub mod bucket_tagging;
+pub mod bucket_inventory;
 pub mod bucket_website;
 pub mod complete_multipart_upload;
 pub mod copy_object;

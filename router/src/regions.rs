@@ -36,14 +36,19 @@ pub trait Regions: Send + Sync + Debug {
 
 /// Sets `x-amz-replication-status`.
 pub fn describe(headers: &mut HeaderMap, version: &Version) {
-    let status = match version.replication.status {
-        ReplicationStatus::Unasked | ReplicationStatus::Local => return,
-        ReplicationStatus::Completed => "COMPLETED",
-        ReplicationStatus::Pending => "PENDING",
-        ReplicationStatus::Failed => "FAILED",
-        ReplicationStatus::Replica => "REPLICA",
-    };
-    headers.insert(STATUS, HeaderValue::from_static(status));
+    if let Some(status) = status_name(version.replication.status) {
+        headers.insert(STATUS, HeaderValue::from_static(status));
+    }
+}
+
+pub fn status_name(status: ReplicationStatus) -> Option<&'static str> {
+    match status {
+        ReplicationStatus::Unasked | ReplicationStatus::Local => None,
+        ReplicationStatus::Completed => Some("COMPLETED"),
+        ReplicationStatus::Pending => Some("PENDING"),
+        ReplicationStatus::Failed => Some("FAILED"),
+        ReplicationStatus::Replica => Some("REPLICA"),
+    }
 }
 
 /// Tells until when a bucket has all that other regions have written for it. An older mark is true too, so

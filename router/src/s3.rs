@@ -141,6 +141,12 @@ pub(crate) fn serve_own(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<
         | Operation::GetBucketAccelerateConfiguration => {
             ops::absent_configuration::handle(ctx, call).boxed()
         }
+        Operation::GetBucketInventoryConfiguration
+        | Operation::ListBucketInventoryConfigurations
+        | Operation::PutBucketInventoryConfiguration
+        | Operation::DeleteBucketInventoryConfiguration => {
+            ops::bucket_inventory::handle(ctx, call).boxed()
+        }
         Operation::GetBucketWebsite
         | Operation::PutBucketWebsite
         | Operation::DeleteBucketWebsite => ops::bucket_website::handle(ctx, call).boxed(),

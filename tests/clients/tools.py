@@ -6,6 +6,7 @@ reports the version for the table. If a tool cannot be installed, its lanes are 
 
 import contextlib
 import fcntl
+import glob
 import hashlib
 import os
 import shutil
@@ -250,6 +251,16 @@ def from_conda_forge(fallback_dir, program, *packages):
     with locked(folder):
         install_once(folder, program, os.path.join(prefix, "bin", program), install)
     return prefix
+
+
+def postgres():
+    """The folder of the programs of Debian's PostgreSQL, which is installed if it is missing."""
+    servers = lambda: sorted(glob.glob("/usr/lib/postgresql/*/bin/postgres"))
+    if not servers():
+        if not is_root() or not shutil.which("apt-get"):
+            raise RuntimeError("postgresql is not installed, and only root can")
+        apt_install("postgresql")
+    return os.path.dirname(servers()[-1])
 
 
 def fault_tools():

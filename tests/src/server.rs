@@ -168,7 +168,8 @@ fn build() -> PathBuf {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command
-        .args(["build", "--locked", "--workspace", "--bins", "--tests", "--quiet", "--target-dir"])
+        .args(["build", "--locked", "--workspace", "--features", "vaultaire/graphql"])
+        .args(["--bins", "--tests", "--quiet", "--target-dir"])
         .arg(target_dir);
     if profile_dir.ends_with("release") {
         command.arg("--release");

@@ -33,13 +33,15 @@ pub const EDGES: [(&str, &[&str]); 11] = [
 ];
 
 /// For each library, the only crates that may depend on it. A name ending in `*` is a prefix.
-pub const OWNERS: [(&str, &[&str]); 13] = [
+pub const OWNERS: [(&str, &[&str]); 15] = [
     ("openraft*", &[CLUSTER]),
     ("fjall", &[CLUSTER]),
     ("object_store", &[STORAGE]),
     ("aws-sigv4", &[STORAGE, JEPSEN]),
     ("candle-*", &[LEARNER]),
     ("sled", &[CONSOLE]),
+    ("apollo-compiler", &[CONSOLE]),
+    ("tokio-postgres*", &[SERVER]),
     ("maud", &[LEARNER, CONSOLE]),
     ("s3s", &[ROUTER]),
     ("prost", &[PROTO, SERVER, CLI]),

@@ -6,7 +6,7 @@ use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue};
 
 /// Every command is in one group. clap has a single heading for all of them.
-pub const GROUPS: [(&str, &[&str]); 9] = [
+pub const GROUPS: [(&str, &[&str]); 10] = [
     ("Run a node", &["dev", "server", "config"]),
     (
         "Look at a cluster",
@@ -34,6 +34,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
         "Pay less",
         &["simulate", "tier", "archive", "savings", "costs", "explain", "prices", "generate-trace"],
     ),
+    ("Ask in SQL", &["inventory", "postgres"]),
     ("Nodes and backends", &["cluster", "backend", "gc", "backup", "catalog"]),
     ("Regions", &["remote", "replication"]),
     ("Move out", &["evacuate", "verify-manifest", "export"]),

@@ -54,6 +54,8 @@ pub mod user;
 pub mod verify;
 pub mod role;
 pub mod webhook;
+pub mod inventory;
+pub mod postgres;
 pub mod workers;
 
 use std::ffi::OsString;
@@ -140,6 +142,10 @@ enum Command {
     Lifecycle(lifecycle::Args),
     /// Say who is told of changes of objects.
     Webhook(webhook::Args),
+    /// Write all objects or accesses as a table, for DuckDB or Athena.
+    Inventory(inventory::Args),
+    /// Keep objects, changes and costs in a PostgreSQL database.
+    Postgres(postgres::Args),
     /// Say which other regions buckets may replicate to, and let them send here.
     Remote(remote::Args),
     /// Show how far buckets have got in other regions, wait for them, and compare them.
@@ -249,6 +255,8 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Role(args) => run_command(role::run_role(args, output)),
         Command::Session(args) => run_command(role::run_session(args, output)),
         Command::Webhook(args) => run_command(webhook::run(args, output)),
+        Command::Inventory(args) => run_command(inventory::run(args, output)),
+        Command::Postgres(args) => run_command(postgres::run(args, output)),
         Command::Remote(args) => run_command(remote::run(args, output)),
         Command::Replication(args) => run_command(replication::run(args, output)),
         Command::Backend(args) => run_command(backend::run(args, output)),

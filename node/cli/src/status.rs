@@ -45,7 +45,7 @@ fn text(status: &admin::GetStatusResponse) -> String {
         (0, 0) => String::new(),
         (waiting, lost) => {
             format!(
-                "\nevents      {waiting} wait for webhooks, {lost} lost: `vaultaire webhook list`"
+                "\nevents      {waiting} wait for webhooks, {lost} lost: `vaultaire webhook list`, `vaultaire postgres list`"
             )
         }
     };

@@ -6,3 +6,4 @@ pub mod raft;
 pub mod attempts;
 pub mod commands;
 pub mod attribution;
+pub mod views;

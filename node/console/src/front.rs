@@ -2,8 +2,9 @@
 //! read nor press anything here, be it a page in a bucket on the next port.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use axum::http::{HeaderMap, HeaderValue, Request};
+use axum::http::{HeaderMap, HeaderValue, Request, StatusCode};
 use futures::future::BoxFuture;
 use vaultaire_router::reply::{Payload, Reply, set_header};
 use vaultaire_router::server::Responder;
@@ -16,6 +17,9 @@ use crate::{Console, session};
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; media-src 'self'; \
     connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'";
+
+pub const PAGES_AT_ONCE: usize = 32;
+const PAGE_MAX: Duration = Duration::from_secs(60);
 
 pub struct Front(pub Arc<Console>);
 
@@ -40,23 +44,42 @@ async fn answer(request: &mut PageRequest) -> Outcome {
     let route = routes::find(&request.head.method, request.path())
         .ok_or_else(|| Problem::absent("There is no such page."))?;
     let public_url = request.console.settings.public_url.as_deref();
-    if !request.head.method.is_safe() && !is_from_here(&request.head.headers, public_url) {
+    let is_pressed = !request.head.method.is_safe() && !matches!(route, Route::Program(_));
+    if is_pressed && !is_from_here(&request.head.headers, public_url) {
         return Err(Problem::forbidden(
             "This was sent by another website, so nothing was done. Behind a proxy, set `public_url` in `[http]` to the address in your browser.",
         ));
     }
     request.read_form().await?;
     match route {
-        Route::Open(page) => page(request).await,
+        Route::Open(page) | Route::Program(page) => page(request).await,
         Route::SignedIn(page) => {
             let Some(visit) = session::resume(request).await? else {
                 return Ok(session::ask_to_sign_in(request));
             };
-            Ok(page(&visit)
+            Ok(bounded(request, page(&visit))
                 .await
                 .unwrap_or_else(|problem| frame::refusal(request, Some(&visit.person), &problem)))
         }
     }
+}
+
+/// A change is never cut off, and a download has its turn only until it begins.
+async fn bounded(request: &PageRequest, page: BoxFuture<'_, Outcome>) -> Outcome {
+    if !request.head.method.is_safe() {
+        return page.await;
+    }
+    let in_turn = async {
+        let _turn = request.console.page_turns.acquire().await;
+        page.await
+    };
+    let late = |_| {
+        Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "This page took more than a minute. Try it again, or on another node.",
+        )
+    };
+    tokio::time::timeout(PAGE_MAX, in_turn).await.map_err(late)?
 }
 
 /// Adds the headers that every answer has, unless it has its own.

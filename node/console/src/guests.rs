@@ -48,7 +48,7 @@ async fn answer(request: &PageRequest) -> Outcome {
             "This link has expired, was withdrawn, or is not complete. Ask its sender for another.",
         )
     })?;
-    let (s3, bucket) = (S3(request.sender().reading_as(share.user).await?), bucket.as_str());
+    let (s3, bucket) = (S3(request.sender().with_rights_of(share.user).await?), bucket.as_str());
     let key = format!("{}{}", share.key, if share.is_folder { below(request)? } else { "" });
     tracing::info!(
         link = share.id,

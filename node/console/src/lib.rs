@@ -16,6 +16,8 @@ mod visit;
 mod routes;
 mod pages;
 mod guests;
+#[cfg(feature = "graphql")]
+mod graphql;
 
 // What pages work with.
 mod s3;
@@ -26,6 +28,7 @@ mod problem;
 
 use std::sync::Arc;
 
+use tokio::sync::{Mutex, Semaphore};
 use vaultaire_router::service::S3Service;
 use vaultaire_server::config::http::ConsoleSettings;
 use vaultaire_server::grpc::context::AdminContext;
@@ -41,6 +44,9 @@ struct Console {
     settings: ConsoleSettings,
     providers: OpenIdProviders,
     minutes: Arc<Minutes>,
+    page_turns: Semaphore,
+    /// Held by the one request that may read a great many rows.
+    question_turn: Arc<Mutex<()>>,
 }
 
 pub fn start(
@@ -49,8 +55,15 @@ pub fn start(
     settings: ConsoleSettings,
 ) -> ConsoleResponders {
     let minutes = Arc::new(Minutes::new(admin.data_dir.join("traffic")));
-    let console =
-        Arc::new(Console { s3, admin, settings, providers: OpenIdProviders::default(), minutes });
+    let console = Arc::new(Console {
+        s3,
+        admin,
+        settings,
+        providers: OpenIdProviders::default(),
+        minutes,
+        page_turns: Semaphore::new(front::PAGES_AT_ONCE),
+        question_turn: Arc::default(),
+    });
     console.admin.workers.spawn(minutes::worker(Arc::clone(&console)));
     ConsoleResponders {
         pages: Arc::new(front::Front(Arc::clone(&console))),

@@ -3,6 +3,7 @@
 pub mod home;
 pub mod account;
 pub mod search;
+pub mod ask;
 
 // Buckets and objects.
 pub mod buckets;
@@ -35,6 +36,7 @@ pub mod costs;
 pub mod activity;
 pub mod audit;
 pub mod traffic;
+pub mod inventories;
 
 // What several have in common.
 pub mod batch;

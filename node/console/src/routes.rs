@@ -4,9 +4,9 @@ use axum::http::Method;
 use futures::future::BoxFuture;
 
 use crate::pages::{
-    account, activity, adopted, audit, backend, buckets, costs, documents, folder, groups, home,
-    keys, lifecycle, links, moves, nodes, object, past, people, regions, search, selection,
-    settings, storage, tiers, traffic, upload, user, why,
+    account, activity, adopted, ask, audit, backend, buckets, costs, documents, folder, groups,
+    home, inventories, keys, lifecycle, links, moves, nodes, object, past, people, regions, search,
+    selection, settings, storage, tiers, traffic, upload, user, why,
 };
 use crate::problem::Outcome;
 use crate::request::PageRequest;
@@ -14,6 +14,8 @@ use crate::visit::Visit;
 use crate::{company, session};
 
 pub enum Route {
+    /// It ignores cookies, so it may be called from anywhere.
+    Program(for<'a> fn(&'a PageRequest) -> BoxFuture<'a, Outcome>),
     Open(for<'a> fn(&'a PageRequest) -> BoxFuture<'a, Outcome>),
     SignedIn(for<'a> fn(&'a Visit<'a>) -> BoxFuture<'a, Outcome>),
 }
@@ -30,6 +32,9 @@ macro_rules! routes {
 }
 
 routes! {
+    Program {
+        POST "/graphql" ask::for_programs;
+    }
     Open {
         GET  "/sign-in" session::show;
         POST "/sign-in" session::sign_in;
@@ -42,6 +47,8 @@ routes! {
         GET  "/account" account::show;
         POST "/account/key" account::show_key;
         GET  "/search" search::show;
+        GET  "/ask" ask::show;
+        POST "/ask" ask::send;
 
         GET  "/buckets" buckets::show;
         POST "/buckets" buckets::create;
@@ -83,6 +90,8 @@ routes! {
         POST "/settings/lifecycle" lifecycle::add;
         POST "/settings/lifecycle/remove" lifecycle::remove;
         POST "/settings/lifecycle/release" lifecycle::release;
+        POST "/settings/inventory" inventories::add;
+        POST "/settings/inventory/end" inventories::end;
 
         GET  "/people" people::show;
         POST "/people" people::add;
@@ -131,5 +140,7 @@ routes! {
         POST "/activity/webhooks/delete" activity::delete_webhook;
         GET  "/activity/audit" audit::show;
         GET  "/activity/traffic" traffic::show;
+        GET  "/activity/tables" inventories::show;
+        POST "/activity/tables" inventories::set_for_cluster;
     }
 }

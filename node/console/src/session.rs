@@ -4,10 +4,13 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use maud::html;
 use subtle::ConstantTimeEq;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::policy::actions::{OPERATE, VIEW};
+use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::row::role::Session;
 use vaultaire_proto::{Consistency, Operation, TimeMs, UserId};
@@ -29,6 +32,7 @@ const LASTS: Duration = Duration::from_secs(12 * 60 * 60);
 
 /// Access keys stand in every presigned URL, so wrong secrets must not lock anybody out.
 const WRONG_PAUSE: Duration = Duration::from_secs(1);
+const WRONG_KEY: &str = "The access key or its secret is wrong.";
 
 /// What somebody has shown to sign in.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,16 +59,51 @@ pub async fn resume(request: &PageRequest) -> Outcome<Option<Visit<'_>>> {
     let (cookie, ctx) = (request.cookie(COOKIE).unwrap_or_default(), &request.console.admin);
     let Some((access_key, action)) = cookie.split_once(' ') else { return Ok(None) };
     let Some(row) = sign_in::session(ctx, access_key).await? else { return Ok(None) };
-    let user = buckets::owner(ctx, row.user).await?;
+    let mut visit = visit_with(request, row).await?;
+    if action == Proof::Code.action() {
+        visit.person.right = ClusterRight::Operate;
+    }
+    Ok(Some(visit))
+}
+
+/// A program shows its key with each request. No challenge is sent, so browsers never keep one.
+pub async fn of_program(request: &PageRequest) -> Outcome<Visit<'_>> {
+    let encoded = request
+        .header("authorization")
+        .split_once(' ')
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"));
+    let pair = encoded
+        .and_then(|(_, encoded)| String::from_utf8(BASE64.decode(encoded).ok()?).ok())
+        .unwrap_or_default();
+    let Some((access_key, secret)) = pair.split_once(':') else {
+        return Err(Problem::new(
+            StatusCode::UNAUTHORIZED,
+            "Send an access key and its secret by HTTP Basic, as `curl -u KEY:SECRET` does.",
+        ));
+    };
+    if let Some(row) = proven(request, access_key, secret).await? {
+        return visit_with(request, row).await;
+    }
+    slow_down(request).await;
+    Err(Problem::new(StatusCode::UNAUTHORIZED, WRONG_KEY))
+}
+
+async fn slow_down(request: &PageRequest) {
+    tracing::info!(address = request.sender().address(), "a sign-in to the console is refused");
+    tokio::time::sleep(WRONG_PAUSE).await;
+}
+
+async fn visit_with(request: &PageRequest, row: AccessKey) -> Outcome<Visit<'_>> {
+    let user = buckets::owner(&request.console.admin, row.user).await?;
     let client = request.sender().acting_as(Identity::of(row));
-    let right = if action == Proof::Code.action() || client.may_on_cluster(OPERATE).await {
+    let right = if client.may_on_cluster(OPERATE).await {
         ClusterRight::Operate
     } else if client.may_on_cluster(VIEW).await {
         ClusterRight::View
     } else {
         ClusterRight::None
     };
-    Ok(Some(Visit { request, person: Person { user, right }, s3: S3(client) }))
+    Ok(Visit { request, person: Person { user, right }, s3: S3(client) })
 }
 
 pub fn ask_to_sign_in(request: &PageRequest) -> Reply {
@@ -105,9 +144,9 @@ pub async fn sign_in(request: &PageRequest) -> Outcome {
     let access_key = request.text("access_key");
     let (user, proof, why) = match request.text("code").as_str() {
         "" => (
-            holder(request, &access_key).await?,
+            proven(request, &access_key, &request.text("secret")).await?.map(|row| row.user),
             Proof::AccessKey(&access_key),
-            "The access key or its secret is wrong.",
+            WRONG_KEY,
         ),
         code => (
             sign_in::redeem(&request.console.admin, code).await?,
@@ -118,8 +157,7 @@ pub async fn sign_in(request: &PageRequest) -> Outcome {
     if let Some(user) = user {
         return begin(request, user, proof, request.field("to")).await;
     }
-    tracing::info!(address = request.sender().address(), "a sign-in to the console is refused");
-    tokio::time::sleep(WRONG_PAUSE).await;
+    slow_down(request).await;
     Ok(frame::with_status(
         StatusCode::FORBIDDEN,
         sign_in_page(request, request.field("to"), Some(why)),
@@ -127,14 +165,18 @@ pub async fn sign_in(request: &PageRequest) -> Outcome {
 }
 
 /// A temporary key signs nobody in: it would outlast itself, and leave its policy behind.
-async fn holder(request: &PageRequest, access_key: &str) -> Outcome<Option<UserId>> {
+async fn proven(
+    request: &PageRequest,
+    access_key: &str,
+    given: &str,
+) -> Outcome<Option<AccessKey>> {
     const LEN_MAX: usize = 1024;
     let (ctx, id) = (&request.console.admin, access_key.chars().take(LEN_MAX).collect());
     let row = queries::access_key(ctx.proposer.catalog(), Consistency::Linearizable, id).await?;
     let Some(row) = row.filter(|row| row.session.is_none()) else { return Ok(None) };
     let secret = ctx.sealer.unseal(access_key, &row.sealed_secret)?;
-    let is_right = secret.expose().trim().as_bytes().ct_eq(request.text("secret").as_bytes());
-    Ok(bool::from(is_right).then_some(row.user))
+    let is_right = secret.expose().trim().as_bytes().ct_eq(given.as_bytes());
+    Ok(bool::from(is_right).then_some(row))
 }
 
 /// Makes a session, and sends the browser to a page of the console.

@@ -2,8 +2,11 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
+use axum::http::StatusCode;
 use maud::{Markup, html};
+use tokio::sync::OwnedMutexGuard;
 use vaultaire_proto::policy::actions::{OPERATE, VIEW};
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_server::grpc::context::AdminContext;
@@ -21,12 +24,15 @@ use crate::session;
 /// The field that a second step adds.
 const CONFIRMED: &str = "confirmed";
 
+const TURN_WAIT_MAX: Duration = Duration::from_secs(10);
+
 pub struct Visit<'a> {
     pub request: &'a PageRequest,
     pub person: Person,
     pub s3: S3,
 }
 
+#[derive(Clone)]
 pub struct Person {
     /// `users/alice`.
     pub user: String,
@@ -87,6 +93,19 @@ impl Visit<'_> {
             ..session::caller(self)
         };
         call(&self.console.admin, caller, request).await
+    }
+
+    /// Waits until no other request reads a great many rows.
+    pub async fn turn_to_scan(&self) -> Outcome<OwnedMutexGuard<()>> {
+        let busy = |_| {
+            Problem::new(
+                StatusCode::TOO_MANY_REQUESTS,
+                "This node is busy with other questions. Ask again in a moment.",
+            )
+        };
+        tokio::time::timeout(TURN_WAIT_MAX, Arc::clone(&self.console.question_turn).lock_owned())
+            .await
+            .map_err(busy)
     }
 
     pub fn bucket(&self) -> &str {

@@ -36,6 +36,10 @@ pub mod evacuation;
 pub mod accesses;
 pub mod learning;
 
+// Questions about them.
+pub mod inventory;
+pub mod postgres;
+
 // The cluster, and its bad days.
 pub mod members;
 pub mod operations;

@@ -7,7 +7,7 @@ pub mod greeter;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::events::Webhook;
+use vaultaire_proto::row::events::{Outbox, Webhook};
 use vaultaire_proto::{Consistency, Operation, TimeMs};
 
 use crate::admin::{
@@ -47,17 +47,10 @@ async fn list(
     let catalog = ctx.proposer.catalog();
     let mut webhooks = Vec::new();
     for row in queries::webhooks(catalog, FRESH).await? {
-        let (mut waiting, mut lost, mut since) = (0_u64, 0_u64, None::<TimeMs>);
-        for shard in ctx.proposer.shards() {
-            let outboxes = queries::outboxes(catalog, FRESH, shard).await?;
-            for (_, outbox) in outboxes.iter().filter(|(name, _)| *name == row.name) {
-                waiting = waiting.saturating_add(outbox.waiting);
-                lost = lost.saturating_add(outbox.lost);
-            }
-            let oldest = queries::pending_events(catalog, FRESH, shard, row.name.clone(), 1);
-            let oldest = oldest.await?.first().map(|(_, event)| event.at);
-            since = [since, oldest].into_iter().flatten().min();
+        if row.database.is_some() {
+            continue;
         }
+        let (Outbox { waiting, lost }, since) = backlog(ctx, &row.name).await?;
         webhooks.push(admin::Webhook {
             name: row.name,
             url: row.url,
@@ -70,13 +63,34 @@ async fn list(
     Ok(ListWebhooksResponse { webhooks })
 }
 
+/// What waits in all shards, and since when.
+pub async fn backlog(ctx: &AdminContext, webhook: &str) -> Result<(Outbox, Option<TimeMs>), Error> {
+    let (catalog, mut sum, mut since) = (ctx.proposer.catalog(), Outbox::default(), None);
+    for shard in ctx.proposer.shards() {
+        let outboxes = queries::outboxes(catalog, FRESH, shard).await?;
+        for (_, outbox) in outboxes.iter().filter(|(name, _)| name == webhook) {
+            sum.waiting = sum.waiting.saturating_add(outbox.waiting);
+            sum.lost = sum.lost.saturating_add(outbox.lost);
+        }
+        let oldest = queries::pending_events(catalog, FRESH, shard, webhook.to_owned(), 1);
+        let oldest = oldest.await?.first().map(|(_, event)| event.at);
+        since = [since, oldest].into_iter().flatten().min();
+    }
+    Ok((sum, since))
+}
+
+pub fn check_name(kind: &str, name: &str) -> Result<(), Error> {
+    match is_plain(name, NAME_LEN_MAX) {
+        true => Ok(()),
+        false => Err(Error::Usage(format!(
+            "{kind} name `{name}` may hold letters, digits and . _ - only, 1 to {NAME_LEN_MAX}"
+        ))),
+    }
+}
+
 async fn put(ctx: &AdminContext, request: PutWebhookRequest) -> Result<PutWebhookResponse, Error> {
     let PutWebhookRequest { name, url, token } = request;
-    if !is_plain(&name, NAME_LEN_MAX) {
-        return Err(Error::Usage(format!(
-            "webhook name `{name}` may hold letters, digits and . _ - only, 1 to {NAME_LEN_MAX}"
-        )));
-    }
+    check_name("webhook", &name)?;
     let is_web = |url: &reqwest::Url| ["http", "https"].contains(&url.scheme()) && url.has_host();
     if url.len() > URL_LEN_MAX || !reqwest::Url::parse(&url).as_ref().is_ok_and(is_web) {
         return Err(Error::Usage(format!(
@@ -91,7 +105,7 @@ async fn put(ctx: &AdminContext, request: PutWebhookRequest) -> Result<PutWebhoo
         token => ctx.sealer.seal_webhook_token(&name, &Secret::new(token)),
     };
     let subject = format!("webhook {name}");
-    let webhook = Webhook { name, url, sealed_token, created: TimeMs(0) };
+    let webhook = Webhook { name, url, sealed_token, created: TimeMs(0), database: None };
     ctx.propose(&subject, Operation::PutWebhook(webhook)).await?;
     Ok(PutWebhookResponse {})
 }

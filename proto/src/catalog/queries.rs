@@ -14,6 +14,7 @@ use crate::object::{Blob, Location, VersionEntry};
 use crate::row::audit::AuditRecord;
 use crate::row::custody::{Deviation, OriginTotals, Stray};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
+use crate::row::inventory::Inventory;
 use crate::row::link::{Lane, Links, Taken, Unsent};
 use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
@@ -143,6 +144,8 @@ typed_queries! {
     mark_notes() -> MarkNotes(Vec<MarkNote>) = Query::MarkNotes;
     /// All roles, or the one of a name.
     roles(name: Option<String>) -> Roles(Vec<Role>) = Query::Roles { name };
+    /// The inventories of one bucket, or all.
+    inventories(bucket: Option<BucketId>) -> Inventories(Vec<Inventory>) = Query::Inventories { bucket };
     shares(user: UserId, id: Option<String>) -> Shares(Vec<Share>) = Query::Shares { user, id };
     audit_records(group: GroupId, before: u64, user: Option<UserId>, text: String, limit: usize)
         -> AuditRecords(Vec<AuditRecord>) = Query::AuditRecords { group, before, user, text, limit };

@@ -35,6 +35,11 @@ pub enum BucketChange {
     Quota(Quota),
     /// Replaces the rules for reports to webhooks.
     Events(Vec<EventRule>),
+    /// Replaces only those for one webhook.
+    Subscribe {
+        webhook: String,
+        rule: Option<EventRule>,
+    },
     /// Whether objects may go to archives, and how they come back.
     Archive(Option<ArchiveRules>),
     Replication(Replication),

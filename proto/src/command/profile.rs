@@ -17,13 +17,16 @@ use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
 use crate::object::{Attributes, Blob, ChecksumAlgorithm, VersionEntry};
 use crate::row::audit::Attribution;
-use crate::row::events::EventRule;
+use crate::row::events::{EventRule, Webhook};
 use crate::row::lifecycle::LifecycleRule;
 use crate::row::replication::ReplicationRule;
 use crate::row::{CorsRule, NodeRole};
 
 /// The encoded size of a part in a list of parts, or of a blob in a list of blobs.
 const LISTED_PART_BYTES: usize = 64;
+
+/// More than all texts of an inventory can have.
+const INVENTORY_BYTES: usize = 4096;
 
 /// The encoded size of a moved blob, with its old and new copies.
 const MOVED_BLOB_BYTES: usize = 128;
@@ -137,6 +140,14 @@ impl Operation {
             Self::SetTiering(_)            => row(5, Control, Remembered),
             Self::PutTier(_)               => row(5, Control, Harmless),
             Self::CreateLogBucket          => row(5, Control, Harmless),
+            Self::PutInventory(_)          => row(18, Control, Remembered).with_bytes(INVENTORY_BYTES),
+            Self::DeleteInventory { .. }   => row(18, Control, Remembered),
+            Self::NoteInventory { attempt, .. } | Self::NoteLoad { attempt, .. }
+                                           => row(18, Control, Harmless).with_bytes(attempt.problem.len()),
+            Self::NoteDelivery { problem, .. } => row(18, Control, Harmless).with_bytes(problem.len()),
+            Self::PutWebhook(Webhook { url, sealed_token, database: Some(database), .. })
+                                           => row(18, Control, Remembered)
+                .with_bytes(url.len() + sealed_token.len() + database.authority.len()),
             Self::PutWebhook(webhook)      => row(8, Control, Remembered)
                 .with_bytes(webhook.url.len() + webhook.sealed_token.len()),
             Self::DeleteWebhook { .. }     => row(8, Control, Remembered),
@@ -390,6 +401,7 @@ fn level_with(tags: &[(String, String)], plain: u32) -> u32 {
 /// Quotas, reports, rules for tiers, archives, regions and websites came later than other changes.
 fn level_of_bucket(change: &BucketChange) -> u32 {
     match change {
+        BucketChange::Subscribe { .. } => 18,
         BucketChange::Origin { mode, .. } if mode.has_rows() => 16,
         BucketChange::Origin { .. } => 15,
         BucketChange::EncryptionRule(_)

@@ -116,7 +116,7 @@ choice!(
         Website in Publish { website },
         SwitchedOff in SwitchOff { feature },
     },
-    records { CheckLifecycle { generation, state }, Origin { origin, mode } },
+    records { CheckLifecycle { generation, state }, Origin { origin, mode }, Subscribe { webhook, rule } },
 );
 embedded!(BucketChange);
 choice!(

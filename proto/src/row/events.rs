@@ -3,6 +3,7 @@
 use crate::etag::ETag;
 use crate::id::{UserId, VersionId};
 use crate::name::{BucketName, ObjectKey};
+use crate::row::inventory::Database;
 use crate::time::TimeMs;
 
 /// An address that reports go to.
@@ -13,6 +14,8 @@ pub struct Webhook {
     /// `secrets.key` has sealed it. Empty: there is none.
     pub sealed_token: Vec<u8>,
     pub created: TimeMs,
+    /// None: it takes messages over HTTP.
+    pub database: Option<Database>,
 }
 
 /// Reports changes of a bucket's objects to a webhook.

@@ -15,7 +15,7 @@ use crate::row::rules::{BucketRules, EncryptionRule};
 use crate::row::{Bucket, BucketExtras, BucketPhase, CopyPolicy, User, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
-use crate::state::{cluster_status, generation, named_key, origin, rows, user_rules};
+use crate::state::{cluster_status, generation, inventory, named_key, origin, rows, user_rules};
 use crate::tables::{Reader, scan};
 
 /// The bucket that has this name now.
@@ -139,6 +139,14 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
                 return Err(Rejection::NoSuchWebhook);
             }
             change_extras(context, id, |extras| extras.events.clone_from(events));
+            rules.has_reports = true;
+        }
+        BucketChange::Subscribe { webhook, rule } => {
+            context.tables.get(&key::webhook(webhook)).ok_or(Rejection::NoSuchWebhook)?;
+            change_extras(context, id, |extras| {
+                extras.events.retain(|other| other.webhook != *webhook);
+                extras.events.extend(rule.clone());
+            });
             rules.has_reports = true;
         }
         BucketChange::Replication(new) => {
@@ -317,6 +325,7 @@ pub(crate) fn settle(
             context.tables.delete(&key::bucket_by_name(row.name.as_str()));
             context.tables.delete(&key::bucket_by_owner(row.owner, row.name.as_str()));
             context.tables.delete(&key::bucket_extras(id));
+            inventory::delete_all(context, id);
             put_changed(context, Bucket { phase: BucketPhase::Deleted, ..row })
         }
         BucketPhase::Deleting => put_changed(context, Bucket { phase: BucketPhase::Open, ..row }),

@@ -10,6 +10,7 @@ use crate::object::VersionEntry;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::events::{Origin, Outbox, PendingEvent, ShardEvents, Webhook};
+use crate::row::inventory::{Database, NightlyRun};
 use crate::row::{BucketExtras, BucketPhase, ShardBucket};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
@@ -201,9 +202,31 @@ pub(crate) fn put_webhook(context: &mut Context<'_>, webhook: &Webhook) -> Outco
     }
     let row_key = key::webhook(&webhook.name);
     let former: Option<Webhook> = rows::get(context.tables, &row_key);
+    if former.as_ref().is_some_and(|row| row.database.is_some() != webhook.database.is_some()) {
+        return Err(Rejection::WebhookNameTaken);
+    }
+    let database = webhook
+        .database
+        .clone()
+        .map(|new| Database { load: NightlyRun::since(context.now), ..new });
     let created = former.map_or(context.now, |row| row.created);
-    rows::put(context.tables, row_key, &Webhook { created, ..webhook.clone() });
+    rows::put(context.tables, row_key, &Webhook { created, database, ..webhook.clone() });
     Ok(Response::Done)
+}
+
+/// Records how a database is doing, if it is still there.
+pub(crate) fn note_database(
+    context: &mut Context<'_>,
+    name: &str,
+    note: impl FnOnce(&mut Database),
+) -> Response {
+    if let Some(mut row) = rows::get::<Webhook>(context.tables, &key::webhook(name))
+        && let Some(database) = &mut row.database
+    {
+        note(database);
+        rows::put(context.tables, key::webhook(name), &row);
+    }
+    Response::Done
 }
 
 /// Deletes a webhook that no bucket reports to.

@@ -138,6 +138,8 @@ pub enum Prefix {
     Share = 0x4a,
     /// (issuer, subject) -> the user of an account at an identity provider.
     Account = 0x4b,
+    /// (bucket or none, id) -> an inventory.
+    Inventory = 0x4c,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -286,6 +288,11 @@ pub fn session_by_expiry(user: UserId, expires: TimeMs, access_key: &str) -> Vec
 
 pub fn audit_record(slot: u64) -> Vec<u8> {
     joined(Prefix::AuditRecord, &[&slot.to_be_bytes()])
+}
+
+pub fn inventory(bucket: Option<BucketId>, id: &str) -> Vec<u8> {
+    let bucket = bucket.map_or(u64::MAX, |bucket| bucket.0);
+    joined(Prefix::Inventory, &[&bucket.to_be_bytes(), id.as_bytes()])
 }
 
 pub fn share(user: UserId, id: &str) -> Vec<u8> {

@@ -65,6 +65,7 @@ pub(crate) fn check_change(row: &Bucket, change: &BucketChange) -> Result<(), Re
         | BucketChange::CheckLifecycle { .. }
         | BucketChange::Quota(_)
         | BucketChange::Events(_)
+        | BucketChange::Subscribe { .. }
         | BucketChange::Archive(_)
         | BucketChange::Replication(_)
         | BucketChange::HandOver(_) => refuse_adopted(row),

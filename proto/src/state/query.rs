@@ -17,9 +17,9 @@ use crate::row::{AccessKey, Bucket, Upload, UploadPart, User};
 use crate::state::key::Prefix;
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
-    audit, backend, bucket, cluster_status, copy, deviation, events, key, key_ring, link, member,
-    named_key, remote, restore, role, rows, share, tier, tiering, underway, unsent, user_rules,
-    version,
+    audit, backend, bucket, cluster_status, copy, deviation, events, inventory, key, key_ring,
+    link, member, named_key, remote, restore, role, rows, share, tier, tiering, underway, unsent,
+    user_rules, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -113,6 +113,7 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
             Answer::Unsent(unsent::page(reader, (*bucket, *link), *lane, *from, *limit))
         }
         Query::Roles { name } => Answer::Roles(role::named(reader, name.as_deref())),
+        Query::Inventories { bucket } => Answer::Inventories(inventory::of(reader, *bucket)),
         Query::Shares { user, id } => Answer::Shares(share::of(reader, *user, id.as_deref())),
         Query::AuditRecords { before, user, text, limit, .. } => {
             Answer::AuditRecords(audit::search(reader, *before, (*user, text), *limit))

@@ -23,6 +23,7 @@ mod expiry;
 mod lists;
 mod locks;
 mod model;
+mod inventory;
 mod moved;
 mod pages;
 mod people;

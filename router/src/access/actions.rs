@@ -112,6 +112,12 @@ pub fn of(operation: Operation, is_versioned: bool) -> &'static [&'static str] {
         (Op::PutBucketLogging, _) => &["s3:PutBucketLogging"],
         (Op::GetBucketNotificationConfiguration, _) => &["s3:GetBucketNotification"],
         (Op::PutBucketNotificationConfiguration, _) => &["s3:PutBucketNotification"],
+        (Op::GetBucketInventoryConfiguration | Op::ListBucketInventoryConfigurations, _) => {
+            &["s3:GetInventoryConfiguration"]
+        }
+        (Op::PutBucketInventoryConfiguration | Op::DeleteBucketInventoryConfiguration, _) => {
+            &["s3:PutInventoryConfiguration"]
+        }
         (Op::GetBucketWebsite, _) => &["s3:GetBucketWebsite"],
         (Op::PutBucketWebsite, _) => &["s3:PutBucketWebsite"],
         (Op::DeleteBucketWebsite, _) => &["s3:DeleteBucketWebsite"],

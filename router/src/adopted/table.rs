@@ -93,6 +93,10 @@ pub fn way(operation: Operation) -> Way {
         | Op::GetBucketTagging
         | Op::PutBucketTagging
         | Op::DeleteBucketTagging
+        | Op::GetBucketInventoryConfiguration
+        | Op::ListBucketInventoryConfigurations
+        | Op::PutBucketInventoryConfiguration
+        | Op::DeleteBucketInventoryConfiguration
         | Op::GetBucketWebsite
         | Op::PutBucketWebsite
         | Op::DeleteBucketWebsite

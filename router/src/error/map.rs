@@ -63,7 +63,13 @@ impl From<Rejection> for Error {
             Rejection::NoSuchUser | Rejection::NoSuchAccessKey => {
                 Self::new(Code::InvalidAccessKeyId)
             }
-            Rejection::NoSuchShare | Rejection::TooManyShares => Self::new(Code::InternalError),
+            Rejection::NoSuchShare | Rejection::TooManyShares | Rejection::WebhookNameTaken => {
+                Self::new(Code::InternalError)
+            }
+            Rejection::NoSuchInventory => Self::new(Code::NoSuchConfiguration),
+            Rejection::TooManyInventories => {
+                Self::with(Code::TooManyConfigurations, rejection.to_string())
+            }
             Rejection::NoSuchRole => Self::with(Code::AccessDenied, "The role was deleted."),
             Rejection::TooManySessions => Self::slow_down(
                 "There are too many sessions that have not expired; use each for longer, or ask for shorter ones.",

@@ -228,6 +228,10 @@ static ROUTES: &[Route] = routes! {
     DELETE Bucket ["lifecycle"] &[] => DeleteBucketLifecycle;
     PUT Bucket ["website"] &[] => PutBucketWebsite;
     DELETE Bucket ["website"] &[] => DeleteBucketWebsite;
+    GET Bucket ["inventory"] &["continuation-token"] => ListBucketInventoryConfigurations;
+    GET Bucket ["inventory" "id"] &[] => GetBucketInventoryConfiguration;
+    PUT Bucket ["inventory" "id"] &[] => PutBucketInventoryConfiguration;
+    DELETE Bucket ["inventory" "id"] &[] => DeleteBucketInventoryConfiguration;
 };
 
 /// Why no operation was found.

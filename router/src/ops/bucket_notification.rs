@@ -144,11 +144,11 @@ fn stored((place, queue): (usize, dto::QueueConfiguration)) -> Result<EventRule,
     Ok(rule)
 }
 
-/// The name in `arn:PARTITION:sqs:REGION:NAME:webhook`.
+/// The name in `arn:PARTITION:sqs:REGION:NAME:webhook`, or the same with `postgresql`.
 fn webhook_of(arn: &str) -> Result<&str, Error> {
     let parts: Vec<&str> = arn.split(':').collect();
     match parts.as_slice() {
-        ["arn", _, "sqs", _, name, "webhook"] if !name.is_empty() => Ok(name),
+        ["arn", _, "sqs", _, name, "webhook" | "postgresql"] if !name.is_empty() => Ok(name),
         _ => Err(invalid(format!(
             "The ARN {arn:?} names no webhook; write arn:vaultaire:sqs::NAME:webhook, with a name that `vaultaire webhook list` shows."
         ))),

@@ -145,7 +145,7 @@ async fn xml_has_a_bound() {
 async fn b11_unknown_sub_resources_are_501_and_change_nothing() {
     let world = World::with_bucket("photos").await;
     world.put("/photos/k").body("hello").await.expect(200);
-    let names = "analytics intelligent-tiering inventory metadataTable metrics renameObject \
+    let names = "analytics intelligent-tiering metadataTable metrics renameObject \
                  select&select-type=2 session torrent";
     // S3 does not know these, and reads of an object ignore them.
     let others = ["append", "events", "publicAccessBlockX", "uploadIdX"];

@@ -28,6 +28,7 @@ async fn world() -> World {
         name: "hook".to_owned(),
         url: "https://example.com".to_owned(),
         sealed_token: Vec::new(),
+        database: None,
         created: TimeMs(0),
     };
     assert_eq!(world.control(Operation::PutWebhook(webhook)).await, Response::Done);

@@ -20,7 +20,6 @@ from harness import check
 from stores import HERE, THERE
 
 TAG = "vaultaire-class"
-FAKETIME = "faketime/libfaketimeMT.so.1"
 GIGABYTE = 1 << 30
 LOGGED_DAYS = 120
 ODD = ["dead/a b+c%41", "dead/ü&<>", "dead/d//e"]
@@ -74,14 +73,10 @@ def go_live(here, bucket, name=HERE, risk="1000usd"):
 
 def travel(here, store, to_s):
     """Starts a cluster of one node again at a later time, which the store has reached too."""
-    libraries = [path for folder in ("/usr/lib", "/usr/lib/*", "/usr/lib64", "/usr/local/lib") for path in glob.glob(f"{folder}/{FAKETIME}")]
-    check(libraries, "this case needs libfaketime")
     here.stop()
     store.ahead_s = to_s - int(time.time())
     store.night()
-    here.nodes[0].program = ["env", f"LD_PRELOAD={libraries[0]}", f"FAKETIME=+{store.ahead_s}", "FAKETIME_DONT_FAKE_MONOTONIC=1", here.binary, "--json"]
-    here.start()
-    here.attempt("cluster", "confirm-time", moment(to_s, "%Y-%m-%d"))
+    here.start_ahead(store.ahead_s)
 
 
 def tagged(bucket):

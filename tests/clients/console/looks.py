@@ -5,18 +5,24 @@ import os
 from axe_playwright_python.sync_playwright import Axe
 
 from cluster import BUCKET
-from harness import check, same
+from harness import Failure, check, same
 from person import Person, keys, priced_region, put, read
 
 PAGE_BYTES_MAX = 60_000
 PLAIN = """/ /sign-in /account /buckets /links /people /people/groups /storage /storage/tiers /storage/regions /storage/adopted /storage/keys
-    /costs /costs/savings /activity /activity/audit /activity/traffic""".split()
+    /costs /costs/savings /activity /activity/audit /activity/traffic /activity/tables /ask""".split()
 HERE = {"bucket": BUCKET}
 PAGES = {
     **{path: {} for path in PLAIN}, "/folder": HERE, "/folder/past": HERE, "/object": {**HERE, "key": "notes.txt", "preview": "yes"},
     "/search": {"text": "IMG_004"}, "/settings": HERE, "/settings/document": {**HERE, "name": "policy", "example": "Another user may read"},
     "/people/user": {"name": "admin"}, "/people/why": {**HERE, "key": "notes.txt"}, "/storage/backend": {"name": "hot"},
 }
+TABS_MAX = 120
+FOCUS = """() => {
+    const it = document.activeElement, label = it.labels?.[0];
+    const isMarked = it == document.body || [it, label].some((one) => one && getComputedStyle(one).outlineStyle != 'none' && getComputedStyle(one).opacity > 0);
+    return [(it.ariaLabel ?? (label ?? it).innerText).trim(), isMarked];
+}"""
 LOADED_BYTES = "performance.getEntries().filter((entry) => entry.initiatorType != 'fetch').reduce((sum, entry) => sum + (entry.decodedBodySize ?? 0), 0)"
 
 
@@ -30,6 +36,8 @@ def every_page(case):
     # A node that stops stores its access log.
     region.configure("")
     region.cli("tier", "plan")
+    region.cli("inventory", "all", "--to", f"s3://{BUCKET}/inventory")
+    region.cli("inventory", "now")
     region.cli("gc", "pause")
     person, faults = Person(case, region).as_operator(), []
     page = person.page
@@ -79,3 +87,50 @@ def without_script(case):
     region.s3.put_bucket_policy(Bucket=BUCKET, Policy=theirs)
     person.click("Save").sees("Somebody else", "RestoreObject", "DeleteObjectVersion")
     same(region.s3.get_bucket_policy(Bucket=BUCKET)["Policy"], theirs, "the policy")
+
+
+def keyboard(case):
+    """With keys alone, and always seeing where the focus is: sign in, make a bucket, upload, delete, set an inventory, ask a question."""
+    region = priced_region(case)
+    person = Person(case, region)
+    page = person.page
+
+    def reach(words):
+        for _ in range(TABS_MAX):
+            page.keyboard.press("Tab")
+            name, is_marked = page.evaluate(FOCUS)
+            check(is_marked, f"{page.url}: nothing shows that {name!r} has the focus")
+            if name == words:
+                return page.keyboard
+        raise Failure(f"{page.url}: Tab does not reach {words!r}")
+
+    def enter(words, text=""):
+        reach(words).type(text)
+        with page.expect_navigation():
+            page.keyboard.press("Enter")
+        return person
+
+    person.open("/")
+    enter("Code", region.cli("console")["code"])
+    enter("Buckets")
+    enter("Name", "notes")
+    with page.expect_file_chooser() as chooser:
+        reach("Upload files").press("Space")
+    chooser.value.set_files([region.file(name, "words") for name in ("a.txt", "<b>.txt")])
+    person.sees("5 B")
+    reach("a.txt").press("Space")
+    enter("Delete…")
+    enter("Delete").sees("Deleted 1 object")
+    enter("Settings")
+    enter("Bucket for the table", BUCKET).sees(f"s3://{BUCKET}/notes/daily/")
+    region.cli("inventory", "now", "notes")
+    enter("End…")
+    enter("End it").sees("no longer")
+    enter("Objects").sees("not read")
+    enter("Ask")
+    enter("Get the answer").sees("objectCount", "notes")
+    reach("Your question in GraphQL").press("Control+A")
+    page.keyboard.insert_text("{ buckets(first: 5) { name objects { nodes { key size monthUsd } scanned } } }")
+    enter("Get the answer").sees("<b>.txt")
+    if case.args.pictures:
+        page.screenshot(path=os.path.join(case.args.pictures, "light-answer.png"), full_page=True, caret="initial")

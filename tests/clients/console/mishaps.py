@@ -54,6 +54,29 @@ def uploads(case):
     person.choose("Upload files", region.file("small", "x")).sees("small: ", "quota")
 
 
+def dropping(case):
+    """A folder that is dropped on a page is uploaded. After a reload, only the missing slice is sent."""
+    region = case.region("eu")
+    person, sent = Person(case, region).as_operator().click(BUCKET), []
+    file, page = pathlib.Path(region.folder, "trip", "day 1", "film"), person.page
+    file.parent.mkdir(parents=True)
+    file.write_bytes(os.urandom(9 << 20))
+
+    def drop():
+        browser, data = person.context.new_cdp_session(page), {"items": [], "files": [str(file.parents[1])], "dragOperationsMask": 1}
+        for kind in ("dragEnter", "dragOver", "drop"):
+            browser.send("Input.dispatchDragEvent", {"type": kind, "x": 300, "y": 200, "data": data})
+
+    page.route("**/upload?*part=2*", lambda route: route.fulfill(status=413), times=1)
+    drop()
+    person.sees("A proxy refuses", "These were not")
+    page.reload()
+    page.on("request", lambda request: request.method == "PUT" and sent.append(request.url))
+    with page.expect_navigation():
+        drop()
+    check(len(sent) == 1 and read(region, "trip/day 1/film") == file.read_bytes(), f"it differs, or is sent again: {sent}")
+
+
 def many_objects(case):
     """More than a batch is deleted and brought back, each with its audit record; then the full bucket is deleted."""
     region = case.region("eu")

@@ -5,10 +5,12 @@ It needs no S3 client but curl, so that benchmarks can use it without an install
 
 import concurrent.futures
 import contextlib
+import glob
 import json
 import os
 import shutil
 import subprocess
+import time
 
 from cluster import ACCESS_KEY, BUCKET, COMMAND_MAX_S, REGION, SECRET_KEY, Place, form, free_port
 from harness import Endpoint, Failure, Server, check
@@ -19,6 +21,7 @@ VERSIONING = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfi
 SHARDS = 2
 # Less than a command may take, so that `replication wait` ends by itself and says what is left.
 WAIT_MAX = "90s"
+FAKETIME = "faketime/libfaketimeMT.so.1"
 
 
 class Region:
@@ -111,6 +114,14 @@ class Cluster(Region):
         """Starts all nodes at once, since none is ready without a majority."""
         with concurrent.futures.ThreadPoolExecutor(len(self.nodes)) as pool:
             list(pool.map(lambda node: node.start(), self.nodes))
+
+    def start_ahead(self, ahead_s):
+        """Starts a cluster of one node with a clock that is ahead, and confirms that time."""
+        libraries = [path for folder in ("/usr/lib", "/usr/lib/*", "/usr/lib64", "/usr/local/lib") for path in glob.glob(f"{folder}/{FAKETIME}")]
+        check(libraries, "this case needs libfaketime")
+        self.nodes[0].program = ["env", f"LD_PRELOAD={libraries[0]}", f"FAKETIME=+{ahead_s}", "FAKETIME_DONT_FAKE_MONOTONIC=1", self.binary, "--json"]
+        self.start()
+        self.attempt("cluster", "confirm-time", time.strftime("%Y-%m-%d", time.gmtime(time.time() + ahead_s)))
 
     def stop(self):
         for node in self.nodes:

@@ -114,18 +114,24 @@ def start_provider(case, lane):
     return eventually(lambda: re.search(r"TF_REATTACH_PROVIDERS='(.*)'", lane.read("provider.txt").decode()), "the provider").group(1)
 
 
-def terraform(case):
-    """Terraform's provider sets rules that work, plans no change after that, and removes them."""
-    eu, us = case.pair(versioned=False)
-    us.make_versioned()
-    lane = case.lane(eu)
-    folder = os.path.dirname(lane.write("main.tf", TERRAFORM.encode()))
-    lane.env.update(GO_SETTINGS, AWS_ENDPOINT_URL=eu.endpoint.url, TF_VAR_endpoint=eu.endpoint.url, TF_VAR_bucket=BUCKET)
+def opentofu(case, region, text):
+    """A function that runs OpenTofu on this configuration."""
+    lane = case.lane(region)
+    folder = os.path.dirname(lane.write("main.tf", text.encode()))
+    lane.env.update(GO_SETTINGS, AWS_ENDPOINT_URL=region.endpoint.url, TF_VAR_endpoint=region.endpoint.url, TF_VAR_bucket=BUCKET)
     env = {"TF_REATTACH_PROVIDERS": start_provider(case, lane)}
 
     def tofu(*line):
         lane.command(os.path.join(case.args.opentofu, "bin", "tofu"), f"-chdir={folder}", *line, "-input=false", "-no-color", env=env)
 
+    return tofu
+
+
+def terraform(case):
+    """Terraform's provider sets rules that work, plans no change after that, and removes them."""
+    eu, us = case.pair(versioned=False)
+    us.make_versioned()
+    tofu = opentofu(case, eu, TERRAFORM)
     tofu("apply", "-auto-approve")
     tofu("plan", "-detailed-exitcode")
     for key, tags in (("photos/a", ""), ("reports/final", "state=final"), ("reports/draft", "state=draft"), ("other", "state=final")):

@@ -189,6 +189,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Users { .. }
         | Query::UserGroups
         | Query::Webhooks
+        | Query::Inventories { .. }
         | Query::PendingEvents { .. }
         | Query::MarkNotes
         | Query::Links { .. }

@@ -30,13 +30,14 @@ const NOTICE: &str = "notice";
 const NOTICE_LEN_MAX: usize = 500;
 
 /// The words at the top, who sees each, and what the paths of its pages begin with.
-const SECTIONS: [(&str, ClusterRight, &[&str]); 6] = [
+const SECTIONS: [(&str, ClusterRight, &[&str]); 7] = [
     ("Buckets", ClusterRight::None, &["/buckets", "/folder", "/object", "/settings", "/search"]),
     ("Links", ClusterRight::None, &["/links"]),
     ("People", ClusterRight::View, &["/people"]),
     ("Storage", ClusterRight::View, &["/storage"]),
     ("Costs", ClusterRight::View, &["/costs"]),
     ("Activity", ClusterRight::View, &["/activity"]),
+    ("Ask", ClusterRight::None, &["/ask"]),
 ];
 
 pub fn page(request: &PageRequest, person: Option<&Person>, title: &str, content: Markup) -> Reply {

@@ -8,8 +8,15 @@ use crate::html::words::{counted, grouped, size, variant};
 use crate::problem::Outcome;
 use crate::visit::Visit;
 
+const PAGES: [(&str, &str); 4] = [
+    ("Under way", "/activity"),
+    ("Who changed what", "/activity/audit"),
+    ("Traffic", "/activity/traffic"),
+    ("Tables for SQL", "/activity/tables"),
+];
+
 pub fn heading(visit: &Visit<'_>) -> Markup {
-    html! { h1 { "Activity" } (tabs(visit.path(), &[("Under way", "/activity"), ("Who changed what", "/activity/audit"), ("Traffic", "/activity/traffic")])) }
+    html! { h1 { "Activity" } (tabs(visit.path(), &PAGES)) }
 }
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {

@@ -38,23 +38,25 @@ async fn list(visit: &Visit<'_>, listing: &Listing) -> Markup {
     let (bucket, prefix) = (visit.bucket(), visit.field("prefix"));
     let keys = listing.entries.iter().map(|object| object.key.clone()).collect();
     // An adopted bucket has storage classes instead.
-    let tiers = visit
+    let admin::LocateObjectsResponse { tiers, last_read_ms } = visit
         .ask_about_own(admin::LocateObjectsRequest { bucket: visit.bucket_resource(), keys })
         .await
-        .unwrap_or_default()
-        .tiers;
+        .unwrap_or_default();
+    let has_reads = !last_read_ms.is_empty();
+    let columns = ["Name", "Size", "Written", "Tier", "Last read"];
     let name = |key: &str, to: String| {
         let own = key.strip_prefix(folder_of(prefix)).unwrap_or(key);
         html! { th { input type="checkbox" name="chosen" value=(url_encode(own)) aria-label=(own); a href=(to) { bdi { (own) } } } }
     };
     let rows = html! {
-        @for folder in &listing.folders { tr { (name(folder, folder_link(bucket, folder))) td {} td {} td {} } }
+        @for folder in &listing.folders { tr { (name(folder, folder_link(bucket, folder))) td {} td {} td {} @if has_reads { td {} } } }
         @for object in listing.entries.iter().filter(|object| object.key != folder_of(prefix)) {
             tr {
                 (name(&object.key, object_link(bucket, &object.key)))
                 td { (size(object.size_bytes)) }
                 td { (time(object.modified_ms)) }
                 td { (tiers.get(&object.key).map_or(object.class.as_str(), |tier| bare(tier))) }
+                @if has_reads { td { @match last_read_ms.get(&object.key) { None => {}, Some(0) => "not read", Some(ms) => { "read " (time(*ms)) } } } }
             }
         }
     };
@@ -71,7 +73,7 @@ async fn list(visit: &Visit<'_>, listing: &Listing) -> Markup {
                     button formaction=(visit.sibling("/folder/delete")) { "Delete…" }
                 }
             }
-            (table(&["Name", "Size", "Written", "Tier"], "This folder is empty.", rows))
+            (table(&columns[..4 + usize::from(has_reads)], "This folder is empty.", rows))
         }
     }
 }

@@ -6,7 +6,7 @@ use vaultaire_server::admin;
 use crate::html::frame;
 use crate::html::parts::{button, figure, named_link, or_why_not, prose};
 use crate::html::words::{bare, counted, grouped, size, time};
-use crate::pages::{activity, buckets, costs, search};
+use crate::pages::{activity, buckets, costs, inventories, search};
 use crate::problem::Outcome;
 use crate::visit::Visit;
 
@@ -55,10 +55,16 @@ async fn figures(visit: &Visit<'_>, troubles: &mut Vec<Trouble>) -> Outcome<Mark
     troubles.extend(status.backends.iter().filter_map(of_backend));
     if status.events_lost > 0 {
         troubles.push((
-            format!("Webhooks have missed {}.", counted(status.events_lost, "change")),
+            format!("Webhooks or databases have missed {}.", counted(status.events_lost, "change")),
             look("/activity", "See the webhooks"),
         ));
     }
+    troubles.extend(
+        inventories::troubles(visit)
+            .await?
+            .into_iter()
+            .map(|sentence| (sentence, look(inventories::PATH, "See why"))),
+    );
     let tiers = visit.ask(admin::ListTiersRequest {}).await?;
     if let Some(since_ms) = tiers.paused_since_ms {
         troubles.push((

@@ -1,5 +1,7 @@
 //! Lifecycle rules. None is saved before its effect was shown.
 
+use std::time::Duration;
+
 use axum::http::Method;
 use maud::{Markup, html};
 use vaultaire_server::admin;
@@ -12,6 +14,8 @@ use crate::request::header;
 use crate::s3::lists::ListScope;
 use crate::s3::xml::Element;
 use crate::visit::{ClusterRight, Visit};
+
+const PREVIEW_MAX: Duration = Duration::from_secs(15);
 
 /// It belongs to the rules, and S3 has it in a header.
 const SMALLEST: &str = "x-amz-transition-default-minimum-object-size";
@@ -129,6 +133,7 @@ pub async fn release(visit: &Visit<'_>) -> Outcome {
 }
 
 async fn effects(visit: &Visit<'_>, rules_xml: &str) -> Outcome<Markup> {
+    let _turn = visit.turn_to_scan().await?;
     let mut previews = Vec::new();
     for (when, days) in [("At once", 0), ("Within a year", 366)] {
         let request = admin::PreviewLifecycleRequest {
@@ -136,7 +141,13 @@ async fn effects(visit: &Visit<'_>, rules_xml: &str) -> Outcome<Markup> {
             days,
             rules_xml: rules_xml.to_owned(),
         };
-        previews.push((when, visit.ask_about_own(request).await?));
+        let Ok(preview) = tokio::time::timeout(PREVIEW_MAX, visit.ask_about_own(request)).await
+        else {
+            return Ok(
+                html! { p.problem { "The bucket is too large to tell here what they would do. " code { "vaultaire lifecycle preview" } " tells it." } },
+            );
+        };
+        previews.push((when, preview?));
     }
     let amount = |stored: Option<admin::StoredAmount>| {
         let stored = stored.unwrap_or_default();

@@ -9,7 +9,7 @@ use vaultaire_server::grpc::names::{BUCKETS, TIERS, USERS};
 
 use crate::html::parts::{button, form, hidden, input, link, or_why_not, select, select_name};
 use crate::html::words::{bare, counted, money, quoted, size};
-use crate::pages::{buckets, documents, lifecycle};
+use crate::pages::{buckets, documents, inventories, lifecycle};
 use crate::problem::{Outcome, Problem};
 use crate::visit::Visit;
 
@@ -28,6 +28,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         ("Versions", versioning(visit).await),
         ("Lifecycle", lifecycle::section(visit).await),
         ("Access and other rules", Ok(documents::list(visit).await)),
+        ("Inventory", inventories::section(visit).await),
     ];
     if visit.may_view() {
         sections.push(("Tiers", tiering(visit, visit.bucket()).await));

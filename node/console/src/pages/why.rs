@@ -73,7 +73,8 @@ async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
     let connection = ClientConnection { ip, tls_version: (!visit.has("plain")).then_some("1.3") };
     let mut client = LocalClient::new(visit.console.s3.clone(), connection, &HeaderMap::new());
     if !name.is_empty() {
-        client = client.reading_as(names::find_user(ctx, &format!("{USERS}{name}")).await?).await?;
+        client =
+            client.with_rights_of(names::find_user(ctx, &format!("{USERS}{name}")).await?).await?;
     }
     let refusal = client
         .refusal(operation, &bucket, key)

@@ -170,6 +170,21 @@ impl InternalBucket {
         Err(failed.unwrap_or(Error::UnexpectedAnswer { question: "the copies of an object" }))
     }
 
+    /// Reads a part of a log that was just listed. None: it is lost for good.
+    pub async fn get_listed(&self, key: &ObjectKey) -> Result<Option<Bytes>, Error> {
+        let Some(bucket) = self.bucket().await? else { return Ok(None) };
+        match self.get(&bucket, key).await {
+            Err(error) if is_lost(&error) => {
+                tracing::warn!(%key, %error, "a part of the access log is lost");
+                Ok(None)
+            }
+            Ok(None) => {
+                Err(Error::Unmet("the access log was tidied up while it was read".to_owned()))
+            }
+            found => found,
+        }
+    }
+
     async fn read(&self, blob: &Blob, copy: Location) -> Result<Bytes, Error> {
         let cluster = self.proposer.catalog().cluster().cluster;
         let bytes = blob_copy::open_copy(&self.registry, cluster, blob, copy).await?;

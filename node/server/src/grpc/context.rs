@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Sealer;
@@ -18,6 +19,7 @@ use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{BucketId, Consistency, GroupId, NodeId, Operation, Response, TimeMs};
 use vaultaire_router::custody::Custodian;
+use vaultaire_router::local::LocalClient;
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_router::salvage::Salvager;
 use vaultaire_router::targets::BackendSelector;
@@ -45,6 +47,11 @@ pub struct AdminContext {
     /// Keeps `targets` up to date.
     pub backend_sync: Arc<BackendSync>,
     pub planner: Arc<Planner>,
+    pub has_access_log: bool,
+    /// Held while an inventory is written or a database is loaded.
+    pub nightly_work: Mutex<()>,
+    /// As nobody so far.
+    pub s3: LocalClient,
     pub reader: ObjectReader,
     pub salvager: Salvager,
     pub custodian: Custodian,

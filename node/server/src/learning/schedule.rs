@@ -9,7 +9,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::{NodePhase, NodeRole};
-use vaultaire_proto::{Clock, Consistency, GroupId, NodeId, TimeMs};
+use vaultaire_proto::{Catalog, Clock, Consistency, GroupId, NodeId, TimeMs};
 
 use super::planner::{PlanOptions, Planner};
 use crate::accesses::upkeep;
@@ -18,7 +18,7 @@ use crate::workers::Leads;
 pub const PAUSE: Duration = Duration::from_secs(1);
 
 /// Planning starts this long after midnight. By then other nodes have stored the end of their day.
-const GRACE_S: u64 = 15 * 60;
+pub const GRACE_S: u64 = 15 * 60;
 
 const RETRY_AFTER_S: u64 = 15 * 60;
 
@@ -112,11 +112,8 @@ impl DailyPlanner {
     /// Whether this node makes the plans and tidies up the log.
     async fn is_responsible(&self) -> Result<bool, Error> {
         let catalog = self.planner.objects.proposer.catalog();
-        let nodes = queries::nodes(catalog, Consistency::Stale).await?.into_iter();
-        let learners =
-            nodes.filter(|row| row.role == NodeRole::Learner && row.phase == NodePhase::Member);
         let leads = || (self.leads)(GroupId::CONTROL);
-        Ok(match learners.map(|row| row.id).min() {
+        Ok(match first_learner(catalog).await? {
             Some(first) if first == self.node => true,
             // If the Raft learner is down, the leader takes over a day later.
             Some(_) if leads() => {
@@ -131,6 +128,14 @@ impl DailyPlanner {
     fn now_s(&self) -> u64 {
         self.planner.notes.clock.of(self.clock.now()).0 / 1000
     }
+}
+
+/// The Raft learner that does the nightly work, if there is any.
+pub async fn first_learner(catalog: &dyn Catalog) -> Result<Option<NodeId>, Error> {
+    let nodes = queries::nodes(catalog, Consistency::Stale).await?.into_iter();
+    let learners =
+        nodes.filter(|row| row.role == NodeRole::Learner && row.phase == NodePhase::Member);
+    Ok(learners.map(|row| row.id).min())
 }
 
 /// Ignores times more than four days ahead, which come from a wrong clock.

@@ -19,6 +19,7 @@ use vaultaire_cluster::raft::startup;
 use vaultaire_proto::catalog::WAIT_MAX;
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::Epochs;
+use vaultaire_router::local::LocalClient;
 use vaultaire_router::server::Server;
 use vaultaire_router::service::{S3Service, ServiceDeps};
 
@@ -303,6 +304,9 @@ impl Node {
             targets: Arc::clone(&engine.watch.targets),
             backend_sync: Arc::clone(&engine.watch),
             planner: Arc::clone(&planner),
+            has_access_log: notes.is_some(),
+            nightly_work: Mutex::default(),
+            s3: LocalClient::of_cluster(service.clone()),
             reader: reader.clone(),
             salvager,
             custodian: custodian.clone(),
@@ -349,12 +353,14 @@ impl Node {
             .at_most(self.connections_max)
             .idle_timeout(settings.idle_timeout);
         self.s3.spawn(server.run(self.stop_s3.clone()));
+        let serving = grpc::serve(ports.admin, Arc::clone(&admin), ports.token);
         self.rest.spawn(async move {
-            if let Err(error) = grpc::serve(ports.admin, admin, ports.token).await {
+            if let Err(error) = serving.await {
                 tracing::error!(%error, "the admin port stopped");
             }
         });
         let parts = WorkerParts {
+            admin,
             context: worker_context(&engine, settings, metrics, notes),
             support: engine.support(),
             engine,

@@ -23,6 +23,8 @@ use crate::custody::{self, Stewards};
 use crate::garbage::collector::{self, Collector};
 use crate::garbage::epochs;
 use crate::garbage::sweep::{self, Sweeper};
+use crate::grpc::context::AdminContext;
+use crate::inventory::schedule::NightShift;
 use crate::learning::planner::Planner;
 use crate::learning::schedule::{self, DailyPlanner};
 use crate::lifecycle::worker::{self, LifecycleWorker};
@@ -30,6 +32,7 @@ use crate::members::leaders::{self, LeaderBalancer};
 use crate::members::{fences, membership};
 use crate::observe::metrics::Metrics;
 use crate::observe::readiness::{self, NodeReadiness};
+use crate::postgres::changes::{self, ChangeSenders};
 use crate::quotas::warnings::{self, QuotaWatch};
 use crate::recovery::generations;
 use crate::recovery::marks::{self, MarkFolder, Marker};
@@ -43,11 +46,12 @@ use crate::tiers::mover::{self, Mover};
 use crate::verify::compare::{self, Comparer};
 use crate::webhooks::sender::{self, EventSender};
 use crate::workers::{Worker, WorkerContext, Workers};
-use crate::{encryption, settle, time};
+use crate::{encryption, inventory, settle, time};
 
 /// The parts of a node that its workers share.
 pub struct WorkerParts {
     pub engine: Engine,
+    pub admin: Arc<AdminContext>,
     pub context: WorkerContext,
     pub support: CommandLevelCheck,
     pub ready: Arc<NodeReadiness>,
@@ -145,6 +149,11 @@ pub fn spawn_all(
         "replication", regions::sender::PAUSE, ReplicaSender::new(Arc::clone(&parts.regions), parts.reader.clone()).limited(Arc::clone(&live.replication))
             => |sender, node| sender.step(&node.context);
         "homecoming", homecoming::PAUSE, () => |(), node| node.ready.come_home();
+
+        "inventories", inventory::schedule::PAUSE, NightShift { ctx: Arc::clone(&parts.admin), leads: Arc::clone(&context.leads), tidied_day: 0 }
+            => |shift, _| shift.step();
+        "postgres", changes::PAUSE, ChangeSenders::default()
+            => |senders, node| senders.step(&node.admin, &node.context);
     }
     if let Some(backup) = &settings.backup {
         spawn! { workers, parts:

@@ -28,7 +28,8 @@ pub struct Greeter {
 impl Greeter {
     async fn send(&self, names: &BTreeSet<&str>, body: Vec<u8>) -> Result<(), Error> {
         let mut webhooks = queries::webhooks(self.proposer.catalog(), Consistency::Stale).await?;
-        webhooks.retain(|webhook| names.contains(webhook.name.as_str()));
+        webhooks
+            .retain(|webhook| webhook.database.is_none() && names.contains(webhook.name.as_str()));
         if webhooks.is_empty() {
             return Ok(());
         }

@@ -147,6 +147,10 @@ async fn send_all(
             // Nobody can take these any more.
             return remove(context, shard, name, u64::MAX).await;
         };
+        if webhook.database.is_some() {
+            // These are sent by `postgres::changes`.
+            return Ok(());
+        }
         let page =
             queries::pending_events(catalog, fresh, shard, name.to_owned(), REPORTS_MAX).await?;
         let Some((last, _)) = page.last() else { return Ok(()) };
@@ -260,7 +264,7 @@ pub(super) async fn post(
 }
 
 /// Removes the reports up to a number.
-async fn remove(
+pub async fn remove(
     context: &WorkerContext,
     shard: GroupId,
     webhook: &str,

@@ -73,6 +73,7 @@ fn stored_bytes_never_change() {
     super::regions::check(&mut golden);
     super::roles::check(&mut golden);
     super::people::check(&mut golden);
+    super::inventory::check(&mut golden);
     super::origins::check(&mut golden, bucket());
 
     let Golden { lines, wrong } = golden;

@@ -136,6 +136,7 @@ pub(super) fn webhook() -> Webhook {
         name: "thumbnails".to_owned(),
         url: "https://example.com/hook".to_owned(),
         sealed_token: vec![0x5e; 8],
+        database: None,
         created: NOW,
     }
 }

@@ -1,0 +1,141 @@
+//! `vaultaire inventory`: tables of objects and accesses in a bucket, for questions in SQL. Those of single buckets
+//! are set over S3.
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_server::inventory::{ACCESSES, ALL};
+
+use crate::client::{Client, NodeArgs, refused};
+use crate::output::{Output, bare, table, time};
+
+pub type Args = NodeArgs<Command>;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List inventories, with how their last runs went.
+    List,
+    /// Write the objects of all buckets as one table, now and each night.
+    All {
+        #[command(flatten)]
+        destination: Destination,
+        /// Also list older versions and delete markers.
+        #[arg(long)]
+        versions: bool,
+    },
+    /// Write the access log as a table, now and each night.
+    Accesses(Destination),
+    /// Write the inventories of a bucket now, or else those of the whole cluster.
+    Now { bucket: Option<String> },
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Destination {
+    /// A folder such as s3://reports/cluster. Whoever may read it learns the keys of all buckets.
+    #[arg(long, required_unless_present = "off", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    to: Option<String>,
+    /// Write CSV instead of Parquet.
+    #[arg(long)]
+    csv: bool,
+    /// Write it no longer. Its files stay.
+    #[arg(long, conflicts_with = "to")]
+    off: bool,
+}
+
+impl Destination {
+    fn request(self, id: &str) -> admin::SetClusterInventoryRequest {
+        admin::SetClusterInventoryRequest {
+            id: id.to_owned(),
+            destination: self.to.unwrap_or_default(),
+            is_csv: self.csv,
+            has_all_versions: false,
+        }
+    }
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let client = args.target.connect().await?;
+    match args.command {
+        Command::List => {
+            print(&client.call(admin::ListInventoriesRequest::default()).await?.inventories, output)
+        }
+        Command::All { destination, versions } => {
+            set(
+                &client,
+                admin::SetClusterInventoryRequest {
+                    has_all_versions: versions,
+                    ..destination.request(ALL)
+                },
+                output,
+            )
+            .await
+        }
+        Command::Accesses(destination) => set(&client, destination.request(ACCESSES), output).await,
+        Command::Now { bucket } => {
+            let bucket = bucket.map(|name| format!("{BUCKETS}{name}")).unwrap_or_default();
+            let (mut answers, mut written) =
+                (client.call(admin::WriteInventoriesRequest { bucket }).await?, Vec::new());
+            while let Some(answer) = answers.message().await.map_err(refused)? {
+                written.extend(answer.inventory);
+            }
+            match written.iter().find_map(|one| {
+                Some((&one.id, &one.run.as_ref().filter(|run| !run.problem.is_empty())?.problem))
+            }) {
+                Some((id, problem)) => Err(Error::Unmet(format!("inventory {id}: {problem}"))),
+                None if written.is_empty() => Err(cut_short()),
+                None => print(&written, output),
+            }
+        }
+    }
+}
+
+pub fn cut_short() -> Error {
+    Error::Unmet("the node stopped before it was done: run the command again".to_owned())
+}
+
+async fn set(
+    client: &Client,
+    request: admin::SetClusterInventoryRequest,
+    output: Output,
+) -> Result<(), Error> {
+    client.call(request.clone()).await?;
+    output.print(&json!({ "id": request.id, "destination": request.destination }), || match request
+        .destination
+        .as_str()
+    {
+        "" => "it is written no longer; its files stay".to_owned(),
+        to => format!(
+            "it goes to {to}, now and each night: `vaultaire inventory list` says how that went"
+        ),
+    })
+}
+
+fn print(inventories: &[admin::Inventory], output: Output) -> Result<(), Error> {
+    let to_json = |one: &admin::Inventory| json!({ "bucket": bare(&one.bucket), "id": one.id, "destination": one.destination, "enabled": one.is_enabled, "run": one.run.as_ref().map(run_to_json) });
+    let row = |one: &admin::Inventory| {
+        let state = one
+            .run
+            .as_ref()
+            .filter(|_| one.is_enabled)
+            .map_or_else(|| "disabled".to_owned(), run_in_words);
+        let bucket = if one.bucket.is_empty() { "(all)" } else { bare(&one.bucket) };
+        vec![bucket.to_owned(), one.id.clone(), one.destination.escape_debug().to_string(), state]
+    };
+    output.print(&json!({ "inventories": Vec::from_iter(inventories.iter().map(to_json)) }), || {
+        table(&["BUCKET", "INVENTORY", "FOLDER", "LAST RUN"], inventories.iter().map(row))
+    })
+}
+
+pub fn run_to_json(run: &admin::NightlyRun) -> Value {
+    json!({ "completed_ms": run.completed_ms, "rows": run.rows, "problem": run.problem })
+}
+
+pub fn run_in_words(run: &admin::NightlyRun) -> String {
+    match (run.problem.as_str(), run.completed_ms) {
+        ("", Some(completed_ms)) => format!("{}, {} row(s)", time(completed_ms), run.rows),
+        ("", None) => "none yet".to_owned(),
+        (problem, _) => format!("failed: {}", problem.replace(char::is_control, " ")),
+    }
+}

@@ -1,0 +1,152 @@
+//! `vaultaire postgres`: databases that get a copy of what the cluster knows.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::client::{Client, NodeArgs, refused};
+use crate::inventory::{cut_short, run_in_words, run_to_json};
+use crate::output::{Output, all_bare, table};
+
+pub type Args = NodeArgs<Command>;
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List databases, with what waits for them.
+    List,
+    /// Try a database and make its tables, which are loaded now and each night.
+    Set {
+        name: String,
+        /// Such as postgres://vaultaire@db.example.com/storage.
+        #[arg(long)]
+        url: String,
+        /// A file whose first line is the password.
+        #[arg(long)]
+        password_file: Option<PathBuf>,
+        /// The authority of the server's certificate, unless the system knows it.
+        #[arg(long)]
+        ca_file: Option<PathBuf>,
+    },
+    /// Load a bucket, and from now on send its changes within seconds.
+    Follow { name: String, bucket: String },
+    /// Leave a bucket to the nightly load again.
+    Unfollow { name: String, bucket: String },
+    /// Do the nightly load now.
+    Load { name: String },
+    /// Forget a database that follows no bucket. Its tables stay.
+    Delete { name: String },
+}
+
+pub async fn run(args: Args, output: Output) -> Result<(), Error> {
+    let client = args.target.connect().await?;
+    match args.command {
+        Command::List => {
+            let databases = client.call(admin::ListDatabasesRequest {}).await?.databases;
+            output.print(
+                &json!({ "databases": Vec::from_iter(databases.iter().map(to_json)) }),
+                || {
+                    table(
+                        &["DATABASE", "URL", "FOLLOWS", "WAITING", "LOST", "LAST LOAD"],
+                        databases.iter().map(row),
+                    )
+                },
+            )
+        }
+        Command::Set { name, url, password_file, ca_file } => {
+            let password = text_of(password_file)?.lines().next().unwrap_or_default().to_owned();
+            client
+                .call(admin::PutDatabaseRequest {
+                    name: name.clone(),
+                    url,
+                    password,
+                    authority: text_of(ca_file)?,
+                })
+                .await?;
+            output.print(&json!({ "name": name, "arn": format!("arn:vaultaire:sqs::{name}:postgresql") }), || {
+                format!("the schema vaultaire is loaded now and each night; `vaultaire postgres follow {name} BUCKET` adds changes as they happen")
+            })
+        }
+        Command::Follow { name, bucket } => {
+            let resource = format!("{BUCKETS}{bucket}");
+            client
+                .call(admin::FollowBucketRequest {
+                    name: name.clone(),
+                    bucket: resource.clone(),
+                    ends: false,
+                })
+                .await?;
+            let unloaded = |error| {
+                Error::Unmet(format!(
+                    "{name} follows {bucket}, but gets its present objects only with the next load: {error}"
+                ))
+            };
+            let objects = load(&client, &name, resource).await.map_err(unloaded)?;
+            output.print(&json!({ "objects": objects }), || {
+                format!("{name} has the {objects} object(s) of {bucket}, and follows it")
+            })
+        }
+        Command::Unfollow { name, bucket } => {
+            client
+                .call(admin::FollowBucketRequest {
+                    name: name.clone(),
+                    bucket: format!("{BUCKETS}{bucket}"),
+                    ends: true,
+                })
+                .await?;
+            output.print(&json!({ "unfollowed": bucket }), || {
+                format!("{name} gets {bucket} only each night")
+            })
+        }
+        Command::Load { name } => {
+            let objects = load(&client, &name, String::new()).await?;
+            output
+                .print(&json!({ "objects": objects }), || format!("{name} has {objects} object(s)"))
+        }
+        Command::Delete { name } => {
+            client.call(admin::DeleteDatabaseRequest { name: name.clone() }).await?;
+            output.print(&json!({ "deleted": name }), || {
+                format!("{name} gets nothing more; its tables stay")
+            })
+        }
+    }
+}
+
+async fn load(client: &Client, name: &str, bucket: String) -> Result<u64, Error> {
+    let mut answers =
+        client.call(admin::LoadDatabaseRequest { name: name.to_owned(), bucket }).await?;
+    Ok(answers.message().await.map_err(refused)?.ok_or_else(cut_short)?.objects)
+}
+
+/// Editors on Windows put a mark before the text.
+fn text_of(path: Option<PathBuf>) -> Result<String, Error> {
+    let Some(path) = path else { return Ok(String::new()) };
+    let text =
+        std::fs::read_to_string(&path).map_err(|source| Error::file("read", &path, source))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+fn row(database: &admin::Database) -> Vec<String> {
+    let admin::Database { name, url, buckets, waiting, lost, problem, load } = database;
+    let waiting =
+        if problem.is_empty() { waiting.to_string() } else { format!("{waiting} ({problem})") };
+    vec![
+        name.clone(),
+        url.clone(),
+        all_bare(buckets).join(", "),
+        waiting,
+        lost.to_string(),
+        load.as_ref().map(run_in_words).unwrap_or_default(),
+    ]
+}
+
+fn to_json(database: &admin::Database) -> Value {
+    let admin::Database { name, url, buckets, waiting, lost, problem, load } = database;
+    json!({
+        "name": name, "url": url, "buckets": all_bare(buckets), "waiting": waiting, "lost": lost, "problem": problem,
+        "load": load.as_ref().map(run_to_json),
+    })
+}

@@ -1,0 +1,143 @@
+//! Tables for questions in SQL: inventories and databases, and how their last runs went.
+
+use axum::http::Method;
+use maud::{Markup, html};
+use vaultaire_router::ops::bucket_inventory::FIELDS;
+use vaultaire_server::admin;
+use vaultaire_server::inventory::ALL;
+use vaultaire_server::inventory::columns::RARE;
+
+use crate::html::parts::{button, folder_link, form, input, link, prose, table};
+use crate::html::words::{bare, counted, grouped, time};
+use crate::pages::{activity, settings};
+use crate::problem::Outcome;
+use crate::visit::Visit;
+
+pub const PATH: &str = "/activity/tables";
+
+pub async fn show(visit: &Visit<'_>) -> Outcome {
+    let inventories = visit.ask(admin::ListInventoriesRequest::default()).await?.inventories;
+    let databases = visit.ask(admin::ListDatabasesRequest {}).await?.databases;
+    visit.page("Tables for SQL", "vaultaire inventory list\nvaultaire postgres list", html! {
+        (activity::heading(visit))
+        h2 { "Inventories" }
+        (list(&inventories))
+        (form(PATH, "Write it each night", input("A table of all buckets goes to (s3://BUCKET/FOLDER)", "to", "")))
+        h2 { "PostgreSQL" }
+        (table(&["Database", "Follows", "Changes", "Last load"], "There is none. `vaultaire postgres set` adds one.", html! {
+            @for database in &databases {
+                tr {
+                    th { (database.name) small { (database.url) } }
+                    td { (Vec::from_iter(database.buckets.iter().map(|name| bare(name))).join(", ")) }
+                    td { (grouped(database.waiting)) " waiting, " (grouped(database.lost)) " missed" small { (prose(&database.problem)) } }
+                    td { (last_run(&database.load)) }
+                }
+            }
+        }))
+    })
+}
+
+/// Sentences about those of the cluster that fail. The owners of buckets look after theirs.
+pub async fn troubles(visit: &Visit<'_>) -> Outcome<Vec<String>> {
+    let has_failed =
+        |run: &Option<admin::NightlyRun>| run.iter().any(|run| !run.problem.is_empty());
+    let mut inventories = visit.ask(admin::ListInventoriesRequest::default()).await?.inventories;
+    inventories.retain(|one| one.bucket.is_empty() && has_failed(&one.run));
+    let mut databases = visit.ask(admin::ListDatabasesRequest {}).await?.databases;
+    databases.retain(|one| !one.problem.is_empty() || has_failed(&one.load));
+    let of_inventories = inventories
+        .iter()
+        .map(|one| format!("The inventory in {} was not written.", one.destination));
+    Ok(of_inventories
+        .chain(databases.iter().map(|one| format!("The database {} is not up to date.", one.name)))
+        .collect())
+}
+
+/// For the settings of a bucket.
+pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
+    visit.s3.bucket(Method::GET, visit.bucket(), "inventory").send().await?;
+    let inventories = visit
+        .ask_about_own(admin::ListInventoriesRequest { bucket: visit.bucket_resource() })
+        .await?
+        .inventories;
+    Ok(html! {
+        (list(&inventories))
+        @if inventories.is_empty() { (form(&visit.sibling("/settings/inventory"), "Write it each night", input("Bucket for the table", "to", ""))) }
+    })
+}
+
+pub async fn add(visit: &Visit<'_>) -> Outcome {
+    let document = html! { InventoryConfiguration {
+        Id { "daily" } IsEnabled { "true" } IncludedObjectVersions { "Current" } Schedule { Frequency { "Daily" } }
+        Destination { S3BucketDestination { Bucket { "arn:aws:s3:::" (visit.text("to")) } Format { "Parquet" } } }
+        OptionalFields { @for field in FIELDS.iter().filter(|field| !RARE.contains(field)) { Field { (field) } } }
+    } };
+    visit
+        .s3
+        .bucket(Method::PUT, visit.bucket(), "inventory&id=daily")
+        .body(document.0)
+        .send()
+        .await?;
+    visit.done(&settings::address(visit), "The first one is being written.")
+}
+
+pub async fn set_for_cluster(visit: &Visit<'_>) -> Outcome {
+    // An empty destination would end it.
+    let destination = format!("s3://{}", visit.text("to").trim_start_matches("s3://"));
+    visit
+        .ask(admin::SetClusterInventoryRequest {
+            id: ALL.to_owned(),
+            destination,
+            ..Default::default()
+        })
+        .await?;
+    visit.done(PATH, "The first one is being written. Whoever may read that folder learns the keys of all buckets.")
+}
+
+pub async fn end(visit: &Visit<'_>) -> Outcome {
+    let (id, notice) = (visit.text("name"), "The inventory is written no longer.");
+    if !visit.is_confirmed() {
+        return visit.confirm(
+            &format!("End the inventory {id}?"),
+            "End it",
+            html! { p { "Its files stay." } },
+        );
+    }
+    if visit.has("bucket") {
+        visit
+            .s3
+            .bucket(Method::DELETE, visit.bucket(), "inventory")
+            .query(&[("id", &id)])
+            .send()
+            .await?;
+        return visit.done(&settings::address(visit), notice);
+    }
+    visit.ask(admin::SetClusterInventoryRequest { id, ..Default::default() }).await?;
+    visit.done(PATH, notice)
+}
+
+fn list(inventories: &[admin::Inventory]) -> Markup {
+    let none = "There is none. An inventory is a table of all objects with their last reads and costs, for DuckDB or Athena.";
+    table(
+        &["Inventory", "Last run", ""],
+        none,
+        html! {
+            @for one in inventories {
+                @let (bucket, folder) = one.destination.trim_start_matches("s3://").split_once('/').unwrap_or_default();
+                tr {
+                    th { (bare(&one.bucket)) " " (one.id) small { a href=(folder_link(bucket, folder)) { bdi { (one.destination) } } } }
+                    td { @if one.is_enabled { (last_run(&one.run)) } @else { "disabled" } }
+                    td { (button(&link("/settings/inventory/end", &[("bucket", bare(&one.bucket)), ("name", &one.id)]), "End…")) }
+                }
+            }
+        },
+    )
+}
+
+fn last_run(run: &Option<admin::NightlyRun>) -> Markup {
+    let run = run.clone().unwrap_or_default();
+    html! {
+        @if let Some(completed_ms) = run.completed_ms { (time(completed_ms)) ", " (counted(run.rows, "row")) } @else { "none yet" }
+        @if !run.problem.is_empty() { small { "The last attempt failed: " (prose(&run.problem)) } }
+    }
+}

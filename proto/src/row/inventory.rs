@@ -1,0 +1,73 @@
+//! Tables about the data that are written each night: inventories in buckets, and copies in databases.
+
+use crate::id::{BucketId, UserId};
+use crate::name::BucketName;
+use crate::time::TimeMs;
+
+/// S3's inventory configuration, and what has come of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Inventory {
+    /// None: it is about the whole cluster.
+    pub bucket: Option<BucketId>,
+    pub id: String,
+    pub is_enabled: bool,
+    pub is_weekly: bool,
+    pub has_all_versions: bool,
+    pub prefix: Option<String>,
+    /// S3's optional fields, in the client's order.
+    pub fields: Vec<String>,
+    pub destination: InventoryDestination,
+    pub run: NightlyRun,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InventoryDestination {
+    pub bucket: BucketName,
+    /// Whoever takes the bucket's name later gets nothing.
+    pub owner: UserId,
+    /// As the client has named the owner.
+    pub account: Option<String>,
+    pub prefix: Option<String>,
+    /// Otherwise Parquet.
+    pub is_csv: bool,
+    /// The named key that the files are encrypted with. Empty: the cluster's. None: as the bucket says.
+    pub key_id: Option<String>,
+}
+
+/// What a webhook has besides if it is a PostgreSQL database. Its token is the password.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Database {
+    /// PEM. Empty: the system's authorities.
+    pub authority: String,
+    pub load: NightlyRun,
+    /// Why it does not take changes. Empty: it does.
+    pub problem: String,
+}
+
+/// How nightly work has gone since it was set up.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NightlyRun {
+    pub configured: TimeMs,
+    /// When the last attempt ended.
+    pub tried: Option<TimeMs>,
+    /// Why it failed. Empty: it did not.
+    pub problem: String,
+    /// When the last complete run began.
+    pub completed: Option<TimeMs>,
+    pub rows: u64,
+}
+
+impl NightlyRun {
+    pub fn since(configured: TimeMs) -> Self {
+        Self { configured, ..Self::default() }
+    }
+
+    /// A run with former settings says nothing about these, and a failure takes no success away.
+    pub fn note(&mut self, attempt: &Self) {
+        if attempt.configured == self.configured {
+            let Self { completed, rows, .. } =
+                *if attempt.completed.is_some() { attempt } else { &*self };
+            *self = Self { completed, rows, ..attempt.clone() };
+        }
+    }
+}
