@@ -67,9 +67,10 @@ def dropping(case):
         for kind in ("dragEnter", "dragOver", "drop"):
             browser.send("Input.dispatchDragEvent", {"type": kind, "x": 300, "y": 200, "data": data})
 
-    page.route("**/upload?*part=2*", lambda route: route.fulfill(status=413), times=1)
+    page.route("**/upload?*part=2*", lambda route: route.fulfill(status=413))
     drop()
     person.sees("A proxy refuses", "These were not")
+    page.unroute_all()
     page.reload()
     page.on("request", lambda request: request.method == "PUT" and sent.append(request.url))
     with page.expect_navigation():

@@ -82,7 +82,7 @@ def kills(case):
     """Nodes and database are killed under writes, inventories and loads. Then the table is the bucket, and has each acknowledged change once."""
     region, dice, turns = case.region("eu", count=3), random.Random(case.args.seed), itertools.count()
     region.make_versioned()
-    database, acknowledged = connected(case, region), []
+    database, acknowledged, removed = connected(case, region), [], []
     region.cli("postgres", "follow", "bi", BUCKET)
     region.s3.create_bucket(Bucket=REPORTS)
     configure(region, "all")
@@ -99,6 +99,7 @@ def kills(case):
                 acknowledged.append((target["Key"], made["VersionId"]))
                 if dice.random() < 0.2:
                     s3.delete_object(**target, VersionId=made["VersionId"])
+                    removed.append((f"s3://{BUCKET}/{target['Key']} (version {made['VersionId']})",))
             except (BotoCoreError, ClientError):
                 time.sleep(0.1)
 
@@ -117,6 +118,9 @@ def kills(case):
         same_objects(region, database)
     told = collections.Counter(database.rows("SELECT key, version FROM vaultaire.changes WHERE event != 'ObjectRemoved:Delete'"))
     equal([change for change in acknowledged if told[change] != 1], [], f"of {len(acknowledged)} changes, those that are not there once")
+    region.cli("postgres", "load", "bi")
+    recorded = collections.Counter(database.rows("SELECT subject FROM vaultaire.audit"))
+    equal({recorded[subject] for subject in removed}, {1}, "how many audit records a deletion has")
     # Reading a run checks that it has all its files.
     check(list(runs(region, "data/all/")), "no inventory was completed")
 

@@ -32,6 +32,9 @@ pub const EXAMPLES: [(&str, &str); 3] = [
     ),
 ];
 
+const NOT_BUILT: &str =
+    "This program was built without GraphQL. Build it with `--features graphql`.";
+
 const QUESTION_BYTES_MAX: usize = 64 * 1024;
 const ARRIVAL_MAX: Duration = Duration::from_secs(30);
 
@@ -110,6 +113,7 @@ fn page(visit: &Visit<'_>, query: &str, answer: Markup) -> Outcome {
     );
     visit.page("Ask", &command, html! {
         h1 { "Ask" }
+        @if !cfg!(feature = "graphql") { p.problem { (prose(NOT_BUILT)) } }
         div.row { @for (name, _) in EXAMPLES { a href=(link("/ask", &[("example", name)])) { "Example: " (name) } } }
         (form("/ask#answer", "Get the answer", editor("Your question in GraphQL", "query", query)))
         (answer)
@@ -151,8 +155,5 @@ fn too_long() -> Problem {
 
 #[cfg(not(feature = "graphql"))]
 async fn answer(_: &Visit<'_>, _: Question) -> Outcome<String> {
-    Err(Problem::new(
-        StatusCode::NOT_IMPLEMENTED,
-        "This program was built without GraphQL. Build it with `--features graphql`.",
-    ))
+    Err(Problem::new(StatusCode::NOT_IMPLEMENTED, NOT_BUILT))
 }

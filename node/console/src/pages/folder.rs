@@ -74,6 +74,7 @@ async fn list(visit: &Visit<'_>, listing: &Listing) -> Markup {
                 }
             }
             (table(&columns[..4 + usize::from(has_reads)], "This folder is empty.", rows))
+            @if has_reads { small { "Reads are those that the last inventory knew." } }
         }
     }
 }

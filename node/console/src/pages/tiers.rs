@@ -4,9 +4,10 @@ use maud::html;
 use vaultaire_proto::prices::{Book, books};
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::TIERS;
+use vaultaire_server::inventory::facts::dollars;
 
 use crate::html::parts::{copyable, form, select_name, table};
-use crate::html::words::{bare, money, size};
+use crate::html::words::{bare, size};
 use crate::pages::storage;
 use crate::problem::Outcome;
 use crate::visit::Visit;
@@ -20,7 +21,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
                 tr {
                     th { (bare(&tier.name)) @if tier.takes_new_objects { small { "takes new objects" } } }
                     td { (size(tier.live_bytes)) } td { (tier.price) }
-                    td { @match tier.storage_nano_usd { Some(price) => { (money(price)) " a GB and month" } None => "no price" } }
+                    td { @match tier.storage_nano_usd { Some(price) => { "$" (dollars(price)) " a GB and month" } None => "no price" } }
                 }
             }
         }))
