@@ -66,6 +66,8 @@ pub struct Delivery<'a> {
     minute: u64,
     /// Otherwise its first file must be new, or the run takes the next minute.
     owns_minute: bool,
+    /// What the names of its files begin with.
+    stem: &'static str,
     open: Option<TableFile>,
     files: Vec<WrittenFile>,
     rows: u64,
@@ -107,10 +109,15 @@ impl<'a> Destination<'a> {
             .iter()
             .map(|(minute, _)| minute + 1)
             .filter(|minute| *minute < run.minute + DAY_MINUTES);
-        Ok(Delivery { minute: later.fold(run.minute, u64::max), owns_minute: false, ..run })
+        Ok(Delivery {
+            minute: later.fold(run.minute, u64::max),
+            owns_minute: false,
+            stem: "",
+            ..run
+        })
     }
 
-    /// Begins the run of this time, also if there is one.
+    /// Begins the run of this time, also if there is one. No inventory that gets the folder later removes it.
     pub fn replace(&'a self, began: TimeMs, columns: Vec<Column>) -> Delivery<'a> {
         let format = TableFormat { columns, is_csv: self.inventory.destination.is_csv };
         Delivery {
@@ -119,6 +126,7 @@ impl<'a> Destination<'a> {
             began,
             minute: began.0 / MINUTE_MS,
             owns_minute: true,
+            stem: "lasting-",
             open: None,
             files: Vec::new(),
             rows: 0,
@@ -222,7 +230,10 @@ impl Delivery<'_> {
             off_runtime(file, |file| file.finish().map(|bytes| (Md5::digest(&bytes), bytes)))
                 .await?;
         for _ in 0..CLAIMS_MAX {
-            let key = self.key(DATA, &format!("{:05}.{}", self.files.len(), self.format.names().1));
+            let key = self.key(
+                DATA,
+                &format!("{}{:05}.{}", self.stem, self.files.len(), self.format.names().1),
+            );
             let head = self.to.upload(&key, &md5);
             if self
                 .to
@@ -346,7 +357,7 @@ mod tests {
             data(5),
             data(20),
             manifest(1),
-            data(10).replace("00000", "mine"),
+            data(10).replace("00000", "lasting-00000"),
             "notes.txt".to_owned(),
         ]);
         let files = names.into_iter().filter_map(|name| Some((minute_of(&name)?, name))).collect();
