@@ -50,10 +50,12 @@ pub async fn answer(visit: &Visit<'_>, question: Question) -> Outcome<String> {
         .spawn(move || {
             let (_turn, visit) = (turn, Visit { request: &request, person, s3 });
             limits::yield_to_others();
-            let answer = execute(&QueryContext::new(&visit, runtime), &question);
+            let ctx = QueryContext::new(&visit, runtime);
+            let answer = execute(&ctx, &question);
             // The client may have left.
             let _ =
                 tx.send(answer.unwrap_or_else(|errors| json!({ "errors": errors }).to_string()));
+            ctx.rest();
         });
     thread.map_err(Problem::internal)?;
     rx.await.map_err(Problem::internal)

@@ -10,7 +10,7 @@ use vaultaire_learner::live::savings::Savings;
 use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date::iso8601;
 
-use crate::graphql::limits::{ROWS_MAX, SEARCH_MAX, TIME_MAX};
+use crate::graphql::limits::{REST_PER_ROW, ROWS_MAX, SEARCH_MAX, TIME_MAX};
 use crate::problem::{Outcome, Problem};
 use crate::visit::Visit;
 
@@ -74,6 +74,11 @@ impl<'a> QueryContext<'a> {
 
     pub fn count_rows(&self, rows: usize) {
         self.rows_read.update(|read| read + rows);
+    }
+
+    pub fn rest(&self) {
+        let rest = async { tokio::time::sleep(REST_PER_ROW * self.rows_read.get() as u32).await };
+        self.runtime.block_on(self.visit.console.admin.stop.run_until_cancelled(rest));
     }
 
     pub fn savings(&self) -> Outcome<&Savings> {

@@ -12,6 +12,8 @@ pub const TIME_MAX: Duration = Duration::from_secs(5);
 /// A search ends sooner, which leaves time for the fields of what it has found.
 pub const SEARCH_MAX: Duration = Duration::from_secs(3);
 pub const ROWS_MAX: usize = 100_000;
+/// The next question waits this long for each row that was read, so that searches leave most of the time to S3.
+pub const REST_PER_ROW: Duration = Duration::from_micros(25);
 
 pub const TOKENS_MAX: usize = 5000;
 /// Of braces and fragments. Tools need twenty to read the schema.
@@ -42,7 +44,7 @@ pub fn weigh(document: &ExecutableDocument, question: &Question) -> Result<(), S
 /// Only Linux gives each thread a priority of its own.
 pub fn yield_to_others() {
     #[cfg(target_os = "linux")]
-    if let Err(error) = rustix::process::setpriority_process(None, 15) {
+    if let Err(error) = rustix::process::setpriority_process(None, 10) {
         tracing::debug!(%error, "a question runs with the priority of the node");
     }
 }
