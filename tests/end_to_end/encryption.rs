@@ -106,6 +106,8 @@ async fn after_an_export_nothing_on_the_disks_can_be_read_and_every_node_serves_
     cluster.start_node(2);
     // Copies are compared without a key.
     assert_verified(&cluster, 1);
+    // Disks take turns, so only with two of them is each sure to get a copy.
+    cluster.stop(2);
     // A node that stops stores its part of the access log, which names buckets and keys.
     let before = blobs(&cluster, 1).len();
     cluster.stop(gateway);
