@@ -202,7 +202,7 @@ def bad_destinations(case):
     equal([(row["version_id"], row["reads_30d"], row["month_usd"]) for row in newest(region, "data/").to_pylist()], [(None,) * 3], "what is not known")
     region.refuses("inventory", "accesses", "--to", "s3://reports/log", saying=["[access_log]"])
     region.refuses("inventory", "all", "--to", "s3://reports/data/daily", saying=["choose another"])
-    region.refuses("inventory", "all", "--to", "/tmp/reports", saying=["s3://"])
+    region.refuses("inventory", "all", "--to", "reports/cluster", saying=["s3://"])
 
     former = keys(region, REPORTS)
     for room in (0, 2):
