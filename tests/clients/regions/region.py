@@ -10,6 +10,7 @@ import json
 import os
 import shutil
 import subprocess
+import threading
 import time
 
 from cluster import ACCESS_KEY, BUCKET, COMMAND_MAX_S, REGION, SECRET_KEY, Place, form, free_port
@@ -101,6 +102,8 @@ class Cluster(Region):
         self.name, self.folder, self.binary, self.tls, self.shards = name, folder, binary, tls, shards
         self.places = [Place(*(f"127.0.0.1:{free_port()}" for _ in range(3)), ("env", *variables)) for _ in range(count)]
         self.nodes = []
+        # A thread of a store may still be killing nodes when the case starts them again.
+        self.switching = threading.Lock()
 
     def found(self):
         os.makedirs(self.folder)
@@ -112,7 +115,7 @@ class Cluster(Region):
 
     def start(self):
         """Starts all nodes at once, since none is ready without a majority."""
-        with concurrent.futures.ThreadPoolExecutor(len(self.nodes)) as pool:
+        with self.switching, concurrent.futures.ThreadPoolExecutor(len(self.nodes)) as pool:
             list(pool.map(lambda node: node.start(), self.nodes))
 
     def start_ahead(self, ahead_s):
@@ -128,10 +131,11 @@ class Cluster(Region):
             node.stop()
 
     def kill(self):
-        for node in self.nodes:
-            node.process.kill()
-        for node in self.nodes:
-            node.kill()
+        with self.switching:
+            for node in self.nodes:
+                node.process.kill()
+            for node in self.nodes:
+                node.kill()
 
     def burn_down(self):
         self.kill()
