@@ -3,6 +3,7 @@
 //! proto's `state`. A gateway has `gateway::catalog` instead of `raft`.
 
 pub mod raft;
+mod recent;
 pub mod attempts;
 pub mod commands;
 pub mod attribution;

@@ -19,6 +19,7 @@ use vaultaire_proto::{
 };
 
 use crate::catalog::attempts;
+use crate::catalog::recent::RecentAnswers;
 use crate::raft::group::Groups;
 use crate::raft::kinds::AllowedCommands;
 use crate::raft::replica::Replica;
@@ -34,12 +35,18 @@ pub struct RaftCatalog {
     /// Indexed by group id: the control group, then the shards.
     groups: Vec<Arc<Replica>>,
     kinds: Arc<AllowedCommands>,
+    recent: RecentAnswers,
 }
 
 impl RaftCatalog {
     pub fn new(cluster: ClusterRow, groups: &Groups) -> Self {
         let kinds = Arc::clone(groups.kinds());
-        Self { cluster, groups: groups.replicas().to_vec(), kinds }
+        Self {
+            cluster,
+            groups: groups.replicas().to_vec(),
+            kinds,
+            recent: RecentAnswers::default(),
+        }
     }
 
     /// This node's replicas, the control group's first.
@@ -64,9 +71,7 @@ impl RaftCatalog {
 
     /// Returns a view of a group's rows that is as recent as `consistency` demands.
     async fn view(&self, group: &Replica, consistency: Consistency) -> Result<View, CatalogError> {
-        if consistency == Consistency::Linearizable {
-            attempts::retry_query(group.id, WAIT_MAX, || group.barrier.pass()).await?;
-        }
+        catch_up(group, consistency).await?;
         Ok(group.table.view())
     }
 
@@ -119,24 +124,29 @@ impl Catalog for RaftCatalog {
         &self.cluster
     }
 
+    /// What waits is boxed, so that the queries of a GET on a single node do not carry its size.
     async fn query(&self, query: Query, consistency: Consistency) -> Result<Answer, CatalogError> {
         Ok(match query.scope(self.cluster.shards) {
             QueryScope::Group(group, query) => {
                 let group = self.group(group)?;
-                let view = self.view(group, consistency).await?;
+                catch_up(group, consistency).await?;
                 match reads_few_rows(&query) {
-                    true => answer(&view, &query),
+                    true => self.recent.answer(&group.table, &query),
                     false => {
-                        run_blocking(group.table.place(), move || answer(&view, &query)).await?
+                        let view = group.table.view();
+                        Box::pin(run_blocking(group.table.place(), move || answer(&view, &query)))
+                            .await?
                     }
                 }
             }
-            QueryScope::Objects(list) => Answer::List(self.list_page(list, consistency).await?),
+            QueryScope::Objects(list) => {
+                Answer::List(Box::pin(self.list_page(list, consistency)).await?)
+            }
             QueryScope::Versions(list) => {
-                Answer::ListVersions(self.list_page(list, consistency).await?)
+                Answer::ListVersions(Box::pin(self.list_page(list, consistency)).await?)
             }
             QueryScope::Uploads(list) => {
-                Answer::ListUploads(self.list_page(list, consistency).await?)
+                Answer::ListUploads(Box::pin(self.list_page(list, consistency)).await?)
             }
         })
     }
@@ -155,6 +165,14 @@ impl Catalog for RaftCatalog {
         }
         attempts::retry_command(group.id, wait, || group.proposer.propose(command.clone())).await
     }
+}
+
+/// Waits until the rows of a group are as recent as `consistency` demands.
+async fn catch_up(group: &Replica, consistency: Consistency) -> Result<(), CatalogError> {
+    if consistency == Consistency::Linearizable && !group.barrier.is_sole_voter() {
+        Box::pin(attempts::retry_query(group.id, WAIT_MAX, || group.barrier.pass())).await?;
+    }
+    Ok(())
 }
 
 /// Whether a query reads a few rows, which is cheaper than to hand it to another thread. Others may

@@ -115,7 +115,7 @@ impl Barrier {
     /// * It has applied an entry of its own term, and so everything committed in earlier terms.
     ///   What it acknowledged in this term before a restart was applied before any read
     ///   (`Replica::recover`).
-    fn is_sole_voter(&self) -> bool {
+    pub fn is_sole_voter(&self) -> bool {
         let term = {
             let server = self.server.borrow_watched();
             let alone =

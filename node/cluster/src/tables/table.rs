@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -35,6 +36,8 @@ pub struct Table {
     directory: PathBuf,
     place: Executor,
     applied: watch::Sender<Option<Applied>>,
+    /// Rises before and after each change of the rows, so it is odd during one.
+    revision: AtomicU64,
     /// The last entry that this process has made durable.
     durable: Mutex<Option<Applied>>,
     queue: mpsc::Sender<WriterMessage>,
@@ -80,6 +83,7 @@ impl Table {
             directory: store.directory.clone(),
             place: store.place.clone(),
             applied: watch::Sender::new(None),
+            revision: AtomicU64::new(0),
             durable: Mutex::new(None),
             queue: store.writer.queue(),
             recent: Mutex::default(),
@@ -124,7 +128,19 @@ impl Table {
         applied.wait_for(reached).await.map(|_| ()).map_err(|_| Closed)
     }
 
+    /// While it stays the same, so do the rows. `None`: they are changing. The applied index would not do,
+    /// since views show an entry a moment before that rises.
+    pub fn revision(&self) -> Option<u64> {
+        Some(self.revision.load(Ordering::SeqCst)).filter(|revision| revision.is_multiple_of(2))
+    }
+
+    /// The change ends with [`Self::publish`].
+    pub(super) fn begin_change(&self) {
+        self.revision.fetch_or(1, Ordering::SeqCst);
+    }
+
     pub(super) fn publish(&self, applied: Option<Applied>) {
+        self.revision.store((self.revision.load(Ordering::SeqCst) | 1) + 1, Ordering::SeqCst);
         self.applied.send_replace(applied);
     }
 
@@ -180,6 +196,7 @@ impl Table {
         meta: &Meta,
         mut rows: impl Iterator<Item = Result<TableRow, Error>>,
     ) -> Result<(), Error> {
+        self.begin_change();
         match planted::is(PlantedFault::InstallTorn) {
             true => self.install_over(meta, &mut rows)?,
             false => self.rows.install(meta, &mut rows)?,

@@ -163,6 +163,7 @@ impl Batch {
     }
 
     fn commit(self, engine: &dyn Engine) {
+        self.finished.iter().for_each(|(table, ..)| table.begin_change());
         write(engine, self.rows);
         steps::reach(CrashPoint::RowsWritten);
         for (table, outcome, done) in self.finished {
