@@ -13,6 +13,7 @@ use vaultaire_proto::row::{BlobOwner, CopyPolicy};
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Rejection, Response, steps};
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
+use vaultaire_storage::backend::BlobAttributes;
 
 use crate::backends::blob_copy::{self, CopySource};
 use crate::regions::holders::Holding;
@@ -73,8 +74,9 @@ impl BlobRepair<'_> {
         })
     }
 
+    /// The census does this for thousands of blobs a second, and hardly any needs what is boxed.
     async fn attempt(&self) -> Result<RepairOutcome, Error> {
-        let Self { context, throttle, shard, .. } = *self;
+        let Self { context, shard, .. } = *self;
         // A stale answer is safe, as every change is a compare-and-set.
         let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
         let Some(blob) = queries::blob_of(catalog, stale, shard, self.copy).await? else {
@@ -83,18 +85,30 @@ impl BlobRepair<'_> {
         let readable = |copy: &Location| !self.states.gone.contains(&copy.backend);
         let left: Vec<Location> = blob.copies.iter().copied().filter(readable).collect();
         if left.is_empty() {
-            return self.fetch_lost(&blob).await;
+            return Box::pin(self.fetch_lost(&blob)).await;
         }
         let bucket = queries::bucket_by_id(catalog, stale, self.owner.bucket()).await?;
         let copies = bucket.as_ref().and_then(|row| row.copies).unwrap_or_default();
-        let (to, beside, replaces) = match self.next_action(&blob, copies) {
-            Action::Nothing(outcome) => return Ok(outcome),
-            Action::Drop(copy) => return self.drop_copy(&blob, copy).await,
-            Action::Put { to, beside, replaces } => (to, beside, replaces),
-        };
-        let put = PutCopy { blob: blob.clone(), beside, replaces };
-        let left = Blob { copies: left, ..blob };
-        let attributes = blob_copy::attributes(&self.owner, bucket.as_ref());
+        match self.next_action(&blob, copies) {
+            Action::Nothing(outcome) => Ok(outcome),
+            Action::Drop(copy) => Box::pin(self.drop_copy(&blob, copy)).await,
+            Action::Put { to, beside, replaces } => {
+                let put = PutCopy { blob: blob.clone(), beside, replaces };
+                let attributes = blob_copy::attributes(&self.owner, bucket.as_ref());
+                Box::pin(self.put_copy(put, to, Blob { copies: left, ..blob }, attributes)).await
+            }
+        }
+    }
+
+    /// `left` is the blob with the copies that can be read.
+    async fn put_copy(
+        &self,
+        put: PutCopy,
+        to: BackendId,
+        left: Blob,
+        attributes: BlobAttributes,
+    ) -> Result<RepairOutcome, Error> {
+        let Self { context, throttle, shard, .. } = *self;
         let source = CopySource { context, throttle, shard, blob: &left, attributes: &attributes };
         if let Some(lease) = source.copy(to).await? {
             return self.commit(put, to, lease).await;
