@@ -40,7 +40,7 @@ use crate::sandbox;
 use crate::simulate::{coverage_goal, selected_workloads};
 use crate::verified::{self, SelfCheck};
 use crate::workload::run::{self, Acknowledged, ClientContext};
-use crate::workload::script::{Script, VERSIONED_BUCKET, Workload};
+use crate::workload::script::{PLAIN_BUCKET, Script, VERSIONED_BUCKET, Workload};
 use crate::{keys, sessions};
 
 /// How long clients go on after the last fault until every operation was acknowledged often enough.
@@ -176,6 +176,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
     let ready = cluster.site.endpoints();
     let connections = client::connections();
     create_versioned_bucket(&ready[0], &connections).await?;
+    cluster.site.compress(&[PLAIN_BUCKET, VERSIONED_BUCKET]).await?;
     eprintln!("{} nodes serve, and {} gateway(s)", args.nodes, args.gateways);
     let (mut store, mut origin) = (S3::new(seed, &ready, &connections), None);
     if nemeses.contains(&Nemesis::Custody) {

@@ -23,6 +23,7 @@ mod s3;
 mod sandbox;
 mod sessions;
 mod simulate;
+mod stored;
 mod verified;
 mod workload;
 

@@ -1,13 +1,12 @@
 //! Damages the data of a stopped node on purpose, to test that the harness finds it.
 
-use std::fs;
-use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::error::Error;
-use crate::files::{blobs, copy};
+use crate::files::copy;
+use crate::stored::{self, StoredBlob};
 
 /// How many files are damaged at most. Several, because some are replaced before anybody reads them.
 const DAMAGED_MAX: usize = 30;
@@ -51,29 +50,22 @@ pub async fn damage(cluster: &mut Cluster, damage: Damage) -> Result<(), Error> 
 }
 
 fn lose_files(data: &Path) -> Result<(), Error> {
-    for path in some_blobs(data)? {
-        fs::remove_file(&path).map_err(Error::file("remove", &path))?;
-    }
-    Ok(())
+    some_blobs(data)?
+        .iter()
+        .try_for_each(|blob| blob.lose().map_err(Error::file("remove", &blob.path)))
 }
 
-/// Changes one byte in the middle of files with object data.
+/// Changes one byte in the middle of blobs.
 fn flip_bytes(data: &Path) -> Result<(), Error> {
-    for path in some_blobs(data)? {
-        let file = fs::File::options().read(true).write(true).open(&path);
-        let file = file.map_err(Error::file("open", &path))?;
-        let middle = file.metadata().map_err(Error::file("look at", &path))?.len() / 2;
-        let mut byte = [0];
-        file.read_exact_at(&mut byte, middle).map_err(Error::file("read", &path))?;
-        byte[0] ^= 1;
-        file.write_all_at(&byte, middle).map_err(Error::file("write", &path))?;
-    }
-    Ok(())
+    let middle = |bits| bits / 16 * 8;
+    some_blobs(data)?
+        .iter()
+        .try_for_each(|blob| blob.flip(middle).map_err(Error::file("damage", &blob.path)))
 }
 
 /// Some of the files, taken evenly from all, since the newest are the likeliest to be replaced.
-fn some_blobs(data: &Path) -> Result<Vec<PathBuf>, Error> {
-    let found = blobs(data)?;
+fn some_blobs(data: &Path) -> Result<Vec<StoredBlob>, Error> {
+    let found = stored::all(data)?;
     if found.is_empty() {
         let why = "no file with bytes lies below a folder `blobs`";
         return Err(Error::History { path: data.to_owned(), why });
@@ -84,7 +76,10 @@ fn some_blobs(data: &Path) -> Result<Vec<PathBuf>, Error> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
+    use crate::files::blobs;
 
     #[test]
     fn damage_hits_blobs_and_copies_are_whole() {

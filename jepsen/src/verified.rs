@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::checker::{Violation, ViolationKind};
 use crate::cluster::site::{COMPARE, Site};
 use crate::error::Error;
-use crate::files;
+use crate::stored;
 
 /// How long restoring the copies of a removed node may take after the load has ended.
 const REPAIRED_MAX: Duration = Duration::from_secs(120);
@@ -38,7 +38,7 @@ pub struct SelfCheck {
     pub gone: u64,
     /// Keys that no sweep has checked yet. They are not errors, except on a sole node.
     pub unswept: u64,
-    /// How many files with bytes of objects a sole node has on its disk.
+    /// How many blobs a sole node has on its disk.
     pub files: Option<u64>,
     /// How many replicas were compared, and how many of them had different rows or did not answer.
     pub compared: u64,
@@ -53,13 +53,13 @@ pub async fn verify(site: &Site) -> Result<SelfCheck, Error> {
     Ok(verified)
 }
 
-/// Runs both checks on a sole node, whose disk must in the end hold exactly as many files as the
+/// Runs both checks on a sole node, whose disk must in the end hold exactly as many blobs as the
 /// objects that clients know of.
 pub async fn verify_sole(site: &Site, expected: u64) -> Result<SelfCheck, Error> {
     let began = Instant::now();
     loop {
         let mut verified = verify(site).await?;
-        let files = u64::try_from(files::blobs(site.home(0))?.len()).unwrap_or(u64::MAX);
+        let files = u64::try_from(stored::all(site.home(0))?.len()).unwrap_or(u64::MAX);
         verified.files = Some(files);
         let is_collected = files == expected && verified.unswept == 0;
         if !is_collected && began.elapsed() > SOLE_COLLECTED_MAX {

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::id::write_hex;
 use crate::name::InvalidText;
 
 /// What S3 calls an entity tag. `Display` is without the quotes.
@@ -35,7 +36,7 @@ impl ETag {
 
 impl fmt::Display for ETag {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&hex::encode(self.md5))?;
+        write_hex(formatter, &self.md5)?;
         match self.parts {
             0 => Ok(()),
             parts => write!(formatter, "-{parts}"),

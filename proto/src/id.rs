@@ -2,7 +2,7 @@
 
 pub mod order;
 
-use std::fmt;
+use std::fmt::{self, Write};
 
 use crate::name::InvalidText;
 
@@ -47,6 +47,17 @@ fn field<const LEN: usize>(bytes: &[u8], start: usize) -> [u8; LEN] {
     std::array::from_fn(|place| bytes[start + place])
 }
 
+/// Writes the hex digits of an id. Every answer has several, so this allocates nothing.
+pub(crate) fn write_hex<const LEN: usize>(
+    formatter: &mut fmt::Formatter<'_>,
+    bytes: &[u8; LEN],
+) -> fmt::Result {
+    let mut pairs = [[0; 2]; LEN];
+    let digits = pairs.as_flattened_mut();
+    hex::encode_to_slice(bytes, digits).map_err(|_| fmt::Error)?;
+    formatter.write_str(std::str::from_utf8(digits).map_err(|_| fmt::Error)?)
+}
+
 /// Reads the hex digits of an id. `why` says how many there must be.
 fn from_hex<const LEN: usize>(
     text: &str,
@@ -73,7 +84,7 @@ pub struct ClusterId(pub [u8; 16]);
 
 impl fmt::Display for ClusterId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&hex::encode(self.0))
+        write_hex(formatter, &self.0)
     }
 }
 
@@ -90,7 +101,7 @@ pub struct RequestId(pub [u8; 16]);
 
 impl fmt::Display for RequestId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&hex::encode(self.0))
+        write_hex(formatter, &self.0)
     }
 }
 
@@ -135,7 +146,7 @@ impl VersionId {
 
 impl fmt::Display for VersionId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&hex::encode(self.to_bytes()))
+        write_hex(formatter, &self.to_bytes())
     }
 }
 
@@ -172,7 +183,7 @@ impl UploadId {
 
 impl fmt::Display for UploadId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&hex::encode(self.to_bytes()))
+        write_hex(formatter, &self.to_bytes())
     }
 }
 
@@ -194,6 +205,11 @@ impl BlobKey {
     /// that its node had seen acknowledged by then.
     pub fn number(count: u64, acknowledged: u64) -> u64 {
         acknowledged << COUNT_BITS | count
+    }
+
+    /// The count in such a number.
+    pub fn count_in(number: u64) -> u64 {
+        number % (1 << COUNT_BITS)
     }
 
     /// The log index of a change that was acknowledged before this key was given out. A log that ends
@@ -229,13 +245,17 @@ impl BlobKey {
 
     /// The prefix of all backend keys of this blob's epoch, with a slash at the end.
     pub fn epoch_prefix(&self, cluster: ClusterId) -> String {
-        format!("w/{cluster}/{}/{}/{}/{}/", self.generation, self.shard, self.node, self.epoch)
+        let Self { generation, shard, node, epoch, .. } = self;
+        let mut prefix = String::with_capacity(BackendKey::LEN_MAX / 2);
+        // Writing to a string cannot fail.
+        let _ = write!(prefix, "w/{cluster}/{generation}/{shard}/{node}/{epoch}/");
+        prefix
     }
 
     /// The key under which a backend stores this blob:
     /// `w/<cluster>/<generation>/<shard>/<node>/<epoch>/<seq>`.
     pub fn backend_key(&self, cluster: ClusterId) -> BackendKey {
-        BackendKey(format!("{}{}", self.epoch_prefix(cluster), self.seq))
+        BackendKey(self.epoch_prefix(cluster) + &self.seq.to_string())
     }
 
     /// Reads a backend key of `cluster`; `None` for a key that no node of it can have written.

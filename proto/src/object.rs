@@ -93,14 +93,24 @@ pub struct Blob {
     pub crc64nvme: u64,
     /// In the order in which they are tried.
     pub copies: Vec<Location>,
-    /// None: the client's bytes are stored as they came.
     pub sealing: Option<Sealing>,
+    pub compression: Option<Compression>,
+}
+
+/// How a blob is compressed. That happens before it is encrypted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Compression {
+    /// Of the client's bytes, as the checksum is.
+    pub size_bytes: u64,
+    pub crc64nvme: u64,
+    /// Where the frames are, so that a range takes one request. Empty: only the blob's end tells it.
+    pub frame_sizes: Vec<u8>,
 }
 
 /// How a blob is encrypted. Whoever only moves or compares blobs needs no key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sealing {
-    /// Of the plain bytes, as the checksum is.
+    /// Of the bytes before they were encrypted, as the checksum is.
     pub size_bytes: u64,
     pub crc64nvme: u64,
     /// The number of the ring's key. 0: a key that only the client has.
@@ -112,12 +122,23 @@ pub struct Sealing {
 impl Blob {
     /// The number of bytes that the client sent.
     pub fn content_bytes(&self) -> u64 {
-        self.sealing.as_ref().map_or(self.size_bytes, |sealing| sealing.size_bytes)
+        self.compression.as_ref().map_or(self.unsealed_bytes(), |content| content.size_bytes)
     }
 
     /// The CRC-64/NVME of the bytes that the client sent.
     pub fn content_crc64nvme(&self) -> u64 {
-        self.sealing.as_ref().map_or(self.crc64nvme, |sealing| sealing.crc64nvme)
+        let unsealed = self.sealing.as_ref().map_or(self.crc64nvme, |sealing| sealing.crc64nvme);
+        self.compression.as_ref().map_or(unsealed, |content| content.crc64nvme)
+    }
+
+    /// Its size without encryption.
+    pub fn unsealed_bytes(&self) -> u64 {
+        self.sealing.as_ref().map_or(self.size_bytes, |sealing| sealing.size_bytes)
+    }
+
+    /// The bytes that compression spares each copy.
+    pub fn spared_bytes(&self) -> u64 {
+        self.content_bytes().saturating_sub(self.unsealed_bytes())
     }
 }
 
@@ -173,6 +194,8 @@ pub struct Version {
     pub null: bool,
     pub owner: UserId,
     pub size_bytes: u64,
+    /// The sum of [`Blob::spared_bytes`].
+    pub spared_bytes: u64,
     pub etag: ETag,
     pub checksum: Option<Checksum>,
     /// S3's Last-Modified.
@@ -189,6 +212,11 @@ pub struct Version {
 }
 
 impl Version {
+    /// What a tier charges for, after compression.
+    pub fn billed_bytes(&self) -> u64 {
+        self.size_bytes.saturating_sub(self.spared_bytes)
+    }
+
     pub fn is_original(&self) -> bool {
         matches!(self.body, Body::Original { .. })
     }
@@ -234,6 +262,13 @@ impl VersionEntry {
     pub fn size_bytes(&self) -> u64 {
         match self {
             Self::Object(version) => version.size_bytes,
+            Self::DeleteMarker(_) => 0,
+        }
+    }
+
+    pub fn spared_bytes(&self) -> u64 {
+        match self {
+            Self::Object(version) => version.spared_bytes,
             Self::DeleteMarker(_) => 0,
         }
     }

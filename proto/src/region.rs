@@ -220,6 +220,7 @@ pub fn portable(entry: VersionEntry) -> VersionEntry {
     let guards = Guards { acl: None, retention, legal_hold, encryption };
     VersionEntry::Object(Version {
         owner: UserId(0),
+        spared_bytes: 0,
         place_epoch: 1,
         attributes: Attributes { guards, ..version.attributes },
         body,

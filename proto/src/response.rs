@@ -77,6 +77,8 @@ pub struct PutOutcome {
     pub etag: ETag,
     pub checksum: Option<Checksum>,
     pub size_bytes: u64,
+    /// How many of them compression spares.
+    pub spared_bytes: u64,
     pub modified: TimeMs,
 }
 

@@ -211,6 +211,8 @@ pub struct ShardBucket {
     /// Keys with a current object. `size_bytes` counts all versions.
     pub objects: u64,
     pub size_bytes: u64,
+    /// How many of these bytes compression spares.
+    pub spared_bytes: u64,
     /// None: the bucket has never been under a quota.
     pub share: Option<QuotaShare>,
     /// None: it has never had a replication rule or a replica, so its versions have ordinary ids.

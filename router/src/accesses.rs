@@ -3,6 +3,7 @@
 
 use std::fmt::Debug;
 
+use vaultaire_proto::object::Version;
 use vaultaire_proto::{BucketName, ObjectKey, TimeMs};
 
 /// Receives accesses to objects. It must return at once.
@@ -32,6 +33,7 @@ pub struct Access<'access> {
     pub kind: AccessKind,
 }
 
+/// Sizes are those that tiers charge for, since the ledger prices them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccessKind {
     Put {
@@ -43,4 +45,16 @@ pub enum AccessKind {
         sent_bytes: u64,
     },
     Delete,
+}
+
+impl AccessKind {
+    /// A read of so many of the client's bytes. Those of a compressed version count by its average.
+    pub fn read_of(version: &Version, content_bytes: u64) -> Self {
+        let size_bytes = version.billed_bytes();
+        let share = u128::from(content_bytes) * u128::from(size_bytes);
+        Self::Get {
+            size_bytes,
+            sent_bytes: share.div_ceil(version.size_bytes.max(1).into()) as u64,
+        }
+    }
 }

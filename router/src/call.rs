@@ -7,6 +7,7 @@ use s3s::{Body, TrailingHeaders};
 use tokio::sync::Semaphore;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketName, Catalog, Clock, GroupId, ObjectKey, RequestId};
+use vaultaire_storage::pipeline::decode::FrameTables;
 use vaultaire_storage::registry::Registry;
 
 use crate::access_cache::AccessCache;
@@ -49,6 +50,7 @@ pub struct Context {
     pub budget_out: Arc<Semaphore>,
     /// What small reads of one backend hold of that.
     pub read_shares: ReadShares,
+    pub frame_tables: FrameTables,
     /// Limits the memory for XML bodies. They are kept whole while they wait for `budget_in`, so
     /// they cannot share it.
     pub xml_budget: Semaphore,
@@ -86,6 +88,7 @@ impl Context {
             budget_in,
             budget_out,
             read_shares: ReadShares::new(half / 2),
+            frame_tables: FrameTables::default(),
             xml_budget,
             sharing: SharingTurn::default(),
             archive_readers: Semaphore::new(limits::ARCHIVE_READERS_MAX),

@@ -152,7 +152,8 @@ pub async fn on_object_by(
 fn log_change(ctx: &Context, bucket: &Bucket, key: &ObjectKey, response: &Response) {
     match response {
         Response::Put(put) => {
-            ctx.log_access(&bucket.name, key, AccessKind::Put { size_bytes: put.size_bytes })
+            let size_bytes = put.size_bytes.saturating_sub(put.spared_bytes);
+            ctx.log_access(&bucket.name, key, AccessKind::Put { size_bytes });
         }
         // A delete marker hides the object. Removing one of several versions does not.
         Response::Deleted(DeleteOutcome { version, marker, .. })

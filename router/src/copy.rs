@@ -113,14 +113,10 @@ fn explain_delete_marker(error: Error) -> Error {
 impl CopySource {
     /// The bytes as a stream, which verifies every blob that is read whole.
     pub fn stream(&self, ctx: &Arc<Context>, range: Range<u64>) -> Result<ByteStream, Error> {
-        let (size_bytes, sent_bytes) = (self.version.size_bytes, range.end - range.start);
+        let read = AccessKind::read_of(&self.version, range.end - range.start);
         let excerpt = Excerpt::new(self.bucket.id, &self.named.key, self.version.clone(), range)?
             .opened_with(self.key.clone());
-        ctx.log_access(
-            &self.bucket.name,
-            &self.named.key,
-            AccessKind::Get { size_bytes, sent_bytes },
-        );
+        ctx.log_access(&self.bucket.name, &self.named.key, read);
         Ok(outgoing::stream(ctx, excerpt))
     }
 

@@ -3,8 +3,6 @@
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use futures::StreamExt;
 use vaultaire_proto::command::{ETagCondition, Preconditions, PutVersion, Target};
 use vaultaire_proto::etag::ETag;
 use vaultaire_proto::object::guards::Encryption;
@@ -13,7 +11,8 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BackendKey, ObjectKey, Operation, Response};
 use vaultaire_storage::backend::{Backend, ByteStream, collect};
 use vaultaire_storage::error::Error as StorageError;
-use vaultaire_storage::pipeline::seal::{self, Header, Opener};
+use vaultaire_storage::pipeline::expand::expanded;
+use vaultaire_storage::pipeline::seal::{self, Header};
 
 use crate::body::store::{self, BlobSource};
 use crate::call::Context;
@@ -42,15 +41,19 @@ impl Salvager {
         adopted::owned::check_writable(bucket)?;
         let backend = ctx.registry.get(found.backend)?;
         let place = found.key.backend_key(ctx.catalog.cluster().cluster);
-        let (stream, size_bytes) = open(ctx, &*backend, &place, stored_bytes).await?;
+        let stream =
+            expanded(open(ctx, &*backend, &place, stored_bytes).await?, place.to_string()).await?;
         let mut attributes = Attributes::default();
         let master = match bucket.rules.encrypts || ctx.keys.is_default().await? {
             true => ctx.keys.current().await?,
             false => None,
         };
         attributes.guards.encryption = master.as_ref().map(|_| Encryption::Cluster);
-        let source = BlobSource::of_stored(stream, size_bytes, ChecksumAlgorithm::Crc64Nvme);
-        let copy = describe_copy(bucket, key, &attributes, Some(size_bytes));
+        let source = BlobSource {
+            size_bytes: None,
+            ..BlobSource::of_stored(stream, 0, ChecksumAlgorithm::Crc64Nvme)
+        };
+        let copy = describe_copy(bucket, key, &attributes, None);
         let written = store::write(ctx, (bucket, key), &copy, source.sealed_with(master)).await?;
         let put = PutVersion {
             target: Target {
@@ -82,13 +85,13 @@ impl Salvager {
     }
 }
 
-/// The plain bytes, and how many they are.
+/// The bytes without their encryption.
 async fn open(
     ctx: &Context,
     backend: &dyn Backend,
     key: &BackendKey,
     stored_bytes: u64,
-) -> Result<(ByteStream, u64), Error> {
+) -> Result<ByteStream, Error> {
     let header = match stored_bytes >= seal::HEADER_BYTES {
         true => {
             let head = backend.get(key, Some(0..seal::HEADER_BYTES)).await?;
@@ -98,30 +101,12 @@ async fn open(
     };
     let stored = backend.get(key, None).await?.stream;
     let (Some(header), Some(size_bytes)) = (header, seal::plain_size(stored_bytes)) else {
-        return Ok((stored, stored_bytes));
+        return Ok(stored);
     };
     if header.ring_key == 0 {
         let (subject, reason) = (key.to_string(), "only its client has the key".to_owned());
         return Err(StorageError::Corrupt { subject, reason }.into());
     }
     let master = ctx.keys.get(header.ring_key).await?;
-    let mut opener = Opener::new(&master, &header.salt, size_bytes, &(0..size_bytes));
-    let subject = key.to_string();
-    let plain = stored.map(move |chunk| {
-        let opened = opener.push(chunk?).map_err(|error| StorageError::Corrupt {
-            subject: subject.clone(),
-            reason: error.to_string(),
-        });
-        opened.map(joined)
-    });
-    Ok((Box::pin(plain), size_bytes))
-}
-
-fn joined([first, rest]: [Bytes; 2]) -> Bytes {
-    if first.is_empty() {
-        return rest;
-    }
-    let mut both = BytesMut::from(first);
-    both.extend_from_slice(&rest);
-    both.freeze()
+    Ok(seal::opened(stored, &master, &header, size_bytes, key.to_string()))
 }

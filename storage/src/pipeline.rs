@@ -1,6 +1,11 @@
-//! What happens to bytes on their way: hashed when written, and verified when read.
+//! What happens to bytes on their way. Going in, they are hashed, compressed and sealed; `decode` takes
+//! them the same way back. Whoever only copies them uses `verify`.
 
 pub mod checksum;
+pub mod compress;
+pub mod decode;
+pub mod expand;
+pub mod frames;
 pub mod hash;
 pub mod seal;
 pub mod verify;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -21,9 +22,24 @@ use crate::error::Error;
 #[derive(Debug, Default)]
 pub struct Registry {
     backends: RwLock<BTreeMap<BackendId, Arc<dyn Backend>>>,
+    writes_packs: Arc<AtomicBool>,
 }
 
 impl Registry {
+    /// Like [`open`], for a backend that is to be added here.
+    pub async fn open(
+        &self,
+        config: &BackendConfig,
+        claim: Claim,
+    ) -> Result<Arc<dyn Backend>, Error> {
+        open_boxed(config, claim, Arc::clone(&self.writes_packs)).await
+    }
+
+    /// Lets its disks write packs, which older releases cannot read.
+    pub fn allow_packs(&self) {
+        self.writes_packs.store(true, Ordering::Relaxed);
+    }
+
     /// Adds a backend. Ids and names are unique.
     pub fn insert(&self, backend: Arc<dyn Backend>) -> Result<(), Error> {
         let mut backends = self.backends.write();
@@ -67,7 +83,7 @@ pub async fn open(
     config: &BackendConfig,
     claim: impl Into<Claim>,
 ) -> Result<Arc<dyn Backend>, Error> {
-    open_boxed(config, claim.into()).await
+    open_boxed(config, claim.into(), Arc::default()).await
 }
 
 /// Boxed, so that every backend is compiled here and not in the crate that awaits it.
@@ -75,18 +91,23 @@ pub async fn open(
 fn open_boxed(
     config: &BackendConfig,
     claim: Claim,
+    writes_packs: Arc<AtomicBool>,
 ) -> BoxFuture<'_, Result<Arc<dyn Backend>, Error>> {
-    Box::pin(open_kind(config, claim))
+    Box::pin(open_kind(config, claim, writes_packs))
 }
 
-async fn open_kind(config: &BackendConfig, claim: Claim) -> Result<Arc<dyn Backend>, Error> {
+async fn open_kind(
+    config: &BackendConfig,
+    claim: Claim,
+    writes_packs: Arc<AtomicBool>,
+) -> Result<Arc<dyn Backend>, Error> {
     match config {
         BackendConfig::Disk(config) => {
             let path = config.path.clone();
             let journal = path.join(trial_archive::JOURNAL);
             let disk = Disk::open_at(path, claim).await?;
             if config.acts_as.is_none() {
-                return Ok(Arc::new(disk));
+                return Ok(Arc::new(disk.with_packs(writes_packs)));
             }
             let delay = Duration::from_secs(config.restore_seconds);
             let options = TrialOptions { journal, delay, clock: Arc::new(SystemClock) };

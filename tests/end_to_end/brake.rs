@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::console::{CommandResult, run, vaultaire};
-use crate::disk::{files_below, wait_until};
+use crate::disk::{blobs_below, wait_until};
 use crate::node;
 use crate::objects::{read, write};
 
@@ -25,10 +25,8 @@ fn backend(folder: &Path) -> Value {
     on(folder, &["backend", "list", "--json"]).done().json()["backends"][0].clone()
 }
 
-/// The number of files that are at least as large as an object.
 fn blobs(folder: &Path) -> usize {
-    let files = files_below(&folder.join("blobs"));
-    files.iter().filter(|(_, metadata)| metadata.len() >= SIZE as u64).count()
+    blobs_below(folder).iter().filter(|blob| blob.bytes.len() >= SIZE).count()
 }
 
 #[tokio::test(flavor = "multi_thread")]

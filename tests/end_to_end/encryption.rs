@@ -11,6 +11,7 @@ use serde_json::Value;
 use vaultaire_storage::pipeline::seal::Header;
 use vaultaire_tests::cluster::{BUCKET, Cluster, Role};
 
+use crate::disk::{StoredBlob, blobs_below};
 use crate::objects::{assert_verified, get, put, put_parts};
 
 const SECRET: &[u8] = b"the plan for next year ";
@@ -41,17 +42,16 @@ fn open_files(cluster: &Cluster, nodes: usize) -> Vec<PathBuf> {
 }
 
 /// The blobs on the disk of a node.
-fn blobs(cluster: &Cluster, node: usize) -> Vec<PathBuf> {
-    let mut all = files(&cluster.node(node).config.with_file_name(format!("disk-{node}")));
-    all.retain(|path| path.ancestors().any(|folder| folder.ends_with("blobs/w")));
-    all
+fn blobs(cluster: &Cluster, node: usize) -> Vec<StoredBlob> {
+    blobs_below(&cluster.node(node).config.with_file_name(format!("disk-{node}")))
 }
 
 /// The blobs on the disks of all nodes that are not encrypted.
-fn plain_blobs(cluster: &Cluster, nodes: usize) -> BTreeSet<PathBuf> {
-    let is_sealed =
-        |path: &PathBuf| std::fs::read(path).is_ok_and(|bytes| Header::read(&bytes).is_some());
-    (1..=nodes).flat_map(|node| blobs(cluster, node)).filter(|path| !is_sealed(path)).collect()
+fn plain_blobs(cluster: &Cluster, nodes: usize) -> BTreeSet<StoredBlob> {
+    (1..=nodes)
+        .flat_map(|node| blobs(cluster, node))
+        .filter(|blob| Header::read(&blob.bytes).is_none())
+        .collect()
 }
 
 fn export(cluster: &Cluster, name: &str) -> PathBuf {

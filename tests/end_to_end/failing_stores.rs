@@ -9,6 +9,7 @@ use vaultaire_tests::cluster::{BUCKET, Cluster};
 use vaultaire_tests::server::{Options, Server};
 
 use crate::backends::proxy::{Mood, Proxy};
+use crate::disk::UNPACKED_BYTES;
 use crate::objects::{assert_verified, body, get, put, read, write};
 use crate::tiers::add_backend;
 
@@ -103,6 +104,7 @@ async fn another_copy_is_read_when_a_disk_hangs_fails_or_lies() {
     const OBJECTS: usize = 200;
     let cluster = Cluster::start(3);
     let key = |number: usize| format!("object-{number}");
+    let body = |number| [body(number), vec![0; UNPACKED_BYTES]].concat();
     for number in 0..OBJECTS {
         put(&cluster, number % 3 + 1, &key(number), body(number % 7)).await;
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use vaultaire_tests::server::{Options, Server};
 
 use crate::console::{on, texts};
-use crate::disk::{files_below, wait_until};
+use crate::disk::{UNPACKED_BYTES, files_below, wait_until};
 use crate::objects::{read, write};
 use crate::surfaces::get;
 
@@ -43,7 +43,7 @@ async fn replaced_and_deleted_bytes_are_collected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn bytes_of_a_killed_life_that_no_row_knows_are_swept() {
     let mut server = Server::start(quick());
-    write(&server.client(), server.bucket(), "kept", [7; 5000]).await;
+    write(&server.client(), server.bucket(), "kept", vec![7; UNPACKED_BYTES]).await;
     server.kill();
     let hot = server.data_dir().join("backends").join("hot");
     let known = newest_file(&hot).expect("the blob of the PUT");
@@ -62,13 +62,13 @@ async fn verify_finds_lost_and_damaged_bytes() {
     let hot = server.data_dir().join("backends").join("hot");
     let mut blobs = Vec::new();
     for key in ["sound", "lost", "damaged"] {
-        write(&server.client(), server.bucket(), key, [7; 5000]).await;
+        write(&server.client(), server.bucket(), key, vec![7; UNPACKED_BYTES]).await;
         blobs.push(newest_file(&hot).expect("the blob of the PUT"));
         // The newest file is found by its time of modification.
         std::thread::sleep(Duration::from_millis(20));
     }
     let sound = on(&server, &["verify", "--json"]).done().json();
-    assert_eq!(sound["checked_bytes"], 15_000, "{sound}");
+    assert_eq!(sound["checked_bytes"], 3 * UNPACKED_BYTES, "{sound}");
     std::fs::remove_file(&blobs[1]).expect("a file can be removed");
     let mut bytes = std::fs::read(&blobs[2]).expect("a blob");
     bytes[100] ^= 1;
@@ -86,9 +86,11 @@ async fn verify_finds_lost_and_damaged_bytes() {
     assert_eq!(counts(&quick), [1, 0], "{quick}");
 }
 
-/// The newest file of at least 5,000 bytes, which excludes the identity file.
+/// The newest file that is as large as an object.
 fn newest_file(folder: &Path) -> Option<PathBuf> {
-    let blobs = files_below(folder).into_iter().filter(|(_, metadata)| metadata.len() >= 5000);
+    let blobs = files_below(folder)
+        .into_iter()
+        .filter(|(_, metadata)| metadata.len() >= UNPACKED_BYTES as u64);
     blobs.max_by_key(|(_, metadata)| metadata.modified().ok()).map(|(path, _)| path)
 }
 

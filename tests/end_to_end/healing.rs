@@ -11,7 +11,7 @@ use serde_json::Value;
 use vaultaire_tests::cluster::{BUCKET, Cluster, free_address};
 
 use crate::console::refused;
-use crate::disk::files_below;
+use crate::disk::{blobs_below, damage};
 use crate::objects::{assert_verified, body, get, put, put_parts, read, write};
 use crate::surfaces::try_get;
 
@@ -100,11 +100,13 @@ async fn a_region_that_lost_its_only_disk_gets_back_what_the_other_has() {
     put(&eu, 1, "only-here", body(0)).await;
     put(&eu, 1, "shared/whole", body(1)).await;
     put(&eu, 1, "shared/empty", b"").await;
+    us.run_cli(1, &["bucket", "compression", BUCKET, "--on"]);
     put(&us, 1, "from-us", body(2)).await;
     put_parts(&us.client(1), "parts-from-us", parts()).await;
     wait_for_replicas(&us);
     encrypt(&eu).await;
     put(&eu, 1, "shared/secret", body(40)).await;
+    eu.run_cli(1, &["bucket", "compression", BUCKET, "--on"]);
     put_parts(&eu.client(1), "shared/secret-parts", parts()).await;
     wait_for_replicas(&eu);
     let shared = [
@@ -146,18 +148,10 @@ async fn a_region_that_lost_its_only_disk_gets_back_what_the_other_has() {
         assert!(get(&eu, 1, key).await == *bytes, "{key} differs");
     }
     assert_eq!(fetched(&eu), blobs);
-    let is_open = |path: &PathBuf| std::fs::read(path).is_ok_and(|bytes| bytes == body(40));
-    assert!(!files_below(&disk(&eu)).iter().any(|(path, _)| is_open(path)), "it is encrypted");
+    assert!(blobs_below(&disk(&eu)).iter().all(|blob| blob.bytes != body(40)), "it is encrypted");
     let losses = eu.run_cli(1, &["backend", "losses", "hot#1"]);
     assert_eq!(lost_keys(&losses), [("only-here", "")]);
     eu.run_cli(1, &["verify", "--backend", "hot"]);
-}
-
-/// Changes a byte of the file that has these bytes.
-fn damage(cluster: &Cluster, bytes: &[u8]) {
-    let mut files = files_below(&disk(cluster)).into_iter().map(|(path, _)| path);
-    let file = files.find(|path| std::fs::read(path).is_ok_and(|found| found == bytes));
-    std::fs::write(file.expect("a copy"), [b"!", &bytes[1..]].concat()).expect("a file");
 }
 
 fn findings(cluster: &Cluster) -> String {
@@ -176,12 +170,12 @@ async fn a_damaged_last_copy_is_replaced_on_either_side_of_a_rule() {
     }
     wait_for_replicas(&eu);
 
-    damage(&eu, &body(0));
+    damage(&disk(&eu), &body(0));
     assert!(findings(&eu).contains("repair fetches it from us"));
     eu.wait_until("the sender has it again", |eu| eu.try_run_cli(1, &["verify"]).status.success());
     assert_eq!(get(&eu, 1, "object-0").await, body(0));
 
-    damage(&us, &body(1));
+    damage(&disk(&us), &body(1));
     assert!(findings(&us).contains("eu may have it, and is no remote here"));
     set_remote((&us, "us"), (&eu, "eu"));
     us.wait_until("the receiver has it again", |us| {
@@ -190,8 +184,8 @@ async fn a_damaged_last_copy_is_replaced_on_either_side_of_a_rule() {
     assert_eq!(read(&us.client(1), "spare", "object-1").await, body(1));
     assert_verified(&eu, 1);
 
-    damage(&eu, &body(2));
-    damage(&us, &body(2));
+    damage(&disk(&eu), &body(2));
+    damage(&disk(&us), &body(2));
     assert!(findings(&eu).contains("checksum_mismatch"));
     eu.wait_until("repair puts it off", |eu| eu.log(1).contains("asked again later"));
     assert_eq!((fetched(&eu), fetched(&us)), (1, 1), "damaged bytes are not taken");

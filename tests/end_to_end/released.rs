@@ -18,7 +18,7 @@ use vaultaire_tests::server::{Options, Server};
 use vaultaire_tests::shown;
 
 use crate::console::{on, run, vaultaire};
-use crate::disk::files_below;
+use crate::disk;
 use crate::objects::{read, write};
 
 const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/released");
@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 struct ReleasedData {
     folder: PathBuf,
-    /// The number of blob files before anything ran.
+    /// The number of blobs before anything ran.
     blobs: u64,
     /// The file with everything that S3 showed.
     record: PathBuf,
@@ -83,8 +83,7 @@ fn assert_same(found: &[Value], record: &Path) {
 
 /// The number of blob files, including garbage.
 fn blobs_below(folder: &Path) -> u64 {
-    let is_blob = |path: &Path| path.ancestors().any(|folder| folder.ends_with("blobs/w"));
-    files_below(folder).iter().map(|(path, _)| u64::from(is_blob(path))).sum()
+    disk::blobs_below(folder).len() as u64
 }
 
 /// A week after its release, data has rested so long that a node without NTP distrusts its clock, and no

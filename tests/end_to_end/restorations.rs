@@ -8,6 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use aws_sdk_s3::types::ServerSideEncryption;
 use vaultaire_tests::cluster::{BUCKET, Cluster};
 
+use crate::disk::blobs_below;
 use crate::objects::{assert_verified, get, put, put_parts};
 use crate::successions::{let_unknown_go, passphrase, text};
 
@@ -46,7 +47,7 @@ fn wait_for_changes(cluster: &Cluster) {
 }
 
 /// Loses the data directory and restores it from a file.
-fn restore(cluster: &mut Cluster, backup: &Path, sealed: &Path) -> serde_json::Value {
+pub fn restore(cluster: &mut Cluster, backup: &Path, sealed: &Path) -> serde_json::Value {
     cluster.stop(1);
     std::fs::remove_dir_all(&cluster.node(1).data_dir).expect("a folder can be removed");
     let config = cluster.node(1).config.clone();
@@ -79,7 +80,10 @@ async fn what_moved_after_a_backup_is_put_back_and_what_came_later_on_request() 
     cluster.run_cli(1, &["transition", &all, "--prefix", "--to", "cold", "--wait"]);
     put(&cluster, 1, "later/report.txt", b"of today").await;
     put(&cluster, 1, "later/gone.txt", b"nobody wants it").await;
-    cluster.wait_until("the former copies are deleted", |cluster| stored(cluster, "w").len() <= 4);
+    cluster.wait_until("the former copies are deleted", |cluster| {
+        let left = blobs_below(&cluster.node(1).config.with_file_name("disk-1"));
+        left.iter().all(|blob| blob.bytes.len() < 9000 && blob.bytes != parts[2])
+    });
 
     restore(&mut cluster, &backup, &sealed);
     let lost = cluster.client(1).get_object().bucket(BUCKET).key("moved/plain").send().await;

@@ -85,7 +85,10 @@ impl Gateway {
         }
         self.rot.touch(&self.registry, &copies).await;
         steps::reach(CrashPoint::CopiesWritten);
-        Some(WrittenBlob { blob: Blob { size_bytes, crc64nvme, copies, sealing: None }, lease })
+        Some(WrittenBlob {
+            blob: Blob { size_bytes, crc64nvme, copies, sealing: None, compression: None },
+            lease,
+        })
     }
 
     /// Opens an epoch in every shard, which closes those from before the node's last restart.

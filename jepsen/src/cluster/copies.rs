@@ -13,6 +13,16 @@ pub const COLD: &str = "cold";
 pub const ARCHIVE: &str = "deep";
 
 impl Site {
+    pub async fn compress(&self, buckets: &[&str]) -> Result<(), Error> {
+        self.retry_until("switching compression on", || async {
+            for bucket in buckets {
+                self.run_cli_on_any(&["bucket", "compression", bucket, "--on"]).await?;
+            }
+            Ok(true)
+        })
+        .await
+    }
+
     /// Sets how many copies the clients' buckets want. 0 stands for the default, which is two.
     pub async fn set_copies(&self, count: u32) -> Result<(), Error> {
         let count = count.to_string();

@@ -1,12 +1,10 @@
 //! Damages blobs on disks, and never the last good copy. It knows nothing of how the server names
-//! copies: two files with the same bytes, on the disks of two nodes, are copies of one blob.
+//! copies: two with the same bytes, on the disks of two nodes, are copies of one blob.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -15,7 +13,7 @@ use sha2::{Digest, Sha256};
 use crate::checker::{Violation, ViolationKind};
 use crate::cluster::site::Site;
 use crate::error::Error;
-use crate::files;
+use crate::stored::{self, StoredBlob};
 
 /// The least age of a file that is damaged. Younger ones may belong to a request in progress.
 const AGE_MIN: Duration = Duration::from_secs(1);
@@ -28,8 +26,8 @@ const POLL: Duration = Duration::from_secs(1);
 /// The hash of a blob's bytes.
 type BlobHash = [u8; 32];
 
-/// Where a good copy lies: the number of the node, and the path.
-type GoodCopy = (u32, PathBuf);
+/// A good copy, with the number of its node.
+type GoodCopy = (u32, StoredBlob);
 
 /// All files with object data of some nodes, by their bytes.
 #[derive(Debug, Default)]
@@ -85,10 +83,10 @@ impl StoredBlobs {
     fn read<'a>(homes: impl Iterator<Item = (u32, &'a Path)>) -> Result<Self, Error> {
         let mut found: BTreeMap<BlobHash, Vec<GoodCopy>> = BTreeMap::new();
         for (node, home) in homes {
-            for path in files::blobs(home)? {
+            for copy in stored::all(home)? {
                 // Files that are gone by now were garbage.
-                let Ok(bytes) = fs::read(&path) else { continue };
-                found.entry(Sha256::digest(bytes).into()).or_default().push((node, path));
+                let Ok(bytes) = copy.read() else { continue };
+                found.entry(Sha256::digest(bytes).into()).or_default().push((node, copy));
             }
         }
         Ok(Self(found))
@@ -125,36 +123,29 @@ impl StoredBlobs {
     }
 }
 
-fn is_old(path: &Path) -> bool {
-    let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
-    let age = modified.ok().and_then(|at| SystemTime::now().duration_since(at).ok());
-    age.is_some_and(|age| age >= AGE_MIN)
+fn is_old(copy: &StoredBlob) -> bool {
+    copy.written.elapsed().is_ok_and(|age| age >= AGE_MIN)
 }
 
-/// Deletes a file, or flips one of its bits.
-fn damage(path: &Path, rng: &mut StdRng) -> Result<(), Error> {
+/// Deletes a copy, or flips one of its bits.
+fn damage(copy: &StoredBlob, rng: &mut StdRng) -> Result<(), Error> {
     let done = match rng.random::<bool>() {
-        true => fs::remove_file(path),
-        false => flip(path, rng),
+        true => copy.lose(),
+        false => copy.flip(|bits| rng.random_range(0..bits)),
     };
     match done {
         // The object was deleted meanwhile, and its bytes with it.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        done => done.map_err(Error::file("damage", path)),
+        done => done.map_err(Error::file("damage", &copy.path)),
     }
-}
-
-fn flip(path: &Path, rng: &mut StdRng) -> std::io::Result<()> {
-    let file = File::options().read(true).write(true).open(path)?;
-    let at = rng.random_range(0..file.metadata()?.len().max(1));
-    let mut byte = [0];
-    file.read_exact_at(&mut byte, at)?;
-    byte[0] ^= 1 << rng.random_range(0..8);
-    file.write_all_at(&byte, at)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs::{self, File};
+    use std::path::PathBuf;
+    use std::time::SystemTime;
+
     use rand::SeedableRng;
 
     use super::*;

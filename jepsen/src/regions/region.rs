@@ -135,6 +135,10 @@ impl Region {
         let ready = site.endpoints().swap_remove(0);
         let store = Store::new(&ready, seed);
         store.create_bucket().await?;
+        // What is compressed in one region is not in the next.
+        if number.is_multiple_of(2) {
+            site.compress(&[BUCKET]).await?;
+        }
         let address = ready.s3_url.trim_start_matches("http://").to_owned();
         Ok(Self { number, address, store, site })
     }

@@ -43,11 +43,13 @@ pub fn bytes(seed: u64, number: u64) -> Bytes {
     head.copy_from_slice(&number.to_be_bytes());
     // Far faster than `StdRng` in builds that do not optimise it.
     let mut state = seed ^ number.wrapping_mul(GOLDEN);
+    // Every other body can be compressed.
+    let mask = if number.is_multiple_of(2) { 0x0F0F_0F0F_0F0F_0F0F } else { u64::MAX };
     for chunk in rest.chunks_mut(8) {
         state = state.wrapping_add(GOLDEN);
         let mixed = (state ^ (state >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        chunk.copy_from_slice(&(mixed ^ (mixed >> 31)).to_be_bytes()[..chunk.len()]);
+        chunk.copy_from_slice(&((mixed ^ (mixed >> 31)) & mask).to_be_bytes()[..chunk.len()]);
     }
     Bytes::from(bytes)
 }

@@ -270,7 +270,9 @@ impl Script {
     }
 
     fn put(&mut self, condition: Condition) -> Request {
-        let mark = if self.workload == Workload::Durable { payload::LARGE } else { 0 };
+        // In every workload, some are large enough to be compressed.
+        let is_large = self.workload == Workload::Durable || self.bodies.is_multiple_of(5);
+        let mark = if is_large { payload::LARGE } else { 0 };
         let number = self.number() | mark;
         Request::Put { body: payload::plain(self.seed, number), condition }
     }

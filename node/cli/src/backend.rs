@@ -2,6 +2,7 @@
 
 pub mod fields;
 mod life;
+mod unpack;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
@@ -51,6 +52,8 @@ pub enum Command {
     },
     /// List what has no copy outside a backend.
     Losses { name: String },
+    /// List the small blobs in a disk's pack, or take them out, without a cluster.
+    Unpack(unpack::Args),
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
@@ -74,6 +77,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 admin::ChangeBackendRequest { accepted_losses, ..life::request(&name, to) };
             life::change(&args.target, output, request, options).await
         }
+        Command::Unpack(args) => unpack::run(args, output),
         Command::Losses { name } => life::losses(args.target.connect().await?, output, &name).await,
     }
 }

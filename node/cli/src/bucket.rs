@@ -8,7 +8,7 @@ use vaultaire_server::grpc::names::{BUCKETS, USERS};
 
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};
-use crate::{archive, quota, replicate, tiering};
+use crate::{archive, compression, quota, replicate, tiering};
 
 const PAGES_MAX: usize = 10_000;
 
@@ -45,6 +45,8 @@ pub enum Command {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Store new objects compressed, stop that, or show what it saves.
+    Compression(compression::Args),
     /// Let the learner plan for a bucket: at first it only tells what moving would save.
     Tiering(tiering::Args),
     /// Show what a bucket holds and may hold, or change that.
@@ -101,6 +103,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             };
             copies(client, output, &name, request).await
         }
+        Command::Compression(args) => compression::run(client, args, output).await,
         Command::Replicate(args) => replicate::run(client, args, output).await,
         Command::Delete { name } => delete(client, output, &name).await,
     }
@@ -241,6 +244,8 @@ fn to_json(bucket: &admin::Bucket) -> Value {
         "is_owned": bucket.is_owned,
         "objects": bucket.objects,
         "size_bytes": bucket.size_bytes,
+        "compresses": bucket.compresses,
+        "spared_bytes": bucket.spared_bytes,
     })
 }
 

@@ -22,6 +22,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let request = folder.map(|(bucket, prefix)| admin::MeasureCostsRequest {
         bucket: format!("{BUCKETS}{bucket}"),
         prefix: prefix.to_owned(),
+        only_compressed: false,
     });
     let found = args.target.connect().await?.call(request.unwrap_or_default()).await?;
     let stopped_at = Some(&found.stopped_at).filter(|key| !key.is_empty());

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use clap::Subcommand;
+use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use vaultaire_cluster::data_dir::files;
@@ -18,7 +19,11 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_server::admin;
 use vaultaire_server::encryption::manager;
-use vaultaire_storage::pipeline::seal::{self, HEADER_BYTES, Header, MasterKey, Opener};
+use vaultaire_storage::backends::disk::pack;
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pipeline::expand::expanded;
+use vaultaire_storage::pipeline::frames::MARKER;
+use vaultaire_storage::pipeline::seal::{self, Header, MasterKey};
 
 use crate::client::{NodeArgs, Target};
 use crate::output::{Output, STDOUT};
@@ -26,7 +31,7 @@ use crate::output::{Output, STDOUT};
 pub type Args = NodeArgs<Command>;
 
 /// How much of a blob is decrypted at once.
-const CHUNK_BYTES: usize = 1024 * 1024;
+const CHUNK_BYTES: u64 = 1024 * 1024;
 
 /// The format of the file. A newer one would be refused.
 const FORMAT: u32 = 1;
@@ -260,10 +265,15 @@ async fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Result
     let refuse = |why: String| Error::Usage(format!("{}: {why}", blob.display()));
     let mut file = File::open(blob).map_err(fail)?;
     let stored_bytes = file.metadata().map_err(fail)?.len();
-    let mut chunk = vec![0; CHUNK_BYTES];
-    let mut filled = fill(&mut file, &mut chunk).map_err(fail)?;
-    let header = chunk.get(..filled).and_then(Header::read);
-    let header = header.ok_or_else(|| refuse("it is not encrypted; use it as it is".to_owned()))?;
+    if blob.file_name().and_then(|name| name.to_str()).is_some_and(pack::is_name) {
+        return Err(refuse(
+            "it is a pack; `vaultaire backend unpack` takes its blobs out".to_owned(),
+        ));
+    }
+    let first = read_chunk(&mut file).map_err(fail)?;
+    let advice = if first.starts_with(MARKER) { "`zstd -d` opens it" } else { "use it as it is" };
+    let header =
+        Header::read(&first).ok_or_else(|| refuse(format!("it is not encrypted; {advice}")))?;
     let plain_bytes = seal::plain_size(stored_bytes)
         .ok_or_else(|| refuse("it is cut: the file is not whole".to_owned()))?;
     if header.ring_key == 0 {
@@ -282,28 +292,28 @@ async fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Result
     let key = keys.iter().find(|key| key.number == header.ring_key && header.is_of(key));
     let key = key
         .ok_or_else(|| refuse(format!("the export lacks key {} that it needs", header.ring_key)))?;
-    let mut opener = Opener::new(key, &header.salt, plain_bytes, &(0..plain_bytes));
-    let mut plain = files::create_private(to)?;
-    while filled > 0 {
-        let stored = Bytes::copy_from_slice(chunk.get(..filled).unwrap_or_default());
-        for opened in opener.push(stored).map_err(|error| refuse(error.to_string()))? {
-            plain.write_all(&opened).map_err(|source| Error::file("write", to, source))?;
-        }
-        filled = fill(&mut file, &mut chunk).map_err(fail)?;
+    let rest = std::iter::repeat_with(move || read_chunk(&mut file));
+    let rest = rest.take_while(|chunk| !chunk.as_ref().is_ok_and(Bytes::is_empty));
+    let stored = stream::iter([Ok(first)].into_iter().chain(rest));
+    let stored = stored.map_err(|error| StorageError::Body { source: error.into() }).boxed();
+    let damaged = |error: StorageError| Error::Usage(error.to_string());
+    let subject = blob.display().to_string();
+    let mut content =
+        expanded(seal::opened(stored, key, &header, plain_bytes, subject.clone()), subject)
+            .await
+            .map_err(damaged)?;
+    let (mut plain, mut plain_bytes) = (files::create_private(to)?, 0);
+    while let Some(chunk) = content.try_next().await.map_err(damaged)? {
+        plain.write_all(&chunk).map_err(|source| Error::file("write", to, source))?;
+        plain_bytes += chunk.len();
     }
-    debug_assert!(opener.is_complete() || plain_bytes == 0 && stored_bytes > HEADER_BYTES);
     let value = json!({ "file": to, "size_bytes": plain_bytes, "key": header.ring_key });
     output.print(&value, || format!("{} has the {plain_bytes} plain bytes", to.display()))
 }
 
-/// Reads until the buffer is full or the file ends.
-fn fill(file: &mut File, buffer: &mut [u8]) -> std::io::Result<usize> {
-    let mut filled = 0;
-    while let Some(rest) = buffer.get_mut(filled..).filter(|rest| !rest.is_empty()) {
-        match file.read(rest)? {
-            0 => break,
-            read => filled += read,
-        }
-    }
-    Ok(filled)
+/// It is empty at the end of the file.
+fn read_chunk(file: &mut File) -> std::io::Result<Bytes> {
+    let mut chunk = Vec::new();
+    file.take(CHUNK_BYTES).read_to_end(&mut chunk)?;
+    Ok(chunk.into())
 }

@@ -13,6 +13,7 @@ pub mod cluster;
 pub mod cluster_restore;
 pub mod compare;
 pub mod completions;
+mod compression;
 pub mod console;
 pub mod costs;
 pub mod dev;

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+use serde::Serialize;
+use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::savings::{Day, Demonstration, Planned, Savings};
 use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_server::admin;
 
 use crate::client::{NodeArgs, Target};
+use crate::compression::CompressionSaving;
 use crate::output::{Output, bytes, dollars, table, time};
 
 /// Moves that are shown to people; programs get more.
@@ -38,11 +41,32 @@ pub struct PlanArgs {
     compare: bool,
 }
 
+#[derive(Serialize)]
+struct AllSavings<'plan> {
+    #[serde(flatten)]
+    tiers: &'plan Savings,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compression: Option<CompressionSaving>,
+}
+
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let client = args.target.connect().await?;
     let request = admin::GetSavingsRequest {};
-    let found = client.call(request).await?.savings_json;
-    show(&found, args.bucket.as_deref(), output)
+    let bucket = args.bucket.as_deref();
+    let tiers = client.call(request).await.and_then(|found| read(&found.savings_json, bucket));
+    // An older node does not know the question.
+    let compression = CompressionSaving::measure(&client, bucket).await.unwrap_or_default();
+    match (tiers, compression) {
+        (Ok(tiers), compression) => {
+            let line = compression.as_ref().map_or_else(String::new, |saving| saving.text() + "\n");
+            output.print(&AllSavings { tiers: &tiers, compression }, || line + &text(&tiers))
+        }
+        (Err(error), Some(saving)) => {
+            let value = json!({ "compression": saving, "tiers_problem": error.to_string() });
+            output.print(&value, || format!("{}\ntiers: {error}", saving.text()))
+        }
+        (Err(error), None) => Err(error),
+    }
 }
 
 pub async fn learn(args: LearnerArgs, output: Output) -> Result<(), Error> {
@@ -53,10 +77,11 @@ pub async fn learn(args: LearnerArgs, output: Output) -> Result<(), Error> {
 pub async fn plan(args: PlanArgs, target: &Target, output: Output) -> Result<(), Error> {
     let request = admin::RunLearnerRequest { compare: args.compare };
     let found = target.connect().await?.call(request).await?.savings_json;
-    show(&found, None, output)
+    let savings = read(&found, None)?;
+    output.print(&savings, || text(&savings))
 }
 
-fn show(json: &str, bucket: Option<&str>, output: Output) -> Result<(), Error> {
+fn read(json: &str, bucket: Option<&str>) -> Result<Savings, Error> {
     let mut savings: Savings = serde_json::from_str(json).map_err(|error| {
         Error::Admin(format!(
             "this release cannot read what that node found: {error}; use the node's own release"
@@ -78,7 +103,7 @@ fn show(json: &str, bucket: Option<&str>, output: Output) -> Result<(), Error> {
             )));
         }
     }
-    output.print(&savings, || text(&savings))
+    Ok(savings)
 }
 
 fn text(savings: &Savings) -> String {

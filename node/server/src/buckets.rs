@@ -3,10 +3,11 @@
 pub mod export;
 pub mod object_pages;
 
-use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id};
+use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id, unexpected};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::NewBucket;
+use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, Spread, Versioning};
 use vaultaire_proto::settle::settle_bucket;
@@ -31,6 +32,7 @@ handlers! {
     SetBucketCopiesRequest => set_copies, |request| {
         Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only)
     };
+    SetBucketCompressionRequest => set_compression, |request| Effect::on(&request.name);
     DeleteBucketRequest => delete,
         |request| Effect::on(&request.name).with_id(&request.request_id);
 }
@@ -135,6 +137,32 @@ async fn set_copies(
     Ok(admin::SetBucketCopiesResponse { bucket: Some(to_proto(ctx, row).await?) })
 }
 
+async fn set_compression(
+    ctx: &AdminContext,
+    request: admin::SetBucketCompressionRequest,
+) -> Result<admin::SetBucketCompressionResponse, Error> {
+    let bucket = names::find_bucket(ctx, &request.name).await?;
+    change(ctx, &bucket, BucketChange::Compression(request.compresses)).await?;
+    Ok(admin::SetBucketCompressionResponse {})
+}
+
+/// Changes a bucket, and waits until every shard knows it.
+pub async fn change(
+    ctx: &AdminContext,
+    bucket: &Bucket,
+    change: BucketChange,
+) -> Result<(), Error> {
+    let (catalog, subject) = (ctx.proposer.catalog(), format!("bucket {}", bucket.name));
+    let operation = Operation::ChangeBucket { bucket: bucket.id, change };
+    ctx.ensure_supported(&operation).await?;
+    // A bucket takes one change at a time.
+    settle_bucket(catalog, bucket.clone()).await?;
+    match ctx.proposer.commit(GroupId::CONTROL, operation).await? {
+        Response::Bucket(row) => Ok(settle_bucket(catalog, row).await.map(drop)?),
+        other => Err(unexpected(&subject, "change of a bucket", other)),
+    }
+}
+
 async fn delete(
     ctx: &AdminContext,
     request: admin::DeleteBucketRequest,
@@ -195,16 +223,17 @@ pub fn expect_bucket(response: Response) -> Result<Bucket, Error> {
 }
 
 /// A bucket with what all shards together store of it.
-async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, Error> {
+pub async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, Error> {
     let catalog = ctx.proposer.catalog();
     let held = ctx
         .proposer
         .shards()
         .map(|shard| queries::shard_bucket(catalog, Consistency::Stale, shard, row.id));
-    let (mut objects, mut size_bytes) = (0_u64, 0_u64);
+    let (mut objects, mut size_bytes, mut spared_bytes) = (0_u64, 0_u64, 0_u64);
     for held in futures::future::try_join_all(held).await?.into_iter().flatten() {
         objects = objects.saturating_add(held.objects);
         size_bytes = size_bytes.saturating_add(held.size_bytes);
+        spared_bytes = spared_bytes.saturating_add(held.spared_bytes);
     }
     let copies = row.copies.unwrap_or_default();
     Ok(admin::Bucket {
@@ -217,6 +246,8 @@ async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, Erro
         state: state(row.phase).into(),
         objects,
         size_bytes,
+        spared_bytes,
+        compresses: row.rules.compresses,
         is_adopted: row.rules.adoption.is_some(),
         is_owned: row.rules.adoption.is_some_and(|mode| mode.is_owned()),
         is_lifecycle_held: row.rules.lifecycle == LifecycleState::Held,

@@ -41,22 +41,39 @@ async fn measure(
     request: admin::MeasureCostsRequest,
 ) -> Result<admin::MeasureCostsResponse, Error> {
     let mut answer = match request.bucket.as_str() {
-        "" => {
-            admin::MeasureCostsResponse { costs: of_buckets(ctx).await?, stopped_at: String::new() }
-        }
+        "" => admin::MeasureCostsResponse {
+            costs: of_buckets(ctx, &request).await?,
+            stopped_at: String::new(),
+        },
         name => {
             of_folder(ctx, &names::find_bucket(ctx, name).await?, &request.prefix, PAGES_MAX)
                 .await?
         }
     };
     answer.costs.sort_by_key(|cost| Reverse((cost.month_nano_usd, cost.size_bytes)));
-    answer.costs.truncate(COSTS_MAX);
+    // Those with compressed objects are added up, so none may be missing.
+    if !request.only_compressed {
+        answer.costs.truncate(COSTS_MAX);
+    }
     Ok(answer)
 }
 
-async fn of_buckets(ctx: &Arc<AdminContext>) -> Result<Vec<admin::StorageCost>, Error> {
+async fn of_buckets(
+    ctx: &Arc<AdminContext>,
+    request: &admin::MeasureCostsRequest,
+) -> Result<Vec<admin::StorageCost>, Error> {
     let mut all = buckets::all(ctx).await?;
     all.retain(|bucket| bucket.rules.adoption.is_none());
+    if request.only_compressed {
+        for bucket in std::mem::take(&mut all) {
+            if buckets::to_proto(ctx, bucket.clone()).await?.spared_bytes > 0 {
+                all.push(bucket);
+            }
+        }
+    }
+    if all.is_empty() {
+        return Ok(Vec::new());
+    }
     let planned = ctx.planner.own_savings().await?.unwrap_or_default().tiers;
     let (pages, mut costs) = (PAGES_MAX / all.len().max(1), Vec::new());
     for bucket in &all {
@@ -75,24 +92,48 @@ pub async fn of_bucket(
     let name = bucket.name.to_string();
     let counted =
         admin::GetBucketRequest { name: format!("{}{name}", names::BUCKETS) }.answer(ctx).await?;
-    let size_bytes = counted.bucket.unwrap_or_default().size_bytes;
+    let admin::Bucket { size_bytes, spared_bytes, .. } = counted.bucket.unwrap_or_default();
     let read = of_folder(ctx, bucket, "", pages).await?;
     let is_estimate = pages == 0 || !read.stopped_at.is_empty();
     let of_plan = planned.iter().filter(|tier| is_estimate && tier.bucket == name);
     let mut known: Vec<_> = of_plan.map(|tier| (tier.size_bytes, tier.month)).collect();
     if known.is_empty() {
         known.extend(
-            read.costs.iter().map(|cost| (cost.size_bytes, cost.month_nano_usd.unwrap_or(0))),
+            read.costs.iter().map(|cost| {
+                (cost.size_bytes - cost.spared_bytes, cost.month_nano_usd.unwrap_or(0))
+            }),
         );
     }
-    let rest_bytes = size_bytes.saturating_sub(known.iter().map(|(bytes, _)| bytes).sum());
-    let month_nano_usd = gather::bucket_book(&ctx.planner.objects, bucket).await.ok().map(|book| {
+    let rest_bytes = size_bytes
+        .saturating_sub(spared_bytes)
+        .saturating_sub(known.iter().map(|(bytes, _)| bytes).sum());
+    let book = gather::bucket_book(&ctx.planner.objects, bucket).await.ok();
+    let spared_month_nano_usd =
+        book.as_ref().map(|book| price_spared(book, &read.costs, spared_bytes));
+    let month_nano_usd = book.map(|book| {
         known
             .iter()
             .map(|(_, month)| *month)
             .fold(month_nano_usd(&book, book.hot_tier(), rest_bytes), i64::saturating_add)
     });
-    Ok(admin::StorageCost { name, size_bytes, month_nano_usd, is_estimate })
+    Ok(admin::StorageCost {
+        name,
+        size_bytes,
+        month_nano_usd,
+        is_estimate,
+        spared_bytes,
+        spared_month_nano_usd,
+    })
+}
+
+/// What all spared bytes of a bucket would cost: as much as those that were read, or else as new objects.
+fn price_spared(book: &Book, read: &[admin::StorageCost], spared_bytes: u64) -> i64 {
+    let read_bytes: u64 = read.iter().map(|cost| cost.spared_bytes).sum();
+    let month: i64 = read.iter().filter_map(|cost| cost.spared_month_nano_usd).sum();
+    match (i128::from(month) * i128::from(spared_bytes)).checked_div(read_bytes.into()) {
+        Some(month) => i64::try_from(month).unwrap_or(i64::MAX),
+        None => month_nano_usd(book, book.hot_tier(), spared_bytes),
+    }
 }
 
 async fn of_folder(
@@ -103,14 +144,14 @@ async fn of_folder(
 ) -> Result<admin::MeasureCostsResponse, Error> {
     let catalog = ctx.proposer.catalog();
     let facts = BucketFacts::read(ctx, bucket).await?;
-    let book = &facts.book;
+
     let mut list = ListVersions {
         bucket: bucket.id,
         prefix: prefix.to_owned(),
         limit: queries::PAGE,
         ..ListVersions::default()
     };
-    let mut sums: BTreeMap<String, (u64, i64)> = BTreeMap::new();
+    let mut sums: BTreeMap<String, admin::StorageCost> = BTreeMap::new();
     for _ in 0..pages {
         let page = queries::list_versions(catalog, FRESH, list.clone()).await?;
         for item in page.items {
@@ -122,33 +163,34 @@ async fn of_folder(
                 .key_marker
                 .strip_prefix(prefix)
                 .and_then(|rest| rest.split_inclusive('/').next());
-            let (bytes, month) = sums.entry(below.unwrap_or_default().to_owned()).or_default();
-            *bytes += version.size_bytes;
-            *month =
-                month.saturating_add(book.as_ref().map_or(0, |book| price(book, &version, &facts)));
+            add(sums.entry(below.unwrap_or_default().to_owned()).or_default(), &version, &facts);
         }
         if !page.truncated {
             list.key_marker.clear();
             break;
         }
     }
-    let costs = sums.into_iter().map(|(name, (size_bytes, month))| admin::StorageCost {
-        name,
-        size_bytes,
-        month_nano_usd: book.as_ref().map(|_| month),
-        is_estimate: false,
-    });
+    let costs = sums.into_iter().map(|(name, cost)| admin::StorageCost { name, ..cost });
     Ok(admin::MeasureCostsResponse { costs: costs.collect(), stopped_at: list.key_marker })
 }
 
 /// A tier without a price counts as the one of new objects.
-fn price(book: &Book, version: &Version, facts: &BucketFacts) -> i64 {
-    let quotes = quotes(book, version.size_bytes, None, 0);
+fn add(sum: &mut admin::StorageCost, version: &Version, facts: &BucketFacts) {
+    sum.size_bytes += version.size_bytes;
+    sum.spared_bytes += version.spared_bytes;
+    let Some(book) = &facts.book else { return };
     let tier = facts
         .tier_of(version)
         .and_then(|name| book.tier(name))
         .or(book.tier(&book.hot_tier().name));
-    tier.and_then(|tier| quotes.get(tier)).map_or(0, |quote| quote.month)
+    let price = |bytes| {
+        tier.and_then(|tier| Some(quotes(book, bytes, None, 0).get(tier)?.month)).unwrap_or(0)
+    };
+    let month = price(version.billed_bytes());
+    // A tier's minimum size may take back what compression spares.
+    let spared = if version.spared_bytes > 0 { price(version.size_bytes) - month } else { 0 };
+    sum.month_nano_usd = Some(sum.month_nano_usd().saturating_add(month));
+    sum.spared_month_nano_usd = Some(sum.spared_month_nano_usd().saturating_add(spared));
 }
 
 async fn locate(

@@ -314,7 +314,7 @@ async fn explain(
     let costs = book.map(|book| {
         let entered = held.first().and_then(|tier| Some(TierStep { at_s, tier: book.tier(tier)? }));
         let now_s = in_log(ctx.proposer.clock().now());
-        costs(&book, quotes(&book, version.size_bytes, entered, now_s))
+        costs(&book, quotes(&book, version.billed_bytes(), entered, now_s))
     });
     let until_s = ctx.planner.own_savings().await?.map_or(0, |savings| savings.until);
     let (name, times_s) =

@@ -121,7 +121,7 @@ impl TestCluster {
         digests.update(bytes);
         let crc64nvme = digests.finish().crc64nvme.unwrap();
         let copies = vec![Location { backend: self.backend_id(), key }];
-        Blob { size_bytes, crc64nvme, copies, sealing: None }
+        Blob { size_bytes, crc64nvme, copies, sealing: None, compression: None }
     }
 
     /// Commits an object that refers to uploaded bytes.

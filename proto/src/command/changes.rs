@@ -19,6 +19,8 @@ use crate::time::TimeMs;
 pub enum BucketChange {
     /// Whether its owner wants its objects to be encrypted.
     Encryption(bool),
+    /// Whether new objects are stored compressed if they shrink.
+    Compression(bool),
     Ownership(ObjectOwnership),
     /// Once versions can be locked, that never ends.
     Lock(ObjectLock),

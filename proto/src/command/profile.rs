@@ -133,6 +133,8 @@ impl Operation {
             Self::ConfirmTime { .. }       => row(11, Control, Harmless),
             Self::RegisterNode { .. }      => row(1, Control, Harmless),
             Self::ChangeMembers(change)    => row(level_of(change), Control, Remembered),
+            // It lets disks write packs, so a release that cannot read them must stop at it.
+            Self::RaiseKinds { kinds: 19.. } => row(19, Control, Harmless),
             Self::RaiseKinds { .. }        => row(4, Control, Harmless),
             // A late repeat must not undo a newer change.
             Self::PauseDeletions { .. }    => row(4, Control, Remembered),
@@ -304,7 +306,8 @@ fn row<'a>(level: u32, scope: CommandScope<'a>, repeat: RepeatRule<'a>) -> Comma
 
 impl<'a> CommandProfile<'a> {
     fn with_blob(self, blob: &'a Blob) -> Self {
-        Self { new_blob: Some(blob), ..self }
+        let level = if blob.compression.is_some() { self.level.max(19) } else { self.level };
+        Self { level, new_blob: Some(blob), ..self }
     }
 
     fn with_bytes(self, variable_bytes: usize) -> Self {
@@ -401,6 +404,7 @@ fn level_with(tags: &[(String, String)], plain: u32) -> u32 {
 /// Quotas, reports, rules for tiers, archives, regions and websites came later than other changes.
 fn level_of_bucket(change: &BucketChange) -> u32 {
     match change {
+        BucketChange::Compression(_) => 19,
         BucketChange::Subscribe { .. } => 18,
         BucketChange::Origin { mode, .. } if mode.has_rows() => 16,
         BucketChange::Origin { .. } => 15,

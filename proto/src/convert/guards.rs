@@ -48,7 +48,10 @@ record!(DefaultRetention, "default retention", { mode, days, years });
 record!(ObjectLock, "object lock", { retention });
 record!(
     BucketRules, "rules of a bucket",
-    { encrypts, ownership, lock, lifecycle, has_quota, has_reports, has_replication, adoption },
+    {
+        encrypts, compresses, ownership, lock, lifecycle, has_quota, has_reports, has_replication,
+        adoption,
+    },
     renamed { handed_over_until: handed_over_until_ms },
     absent Some(Self::default())
 );
@@ -102,6 +105,7 @@ choice!(
     BucketChange => BucketChangeOneof in change_bucket, "change of a bucket",
     values {
         Encryption in Encryption { encrypts },
+        Compression in Compress { compresses },
         Ownership in Ownership { ownership },
         Lock in Lock { lock },
         Acl in AccessList { acl },

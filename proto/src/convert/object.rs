@@ -4,8 +4,9 @@ use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::etag::ETag;
 use crate::object::archived::{Archived, Restore};
 use crate::object::{
-    Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, ContentHeaders,
-    DeleteMarker, Location, Manifest, Part, Sealing, TierAssignment, Version, VersionEntry,
+    Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Compression,
+    ContentHeaders, DeleteMarker, Location, Manifest, Part, Sealing, TierAssignment, Version,
+    VersionEntry,
 };
 use crate::wire::v1 as wire;
 use crate::wire::v1::version::Body as BodyOneof;
@@ -13,7 +14,8 @@ use crate::wire::v1::version_entry::Entry as EntryOneof;
 
 record!(ETag, "ETag", { md5, parts });
 record!(Location, "location", { backend, key });
-record!(Blob, "blob", { size_bytes, crc64nvme, copies, sealing });
+record!(Blob, "blob", { size_bytes, crc64nvme, copies, sealing, compression });
+record!(Compression, "compression", { size_bytes, crc64nvme, frame_sizes });
 record!(Sealing, "sealing", { size_bytes, crc64nvme, ring_key, salt });
 record!(Checksum, "checksum", { algorithm, scope, value });
 record!(
@@ -43,7 +45,7 @@ record!(
     Version, "version",
     {
         id, null, owner, size_bytes, etag, checksum, place_epoch, attributes, body, tiered,
-        archived, replication,
+        archived, replication, spared_bytes,
     },
     renamed { modified: modified_ms }
 );

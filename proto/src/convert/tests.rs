@@ -5,6 +5,7 @@
 
 mod golden;
 mod inventory;
+mod compression;
 mod origins;
 mod people;
 mod refusals;

@@ -33,11 +33,18 @@ fn version(index: u64, modified: TimeMs) -> Version {
         etag: ETag::whole([1; 16]),
         checksum: None,
         modified,
+        spared_bytes: 0,
         place_epoch: 1,
         tiered: None,
         archived: None,
         attributes: Attributes::default(),
-        body: Body::Whole(Blob { size_bytes: 100, crc64nvme: 0, copies: vec![], sealing: None }),
+        body: Body::Whole(Blob {
+            size_bytes: 100,
+            crc64nvme: 0,
+            copies: vec![],
+            sealing: None,
+            compression: None,
+        }),
         replication: Default::default(),
     }
 }

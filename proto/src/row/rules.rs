@@ -11,6 +11,8 @@ use crate::time::TimeMs;
 pub struct BucketRules {
     /// Whether its owner wants its objects to be encrypted. If not, the cluster decides.
     pub encrypts: bool,
+    /// Whether new objects are stored compressed if they shrink.
+    pub compresses: bool,
     /// None: nobody has said.
     pub ownership: Option<ObjectOwnership>,
     /// None: nothing in the bucket can be locked.

@@ -103,6 +103,7 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
                 extras.switched_off.push(feature.clone());
             });
         }
+        BucketChange::Compression(compresses) => rules.compresses = *compresses,
         BucketChange::Ownership(ownership) => rules.ownership = Some(*ownership),
         BucketChange::Lock(_) if row.versioning != Versioning::Enabled => {
             return Err(Rejection::Malformed);

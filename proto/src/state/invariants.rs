@@ -290,16 +290,20 @@ pub fn counters_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
 
 /// A shard's counters of objects and bytes match its versions: billing relies on them.
 pub fn bucket_counters_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
-    let mut sizes: BTreeMap<BucketId, u64> = BTreeMap::new();
+    let mut sizes: BTreeMap<BucketId, (u64, u64)> = BTreeMap::new();
     for (bucket, _, version) in versions(reader) {
-        let size = sizes.entry(bucket).or_default();
+        let (size, spared) = sizes.entry(bucket).or_default();
         *size = size.saturating_add(version.size_bytes);
+        *spared = version::blobs(reader, &version)
+            .iter()
+            .map(Blob::spared_bytes)
+            .fold(*spared, u64::saturating_add);
     }
     for (bucket, row) in shard_buckets(reader) {
         let heads = scan(reader, &key::rows_of_bucket(Prefix::Head, bucket)).count();
         let size = sizes.get(&bucket).copied().unwrap_or_default();
         let held = (u64::try_from(heads).unwrap_or(u64::MAX), size);
-        let stated = (row.objects, row.size_bytes);
+        let stated = (row.objects, (row.size_bytes, row.spared_bytes));
         if stated != held {
             return Err(format!("bucket {bucket}: counted {stated:?}, holds {held:?}"));
         }

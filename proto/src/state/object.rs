@@ -34,6 +34,7 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
         etag: put.etag,
         checksum: put.checksum.clone(),
         modified: context.now,
+        spared_bytes: put.blob.spared_bytes(),
         place_epoch: 1,
         tiered: None,
         archived: None,
@@ -74,7 +75,8 @@ pub(crate) fn install(
         }
     }
     version::update_counters(context, *bucket, |row| {
-        row.size_bytes = row.size_bytes.saturating_add(new.size_bytes)
+        row.size_bytes = row.size_bytes.saturating_add(new.size_bytes);
+        row.spared_bytes = row.spared_bytes.saturating_add(new.spared_bytes);
     });
     version::set_head(context, *bucket, key, Some(&new));
     deviation::note_write(context, target, row, replaced.as_ref());
@@ -88,6 +90,7 @@ pub(crate) fn install(
         etag: new.etag,
         checksum: new.checksum,
         size_bytes: new.size_bytes,
+        spared_bytes: new.spared_bytes,
         modified: new.modified,
     })
 }

@@ -58,6 +58,7 @@ pub(crate) fn check_change(row: &Bucket, change: &BucketChange) -> Result<(), Re
         BucketChange::Archive(_) if !row.rules.is_forwarded() => Ok(()),
         BucketChange::Encryption(_)
         | BucketChange::EncryptionRule(_)
+        | BucketChange::Compression(_)
         | BucketChange::Ownership(_)
         | BucketChange::Lock(_)
         | BucketChange::Lifecycle(_)

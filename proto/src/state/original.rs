@@ -198,6 +198,7 @@ fn row_of(context: &Context<'_>, owner: UserId, found: &Fingerprint) -> Version 
         etag: found.etag,
         checksum: None,
         modified: found.modified,
+        spared_bytes: 0,
         place_epoch: 1,
         attributes: Attributes {
             storage_class: found.storage_class.clone(),

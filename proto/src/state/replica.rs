@@ -125,6 +125,7 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
     rows::put(context.tables, version::row_key(*bucket, key, &entry), &entry);
     version::update_counters(context, *bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_add(entry.size_bytes());
+        row.spared_bytes = row.spared_bytes.saturating_add(entry.spared_bytes());
     });
     if newer.is_none() || planted::is(PlantedFault::LastArrivalWins) {
         version::set_head(context, *bucket, key, entry.clone().object().as_ref());
@@ -159,14 +160,14 @@ fn with_bytes(
     let Target { bucket, key, .. } = &put.target;
     let owner = BlobOwner::Version { bucket: *bucket, key: key.clone(), version: sent.id };
     let mut attributes = sent.attributes.clone();
-    let body = match &put.bytes {
+    let (spared_bytes, body) = match &put.bytes {
         ReplicaBytes::Absent => return Err(Rejection::NoSuchVersion),
         ReplicaBytes::Whole(blob) if blob.content_bytes() != sent.size_bytes => {
             return Err(Rejection::BadDigest);
         }
         ReplicaBytes::Whole(blob) => {
             blob::make_live(context, blob, &owner);
-            Body::Whole(blob.clone())
+            (blob.spared_bytes(), Body::Whole(blob.clone()))
         }
         ReplicaBytes::Uploaded { parts } => {
             let id = upload_id(context, &put.target, sent.id);
@@ -175,7 +176,7 @@ fn with_bytes(
             // The upload has decided whether its parts are encrypted.
             attributes.guards.encryption = upload.attributes.guards.encryption;
             parts.iter().for_each(|part| blob::set_owner(context, &part.blob, &owner));
-            version::body_of_parts(context, parts)
+            (upload::spared_by(&parts), version::body_of_parts(context, parts))
         }
     };
     let manifest = version::manifest_name(context, sent.id, &body);
@@ -183,6 +184,7 @@ fn with_bytes(
     Ok(Version {
         attributes,
         body,
+        spared_bytes,
         place_epoch: 1,
         tiered: None,
         archived: None,

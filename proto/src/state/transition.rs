@@ -71,6 +71,7 @@ pub(crate) fn move_blobs(
         crc64nvme: 0,
         copies: moved.blobs.iter().flat_map(MovedBlob::new_copies).collect(),
         sealing: None,
+        compression: None,
     };
     // Step 5a, as for other new bytes: if any copy has a row, this command was applied before.
     if blob::is_known(context.tables, &new) {

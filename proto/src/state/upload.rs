@@ -183,6 +183,7 @@ fn finish(
     for part in &listed {
         blob::set_owner(context, &part.blob, &owner);
     }
+    let spared_bytes = spared_by(&listed);
     let body = version::body_of_parts(context, listed);
     let manifest = version::manifest_name(context, id, &body);
     let new = Version {
@@ -193,6 +194,7 @@ fn finish(
         etag,
         checksum: complete.checksum.clone(),
         modified: context.now,
+        spared_bytes,
         place_epoch: 1,
         tiered: None,
         archived: None,
@@ -201,6 +203,10 @@ fn finish(
         replication: ReplicationState { manifest, ..ReplicationState::default() },
     };
     object::install(context, target, &bucket, new)
+}
+
+pub(crate) fn spared_by(parts: &[Part]) -> u64 {
+    parts.iter().fold(0, |sum, part| sum.saturating_add(part.blob.spared_bytes()))
 }
 
 pub(crate) fn size_of(parts: &[Part]) -> u64 {

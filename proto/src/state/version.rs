@@ -241,7 +241,8 @@ pub(crate) fn release_as(
         manifest::delete(context.tables, version.manifest_id());
     }
     update_counters(context, bucket, |row| {
-        row.size_bytes = row.size_bytes.saturating_sub(version.size_bytes)
+        row.size_bytes = row.size_bytes.saturating_sub(version.size_bytes);
+        row.spared_bytes = row.spared_bytes.saturating_sub(version.spared_bytes);
     });
 }
 

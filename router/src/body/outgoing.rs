@@ -8,21 +8,24 @@ pub mod excerpt;
 pub mod read_shares;
 
 use std::ops::Range;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::poll_immediate;
 use http_body::Frame;
 use http_body_util::StreamBody;
 use s3s::Body;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 use vaultaire_proto::object::{Blob, Location, Sealing};
-use vaultaire_storage::backend::{ByteStream, collect};
+use vaultaire_storage::backend::{ByteStream, collect, one_chunk_stream};
 use vaultaire_storage::error::{Class, Error as StorageError};
-use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
-use vaultaire_storage::pipeline::seal::{self, MasterKey, Opener};
+use vaultaire_storage::pipeline::decode::Decoder;
+use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::verify::Damage;
 
 use crate::body::incoming::acquire_share;
 use crate::call::Context;
@@ -42,10 +45,18 @@ pub async fn body(ctx: &Arc<Context>, excerpt: Excerpt) -> Result<Body, StorageE
         };
         // Acquired before reading, and held until the last byte was sent.
         let permit = reserve(ctx, small).await?;
-        let reader = ExcerptReader::new(ctx.clone(), excerpt, BudgetMode::Upfront);
-        let bytes = collect(reader.into_stream()).await?;
+        let mut reader = ExcerptReader::new(ctx.clone(), excerpt, BudgetMode::Upfront);
+        // Most come in one chunk, which need not be copied.
+        let mut bytes = reader.next().await?.unwrap_or_default();
+        if bytes.len() < small {
+            bytes = collect(one_chunk_stream(bytes).chain(reader.into_stream()).boxed()).await?;
+        }
         return Ok(Body::from(Bytes::from_owner(BudgetedBytes { bytes, _permit: permit })));
     }
+    Box::pin(streamed_body(ctx, excerpt)).await
+}
+
+async fn streamed_body(ctx: &Arc<Context>, excerpt: Excerpt) -> Result<Body, StorageError> {
     let mut reader = ExcerptReader::new(ctx.clone(), excerpt, BudgetMode::PerChunk);
     // The first chunk is read now: if the copy is gone, the caller can look the version up again
     // instead of breaking off its response.
@@ -113,13 +124,13 @@ struct ExcerptReader {
 /// A segment that is being read.
 struct SegmentReader {
     segment: Segment,
-    /// The bytes on the backend that hold the segment, and how far they were read.
-    stored: Range<u64>,
+    decoder: Decoder,
+    /// Where the stream has got to in the stored bytes.
     at: u64,
     /// Whether bytes of it were returned.
     has_begun: bool,
     key: Option<MasterKey>,
-    opener: Option<Opener>,
+
     /// Copies that were not tried yet, in reverse order.
     copies: Vec<Location>,
     stream: Option<ByteStream>,
@@ -131,10 +142,6 @@ struct SegmentReader {
     missing_copies: Vec<Location>,
     /// Copies that took too long. They are tried again, without a limit, after all others.
     slow_copies: Vec<Location>,
-    /// Set if the whole blob is read and not encrypted: frames are authenticated one by one.
-    digests: Option<Digests>,
-    /// Decrypted bytes that follow those that were returned last.
-    ready: Bytes,
 }
 
 impl ExcerptReader {
@@ -231,103 +238,127 @@ impl SegmentReader {
     fn new(ctx: &Context, segment: Segment, key: Option<MasterKey>) -> Self {
         let mut copies = ctx.settings.targets.read_order(&ctx.registry, &segment.blob);
         copies.reverse();
-        let stored = match &segment.blob.sealing {
-            Some(sealing) => seal::stored_range(sealing.size_bytes, &segment.range),
-            None => segment.range.clone(),
-        };
-        let mut reader = Self {
-            at: stored.start,
-            stored,
+        Self {
+            decoder: Decoder::new(
+                &segment.blob,
+                key.as_ref(),
+                segment.range.clone(),
+                &ctx.frame_tables,
+            ),
+            at: 0,
             has_begun: false,
             key,
-            opener: None,
             copies,
             stream: None,
             current_copy: None,
             failed_copies: Vec::new(),
             missing_copies: Vec::new(),
             slow_copies: Vec::new(),
-            digests: None,
-            ready: Bytes::new(),
             segment,
-        };
-        reader.restart();
-        reader
-    }
-
-    /// Prepares to verify and decrypt the segment from its first byte on.
-    fn restart(&mut self) {
-        self.at = self.stored.start;
-        self.digests = digests(&self.segment.blob, &self.stored);
-        self.ready = Bytes::new();
-        self.opener =
-            self.key.as_ref().zip(self.segment.blob.sealing.as_ref()).map(|(key, sealing)| {
-                Opener::new(key, &sealing.salt, sealing.size_bytes, &self.segment.range)
-            });
+        }
     }
 
     /// The next chunk of this segment. If a copy fails, the next one continues at the same offset.
     async fn next(&mut self, ctx: &Context) -> Result<Option<Bytes>, ReadFailure> {
-        if !self.ready.is_empty() {
-            return Ok(Some(std::mem::take(&mut self.ready)));
+        if self.has_begun && self.segment.blob.compression.is_some() {
+            // One stored chunk may hold thousands of frames.
+            tokio::task::yield_now().await;
         }
-        let mut failed = None;
-        while self.at < self.stored.end {
+        let (mut failed, mut pushed) = (None, Ok(()));
+        loop {
+            match pushed.and_then(|()| self.decoder.take()) {
+                Ok(Some(content)) => {
+                    self.has_begun = true;
+                    self.failed_copies.clear();
+                    return Ok(Some(content));
+                }
+                Ok(None) if self.decoder.wanted().is_empty() => return Ok(None),
+                Ok(None) => {}
+                Err(damage) => failed = Some(self.start_over(ctx, failed, damage)?),
+            }
+            let stored = self.read(ctx, &mut failed).await?;
+            pushed = self.decoder.push(stored);
+        }
+    }
+
+    /// Damaged bytes may have been sent already, so only a first chunk can be replaced. A client that
+    /// retries gets another copy.
+    fn start_over(
+        &mut self,
+        ctx: &Context,
+        before: Option<StorageError>,
+        Damage(reason): Damage,
+    ) -> Result<StorageError, ReadFailure> {
+        let error = self.abandon_copy(ctx, before, corrupt(&self.segment.blob, reason));
+        if self.has_begun {
+            return Err(ReadFailure::Damaged(error));
+        }
+        let Segment { blob, range } = &self.segment;
+        self.decoder = Decoder::new(blob, self.key.as_ref(), range.clone(), &ctx.frame_tables);
+        Ok(error)
+    }
+
+    /// The next bytes that the decoder wants, from any copy. `failed` keeps why others were left.
+    async fn read(
+        &mut self,
+        ctx: &Context,
+        failed: &mut Option<StorageError>,
+    ) -> Result<Bytes, ReadFailure> {
+        let wanted = self.decoder.wanted();
+        if self.at != wanted.start {
+            (self.at, self.stream) = (wanted.start, None);
+            self.copies.extend(self.current_copy.take());
+        }
+        loop {
             let Some(stream) = &mut self.stream else {
                 let Some(copy) = self.copies.pop() else {
-                    return Err(ReadFailure::OutOfCopies(failed.unwrap_or_else(|| {
-                        corrupt(&self.segment.blob, "it has no copy left to read")
-                    })));
+                    let none_left = || corrupt(&self.segment.blob, "it has no copy left to read");
+                    return Err(ReadFailure::OutOfCopies(failed.take().unwrap_or_else(none_left)));
                 };
                 self.current_copy = Some(copy);
-                let opening = open(ctx, copy, self.at..self.stored.end, &self.segment.blob);
-                let backend = [copy.backend];
-                let opening = ctx.settings.targets.watch(&backend, opening);
-                match within(patience(&self.copies, &self.slow_copies, Some(copy)), opening).await {
+                let (backend, patience) =
+                    ([copy.backend], patience(&self.copies, &self.slow_copies, Some(copy)));
+                let opened = {
+                    let mut opening = pin!(open(ctx, copy, wanted.clone(), &self.segment.blob));
+                    // What is in the page cache comes at once, and needs no timers.
+                    match poll_immediate(&mut opening).await {
+                        None => {
+                            Box::pin(within(
+                                patience,
+                                ctx.settings.targets.watch(&backend, opening),
+                            ))
+                            .await
+                        }
+                        opened => opened,
+                    }
+                };
+                match opened {
                     Some(Ok(stream)) => self.stream = Some(stream),
-                    Some(Err(error)) => failed = Some(self.abandon_copy(ctx, failed, error)),
+                    Some(Err(error)) => {
+                        *failed = Some(self.abandon_copy(ctx, failed.take(), error))
+                    }
                     None => self.postpone_copy(ctx),
                 }
                 continue;
             };
             let patience = patience(&self.copies, &self.slow_copies, self.current_copy);
-            let Some(read) = within(patience, stream.next()).await else {
-                self.postpone_copy(ctx);
-                continue;
-            };
-            let chunk = match read {
-                Some(Ok(chunk)) if chunk.is_empty() => continue,
-                Some(Ok(chunk)) => chunk,
-                Some(Err(error)) => {
-                    tracing::warn!(%error, "a copy failed while it was read");
-                    failed = Some(self.abandon_copy(ctx, failed, error));
-                    continue;
-                }
+            let error = match within(patience, stream.next()).await {
                 None => {
-                    let short = corrupt(&self.segment.blob, "it is shorter than recorded");
-                    failed = Some(self.abandon_copy(ctx, failed, short));
+                    self.postpone_copy(ctx);
                     continue;
                 }
+                Some(Some(Ok(chunk))) => {
+                    self.at += chunk.len() as u64;
+                    return Ok(chunk);
+                }
+                Some(Some(Err(error))) => {
+                    tracing::warn!(%error, "a copy failed while it was read");
+                    error
+                }
+                Some(None) => corrupt(&self.segment.blob, "it is shorter than recorded"),
             };
-            match self.accept(chunk) {
-                // Encrypted bytes come out by whole frames.
-                Ok(content) if content.is_empty() => {}
-                Ok(content) => {
-                    self.has_begun = true;
-                    return Ok(Some(content));
-                }
-                // Damaged bytes may have been sent already, so only a first chunk can be replaced.
-                // A client that retries gets another copy.
-                Err(error) if self.has_begun => {
-                    return Err(ReadFailure::Damaged(self.abandon_copy(ctx, failed, error)));
-                }
-                Err(error) => {
-                    self.restart();
-                    failed = Some(self.abandon_copy(ctx, failed, error));
-                }
-            }
+            *failed = Some(self.abandon_copy(ctx, failed.take(), error));
         }
-        Ok(None)
     }
 
     /// Leaves the current copy for later, and avoids its backend for a while.
@@ -380,45 +411,6 @@ impl SegmentReader {
             }
         }
         more_informative(before, error)
-    }
-
-    /// Counts a chunk, and returns the client's bytes in it. The last chunk of a whole blob is
-    /// accepted only if the checksum matches.
-    fn accept(&mut self, chunk: Bytes) -> Result<Bytes, StorageError> {
-        let at = self.at.saturating_add(chunk.len() as u64);
-        if at > self.stored.end {
-            return Err(corrupt(&self.segment.blob, "it is longer than recorded"));
-        }
-        if let Some(digests) = &mut self.digests {
-            digests.update(&chunk);
-            if at == self.stored.end {
-                let crc = self.digests.take().and_then(|digests| digests.finish().crc64nvme);
-                if crc != Some(self.segment.blob.crc64nvme) {
-                    return Err(corrupt(
-                        &self.segment.blob,
-                        "its checksum is not the recorded one",
-                    ));
-                }
-            }
-        }
-        let content = match &mut self.opener {
-            None => chunk,
-            Some(opener) => {
-                let opened = opener.push(chunk);
-                let [first, rest] =
-                    opened.map_err(|error| corrupt(&self.segment.blob, &error.to_string()))?;
-                match first.is_empty() {
-                    true => rest,
-                    false => {
-                        self.ready = rest;
-                        first
-                    }
-                }
-            }
-        };
-        self.at = at;
-        self.failed_copies.clear();
-        Ok(content)
     }
 }
 
@@ -502,16 +494,8 @@ async fn key_of(
             Some(key) => Ok(Some(key.clone())),
             None => Err(corrupt(blob, "its key is the client's, and none was sent")),
         },
-        Some(sealing) => ctx.keys.get(sealing.ring_key).await.map(Some),
+        Some(sealing) => Box::pin(ctx.keys.get(sealing.ring_key)).await.map(Some),
     }
-}
-
-/// The digests to verify a whole blob with, unless its frames are authenticated. The checksum of a
-/// part of it is not known.
-fn digests(blob: &Blob, stored: &Range<u64>) -> Option<Digests> {
-    let crc = Algorithms { crc64nvme: true, ..Algorithms::default() };
-    let is_whole = *stored == (0..blob.size_bytes);
-    (is_whole && blob.sealing.is_none()).then(|| Digests::new(crc))
 }
 
 async fn open(

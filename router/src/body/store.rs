@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use vaultaire_proto::object::{
-    Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Location, Sealing,
+    Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Compression, Location, Sealing,
 };
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BackendId, ObjectKey};
@@ -16,7 +16,8 @@ use vaultaire_storage::backend::{Backend, BlobAttributes, ByteStream};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::label;
 use vaultaire_storage::pipeline::checksum::Sums;
-use vaultaire_storage::pipeline::hash::hashed;
+use vaultaire_storage::pipeline::compress::{self, CompressedSlot};
+use vaultaire_storage::pipeline::hash::{SumsSlot, hashed};
 use vaultaire_storage::pipeline::seal::{self, MasterKey};
 
 use crate::body::{replicate, verify};
@@ -293,19 +294,26 @@ async fn try_write(
     });
     let bounded = bounded(stream, size_bytes, verdict.clone());
     let (stream, slot) = hashed(bounded, checksum::algorithms(Some(algorithm)), check);
+    // The length of what is compressed would tell something of what a client keeps from us.
+    let is_clients_key = master.as_ref().is_some_and(|master| master.number == 0);
+    let (stream, compressed) = match bucket.rules.compresses && !is_clients_key {
+        true => Box::pin(compress::compressed(stream)).await,
+        false => (stream, None),
+    };
+    let unsealed_bytes =
+        compressed.as_ref().map_or(size_bytes, |slot| Some(slot.get()?.size_bytes));
     let master = master.map(|master| (master, seal::random()));
     let sealed = master.as_ref().map(|(master, salt)| label::seal(attributes, master, salt));
     let attributes = sealed.as_ref().unwrap_or(attributes);
-    // Without a key, what is stored is what was hashed above.
-    let (stream, stored_slot, stored_bytes) = match &master {
+    let (stream, sealed_slot, stored_bytes) = match &master {
         Some((master, salt)) => {
-            let (stream, stored_slot) = seal::sealed(stream, master, salt);
-            (stream, stored_slot, size_bytes.map(seal::sealed_size))
+            let (stream, sealed_slot) = seal::sealed(stream, master, salt);
+            (stream, Some(sealed_slot), unsealed_bytes.map(seal::sealed_size))
         }
-        None => (stream, slot.clone(), size_bytes),
+        None => (stream, None, unsealed_bytes),
     };
     let ids: Vec<BackendId> = backends.iter().map(|backend| backend.id()).collect();
-    let storing = replicate::put(&backends, &key, attributes, stored_bytes, stream);
+    let storing = Box::pin(replicate::put(&backends, &key, attributes, stored_bytes, stream));
     let targets = &ctx.settings.targets;
     let stored = tokio::select! {
         biased;
@@ -331,30 +339,44 @@ async fn try_write(
         }
     };
     let sums = slot.get().ok_or_else(|| unexpected("checksums of a finished body"))?;
-    let on_backends = stored_slot.get().ok_or_else(|| unexpected("checksums of a stored body"))?;
-    if stored != on_backends.size_bytes {
-        let reason = format!("{stored} bytes were stored of {}", on_backends.size_bytes);
-        return Err(StorageError::Corrupt { subject: key.to_string(), reason }.into());
-    }
-    let value = checksum::value_of(algorithm, &sums);
-    let (Some(md5), Some(content_crc), Some(crc64nvme), Some(value)) =
-        (sums.md5, sums.crc64nvme, on_backends.crc64nvme, value)
+    let blob = describe(&sums, compressed, master.zip(sealed_slot));
+    let (Some(blob), Some(md5), Some(value)) =
+        (blob, sums.md5, checksum::value_of(algorithm, &sums))
     else {
         return Err(unexpected("checksums that were asked for"));
     };
-    let copies = copies(&backends, &lease);
-    let sealing = master.map(|(master, salt)| Sealing {
-        size_bytes: sums.size_bytes,
-        crc64nvme: content_crc,
-        ring_key: master.number,
-        salt,
-    });
+    if stored != blob.size_bytes {
+        let reason = format!("{stored} bytes were stored of {}", blob.size_bytes);
+        return Err(StorageError::Corrupt { subject: key.to_string(), reason }.into());
+    }
     Ok(Ok(UncommittedBlob {
-        blob: Blob { size_bytes: on_backends.size_bytes, crc64nvme, copies, sealing },
+        blob: Blob { copies: copies(&backends, &lease), ..blob },
         lease,
         md5,
         checksum: Checksum { algorithm, scope: ChecksumScope::FullObject, value },
     }))
+}
+
+/// Each stage records what went into it, and the blob what came out of the last. `None`: one has not ended.
+fn describe(
+    content: &Sums,
+    compressed: Option<CompressedSlot>,
+    sealed: Option<((MasterKey, [u8; 32]), SumsSlot)>,
+) -> Option<Blob> {
+    let (mut size_bytes, mut crc64nvme) = (content.size_bytes, content.crc64nvme?);
+    let (mut compression, mut sealing) = (None, None);
+    if let Some(slot) = compressed {
+        let out = slot.get()?;
+        compression =
+            Some(Compression { size_bytes, crc64nvme, frame_sizes: out.frames.for_row() });
+        (size_bytes, crc64nvme) = (out.size_bytes, out.crc64nvme);
+    }
+    if let Some(((master, salt), slot)) = sealed {
+        let out = slot.get()?;
+        sealing = Some(Sealing { size_bytes, crc64nvme, ring_key: master.number, salt });
+        (size_bytes, crc64nvme) = (out.size_bytes, out.crc64nvme?);
+    }
+    Some(Blob { size_bytes, crc64nvme, copies: Vec::new(), sealing, compression })
 }
 
 /// The locations of a blob that each of these backends has stored.

@@ -13,6 +13,7 @@ use vaultaire_proto::object::{
 use vaultaire_proto::response::PutOutcome;
 use vaultaire_proto::row::{Bucket, named_key};
 use vaultaire_storage::backend::Backend;
+use vaultaire_storage::pipeline::compress::CONTENT_BYTES_MIN;
 use vaultaire_storage::pipeline::seal::MasterKey;
 
 use crate::acl::NewOwner;
@@ -153,7 +154,8 @@ fn can_stay_sealed(source: &Version, wanted: Option<&MasterKey>) -> bool {
 }
 
 /// Lets the backends copy by themselves. Returns `None` if this node must stream the bytes, because
-/// they are elsewhere or in parts, or because the wanted checksum is not known.
+/// they are elsewhere or in parts, are to be compressed or expanded, or because the wanted checksum is
+/// not known.
 async fn inside_backend(
     ctx: &Context,
     call: &Call,
@@ -163,7 +165,8 @@ async fn inside_backend(
 ) -> Result<Option<UncommittedBlob>, Error> {
     let Body::Whole(blob) = &source.version.body else { return Ok(None) };
     let Some(sum) = known_checksum(&source.version, blob, algorithm) else { return Ok(None) };
-    if source.version.etag.parts != 0 {
+    let compresses = bucket.rules.compresses && blob.content_bytes() >= CONTENT_BYTES_MIN;
+    if source.version.etag.parts != 0 || compresses != blob.compression.is_some() {
         return Ok(None);
     }
     let backends = store::backends(ctx, bucket, blob.size_bytes).await?;

@@ -1,12 +1,13 @@
 //! A folder on a local file system as a backend. A blob survives crashes of the process and of the
-//! machine from the moment `put` returns. No checksums are stored: whoever reads a whole blob verifies
-//! it (`pipeline/verify.rs`). What a blob is called is stored where the file system can (`label`).
+//! machine from the moment `put` returns. Whoever reads a whole blob verifies it (`pipeline/verify.rs`).
+//! What a blob is called is stored where the file system can (`label`).
 //!
 //! ```text
 //! identity.json     whose disk this is; a disk without it is lost, not empty
 //! incoming/<n>      bodies being written; emptied when the disk is opened
 //! incoming/probe    written and removed to prove that the disk takes writes
 //! blobs/<key>       the key's own path, its last segment marked with `@`
+//! blobs/<epoch>/%n  a pack of small blobs
 //! ```
 
 pub mod directories;
@@ -16,6 +17,7 @@ mod label;
 mod layout;
 mod list;
 mod opening;
+pub mod pack;
 mod put;
 mod read;
 mod root;
@@ -29,6 +31,7 @@ mod tests;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use async_trait::async_trait;
 use vaultaire_proto::{BackendId, BackendKey};
@@ -41,6 +44,7 @@ use crate::backend::{
 use crate::backends::identity::Claim;
 use crate::error::Error;
 use crate::space::Space;
+use read::FoundBlob;
 use root::{DiskRoot, IoKind};
 use settings::Settings;
 
@@ -52,6 +56,8 @@ pub const THREADS_MAX: usize = root::WRITES_MAX + root::READS_MAX;
 pub struct Disk {
     name: String,
     root: Arc<DiskRoot>,
+    /// Whether small blobs go into packs. Those that are there are always read.
+    writes_packs: Arc<AtomicBool>,
 }
 
 impl Disk {
@@ -63,7 +69,13 @@ impl Disk {
     /// within seconds if the disk hangs.
     pub async fn open_at(path: PathBuf, claim: Claim) -> Result<Self, Error> {
         let name = claim.name.clone();
-        Ok(Self { name, root: Arc::new(opening::open(path, claim).await?) })
+        let root = Arc::new(opening::open(path, claim).await?);
+        Ok(Self { name, root, writes_packs: Arc::default() })
+    }
+
+    /// Lets small blobs go into packs while the switch is on.
+    pub fn with_packs(self, writes_packs: Arc<AtomicBool>) -> Self {
+        Self { writes_packs, ..self }
     }
 }
 
@@ -96,7 +108,7 @@ impl Backend for Disk {
         size_hint: Option<u64>,
         body: ByteStream,
     ) -> Result<StoredBlob, Error> {
-        put::put(&self.root, key, crate::label::encode(attributes), size_hint, body).await
+        put::put(self, key, crate::label::encode(attributes), size_hint, body).await
     }
 
     async fn get(&self, key: &BackendKey, range: Option<Range<u64>>) -> Result<BlobReader, Error> {
@@ -104,16 +116,26 @@ impl Backend for Disk {
     }
 
     async fn head(&self, key: &BackendKey) -> Result<BlobInfo, Error> {
-        let (_file, size_bytes) = read::open(&self.root, key).await?;
+        let size_bytes = match read::find(&self.root, key).await? {
+            FoundBlob::Member(record) => record.bytes.len() as u64,
+            FoundBlob::File { size_bytes, .. } => size_bytes,
+        };
         Ok(BlobInfo { size_bytes })
     }
 
     async fn describe(&self, key: &BackendKey) -> Result<BlobDescription, Error> {
-        let (file, _size_bytes) = read::open(&self.root, key).await?;
+        let file = match read::find(&self.root, key).await? {
+            FoundBlob::Member(record) => return Ok(record.description()),
+            FoundBlob::File { file, .. } => file,
+        };
         self.root.blocking(IoKind::Read, "describe", move |_root| Ok(label::read(&file))).await
     }
 
     async fn delete(&self, key: &BackendKey) -> Result<(), Error> {
+        self.identify().await?;
+        if pack::writer::remove(&self.root, key).await? {
+            return Ok(());
+        }
         let key = key.clone();
         self.root.blocking(IoKind::Write, "delete", move |root| root.remove(&key)).await
     }
@@ -131,7 +153,7 @@ impl Backend for Disk {
     }
 
     async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
-        put::copy(&self.root, from, to).await
+        put::copy(self, from, to).await
     }
 
     /// Blobs here can always be read.

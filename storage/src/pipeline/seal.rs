@@ -24,6 +24,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 
 use super::checksum::{Algorithms, Digests};
 use super::hash::SumsSlot;
+use super::verify::Damage;
 use crate::backend::ByteStream;
 
 /// The plain bytes of every frame but the last. A small range decrypts a whole frame, and each
@@ -68,6 +69,12 @@ impl fmt::Debug for MasterKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("its bytes do not decrypt")]
 pub struct Unauthentic;
+
+impl From<Unauthentic> for Damage {
+    fn from(_: Unauthentic) -> Self {
+        Self("its bytes do not decrypt")
+    }
+}
 
 /// Random bytes for a new blob or key, from the operating system.
 pub fn random() -> [u8; 32] {
@@ -185,23 +192,24 @@ impl Sealer {
     /// Appends the frames that are complete to `sealed`.
     fn push(&mut self, mut plain: &[u8], sealed: &mut Vec<u8>) {
         let frame_bytes = FRAME_BYTES as usize;
-        sealed.reserve(self.pending.len() + plain.len() + plain.len() / 512);
+        sealed.reserve(self.pending.len() + plain.len() + plain.len() / 512 + TAG_BYTES as usize);
         while self.pending.len() + plain.len() > frame_bytes {
             let (now, later) = plain.split_at(frame_bytes - self.pending.len());
-            self.pending.extend_from_slice(now);
-            self.seal_pending(false, sealed);
+            self.seal_pending(now, false, sealed);
             plain = later;
         }
         self.pending.extend_from_slice(plain);
     }
 
     fn finish(mut self, sealed: &mut Vec<u8>) {
-        self.seal_pending(true, sealed);
+        self.seal_pending(&[], true, sealed);
     }
 
-    fn seal_pending(&mut self, is_last: bool, sealed: &mut Vec<u8>) {
+    /// Seals what is pending and `rest` as one frame.
+    fn seal_pending(&mut self, rest: &[u8], is_last: bool, sealed: &mut Vec<u8>) {
         let start = sealed.len();
         sealed.append(&mut self.pending);
+        sealed.extend_from_slice(rest);
         let (nonce, frame) = (nonce(self.frame, is_last), &mut sealed[start..]);
         let tag = self
             .cipher
@@ -250,6 +258,21 @@ pub fn sealed(body: ByteStream, master: &MasterKey, salt: &[u8; 32]) -> (ByteStr
         }
     });
     (Box::pin(stream), slot)
+}
+
+/// Decrypts a whole blob that has no row.
+pub fn opened(
+    stored: ByteStream,
+    master: &MasterKey,
+    header: &Header,
+    plain_bytes: u64,
+    subject: String,
+) -> ByteStream {
+    let mut opener = Opener::new(master, &header.salt, plain_bytes, &(0..plain_bytes));
+    Box::pin(stored.map(move |chunk| {
+        let pieces = opener.push(chunk?).map_err(|error| Damage::from(error).of(&subject))?;
+        Ok(pieces.concat().into())
+    }))
 }
 
 /// Decrypts a range of a blob from the stored bytes of [`stored_range`].

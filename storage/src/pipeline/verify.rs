@@ -7,6 +7,16 @@ use futures::StreamExt;
 use crate::backend::ByteStream;
 use crate::error::Error;
 
+/// Why stored bytes are not those that were written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Damage(pub &'static str);
+
+impl Damage {
+    pub fn of(self, subject: &str) -> Error {
+        Error::Corrupt { subject: subject.to_owned(), reason: self.0.to_owned() }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectedBlob {
     pub crc64nvme: u64,

@@ -162,6 +162,7 @@ impl Cluster {
                 crc64nvme: rand::random(),
                 copies: vec![copy],
                 sealing: None,
+                compression: None,
             },
             condition: Preconditions::default(),
             digest: rand::random(),

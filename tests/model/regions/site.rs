@@ -289,6 +289,7 @@ impl Site {
             crc64nvme: 0,
             copies: vec![copy.expect("a world has few blobs")],
             sealing: None,
+            compression: None,
         }
     }
 }

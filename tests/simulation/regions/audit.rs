@@ -120,7 +120,10 @@ async fn shown(site: &Site) -> Vec<Shown> {
     let (life, mut all) = (site.life(), Vec::new());
     let read = async |key: &str, query: &str| {
         let answer = life.ask("GET", key, query, String::new()).await;
-        answer.status().is_success().then(|| String::from_utf8_lossy(answer.body()).into_owned())
+        answer
+            .status()
+            .is_success()
+            .then(|| String::from_utf8_lossy(answer.body()).trim_end().to_owned())
     };
     for ListedVersion { key, entry, latest } in versions(site).await {
         let (key, version) = (key.to_string(), entry.id().to_string());

@@ -24,9 +24,14 @@ pub struct Written {
 pub async fn run(world: Arc<World>, at: usize, life: Arc<Life>, dice: Dice) {
     while !life.is_calm.load(Ordering::SeqCst) {
         let (key, content) = (*dice.pick(&KEYS), format!("{} {}", NAMES[at], dice.draw()));
+        // Half are long enough to be compressed.
+        let body = format!(
+            "{content:0$}",
+            if content.ends_with(['0', '2', '4', '6', '8']) { 20_000 } else { 0 }
+        );
         let (answer, content) = match dice.below(10) {
             0 | 1 => (life.ask("DELETE", key, "", String::new()).await, None),
-            2 => (front::in_parts(&life.service, key, &content).await, Some(content)),
+            2 => (front::in_parts(&life.service, key, &body).await, Some(content)),
             3..=5 => {
                 let tag = format!("<Tag><Key>by</Key><Value>{content}</Value></Tag>");
                 let tags = format!("<Tagging><TagSet>{tag}</TagSet></Tagging>");
@@ -34,7 +39,7 @@ pub async fn run(world: Arc<World>, at: usize, life: Arc<Life>, dice: Dice) {
                 world.trace.add(format_args!("{} tags {key}: {status}", NAMES[at]));
                 continue;
             }
-            _ => (life.ask("PUT", key, "", content.clone()).await, Some(content)),
+            _ => (life.ask("PUT", key, "", body).await, Some(content)),
         };
         match s3::header(&answer, "x-amz-version-id").filter(|_| answer.status().is_success()) {
             Some(version) => {

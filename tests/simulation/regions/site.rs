@@ -278,6 +278,7 @@ async fn found(proposer: &Proposer, remote: &str) -> BucketId {
     let new = NewBucket::plain(name.clone(), owner, catalog.cluster().region.clone());
     let bucket = settled(Operation::CreateBucket(new)).await;
     settled(Operation::SetVersioning { bucket, versioning: Versioning::Enabled }).await;
+    settled(Operation::ChangeBucket { bucket, change: BucketChange::Compression(true) }).await;
     let rule = ReplicationRule {
         id: remote.to_owned(),
         is_enabled: true,

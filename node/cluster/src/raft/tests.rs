@@ -162,6 +162,7 @@ impl World {
                 crc64nvme: 4,
                 copies: vec![Location { backend: BACKEND, key: blob_key }],
                 sealing: None,
+                compression: None,
             },
             condition,
             digest: [content; 16],

@@ -22,6 +22,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     let request = is_in_bucket.then(|| admin::MeasureCostsRequest {
         bucket: visit.bucket_resource(),
         prefix: prefix.to_owned(),
+        only_compressed: false,
     });
     let admin::MeasureCostsResponse { costs, stopped_at } =
         visit.ask(request.unwrap_or_default()).await?;

@@ -138,7 +138,13 @@ impl InternalBucket {
                 guards: Guards { encryption, ..Guards::default() },
                 ..Attributes::default()
             },
-            blob: Blob { size_bytes, crc64nvme, copies: copies.collect(), sealing },
+            blob: Blob {
+                size_bytes,
+                crc64nvme,
+                copies: copies.collect(),
+                sealing,
+                compression: None,
+            },
             condition,
             digest: md5,
         };

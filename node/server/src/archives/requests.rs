@@ -93,7 +93,8 @@ fn rest_of_stay(book: &Book, tier: &Tier, version: &Version, now: TimeMs) -> i12
     let stayed = now.since_ms(since) / DAY_MS;
     let left = u64::from(tier.stay_days_min).saturating_sub(stayed);
     let per_gigabyte = tier.storage.0.saturating_mul(i128::from(left)) / MONTH_DAYS;
-    per_gigabyte.saturating_mul(i128::from(version.size_bytes)) / i128::from(book.gigabyte.bytes())
+    per_gigabyte.saturating_mul(i128::from(version.billed_bytes()))
+        / i128::from(book.gigabyte.bytes())
 }
 
 /// Requests for every blob, the retrieval, and the copies in the hot tier.
@@ -105,7 +106,7 @@ fn price(book: &Book, restore: &Restore, version: &Version, days: u32) -> i128 {
     };
     let kept = book.hot_tier().storage.0.saturating_mul(i128::from(days)) / MONTH_DAYS;
     let per_gigabyte = restore.retrieval.0.saturating_add(kept);
-    let of_bytes = per_gigabyte.saturating_mul(i128::from(version.size_bytes));
+    let of_bytes = per_gigabyte.saturating_mul(i128::from(version.billed_bytes()));
     let of_bytes = of_bytes / i128::from(book.gigabyte.bytes());
     restore.request.0.saturating_mul(blobs).saturating_add(of_bytes)
 }
@@ -244,6 +245,7 @@ mod tests {
             etag: ETag::whole([0; 16]),
             checksum: None,
             modified: TimeMs(0),
+            spared_bytes: 0,
             place_epoch: 1,
             attributes: Attributes::default(),
             body: Body::Whole(Blob::default()),

@@ -16,7 +16,7 @@ use vaultaire_storage::backend::Backend;
 use vaultaire_storage::backends::identity::Claim;
 use vaultaire_storage::config::BackendConfig;
 use vaultaire_storage::error::{Class, Error as StorageError};
-use vaultaire_storage::registry::{Registry, open};
+use vaultaire_storage::registry::Registry;
 
 use crate::config::settings::NamedBackend;
 use crate::observe::metrics::Metrics;
@@ -54,7 +54,7 @@ impl MissingBackends {
         // A new backend holds nothing yet, so its path or endpoint must be a configuration mistake.
         let in_use =
             opening.expect == vaultaire_storage::backends::identity::ExpectedIdentity::Ours;
-        match self.open_now(named, opening.clone()).await {
+        match self.open_now(named, opening.clone(), registry).await {
             Ok(backend) => Ok(registry.insert(backend)?),
             Err(Error::Storage(error)) if in_use && is_unreachable(&error) => {
                 let why = self.explain(named, &error);
@@ -75,8 +75,9 @@ impl MissingBackends {
         &self,
         named: &NamedBackend,
         opening: Claim,
+        registry: &Registry,
     ) -> Result<Arc<dyn Backend>, Error> {
-        let backend = open(&named.config, opening).await?;
+        let backend = registry.open(&named.config, opening).await?;
         match &named.config {
             BackendConfig::Disk(disk) => {
                 reserve::reserve_space(backend, &disk.path, &self.data_dir)
@@ -139,7 +140,7 @@ impl MissingBackends {
         let waiting: Vec<MissingBackend> = self.backends.read().values().cloned().collect();
         for MissingBackend { named, opening, why: before } in waiting {
             let id = opening.id;
-            let opened = self.open_now(&named, opening).await;
+            let opened = self.open_now(&named, opening, registry).await;
             match opened.and_then(|backend| Ok(registry.insert(backend)?)) {
                 Ok(()) => {
                     self.backends.write().remove(&id);

@@ -303,11 +303,12 @@ pub async fn plan(
         cursor = next;
         for Evacuee { version, .. } in &versions {
             planned.versions += 1;
-            planned.size_bytes = planned.size_bytes.saturating_add(version.size_bytes);
+            planned.size_bytes = planned.size_bytes.saturating_add(version.billed_bytes());
             let now = ctx.proposer.clock().now();
             if version.archived.as_ref().is_some_and(|archived| !archived.is_readable(now)) {
                 planned.archived_versions += 1;
-                planned.archived_bytes = planned.archived_bytes.saturating_add(version.size_bytes);
+                planned.archived_bytes =
+                    planned.archived_bytes.saturating_add(version.billed_bytes());
                 restores.add(book.as_ref(), version, RESTORED_DAYS, now);
             }
             let blobs = blobs_of(version.clone());
@@ -315,7 +316,7 @@ pub async fn plan(
             let held = held.filter(|copy| tier.0.contains_key(&copy.backend)).count();
             copies = copies.saturating_add(u64::try_from(held).unwrap_or(u64::MAX));
             if let Some(prices) = prices {
-                let move_price = price(prices, version.size_bytes, blobs.len());
+                let move_price = price(prices, version.billed_bytes(), blobs.len());
                 nano_usd = nano_usd.saturating_add(move_price);
             }
         }

@@ -73,7 +73,7 @@ impl BucketFacts {
             .map(String::as_str)
     }
 
-    /// Without views, an object of very many parts is taken to be stored as it came.
+    /// Without views, an object of very many parts is taken to be unencrypted.
     pub fn describe(
         self: &Arc<Self>,
         views: Option<&ShardViews>,
@@ -92,7 +92,7 @@ impl BucketFacts {
             stored_bytes = blobs(version)
                 .map(|blob| blob.size_bytes)
                 .reduce(u64::saturating_add)
-                .or(Some(version.size_bytes));
+                .or(Some(version.billed_bytes()));
             // A page of objects with 10,000 parts each would fill the memory.
             version.body = Body::Manifest { parts: version.etag.parts };
         }

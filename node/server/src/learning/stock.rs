@@ -81,12 +81,13 @@ fn stocked(version: Version, tiers: &HashMap<BackendId, String>, clock: LogClock
     let in_log = |time: TimeMs| clock.of(TimeMs(time.0 / 1000 * 1000)).0 / 1000;
     let (written_s, transition) =
         (in_log(version.modified), version.tiered.as_ref().map(|sent| sent.transition));
+    let size_bytes = version.billed_bytes();
     let restore = version
         .archived
         .and_then(|archived| archived.restore)
         .filter(|restore| !restore.is_underway);
     StockedObject {
-        size_bytes: version.size_bytes,
+        size_bytes,
         written_s,
         tier: common_tier(&version.body, tiers).unwrap_or_default(),
         sent: version.tiered.map(|sent| (in_log(sent.since), sent.tier)),

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
@@ -12,16 +11,14 @@ use vaultaire_proto::region::{RegionAnswer, RegionRequest};
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::replication::{Replication, ReplicationRule};
 use vaultaire_proto::row::{Bucket, Versioning};
-use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{
-    BucketName, Catalog, Consistency, GroupId, LinkId, Operation, Response, TimeMs,
-};
+use vaultaire_proto::{BucketName, Catalog, Consistency, GroupId, LinkId, Operation, TimeMs};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::ops::bucket_replication::role_of;
 use vaultaire_router::regions::had_versions;
 use vaultaire_storage::region::RegionError;
 
+use crate::buckets;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::grpc::names;
@@ -156,7 +153,7 @@ async fn replicate(
         return Ok(answer);
     }
     if new != former {
-        change(ctx, &bucket, BucketChange::Replication(new)).await?;
+        buckets::change(ctx, &bucket, BucketChange::Replication(new)).await?;
     } else if request.existing {
         for shard in ctx.proposer.shards() {
             let begin =
@@ -246,7 +243,7 @@ async fn stop(
     let stopped = links.iter().filter(|link| is_meant(&link.remote, &link.destination));
     let abandoned = stopped.map(|link| link.waiting + link.parked + link.held).sum();
     let left = if rules.is_empty() { Replication::default() } else { Replication { role, rules } };
-    change(ctx, &bucket, BucketChange::Replication(left)).await?;
+    buckets::change(ctx, &bucket, BucketChange::Replication(left)).await?;
     Ok(admin::StopReplicationResponse { abandoned })
 }
 
@@ -258,19 +255,6 @@ async fn hand_over(
     let bucket = names::find_bucket(ctx, &request.bucket).await?;
     let until = ctx.proposer.clock().now().plus_ms(request.duration_ms);
     let until: Option<TimeMs> = (request.duration_ms > 0).then_some(until);
-    change(ctx, &bucket, BucketChange::HandOver(until)).await?;
+    buckets::change(ctx, &bucket, BucketChange::HandOver(until)).await?;
     Ok(admin::HandOverBucketResponse {})
-}
-
-/// Changes a bucket, and waits until every shard knows it.
-async fn change(ctx: &AdminContext, bucket: &Bucket, change: BucketChange) -> Result<(), Error> {
-    let (catalog, subject) = (ctx.proposer.catalog(), format!("bucket {}", bucket.name));
-    let operation = Operation::ChangeBucket { bucket: bucket.id, change };
-    ctx.ensure_supported(&operation).await?;
-    // A bucket takes one change at a time.
-    settle_bucket(catalog, bucket.clone()).await?;
-    match ctx.proposer.commit(GroupId::CONTROL, operation).await? {
-        Response::Bucket(row) => Ok(settle_bucket(catalog, row).await.map(drop)?),
-        other => Err(unexpected(&subject, "change of replication", other)),
-    }
 }

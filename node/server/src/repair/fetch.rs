@@ -1,10 +1,11 @@
 //! Other regions as the last source of a repair: R1 for a blob that has no good copy here. They send the plain
-//! bytes. Those of an encrypted blob are sealed again with its own key and salt, which gives the very bytes that
-//! its row describes.
+//! bytes. They are compressed again if the blob is, and sealed with its own key and salt, which gives the very
+//! bytes that its row describes.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{StreamExt, stream};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
@@ -16,6 +17,7 @@ use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
 use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::pipeline::compress::compressed;
 use vaultaire_storage::pipeline::seal::{self, MasterKey};
 use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 
@@ -191,7 +193,12 @@ fn as_stored(blob: &Blob, master: Option<&MasterKey>, plain: ByteStream) -> Byte
         size_bytes,
         subject: "what has arrived".to_owned(),
     };
-    let plain = verified(plain, expected(blob.content_bytes(), blob.content_crc64nvme()));
+    let mut plain = verified(plain, expected(blob.content_bytes(), blob.content_crc64nvme()));
+    if blob.compression.is_some() {
+        let crc64nvme = blob.sealing.as_ref().map_or(blob.crc64nvme, |sealing| sealing.crc64nvme);
+        let frames = stream::once(compressed(plain)).flat_map(|(frames, _)| frames);
+        plain = verified(frames.boxed(), expected(blob.unsealed_bytes(), crc64nvme));
+    }
     match master.zip(blob.sealing.as_ref()) {
         None => plain,
         Some((master, sealing)) => {
@@ -227,7 +234,13 @@ mod tests {
         let first = collect(first).await.unwrap();
         let sealing = Sealing { size_bytes: 40_000, crc64nvme: crc(&plain), ring_key: 1, salt };
         let (size_bytes, crc64nvme) = (first.len() as u64, crc(&first));
-        let blob = Blob { size_bytes, crc64nvme, copies: Vec::new(), sealing: Some(sealing) };
+        let blob = Blob {
+            size_bytes,
+            crc64nvme,
+            copies: Vec::new(),
+            sealing: Some(sealing),
+            compression: None,
+        };
         let stored =
             |master: &MasterKey, plain| as_stored(&blob, Some(master), one_chunk_stream(plain));
         assert_eq!(collect(stored(&master, plain.clone())).await.unwrap(), first);

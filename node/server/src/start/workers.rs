@@ -9,7 +9,9 @@ use std::sync::atomic::AtomicU64;
 use vaultaire_cluster::gateway::{nearest, roster};
 use vaultaire_cluster::peer::command_level::{self, CommandLevelCheck};
 use vaultaire_cluster::peer::wall_clocks;
-use vaultaire_proto::GroupId;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::level::PACKS_LEVEL;
+use vaultaire_proto::{Consistency, GroupId};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::reader::ObjectReader;
 
@@ -209,6 +211,12 @@ impl WorkerParts {
             self.support.follow().await;
         } else if (self.context.leads)(GroupId::CONTROL) {
             self.support.step().await;
+        }
+        // Once its own rows have this level, no release that knows no packs starts on this node.
+        let status =
+            queries::cluster_status(self.engine.proposer.catalog(), Consistency::Stale).await;
+        if status.is_ok_and(|status| status.kinds >= PACKS_LEVEL) {
+            self.context.registry.allow_packs();
         }
     }
 

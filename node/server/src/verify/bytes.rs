@@ -93,6 +93,10 @@ async fn check_now(
     match outcome {
         Ok(compared) => compared,
         Err(error) if error.is_not_found() => CopyStatus::Missing,
+        // A pack checks its members by itself.
+        Err(StorageError::Corrupt { reason, .. }) if backend.kind().is_of_node() => {
+            CopyStatus::WrongChecksum { why: reason }
+        }
         Err(error @ StorageError::Unavailable { .. }) => {
             CopyStatus::NoAnswer { why: error.to_string() }
         }

@@ -17,8 +17,9 @@ use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{BlobOwner, BlobState};
 use vaultaire_proto::{BucketId, Consistency, GroupId, ObjectKey, Operation, Response, VersionId};
-use vaultaire_storage::backend::collect;
+use vaultaire_storage::backend::{ByteStream, collect};
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
+use vaultaire_storage::pipeline::expand::expanded;
 use vaultaire_storage::pipeline::seal::{self, Header};
 
 use crate::admin::FindingKind;
@@ -67,7 +68,7 @@ impl Reunion {
 struct MissingCopy {
     copy: Location,
     blob: Blob,
-    /// The MD5 of a plain blob.
+    /// The MD5 of the client's bytes, unless they are encrypted.
     md5: Option<[u8; 16]>,
     /// The version, if this blob is all there is of it.
     version: Option<String>,
@@ -237,12 +238,14 @@ impl Verifier {
         }
         match wanted.iter().any(|missing| missing.md5.is_some()) {
             true if backend.kind().is_of_node() || self.options.reads_clouds => {
-                let mut digests = Digests::new(Algorithms { md5: true, ..Algorithms::default() });
-                let mut bytes = backend.get(&key, None).await?.stream;
-                while let Some(chunk) = bytes.next().await {
-                    digests.update(&chunk?);
+                let evidence = md5_of(backend.get(&key, None).await?.stream).await?;
+                if wanted.iter().any(|missing| missing.is_proved_by(&evidence))
+                    || wanted.iter().all(|missing| missing.blob.compression.is_none())
+                {
+                    return Ok(evidence);
                 }
-                Ok(digests.finish().md5.map_or(Evidence::Nothing, Evidence::Md5))
+                md5_of(expanded(backend.get(&key, None).await?.stream, key.to_string()).await?)
+                    .await
             }
             true => Ok(Evidence::Unread),
             false => Ok(Evidence::Nothing),
@@ -277,4 +280,12 @@ impl Verifier {
         self.report_blob(FindingKind::FoundAgain, unknown.location, Some(&owner), detail).await?;
         Ok(true)
     }
+}
+
+async fn md5_of(mut bytes: ByteStream) -> Result<Evidence, Error> {
+    let mut digests = Digests::new(Algorithms { md5: true, ..Algorithms::default() });
+    while let Some(chunk) = bytes.next().await {
+        digests.update(&chunk?);
+    }
+    Ok(digests.finish().md5.map_or(Evidence::Nothing, Evidence::Md5))
 }

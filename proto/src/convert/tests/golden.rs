@@ -74,6 +74,7 @@ fn stored_bytes_never_change() {
     super::roles::check(&mut golden);
     super::people::check(&mut golden);
     super::inventory::check(&mut golden);
+    super::compression::check(&mut golden);
     super::origins::check(&mut golden, bucket());
 
     let Golden { lines, wrong } = golden;
@@ -120,6 +121,7 @@ fn responses(golden: &mut Golden) {
 
 fn put() -> PutOutcome {
     PutOutcome {
+        spared_bytes: 0,
         version: version_id(),
         null: true,
         etag: etag(),
@@ -319,6 +321,7 @@ fn control_rows(golden: &mut Golden) {
 
 fn shard_rows(golden: &mut Golden) {
     let shard_bucket = ShardBucket {
+        spared_bytes: 0,
         generation: 4,
         phase: BucketPhase::Deleted,
         versioning: Versioning::Off,

@@ -187,6 +187,7 @@ fn rows(golden: &mut Golden) {
         BucketRules { has_replication: true, handed_over_until: Some(NOW), ..bucket_rules() };
     golden.check("bucket_rules.with_replication", &rules);
     let shard_bucket = ShardBucket {
+        spared_bytes: 0,
         generation: 4,
         phase: BucketPhase::Open,
         versioning: Versioning::Enabled,

@@ -65,7 +65,7 @@ pub(super) fn location() -> Location {
 
 pub(super) fn blob() -> Blob {
     let (size_bytes, crc64nvme) = (1_048_576, 0x0123_4567_89ab_cdef);
-    Blob { size_bytes, crc64nvme, copies: vec![location()], sealing: None }
+    Blob { size_bytes, crc64nvme, copies: vec![location()], sealing: None, compression: None }
 }
 
 pub(super) fn sealed_blob() -> Blob {
@@ -101,6 +101,7 @@ pub(super) fn bucket_rules() -> BucketRules {
         has_quota: false,
         has_reports: false,
         has_replication: false,
+        compresses: false,
         handed_over_until: None,
         adoption: None,
     }
@@ -226,6 +227,7 @@ pub(super) fn version() -> Version {
         etag: etag(),
         checksum: Some(checksum()),
         modified: NOW,
+        spared_bytes: 0,
         place_epoch: 5,
         tiered: None,
         archived: None,

@@ -232,7 +232,7 @@ impl Model {
         }
         let object = Object {
             etag: put.etag,
-            size: put.blob.size_bytes,
+            size: put.blob.content_bytes(),
             modified: self.now,
             blobs: vec![vec![blob]],
         };
@@ -249,6 +249,7 @@ impl Model {
     ) -> Response {
         let null = versioning != Versioning::Enabled;
         let put = PutOutcome {
+            spared_bytes: object.size / PART_BYTES_MIN * PART_BYTES_MIN / 2,
             version: id,
             null,
             etag: object.etag,
@@ -346,7 +347,7 @@ impl Model {
             self.discard(blob);
             return Err(rejection);
         }
-        let new = (put.md5, put.blob.size_bytes, vec![blob]);
+        let new = (put.md5, put.blob.content_bytes(), vec![blob]);
         let former = self.upload(&put.target, put.upload)?.insert(put.number, new);
         self.live(&put.blob);
         if let Some((_, _, former)) = former {

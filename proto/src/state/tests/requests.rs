@@ -7,6 +7,7 @@ use crate::command::{
 use crate::etag::ETag;
 use crate::id::{BlobKey, BucketId, UploadId, VersionId};
 use crate::name::ObjectKey;
+use crate::object::Compression;
 use crate::object::{Attributes, Blob, Location};
 use crate::response::Response;
 use crate::state::tests::model::OWNER;
@@ -31,11 +32,15 @@ impl Script {
         let epoch = self.random.pick(&self.epochs).copied().unwrap();
         let key = BlobKey { generation: 1, shard: SHARD, node: NODE, epoch, seq: self.seq };
         let size_bytes = if self.random.one_in(3) { 10 } else { PART_BYTES_MIN };
+        let compression = Compression { size_bytes, crc64nvme: self.seq, frame_sizes: Vec::new() };
+        // The model knows that all large ones shrink by half.
+        let compression = (size_bytes == PART_BYTES_MIN).then_some(compression);
         Blob {
-            size_bytes,
+            size_bytes: if compression.is_some() { size_bytes / 2 } else { size_bytes },
             crc64nvme: self.seq,
             copies: vec![Location { backend: BACKEND, key }],
             sealing: None,
+            compression,
         }
     }
 

@@ -167,11 +167,13 @@ impl Script {
         let other = self.random.one_in(4).then(|| self.md5());
         match &mut command.operation {
             Operation::PutVersion(put) => {
-                put.blob = Blob { size_bytes: put.blob.size_bytes, ..blob };
+                put.blob =
+                    Blob { crc64nvme: blob.crc64nvme, copies: blob.copies, ..put.blob.clone() };
                 put.digest = other.unwrap_or(put.digest);
             }
             Operation::PutPart(part) => {
-                part.blob = Blob { size_bytes: part.blob.size_bytes, ..blob };
+                part.blob =
+                    Blob { crc64nvme: blob.crc64nvme, copies: blob.copies, ..part.blob.clone() };
                 part.digest = other.unwrap_or(part.digest);
             }
             Operation::PutCopy(copy) => {

@@ -118,7 +118,7 @@ impl Shard {
         let (epoch, seq) = (self.epoch, self.seq);
         let key = BlobKey { generation: 1, shard: SHARD, node: NODE, epoch, seq };
         let copies = vec![Location { backend: BACKEND, key }];
-        Blob { size_bytes: 10, crc64nvme: seq, copies, sealing: None }
+        Blob { size_bytes: 10, crc64nvme: seq, copies, sealing: None, compression: None }
     }
 
     pub fn put_of(&mut self, key: &str) -> PutVersion {

@@ -141,6 +141,7 @@ mod tests {
                 crc64nvme: u64::from(number),
                 copies: Vec::new(),
                 sealing: None,
+                compression: None,
             },
         };
         let parts = vec![part(1, 10), part(3, 5), part(4, 10)];

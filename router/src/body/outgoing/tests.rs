@@ -11,6 +11,8 @@ use vaultaire_proto::{
 };
 use vaultaire_storage::backend::{Backend, BlobAttributes, one_chunk_stream};
 use vaultaire_storage::backends::memory::Memory;
+use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
+use vaultaire_storage::pipeline::compress::compressed;
 use vaultaire_storage::registry::Registry;
 
 use super::*;
@@ -42,7 +44,13 @@ async fn world(backends: Vec<(Arc<dyn Backend>, Bytes)>, bytes: Bytes) -> World 
     let mut digests = Digests::new(Algorithms { crc64nvme: true, ..Algorithms::default() });
     digests.update(&bytes);
     let crc64nvme = digests.finish().crc64nvme.unwrap();
-    let blob = Blob { size_bytes: bytes.len() as u64, crc64nvme, copies, sealing: None };
+    let blob = Blob {
+        size_bytes: bytes.len() as u64,
+        crc64nvme,
+        copies,
+        sealing: None,
+        compression: None,
+    };
     let epochs = Epochs::new(catalog.clone(), clock.clone(), NodeId(1), 1);
     let settings = Settings::new(Arc::default());
     let secrets = Arc::new(InvertedSecrets);
@@ -60,6 +68,7 @@ fn excerpt(blob: &Blob, range: Range<u64>) -> Excerpt {
         etag: ETag::whole([0; 16]),
         checksum: None,
         modified: TimeMs(0),
+        spared_bytes: 0,
         place_epoch: 1,
         tiered: None,
         archived: None,
@@ -195,4 +204,26 @@ async fn small_answers_hold_their_share_until_they_are_gone() {
     assert_eq!(read.len(), 1000);
     drop(read);
     assert_eq!(budget.available_permits(), before);
+}
+
+#[tokio::test]
+async fn a_range_of_a_compressed_blob_passes_over_a_damaged_table_or_frame() {
+    let content = pattern(600_000);
+    let good = collect(compressed(one_chunk_stream(content.clone())).await.0).await.unwrap();
+    // In the first frame, and in the size of the last one.
+    for place in [100, good.len() - 17] {
+        let mut bad = good.to_vec();
+        bad[place] ^= 1;
+        let first: Arc<dyn Backend> = Arc::new(memory(1));
+        let mut world =
+            world(vec![(first, bad.into()), (Arc::new(memory(2)), good.clone())], good.clone())
+                .await;
+        world.blob.compression = Some(object::Compression {
+            size_bytes: 600_000,
+            crc64nvme: 0,
+            frame_sizes: Vec::new(),
+        });
+        assert!(read(&world, 5..550_000).await.unwrap() == content.slice(5..550_000));
+        assert_eq!(world.ctx.settings.targets.damaged.take(), [world.blob.copies[0]].into());
+    }
 }

@@ -94,6 +94,7 @@ pub async fn put(
     let (object, class) = ((&replica.key, &version.attributes), &replica.storage_class);
     let written = store(to, object, class, described, payload, sealing_key).await?;
     version.attributes.guards.encryption = kind;
+    version.spared_bytes = written.blob.spared_bytes();
     let committed = commit(
         to,
         &replica,
@@ -121,7 +122,8 @@ pub async fn begin(to: &Destination<'_>, replica: Replica) -> Result<RegionAnswe
         Operation::BeginReplica(BeginReplica { upload, version: id })
     });
     begun.await?;
-    Ok(RegionAnswer::Begun { parts: arrived(to, (&replica.key, id), &body).await? })
+    let stored = arrived(to, (&replica.key, id), &body).await?;
+    Ok(RegionAnswer::Begun { parts: stored.iter().map(|part| part.number.into()).collect() })
 }
 
 pub async fn put_part(
@@ -154,12 +156,14 @@ pub async fn complete(to: &Destination<'_>, mut replica: Replica) -> Result<Regi
     if !class.is_empty() {
         replica.storage_class = class;
     }
-    let version = new_version(to, &replica).await?;
+    let mut version = new_version(to, &replica).await?;
     let Body::Parts(described) = &version.body else { return Err(malformed()) };
     let parts = u16::try_from(described.len()).map_err(|_| malformed())?;
-    if arrived(to, (&replica.key, version.id), &version.body).await?.len() != described.len() {
+    let stored = arrived(to, (&replica.key, version.id), &version.body).await?;
+    if stored.len() != described.len() {
         return Err(Error::new(Code::InvalidPart));
     }
+    version.spared_bytes = stored.iter().map(|part| part.blob.spared_bytes()).sum();
     commit(to, &replica, VersionEntry::Object(version), ReplicaBytes::Uploaded { parts }).await?;
     Ok(RegionAnswer::Done)
 }
@@ -194,26 +198,23 @@ fn upload_id(to: &Destination<'_>, key: &ObjectKey, version: VersionId) -> Uploa
     upload_of_replica(to.ctx.shard(&to.bucket, key), to.bucket.id, key, version)
 }
 
-/// The numbers of the parts that are stored as they are described.
+/// The parts that are stored as they are described.
 async fn arrived(
     to: &Destination<'_>,
     (key, version): (&ObjectKey, VersionId),
     body: &Body,
-) -> Result<Vec<u32>, Error> {
+) -> Result<Vec<Part>, Error> {
     let Body::Parts(described) = body else { return Err(malformed()) };
     let (id, all) = (upload_id(to, key, version), (0, usize::from(limits::PART_NUMBER_MAX)));
     let (_, stored) = lookup::parts(to.ctx, &to.bucket, key, id, all)
         .await?
         .ok_or_else(|| lookup::no_such_upload(id))?;
     let facts = |part: &Part| (part.md5, part.blob.content_bytes(), part.blob.content_crc64nvme());
-    let is_stored = |part: &&Part| {
-        let place = stored.binary_search_by_key(&part.number, |row| row.part.number);
-        place
-            .ok()
-            .and_then(|place| stored.get(place))
-            .is_some_and(|row| facts(&row.part) == facts(part))
+    let as_stored = |part: &Part| {
+        let place = stored.binary_search_by_key(&part.number, |row| row.part.number).ok()?;
+        Some(&stored.get(place)?.part).filter(|own| facts(own) == facts(part)).cloned()
     };
-    Ok(described.iter().filter(is_stored).map(|part| part.number.into()).collect())
+    Ok(described.iter().filter_map(as_stored).collect())
 }
 
 /// Writes bytes straight to the tier of a class, so that the move which `apply` begins has nothing to copy.
@@ -260,7 +261,7 @@ async fn commit(
         VersionEntry::Object(version) => {
             // The log need not have the list of parts.
             version.body = Body::Whole(Blob::default());
-            AccessKind::Put { size_bytes: version.size_bytes }
+            AccessKind::Put { size_bytes: version.billed_bytes() }
         }
     };
     let tier = to.tier(&replica.storage_class).await?;

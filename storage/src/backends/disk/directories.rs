@@ -14,17 +14,24 @@ use rustix::io::Errno;
 use super::group_sync::GroupSync;
 use super::layout::join;
 
-/// How many folders are kept open. When there are more, all are closed, and the next use of each
-/// costs one fsync per level.
+/// How many folders and packs are kept open, half of each. When there are more folders, all are closed,
+/// and the next use of each costs one fsync per level.
 const OPEN_MAX: usize = 512;
 
-/// A disk keeps open at most one folder for this many files that the process may open. A journal
+/// A disk keeps open at most one of them for this many files that the process may open. A journal
 /// that cannot open a file stops its process.
 const OPEN_PART: usize = 16;
 
-/// How many folders one disk keeps open in a process that may open `files` files.
+/// How many folders and packs one disk keeps open in a process that may open `files` files.
 pub fn open_max(files: usize) -> usize {
     OPEN_MAX.min(files / OPEN_PART)
+}
+
+/// How many folders it keeps open in this process, and how many packs.
+pub(super) fn open_of_each_max() -> usize {
+    let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    let files = files.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX);
+    open_max(files) / 2
 }
 
 /// How often creating a folder is retried because another task removed an empty parent.
@@ -59,9 +66,7 @@ pub struct Directories {
 impl Directories {
     pub fn new(top: OwnedFd) -> Self {
         let top = Arc::new(Folder { descriptor: top, group: GroupSync::default() });
-        let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-        let files = files.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX);
-        Self { top, open: Mutex::default(), making: Mutex::default(), open_max: open_max(files) }
+        Self { top, open: Mutex::default(), making: Mutex::default(), open_max: open_of_each_max() }
     }
 
     /// The folder that contains all others.

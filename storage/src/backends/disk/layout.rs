@@ -17,13 +17,18 @@ pub struct BlobLocation {
 impl BlobLocation {
     pub fn of(key: &BackendKey) -> Self {
         let (folder, last) = key.as_str().rsplit_once('/').unwrap_or(("", key.as_str()));
-        Self { folder: folder.to_owned(), file: format!("{BLOB_MARK}{last}") }
+        Self { folder: folder.to_owned(), file: file_name(last) }
     }
 
     /// The path below `blobs/`.
     pub fn path(&self) -> String {
         join(&self.folder, &self.file)
     }
+}
+
+/// The name of the file for the last segment of a key.
+pub fn file_name(last: impl std::fmt::Display) -> String {
+    format!("{BLOB_MARK}{last}")
 }
 
 /// Appends a name to a folder's path, which is empty at the top.

@@ -1,7 +1,7 @@
 //! Lists keys in order, with memory for one page. The entries of a folder come unordered, so each
 //! pass over a folder keeps only the smallest ones that a page can need.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 
 use rustix::fs::AtFlags;
@@ -10,6 +10,7 @@ use vaultaire_proto::BackendKey;
 
 use super::directories::each_entry;
 use super::layout::{BlobLocation, blob_name, is_segment, join};
+use super::pack;
 use super::root::DiskRoot;
 use crate::backend::ListedBlob;
 use crate::error::Error;
@@ -44,8 +45,8 @@ struct Walk<'walk> {
 }
 
 /// The entries of a folder in the order of keys. A blob is sorted by its key, and a folder by its
-/// path and a slash, which every key below it begins with.
-type Entries = BTreeSet<String>;
+/// path and a slash, which every key below it begins with. A member of a pack comes with its size.
+type Entries = BTreeMap<String, Option<u64>>;
 
 impl Walk<'_> {
     /// Visits one folder. The recursion ends, since a key has at most as many segments as bytes.
@@ -55,13 +56,13 @@ impl Walk<'_> {
             let keep = self.limit - self.found.len() + SPARE_ENTRIES;
             let entries = self.smallest(path, passed.as_deref(), keep)?;
             let was_all = entries.len() < keep;
-            for sorted in entries {
+            for (sorted, size_bytes) in entries {
                 if self.found.len() == self.limit {
                     return Ok(());
                 }
                 match sorted.strip_suffix('/') {
                     Some(folder) => self.folder(folder)?,
-                    None => self.blob(&sorted)?,
+                    None => self.blob(&sorted, size_bytes)?,
                 }
                 passed = Some(sorted);
             }
@@ -74,15 +75,27 @@ impl Walk<'_> {
 
     /// The smallest entries of a folder after `passed`.
     fn smallest(&self, path: &str, passed: Option<&str>, keep: usize) -> io::Result<Entries> {
-        let mut entries = Entries::new();
-        each_entry(self.root.directories.top(), path, |name, is_folder| {
-            let is_new = |sorted: &str| passed.is_none_or(|passed| sorted > passed);
-            let sorted = sort_text(path, name, is_folder);
-            entries.extend(sorted.filter(|sorted| is_new(sorted) && self.wants(sorted)));
+        let (mut entries, mut packs) = (Entries::new(), Vec::new());
+        let mut offer = |sorted: String, size_bytes| {
+            if passed.is_none_or(|passed| *sorted > *passed) && self.wants(&sorted) {
+                entries.insert(sorted, size_bytes);
+            }
             if entries.len() > keep {
                 entries.pop_last();
             }
+        };
+        each_entry(self.root.directories.top(), path, |name, is_folder| {
+            match sort_text(path, name, is_folder) {
+                Some(sorted) => offer(sorted, None),
+                None if !is_folder && pack::is_name(name) => packs.push(join(path, name)),
+                None => {}
+            }
         })?;
+        for pack in packs {
+            for (number, size_bytes) in pack::read::sizes(self.root, &pack)? {
+                offer(format!("{path}/{number}"), Some(size_bytes));
+            }
+        }
         Ok(entries)
     }
 
@@ -95,10 +108,14 @@ impl Walk<'_> {
         has_prefix && self.after.is_none_or(is_later)
     }
 
-    fn blob(&mut self, key: &str) -> io::Result<()> {
+    fn blob(&mut self, key: &str, packed_bytes: Option<u64>) -> io::Result<()> {
         let Ok(key) = BackendKey::parse(key) else {
             return Ok(());
         };
+        if let Some(size_bytes) = packed_bytes {
+            self.found.push(ListedBlob { key, size_bytes });
+            return Ok(());
+        }
         let path = BlobLocation::of(&key).path();
         match rustix::fs::statat(self.root.directories.top(), path, AtFlags::SYMLINK_NOFOLLOW) {
             Ok(stat) => {
@@ -122,6 +139,8 @@ fn sort_text(path: &str, name: &str, is_folder: bool) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use std::path::Path;
 
     use proptest::prelude::*;

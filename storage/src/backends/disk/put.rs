@@ -3,16 +3,19 @@
 //! holds no thread, and memory holds two batches at most. File operations are in `upload.rs`.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{Either, select};
 use vaultaire_proto::BackendKey;
 
-use super::read;
+use super::Disk;
+use super::pack::{self, MEMBER_BYTES_MAX};
+use super::read::{self, FoundBlob};
 use super::root::{DiskRoot, IoKind};
 use super::upload::{CommitRace, Upload};
-use crate::backend::{ByteStream, ExpectedLength, StoredBlob};
+use crate::backend::{ByteStream, ExpectedLength, StoredBlob, one_chunk_stream};
 use crate::error::Error;
 
 /// Bodies up to this size are written by one call, larger ones in batches of it.
@@ -30,17 +33,22 @@ struct Batch {
 
 /// Writes a body under a key that was never used.
 pub async fn put(
-    root: &Arc<DiskRoot>,
+    disk: &Disk,
     key: &BackendKey,
     label: Vec<u8>,
     size_hint: Option<u64>,
     mut body: ByteStream,
 ) -> Result<StoredBlob, Error> {
+    let root = &disk.root;
     let length = ExpectedLength { key, expected_bytes: size_hint };
     let batch = next_batch(&mut body).await?;
     if batch.is_last {
         length.check(batch.size_bytes)?;
-        let chunks = batch.chunks;
+        let Batch { chunks, size_bytes, .. } = batch;
+        let fits_pack = size_bytes <= MEMBER_BYTES_MAX && disk.writes_packs.load(Ordering::Relaxed);
+        if fits_pack && pack::writer::add(root, key, &chunks, &label).await? {
+            return Ok(StoredBlob { size_bytes });
+        }
         let write = move |root: &_, key: &_| Upload::create(root)?.write(key, &chunks);
         return finish(root, key, label, write).await;
     }
@@ -49,15 +57,17 @@ pub async fn put(
     finish(root, key, label, move |_root, _key| Ok(upload)).await
 }
 
-pub async fn copy(
-    root: &Arc<DiskRoot>,
-    from: &BackendKey,
-    to: &BackendKey,
-) -> Result<StoredBlob, Error> {
-    let (source, _size_bytes) = read::open(root, from).await?;
-    // The copy belongs to another object, and this does not know which.
-    let write = move |root: &_, to: &_| Upload::create(root)?.write_file(to, &source);
-    finish(root, to, Vec::new(), write).await
+/// The copy has no label: it belongs to another object, and this does not know which.
+pub async fn copy(disk: &Disk, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
+    match read::find(&disk.root, from).await? {
+        FoundBlob::Member(record) => {
+            put(disk, to, Vec::new(), None, one_chunk_stream(record.bytes)).await
+        }
+        FoundBlob::File { file, .. } => {
+            let write = move |root: &_, to: &_| Upload::create(root)?.write_file(to, &file);
+            finish(&disk.root, to, Vec::new(), write).await
+        }
+    }
 }
 
 /// Writes what is not written yet, makes it durable and gives it its name. If the caller goes away

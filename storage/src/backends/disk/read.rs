@@ -16,6 +16,8 @@ use rustix::io::{Errno, ReadWriteFlags};
 use vaultaire_proto::BackendKey;
 
 use super::layout::BlobLocation;
+use super::pack;
+use super::pack::table::Record;
 use super::root::{DiskRoot, IoKind};
 use crate::backend::{BlobReader, ByteStream, one_chunk_stream, resolve_range};
 use crate::error::Error;
@@ -29,16 +31,36 @@ const CACHED_CHUNK_BYTES: u64 = 128 * 1024;
 /// The size of the chunks that a blocking thread reads from the disk.
 const DISK_CHUNK_BYTES: u64 = 512 * 1024;
 
-/// Opens a blob and returns its size.
-pub async fn open(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<(File, u64), Error> {
+pub enum FoundBlob {
+    Member(Record),
+    File { file: File, size_bytes: u64 },
+}
+
+/// Looks into the blob's pack, and then for its own file, which a damaged pack does not hide.
+pub async fn find(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<FoundBlob, Error> {
+    let damage = match pack::read::member(root, key).await {
+        Ok(Some(record)) => return Ok(FoundBlob::Member(record)),
+        absent => absent.err(),
+    };
+    let opened = Box::pin(open(root, key)).await;
+    let (file, size_bytes) = opened.map_err(|error| damage.unwrap_or(error))?;
+    Ok(FoundBlob::File { file, size_bytes })
+}
+
+/// Fails with `AGAIN` if it would wait for the disk.
+pub fn open_cached(root: &DiskRoot, path: &str) -> Result<OwnedFd, Errno> {
+    if !root.tries_cache.load(Ordering::Relaxed) {
+        return Err(Errno::AGAIN);
+    }
+    let top = root.directories.top();
+    rustix::fs::openat2(top, path, root.read_flags, Mode::empty(), ResolveFlags::CACHED)
+}
+
+async fn open(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<(File, u64), Error> {
     let path = BlobLocation::of(key).path();
-    if root.tries_cache.load(Ordering::Relaxed) {
-        let top = root.directories.top();
-        match rustix::fs::openat2(top, &path, root.read_flags, Mode::empty(), ResolveFlags::CACHED)
-        {
-            Err(Errno::AGAIN) => {}
-            opened => return with_size(root, key, opened),
-        }
+    match open_cached(root, &path) {
+        Err(Errno::AGAIN) => {}
+        opened => return with_size(root, key, opened),
     }
     let key = key.clone();
     root.blocking(IoKind::Read, "get", move |root| {
@@ -54,7 +76,15 @@ pub async fn get(
     key: &BackendKey,
     range: Option<Range<u64>>,
 ) -> Result<BlobReader, Error> {
-    let (file, size_bytes) = open(root, key).await?;
+    let (file, size_bytes) = match find(root, key).await? {
+        FoundBlob::File { file, size_bytes } => (file, size_bytes),
+        FoundBlob::Member(Record { bytes, .. }) => {
+            let size_bytes = bytes.len() as u64;
+            let range = resolve_range(range, size_bytes)?;
+            let stream = one_chunk_stream(bytes.slice(range.start as usize..range.end as usize));
+            return Ok(BlobReader { size_bytes, range, stream });
+        }
+    };
     let range = resolve_range(range, size_bytes)?;
     let length = range.end - range.start;
     if length <= SINGLE_CHUNK_BYTES && root.tries_cache.load(Ordering::Relaxed) {
@@ -91,7 +121,7 @@ fn with_size(
 }
 
 /// Reads at most `length` bytes from the page cache, or none if it does not have them.
-fn read_cached(root: &DiskRoot, file: &File, offset: u64, length: u64) -> Bytes {
+pub fn read_cached(root: &DiskRoot, file: &File, offset: u64, length: u64) -> Bytes {
     let length = usize::try_from(length.min(CACHED_CHUNK_BYTES)).expect("a chunk fits into memory");
     let mut buffer = vec![0; length];
     let mut filled = 0;

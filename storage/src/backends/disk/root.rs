@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use quick_cache::sync::Cache;
 use rustix::fs::{AtFlags, FlockOperation, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 use tokio::sync::Semaphore;
@@ -17,9 +18,10 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 use vaultaire_proto::{BackendId, BackendKey};
 
-use super::directories::{Directories, each_entry, open_or_make};
+use super::directories::{Directories, each_entry, open_of_each_max, open_or_make};
 use super::identity;
 use super::layout::BlobLocation;
+use super::pack::writer::PackWriters;
 use super::write_probe::{Failure, Outcome, WriteProbe};
 use crate::backends::identity::{Claim, Identity};
 use crate::error::Error;
@@ -58,6 +60,9 @@ pub struct DiskRoot {
     writes: Arc<Semaphore>,
     reads: Arc<Semaphore>,
     pub write_probe: WriteProbe,
+    pub packs: PackWriters,
+    /// The packs that were read lately, by their paths. Opening one takes as long as reading from it twice.
+    pub open_packs: Cache<String, Arc<File>>,
     /// Held for its lock.
     _lock: File,
 }
@@ -103,25 +108,35 @@ impl DiskRoot {
             writes: Arc::new(Semaphore::new(WRITES_MAX)),
             reads: Arc::new(Semaphore::new(READS_MAX)),
             write_probe: WriteProbe::default(),
+            packs: PackWriters::default(),
+            open_packs: Cache::new(open_of_each_max()),
             _lock: lock,
         })
     }
 
-    /// Runs a file operation on a blocking thread, within the limits of this disk. A write to a disk
-    /// that takes none any more is given up. It may still happen when the disk goes on.
+    /// Runs a file operation on a blocking thread, within the limits of this disk.
     pub async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         kind: IoKind,
         operation: &'static str,
         work: impl FnOnce(&Self) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        if kind == IoKind::Read {
-            return self.run(kind, operation, work).await;
+        let running = self.run(kind, operation, work);
+        match kind {
+            IoKind::Read => running.await,
+            IoKind::Write => self.unless_hanging(running).await,
         }
+    }
+
+    /// Gives up a write to a disk that takes none any more. It may still happen when the disk goes on.
+    pub async fn unless_hanging<T>(
+        self: &Arc<Self>,
+        write: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
         if let Some(since) = self.write_probe.hangs_for() {
             return Err(self.hanging(since));
         }
-        let mut running = pin!(self.run(kind, operation, work));
+        let mut running = pin!(write);
         loop {
             if let Ok(done) = timeout(self.write_probe.hangs_after, &mut running).await {
                 return done;
@@ -151,7 +166,8 @@ impl DiskRoot {
         });
     }
 
-    async fn run<T: Send + 'static>(
+    /// Like [`Self::blocking`], however long it takes.
+    pub async fn run<T: Send + 'static>(
         self: &Arc<Self>,
         kind: IoKind,
         operation: &'static str,
@@ -179,7 +195,7 @@ impl DiskRoot {
         self.next_incoming.fetch_add(1, Ordering::Relaxed).to_string()
     }
 
-    /// Deletes a blob durably, and its folders if they are empty now.
+    /// Deletes a blob's own file durably, and its folders if they are empty now.
     pub fn remove(&self, key: &BackendKey) -> Result<(), Error> {
         self.identify()?;
         let location = BlobLocation::of(key);

@@ -16,6 +16,7 @@ use vaultaire_proto::BackendKey;
 use super::directories::Folder;
 use super::label;
 use super::layout::BlobLocation;
+use super::pack;
 use super::root::DiskRoot;
 use crate::backend::StoredBlob;
 use crate::error::Error;
@@ -127,6 +128,9 @@ impl Upload {
     }
 
     fn publish(&self, key: &BackendKey, location: &BlobLocation) -> Result<Arc<Folder>, Error> {
+        if pack::read::has(&self.root, key) {
+            return Err(Error::AlreadyExists { backend: self.root.id, key: key.clone() });
+        }
         for _attempt in 0..ATTEMPTS_MAX {
             let folder = self
                 .root

@@ -1,0 +1,64 @@
+//! `vaultaire backend unpack`: takes the blobs out of a pack, without a cluster.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::PathBuf;
+
+use serde_json::json;
+use vaultaire_cluster::data_dir::files;
+use vaultaire_cluster::error::Error;
+use vaultaire_storage::backends::disk::pack::{self, Member};
+
+use crate::output::{Output, bytes, table};
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// A file of a disk whose name begins with %.
+    pack: PathBuf,
+    /// A new folder, which gets a file for each blob [default: they are only listed].
+    #[arg(long)]
+    output: Option<PathBuf>,
+}
+
+pub fn run(Args { pack, output: folder }: Args, output: Output) -> Result<(), Error> {
+    let read = File::open(&pack).and_then(|file| pack::unpack(&file));
+    let (members, damaged) = read.map_err(|source| Error::file("read", &pack, source))?;
+    let pack = pack.display();
+    if members.is_empty() {
+        return Err(Error::Usage(format!(
+            "{pack} has no whole blob; packs lie below blobs/w of a disk, and their names begin with %"
+        )));
+    }
+    if let Some(folder) = &folder {
+        fs::create_dir(folder).map_err(|source| Error::file("create", folder, source))?;
+        for member in &members {
+            let path = folder.join(member.number.to_string());
+            let written = files::create_private(&path)?.write_all(&member.bytes);
+            written.map_err(|source| Error::file("write", &path, source))?;
+        }
+    }
+    let value =
+        json!({ "blobs": members.iter().map(to_json).collect::<Vec<_>>(), "damaged": damaged });
+    output.print(&value, || table(&["FILE", "SIZE", "OBJECT"], members.iter().map(row)))?;
+    match damaged {
+        0 => Ok(()),
+        _ => Err(Error::Found(format!(
+            "{damaged} more blob(s) of {pack} are damaged or cut; other disks may have copies"
+        ))),
+    }
+}
+
+/// `None`: the blob has no name, or an encrypted one.
+fn url(member: &Member) -> Option<String> {
+    let names = &member.description.attributes;
+    (!names.key.is_empty()).then(|| format!("s3://{}/{}", names.bucket, names.key))
+}
+
+fn to_json(member: &Member) -> serde_json::Value {
+    json!({ "file": member.number.to_string(), "size_bytes": member.bytes.len(), "object": url(member) })
+}
+
+fn row(member: &Member) -> Vec<String> {
+    let object = url(member).map_or("-".to_owned(), |url| url.escape_debug().to_string());
+    vec![member.number.to_string(), bytes(member.bytes.len() as u64), object]
+}

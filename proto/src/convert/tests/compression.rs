@@ -1,0 +1,28 @@
+//! Samples of what came with compression and packs.
+
+use super::golden::Golden;
+use super::samples::{BUCKET, entry, put_version, sealed_blob, version};
+use crate::command::changes::BucketChange;
+use crate::command::level::PACKS_LEVEL;
+use crate::command::{Operation, PutVersion};
+use crate::object::{Blob, Body, Compression, Version};
+
+pub fn check(golden: &mut Golden) {
+    let compression =
+        Some(Compression { size_bytes: 5 << 20, crc64nvme: 7, frame_sizes: vec![1, 2, 3] });
+    let blob = Blob { compression, ..sealed_blob() };
+    let (spared_bytes, body) = (blob.spared_bytes(), Body::Whole(blob.clone()));
+    golden.check("version.compressed", &Version { spared_bytes, body, ..version() });
+    let Operation::PutVersion(put) = put_version() else { panic!("it is no put") };
+    for (name, operation) in [
+        ("put_compressed", Operation::PutVersion(PutVersion { blob, ..put })),
+        (
+            "compress",
+            Operation::ChangeBucket { bucket: BUCKET, change: BucketChange::Compression(true) },
+        ),
+        ("allow_packs", Operation::RaiseKinds { kinds: PACKS_LEVEL }),
+    ] {
+        assert_eq!(operation.profile().level, 19, "{name}");
+        golden.check(&format!("entry.{name}"), &entry(operation));
+    }
+}

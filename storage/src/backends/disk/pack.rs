@@ -1,0 +1,79 @@
+//! Packs: small blobs of one epoch share a file, and so its syncs and its blocks. Nothing outside the
+//! disk knows of them, since each member keeps its own key.
+//!
+//! A pack is a table of slots, then the bytes and the label of each member. The number of a key tells its
+//! pack and its slot, so there is no index to keep in memory or to rebuild after a crash. A key whose slot
+//! does not name it may have a file of its own.
+
+mod file;
+pub(super) mod read;
+pub(super) mod table;
+pub(super) mod writer;
+
+#[cfg(test)]
+mod tests;
+
+use std::fs::File;
+use std::io;
+
+use bytes::Bytes;
+use vaultaire_proto::{BackendKey, BlobKey};
+
+use crate::backend::BlobDescription;
+use table::{SLOTS, Table};
+
+/// Larger blobs have files of their own. A pack of such members has 8 MiB.
+pub(super) const MEMBER_BYTES_MAX: u64 = 64 * 1024;
+
+/// Begins the names of packs. Keys cannot contain it.
+const MARK: char = '%';
+
+/// Whether a file of this name is a pack.
+pub fn is_name(name: &str) -> bool {
+    name.strip_prefix(MARK).is_some_and(|number| number.parse::<u64>().is_ok())
+}
+
+/// Where a blob is if it is in a pack.
+#[derive(Clone, Debug)]
+pub(super) struct Seat {
+    /// The pack's path below `blobs/`.
+    path: String,
+    number: u64,
+}
+
+impl Seat {
+    /// `None`: it is no key of an epoch. People look for backups by their names.
+    pub fn of(key: &BackendKey) -> Option<Self> {
+        let (folder, name) = key.as_str().rsplit_once('/')?;
+        let is_plain = name == "0" || !name.starts_with('0');
+        let number = name.parse().ok().filter(|_| is_plain && folder.starts_with("w/"))?;
+        let pack = BlobKey::count_in(number) / SLOTS as u64;
+        Some(Self { path: format!("{folder}/{MARK}{pack}"), number })
+    }
+}
+
+/// A blob that was read from a pack.
+#[derive(Clone, Debug)]
+pub struct Member {
+    /// The last segment of its key.
+    pub number: u64,
+    pub bytes: Bytes,
+    pub description: BlobDescription,
+}
+
+/// Reads a pack without its disk. Returns the members that are whole, and how many are damaged.
+pub fn unpack(file: &File) -> io::Result<(Vec<Member>, usize)> {
+    let table = Table::read(file)?;
+    let (mut whole, mut damaged) = (Vec::new(), table.damaged());
+    for entry in table.entries() {
+        match entry.read(file)? {
+            Some(record) => whole.push(Member {
+                number: entry.number,
+                description: record.description(),
+                bytes: record.bytes,
+            }),
+            None => damaged += 1,
+        }
+    }
+    Ok((whole, damaged))
+}

@@ -1,0 +1,104 @@
+//! Reads members of packs. Readers take no lock: bytes never move within a file, and slot and bytes are
+//! read through the same descriptor.
+
+use std::fs::File;
+use std::io;
+use std::sync::Arc;
+
+use rustix::fs::Mode;
+use rustix::io::Errno;
+use vaultaire_proto::BackendKey;
+
+use super::Seat;
+use super::table::{Record, SLOT_BYTES, Slot, Table};
+use crate::backends::disk::read::{open_cached, read_cached};
+use crate::backends::disk::root::{DiskRoot, IoKind};
+use crate::error::Error;
+
+/// A member that is deleted while it is read looks damaged, and is gone at the second look.
+const LOOKS: usize = 2;
+
+/// `None`: no pack has this blob.
+pub async fn member(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<Option<Record>, Error> {
+    let Some(seat) = Seat::of(key) else { return Ok(None) };
+    if let Ok(found) = from_cache(root, &seat) {
+        return Ok(found);
+    }
+    let key = key.clone();
+    Box::pin(root.blocking(IoKind::Read, "get", move |root| from_disk(root, &seat, &key))).await
+}
+
+/// The number and the size of each member of the pack at this path. Blocks.
+pub fn sizes(root: &DiskRoot, path: &str) -> io::Result<Vec<(u64, u64)>> {
+    let Some(file) = open(root, path)? else { return Ok(Vec::new()) };
+    Ok(Table::read(&file)?.entries().map(|entry| (entry.number, entry.size_bytes)).collect())
+}
+
+/// Whether a pack is known to have this blob. Blocks.
+pub fn has(root: &DiskRoot, key: &BackendKey) -> bool {
+    Seat::of(key).is_some_and(|seat| matches!(from_disk(root, &seat, key), Ok(Some(_))))
+}
+
+/// The page cache has no clear answer.
+struct AskDisk;
+
+fn from_cache(root: &DiskRoot, seat: &Seat) -> Result<Option<Record>, AskDisk> {
+    if let Some(file) = root.open_packs.get(&seat.path) {
+        // The file may have been deleted or replaced since, so only a member that it has counts.
+        if !rustix::fs::fstat(&file).is_ok_and(|stat| stat.st_nlink > 0) {
+            root.open_packs.remove(&seat.path);
+        } else if let found @ Ok(Some(_)) = from_cached_file(root, &file, seat) {
+            return found;
+        }
+    }
+    let file = match open_cached(root, &seat.path) {
+        Ok(descriptor) => File::from(descriptor),
+        Err(Errno::NOENT) => return Ok(None),
+        Err(_) => return Err(AskDisk),
+    };
+    let found = from_cached_file(root, &file, seat)?;
+    if found.is_some() {
+        root.open_packs.insert(seat.path.clone(), Arc::new(file));
+    }
+    Ok(found)
+}
+
+fn from_cached_file(root: &DiskRoot, file: &File, seat: &Seat) -> Result<Option<Record>, AskDisk> {
+    let slot = read_cached(root, file, Slot::place(seat.number).start as u64, SLOT_BYTES as u64);
+    match (slot.len() == SLOT_BYTES).then(|| Slot::decode(&slot)) {
+        Some(Slot::Taken(entry)) if entry.number == seat.number => {
+            let bytes = read_cached(root, file, entry.offset, entry.length());
+            entry.check(bytes).map(Some).ok_or(AskDisk)
+        }
+        Some(Slot::Taken(_) | Slot::Empty) => Ok(None),
+        Some(Slot::Damaged) | None => Err(AskDisk),
+    }
+}
+
+fn from_disk(root: &DiskRoot, seat: &Seat, key: &BackendKey) -> Result<Option<Record>, Error> {
+    let failed = |error| Error::file(root.id, "read the pack of", key.as_str(), error);
+    let Some(file) = open(root, &seat.path).map_err(failed)? else { return Ok(None) };
+    for _look in 0..LOOKS {
+        match Table::read(&file).map_err(failed)?.slot(seat.number) {
+            Slot::Taken(entry) if entry.number == seat.number => {
+                if let Some(record) = entry.read(&file).map_err(failed)? {
+                    return Ok(Some(record));
+                }
+            }
+            Slot::Taken(_) | Slot::Empty => return Ok(None),
+            Slot::Damaged => {}
+        }
+    }
+    Err(Error::Corrupt {
+        subject: format!("blob {key} of backend {}", root.id),
+        reason: format!("it does not have the checksum that its pack {} records", seat.path),
+    })
+}
+
+fn open(root: &DiskRoot, path: &str) -> io::Result<Option<File>> {
+    match rustix::fs::openat(root.directories.top(), path, root.read_flags, Mode::empty()) {
+        Ok(descriptor) => Ok(Some(descriptor.into())),
+        Err(Errno::NOENT | Errno::NOTDIR | Errno::NAMETOOLONG) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}

@@ -1,0 +1,172 @@
+//! Gives each pack one writer at a time, on a blocking thread. It takes all that waits, and syncs once
+//! for it. Who is alone never waits for others.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use quick_cache::sync::Cache;
+use tokio::sync::oneshot;
+use vaultaire_proto::BackendKey;
+
+use super::Seat;
+use super::file::{NewMember, PackFile};
+use crate::backends::disk::root::{DiskRoot, IoKind};
+use crate::error::Error;
+
+/// More than the packs that are filled at once. One that is forgotten costs a sync of its folder.
+const DURABLE_NAMES_MAX: usize = 4096;
+
+#[derive(Debug)]
+pub struct PackWriters {
+    /// A pack is here while it has a writer. Each change has a caller who waits, which bounds them.
+    waiting: Mutex<HashMap<String, Changes>>,
+    /// Packs whose folders were synced since they got their files.
+    pub(super) durable_names: Cache<String, ()>,
+}
+
+impl Default for PackWriters {
+    fn default() -> Self {
+        Self { waiting: Mutex::default(), durable_names: Cache::new(DURABLE_NAMES_MAX) }
+    }
+}
+
+type Answer = oneshot::Sender<io::Result<bool>>;
+
+#[derive(Debug, Default)]
+struct Changes {
+    additions: Vec<(NewMember, Answer)>,
+    removals: Vec<(u64, Answer)>,
+}
+
+/// Stores a blob durably. Returns false if its pack has no place for it.
+pub async fn add(
+    root: &Arc<DiskRoot>,
+    key: &BackendKey,
+    chunks: &[Bytes],
+    label: &[u8],
+) -> Result<bool, Error> {
+    submit(root, "write", key, |changes, number, answer| {
+        let member = NewMember { number, chunks: chunks.to_vec(), label: label.to_vec() };
+        changes.additions.push((member, answer));
+    })
+    .await
+}
+
+/// Deletes a blob durably. Returns false if no pack had it.
+pub async fn remove(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<bool, Error> {
+    submit(root, "delete", key, |changes, number, answer| changes.removals.push((number, answer)))
+        .await
+}
+
+async fn submit(
+    root: &Arc<DiskRoot>,
+    operation: &'static str,
+    key: &BackendKey,
+    queue: impl FnOnce(&mut Changes, u64, Answer),
+) -> Result<bool, Error> {
+    let Some(Seat { path, number }) = Seat::of(key) else { return Ok(false) };
+    root.unless_hanging(async {
+        let (answer, answered) = oneshot::channel();
+        let has_writer = {
+            let mut waiting = root.packs.waiting.lock();
+            let has_writer = waiting.contains_key(&path);
+            queue(waiting.entry(path.clone()).or_default(), number, answer);
+            has_writer
+        };
+        if !has_writer {
+            // It goes on if its first caller leaves, since others may wait by then.
+            tokio::spawn(Writer { root: Arc::clone(root), path, is_done: false }.run());
+        }
+        let outcome = answered.await.map_err(|_| Error::Stopped { operation })?;
+        outcome.map_err(|error| Error::file(root.id, operation, key.as_str(), error))
+    })
+    .await
+}
+
+struct Writer {
+    root: Arc<DiskRoot>,
+    path: String,
+    is_done: bool,
+}
+
+impl Writer {
+    /// The writer itself goes to the thread, so that the pack gets no other one while that works.
+    async fn run(mut self) -> Result<(), Error> {
+        let root = Arc::clone(&self.root);
+        loop {
+            // Requests that can run come first, and join this sync.
+            tokio::task::yield_now().await;
+            let Some(Changes { additions, removals }) = self.next() else { return Ok(()) };
+            let work = move |_root: &DiskRoot| {
+                let abandoned = self.append(additions);
+                self.remove(removals, abandoned);
+                Ok(self)
+            };
+            self = root.run(IoKind::Write, "write", work).await?;
+        }
+    }
+
+    fn next(&mut self) -> Option<Changes> {
+        let mut waiting = self.root.packs.waiting.lock();
+        let changes = std::mem::take(waiting.get_mut(&self.path)?);
+        self.is_done = changes.additions.is_empty() && changes.removals.is_empty();
+        if self.is_done {
+            waiting.remove(&self.path);
+        }
+        (!self.is_done).then_some(changes)
+    }
+
+    /// Returns the members whose callers went away meanwhile. Nobody would know them.
+    fn append(&self, additions: Vec<(NewMember, Answer)>) -> Vec<u64> {
+        let (members, answers): (Vec<_>, Vec<_>) = additions.into_iter().unzip();
+        if members.is_empty() {
+            return Vec::new();
+        }
+        let pack = PackFile::open_or_make(&self.root, &self.path);
+        let added = pack.and_then(|pack| pack.append(&members));
+        let mut abandoned = Vec::new();
+        for (place, answer) in answers.into_iter().enumerate() {
+            if let Err(Ok(true)) = answer.send(share(&added, place)) {
+                abandoned.push(members[place].number);
+            }
+        }
+        abandoned
+    }
+
+    fn remove(&self, removals: Vec<(u64, Answer)>, abandoned: Vec<u64>) {
+        let (mut numbers, answers): (Vec<_>, Vec<_>) = removals.into_iter().unzip();
+        numbers.extend(abandoned);
+        if numbers.is_empty() {
+            return;
+        }
+        let removed = PackFile::open(&self.root, &self.path).and_then(|pack| match pack {
+            Some(pack) => pack.remove(&numbers),
+            None => Ok(vec![false; numbers.len()]),
+        });
+        for (place, answer) in answers.into_iter().enumerate() {
+            let _caller_left = answer.send(share(&removed, place));
+        }
+    }
+}
+
+impl Drop for Writer {
+    /// If it panics, or never runs because the process stops, those who wait get an error.
+    fn drop(&mut self) {
+        if !self.is_done {
+            self.root.packs.waiting.lock().remove(&self.path);
+        }
+    }
+}
+
+/// One caller's part of a common outcome.
+fn share(outcome: &io::Result<Vec<bool>>, place: usize) -> io::Result<bool> {
+    match outcome {
+        Ok(each) => Ok(each[place]),
+        Err(error) => {
+            Err(error.raw_os_error().map_or(error.kind().into(), io::Error::from_raw_os_error))
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! Turns stored bytes into a range of the client's: verifies, decrypts and expands them. It says which
+//! bytes it wants and reads nothing itself, so its caller may take them from any copy.
+
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use crc_fast::{CrcAlgorithm, Digest};
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+use vaultaire_proto::object::{Blob, Location};
+
+use super::expand::{DAMAGED_FRAME, Expander};
+use super::frames::{self, FRAME_BYTES, FrameSizes};
+use super::seal::{self, MasterKey, Opener};
+use super::verify::Damage;
+
+/// The tables of 1 TiB of content, in 16 MiB.
+const CACHED_FRAMES_MAX: u64 = 4 << 20;
+const CACHED_TABLES: usize = 4096;
+
+/// The tables of large compressed blobs that were read in ranges lately, by their first copies.
+#[derive(Clone, Debug)]
+pub struct FrameTables(Arc<Cache<Location, Arc<FrameSizes>, FrameCount>>);
+
+#[derive(Clone)]
+struct FrameCount;
+
+impl Weighter<Location, Arc<FrameSizes>> for FrameCount {
+    fn weight(&self, _copy: &Location, sizes: &Arc<FrameSizes>) -> u64 {
+        sizes.0.len() as u64
+    }
+}
+
+impl Default for FrameTables {
+    fn default() -> Self {
+        Self(Arc::new(Cache::with_weighter(CACHED_TABLES, CACHED_FRAMES_MAX, FrameCount)))
+    }
+}
+
+pub struct Decoder {
+    unsealer: Unsealer,
+    stage: Stage,
+}
+
+enum Stage {
+    Uncompressed,
+    /// The table is read first, to find the frames of the range.
+    Table(Box<TableRead>),
+    /// `range` is what is left to return, counted from the start of the next frame.
+    Frames {
+        expander: Expander,
+        range: Range<u64>,
+    },
+}
+
+struct TableRead {
+    bytes: Vec<u8>,
+    blob: Blob,
+    key: Option<MasterKey>,
+    range: Range<u64>,
+    tables: FrameTables,
+}
+
+impl Decoder {
+    /// An encrypted blob needs its key.
+    pub fn new(
+        blob: &Blob,
+        key: Option<&MasterKey>,
+        range: Range<u64>,
+        tables: &FrameTables,
+    ) -> Self {
+        if blob.compression.is_none() {
+            return Self { unsealer: Unsealer::new(blob, key, range), stage: Stage::Uncompressed };
+        }
+        if range == (0..blob.content_bytes()) {
+            return Self::of_frames(Unsealer::new(blob, key, 0..blob.unsealed_bytes()), &range);
+        }
+        let cached = || tables.0.get(blob.copies.first()?);
+        if let Some(sizes) = FrameSizes::of_row(blob).map(Arc::new).or_else(cached) {
+            return Self::of_frames(Unsealer::new(blob, key, sizes.covering(&range)), &range);
+        }
+        let unsealer = Unsealer::new(blob, key, frames::table_range(blob));
+        let (blob, key, tables) = (blob.clone(), key.cloned(), tables.clone());
+        let read = TableRead { bytes: Vec::new(), blob, key, range, tables };
+        Self { unsealer, stage: Stage::Table(Box::new(read)) }
+    }
+
+    fn of_frames(unsealer: Unsealer, range: &Range<u64>) -> Self {
+        let before = range.start - range.start % FRAME_BYTES as u64;
+        let range = range.start - before..range.end - before;
+        Self { unsealer, stage: Stage::Frames { expander: Expander::default(), range } }
+    }
+
+    /// The stored bytes that it waits for. After a table, they do not follow the former ones.
+    pub fn wanted(&self) -> Range<u64> {
+        self.unsealer.wanted.clone()
+    }
+
+    /// Takes the first of the wanted bytes, once [`Self::take`] has nothing left.
+    pub fn push(&mut self, stored: Bytes) -> Result<(), Damage> {
+        self.unsealer.push(stored)?;
+        let pieces = std::iter::from_fn(|| self.unsealer.take());
+        match &mut self.stage {
+            Stage::Uncompressed => {}
+            Stage::Frames { expander, .. } => pieces.for_each(|piece| expander.push(&piece)),
+            Stage::Table(read) => {
+                pieces.for_each(|piece| read.bytes.extend_from_slice(&piece));
+                if self.unsealer.wanted.is_empty() {
+                    *self = read.finish()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The next of the client's bytes. The last ones wait for all that is wanted, so that nobody gets a
+    /// whole blob whose checksum is wrong.
+    pub fn take(&mut self) -> Result<Option<Bytes>, Damage> {
+        let Stage::Frames { expander, range } = &mut self.stage else {
+            return Ok(self.unsealer.take());
+        };
+        let (has_all, is_last) = (self.unsealer.wanted.is_empty(), range.end <= FRAME_BYTES as u64);
+        if range.is_empty() || is_last && !has_all {
+            return Ok(None);
+        }
+        let end = range.end.min(FRAME_BYTES as u64);
+        match expander.next_frame()? {
+            Some(frame) if frame.len() as u64 >= end => {
+                let piece = range.start as usize..end as usize;
+                *range = 0..range.end - end;
+                // A slow reader of a few bytes is not to hold their frame.
+                Ok(Some(if piece.len() < frame.len() {
+                    Bytes::copy_from_slice(&frame[piece])
+                } else {
+                    frame
+                }))
+            }
+            None if !has_all => Ok(None),
+            Some(_) | None => Err(DAMAGED_FRAME),
+        }
+    }
+}
+
+impl TableRead {
+    fn finish(&self) -> Result<Decoder, Damage> {
+        let Self { bytes, blob, key, range, tables } = self;
+        let sizes =
+            FrameSizes::of_table(blob, bytes).ok_or(Damage("its table of frames is damaged"))?;
+        let unsealer = Unsealer::new(blob, key.as_ref(), sizes.covering(range));
+        if let Some(copy) = blob.copies.first() {
+            tables.0.insert(*copy, Arc::new(sizes));
+        }
+        Ok(Decoder::of_frames(unsealer, range))
+    }
+}
+
+/// Gives a range of a blob as it was before any encryption.
+struct Unsealer {
+    wanted: Range<u64>,
+    check: Check,
+    ready: [Bytes; 2],
+}
+
+/// The large ones are boxed, since every GET moves this about.
+enum Check {
+    /// The checksum of a part of a plain blob is not known.
+    None,
+    Whole {
+        crc: Box<Digest>,
+        expected: u64,
+    },
+    Sealed(Box<Opener>),
+}
+
+impl Unsealer {
+    fn new(blob: &Blob, key: Option<&MasterKey>, range: Range<u64>) -> Self {
+        let (wanted, check) = match key.zip(blob.sealing.as_ref()) {
+            Some((key, sealing)) => {
+                let opener = Opener::new(key, &sealing.salt, sealing.size_bytes, &range);
+                (seal::stored_range(sealing.size_bytes, &range), Check::Sealed(Box::new(opener)))
+            }
+            None if range == (0..blob.size_bytes) => {
+                let crc = Box::new(Digest::new(CrcAlgorithm::Crc64Nvme));
+                (range, Check::Whole { crc, expected: blob.crc64nvme })
+            }
+            None => (range, Check::None),
+        };
+        Self { wanted, check, ready: Default::default() }
+    }
+
+    fn push(&mut self, stored: Bytes) -> Result<(), Damage> {
+        self.wanted.start = self.wanted.start.saturating_add(stored.len() as u64);
+        if self.wanted.start > self.wanted.end {
+            return Err(Damage("it is longer than recorded"));
+        }
+        self.ready = match &mut self.check {
+            Check::None => [stored, Bytes::new()],
+            Check::Whole { crc, expected } => {
+                crc.update(&stored);
+                if self.wanted.is_empty() && crc.finalize() != *expected {
+                    return Err(Damage("its checksum is not the recorded one"));
+                }
+                [stored, Bytes::new()]
+            }
+            Check::Sealed(opener) => opener.push(stored)?,
+        };
+        Ok(())
+    }
+
+    fn take(&mut self) -> Option<Bytes> {
+        self.ready.iter_mut().find(|piece| !piece.is_empty()).map(std::mem::take)
+    }
+}
