@@ -155,6 +155,17 @@ pub async fn refusal(
     if owns && !is_narrowed && mends {
         return Ok(None);
     }
+    // Boxed, so that other requests do not carry its size.
+    Box::pin(refusal_by_rules(ctx, bucket, wanted)).await
+}
+
+async fn refusal_by_rules(
+    ctx: &Context,
+    bucket: &Bucket,
+    wanted: Wanted<'_>,
+) -> Result<Option<Refusal>, Error> {
+    let (identity, acls_count) = (wanted.identity, acl::counts(ctx, bucket));
+    let (owns, is_limited) = (identity.user == Some(bucket.owner), identity.policies_changed > 0);
     let rules = rules::of(ctx, bucket).await?;
     let signer = SignerPolicies::of(ctx, identity).await?;
     let of_bucket = rules.policy.iter().map(|policy| ("the bucket's policy", policy));

@@ -43,6 +43,9 @@ pub enum Outcome {
 /// Evaluates the conditions of a read. An ETag condition overrides the date beside it, and an
 /// invalid date is ignored. A condition that is not readable text fails.
 pub fn evaluate(headers: &HeaderMap, names: &ConditionHeaders, validators: Validators) -> Outcome {
+    if !headers.keys().any(|name| names.contains(&name.as_str())) {
+        return Outcome::Proceed;
+    }
     let [if_match, if_none_match, if_modified_since, if_unmodified_since] = *names;
     if names.iter().flat_map(|name| headers.get_all(*name)).any(|value| value.to_str().is_err()) {
         return Outcome::Failed;

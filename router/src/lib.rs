@@ -3,7 +3,7 @@
 //!
 //! A request passes `server -> service -> gate -> s3s (signatures) -> s3 (dispatch) -> ops`. One for an
 //! adopted bucket goes to `adopted` instead of `ops`. `custody` carries the objects of one that the cluster
-//! owns from and to its origin.
+//! owns from and to its origin. Most GETs and PUTs take `short_way` instead of s3s.
 
 // Other builds of the crate check the code outside of tests.
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
@@ -59,6 +59,7 @@ pub mod request_id;
 pub mod s3;
 pub mod server;
 pub mod service;
+mod short_way;
 pub mod storage_class;
 pub mod tags;
 pub mod targets;

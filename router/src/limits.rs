@@ -145,6 +145,8 @@ pub const EPOCH_HELD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 pub const EPOCHS_RETIRED_MAX: usize = 1024;
 /// Secrets kept unsealed in memory.
 pub const SECRETS_CACHED_MAX: usize = 4096;
+/// Buckets whose ids are kept in memory.
+pub const BUCKETS_CACHED_MAX: usize = 4096;
 
 /// A limit in the unit of the catalog's times.
 pub fn ms(limit: Duration) -> u64 {

@@ -4,7 +4,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::{Bucket, Upload, UploadPart};
-use vaultaire_proto::{BucketId, Consistency, ObjectKey, UploadId, VersionId};
+use vaultaire_proto::{BucketId, CatalogError, Consistency, ObjectKey, UploadId, VersionId};
 
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -26,14 +26,38 @@ pub async fn version(
     selector: Option<VersionSelector>,
     manifest: Manifest,
 ) -> Result<Version, Error> {
+    object_of(entry(ctx, bucket.id, key, selector, manifest).await, key, selector)
+}
+
+/// What the catalog has answered. It is boxed, since a GET hands it on several times.
+pub type FoundEntry = Result<Option<Box<VersionEntry>>, CatalogError>;
+
+pub async fn entry(
+    ctx: &Context,
+    bucket: BucketId,
+    key: &ObjectKey,
+    selector: Option<VersionSelector>,
+    manifest: Manifest,
+) -> FoundEntry {
     let (catalog, fresh) = (&*ctx.catalog, Consistency::Linearizable);
-    let entry = match manifest == Manifest::Include {
-        true => queries::version(catalog, fresh, bucket.id, key.clone(), selector).await?,
-        false => {
-            queries::version_without_parts(catalog, fresh, bucket.id, key.clone(), selector).await?
+    let entry = match manifest {
+        Manifest::Include => {
+            queries::version(catalog, fresh, bucket, key.clone(), selector).await?
+        }
+        Manifest::LeaveOut => {
+            queries::version_without_parts(catalog, fresh, bucket, key.clone(), selector).await?
         }
     };
-    match (entry, selector) {
+    Ok(entry.map(Box::new))
+}
+
+/// The object, or S3's error for what was found instead.
+pub fn object_of(
+    found: FoundEntry,
+    key: &ObjectKey,
+    selector: Option<VersionSelector>,
+) -> Result<Version, Error> {
+    match (found?.map(|entry| *entry), selector) {
         // It has gone home since `adopted` looked at it.
         (Some(VersionEntry::Object(version)), _) if version.is_original() => {
             Err(adopted::owned::changing())

@@ -13,6 +13,7 @@ use futures::future::{self, BoxFuture};
 use http::{Extensions, HeaderMap, HeaderValue, Method, Uri};
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result};
+use vaultaire_proto::row::Bucket;
 
 use crate::auth::{self, AUTH_LOOKUP, Identity};
 use crate::call::{Call, Context};
@@ -41,7 +42,7 @@ impl S3Handler {
         };
         let S3Request {
             input,
-            mut headers,
+            headers,
             mut extensions,
             credentials,
             trailing_headers,
@@ -75,26 +76,10 @@ impl S3Handler {
                 (identity, row)
             }
         };
-        identity
-            .check_token(headers.get(auth::TOKEN).map(HeaderValue::as_bytes), &*self.ctx.clock)?;
-        adopted::refuse_loop(&self.ctx, &headers)?;
-        let ParsedRequest { id, operation, bucket, key, query, absent, address, .. } = parsed;
-        for name in absent {
-            headers.remove(name);
-        }
-        let (body, trailers) = (input, trailing_headers);
         let call = Call {
-            id,
-            operation,
-            bucket,
-            key,
-            query,
-            headers,
-            body,
-            trailers,
-            identity,
-            row,
-            address,
+            body: input,
+            trailers: trailing_headers,
+            ..admit(&self.ctx, parsed, headers, identity, row)?
         };
         match extensions.remove::<RequestLabels>() {
             Some(labels) => {
@@ -105,6 +90,24 @@ impl S3Handler {
             None => dispatch(&self.ctx, call).await,
         }
     }
+}
+
+/// Makes a call, so far without a body, of a request whose sender is known.
+pub(crate) fn admit(
+    ctx: &Context,
+    parsed: ParsedRequest,
+    mut headers: HeaderMap,
+    identity: Identity,
+    row: Option<Bucket>,
+) -> Result<Call, Error> {
+    identity.check_token(headers.get(auth::TOKEN).map(HeaderValue::as_bytes), &*ctx.clock)?;
+    adopted::refuse_loop(ctx, &headers)?;
+    let ParsedRequest { id, operation, bucket, key, query, absent, address, .. } = parsed;
+    for name in absent {
+        headers.remove(name);
+    }
+    let (body, trailers) = (Body::empty(), None);
+    Ok(Call { id, operation, bucket, key, query, headers, body, trailers, identity, row, address })
 }
 
 pub(crate) fn dispatch(ctx: &Arc<Context>, call: Call) -> BoxFuture<'_, Result<Reply, Error>> {

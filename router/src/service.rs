@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use http::header::{CONTENT_TYPE, DATE, EXPECT, HeaderName, HeaderValue};
+use http::request::Parts;
 use http::{Method, Request, StatusCode};
 use s3s::Body;
 use s3s::config::{S3Config, StaticConfigProvider};
@@ -18,7 +19,7 @@ use vaultaire_storage::registry::Registry;
 use crate::adopted::clients::Origins;
 use crate::auth::{AUTH_LOOKUP, Auth, AuthLookup, Identity, Secrets};
 use crate::body::incoming::{self, DrainOutcome};
-use crate::call::Context;
+use crate::call::{Call, Context};
 use crate::config::Settings;
 use crate::cors::{self, ScriptRequest};
 use crate::custody::Custodian;
@@ -26,18 +27,19 @@ use crate::early_answer::RequestLabels;
 use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::gate;
+use crate::gate::{self, ParsedRequest};
 use crate::host::BaseDomain;
 use crate::http_date;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::operation::Operation;
-use crate::ops::{post_object, sts};
+use crate::ops::{get_object, post_object, sts};
 use crate::reader::ObjectReader;
 use crate::reply::{self, Reply};
-use crate::s3::{S3Handler, Unrouted};
+use crate::s3::{self, S3Handler, Unrouted};
 use crate::salvage::Salvager;
 use crate::server::Responder;
+use crate::short_way::{ShortWay, VerifiedRequest};
 use crate::traffic::{self, AnsweredRequest, Traffic};
 use crate::website;
 
@@ -77,6 +79,7 @@ pub struct S3Service(Arc<Inner>);
 
 struct Inner {
     s3s: S3sService,
+    short_way: ShortWay,
     /// Authenticates forms, whose signature s3s does not see.
     forms: Auth,
     base: BaseDomain,
@@ -86,6 +89,13 @@ struct Inner {
     metrics: Arc<Metrics>,
     region: HeaderValue,
     traffic: Traffic,
+}
+
+/// What authentication has found out, even if it has failed.
+struct Parties {
+    user: Option<UserId>,
+    /// Of the bucket. S3 names it with every refusal.
+    region: Option<String>,
 }
 
 impl S3Service {
@@ -109,6 +119,7 @@ impl S3Service {
         let s3s = builder.build();
         Self(Arc::new(Inner {
             s3s,
+            short_way: ShortWay::default(),
             forms,
             base,
             websites,
@@ -172,14 +183,18 @@ impl S3Service {
         let is_of_control = gate::is_of_control(&uri, request.headers());
         let is_preflight = method == Method::OPTIONS;
         let received_bytes = traffic::length(request.headers());
-        let mut user = request.extensions().get::<Identity>().and_then(|local| local.user);
+        let user = request.extensions().get::<Identity>().and_then(|local| local.user);
+        let mut parties = Parties { user, region: None };
         let (operation, outcome) = if is_preflight {
-            (PREFLIGHT, cors::preflight(&inner.ctx, script.as_ref(), request.headers()).await)
+            (
+                PREFLIGHT,
+                Box::pin(cors::preflight(&inner.ctx, script.as_ref(), request.headers())).await,
+            )
         } else if let Some(bucket) = &website {
             // Boxed, so that other requests do not carry its size.
             (WEBSITE, Box::pin(website::serve(&inner.ctx, &request.into_parts().0, bucket)).await)
         } else {
-            inner.serve(request, &id, &mut user).await
+            inner.serve(request, &id, &mut parties).await
         };
         let error = outcome.as_ref().err().map(Error::to_string);
         let code = outcome.as_ref().err().map_or("", Error::code).to_owned();
@@ -211,7 +226,7 @@ impl S3Service {
             at: now,
             operation,
             path: uri.path(),
-            user,
+            user: parties.user,
             status,
             error: &code,
             elapsed,
@@ -227,10 +242,10 @@ impl Inner {
         &self,
         request: Request<Body>,
         id: &str,
-        user: &mut Option<UserId>,
+        parties: &mut Parties,
     ) -> (&'static str, Result<Reply, Error>) {
         let (mut head, body) = request.into_parts();
-        let (body, unread) = incoming::guard(body, &self.ctx.budget_in);
+        let (mut body, unread) = incoming::guard(body, &self.ctx.budget_in);
         // A client that waits for `100 Continue` has sent nothing. Reading would ask it to send.
         let waits = head.headers.contains_key(EXPECT);
         let mut parsed = match gate::parse(&head.method, &head.uri, &mut head.headers, &self.base) {
@@ -241,12 +256,56 @@ impl Inner {
             }
         };
         let operation = parsed.operation.name();
-        let absent = parsed.absent.clone();
         parsed.id = id.to_owned();
         parsed.address.connection = head.extensions.get().copied().unwrap_or_default();
         self.metrics.ignored(parsed.ignored_headers);
+        let outcome = match self.short_way.verify(&self.ctx, &head, &parsed, &mut body).await {
+            Ok(Some(verified)) => {
+                parties.user = verified.identity.user;
+                parties.region = verified.bucket.as_ref().map(|row| row.region.clone());
+                self.take_short_way(head, parsed, body, verified).await
+            }
+            Ok(None) => Box::pin(self.take_long_way(head, parsed, body, parties)).await,
+            Err(error) => {
+                drop(body);
+                Err(error)
+            }
+        };
+        let Err(error) = outcome else { return (operation, outcome) };
+        // s3s wraps the errors of its streams and keeps only their text. This is the original.
+        let error = unread.cause().unwrap_or(error);
+        let error = match &parties.region {
+            Some(region) => error.header(BUCKET_REGION, region),
+            None => error,
+        };
+        (operation, Err(close_if_unread(error, unread.drain(waits).await)))
+    }
+
+    async fn take_short_way(
+        &self,
+        head: Parts,
+        parsed: ParsedRequest,
+        body: Body,
+        VerifiedRequest { identity, bucket, entry }: VerifiedRequest,
+    ) -> Result<Reply, Error> {
+        let mut call =
+            Call { body, ..s3::admit(&self.ctx, parsed, head.headers, identity, bucket)? };
+        match entry {
+            Some(_) => get_object::answer(&self.ctx, &mut call, entry).await,
+            None => s3::dispatch(&self.ctx, call).await,
+        }
+    }
+
+    async fn take_long_way(
+        &self,
+        mut head: Parts,
+        parsed: ParsedRequest,
+        body: Body,
+        parties: &mut Parties,
+    ) -> Result<Reply, Error> {
+        let absent = parsed.absent.clone();
         if matches!(parsed.operation, Operation::CopyObject | Operation::UploadPartCopy) {
-            let labels = RequestLabels { id: id.to_owned(), path: head.uri.path().to_owned() };
+            let labels = RequestLabels { id: parsed.id.clone(), path: head.uri.path().to_owned() };
             head.extensions.insert(labels);
         }
         let lookup = Arc::new(AuthLookup::new(parsed.bucket.clone()));
@@ -260,21 +319,9 @@ impl Inner {
             let request = Request::from_parts(head, body);
             AUTH_LOOKUP.scope(lookup.clone(), self.call_s3s(request)).await
         };
-        *user = lookup.user().or(*user);
-        match outcome {
-            Ok(reply) => (operation, Ok(reply)),
-            Err(error) => {
-                // s3s wraps the errors of its streams and keeps only their text. This is the
-                // original.
-                let error = unread.cause().unwrap_or(error);
-                let error = gate::signature::explain_absent(error, &absent);
-                let error = match lookup.region() {
-                    Some(region) => error.header(BUCKET_REGION, region),
-                    None => error,
-                };
-                (operation, Err(close_if_unread(error, unread.drain(waits).await)))
-            }
-        }
+        parties.user = lookup.user().or(parties.user);
+        parties.region = lookup.region().map(str::to_owned);
+        outcome.map_err(|error| gate::signature::explain_absent(error, &absent))
     }
 
     async fn call_s3s(&self, request: Request<Body>) -> Result<Reply, Error> {

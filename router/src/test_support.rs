@@ -3,6 +3,7 @@
 
 pub mod faulty;
 pub mod sign;
+pub mod slow_catalog;
 pub mod world;
 
 use http::{HeaderMap, HeaderValue};

@@ -185,8 +185,12 @@ pub async fn acquire_share(
     budget: &Arc<Semaphore>,
     bytes: usize,
 ) -> Result<OwnedSemaphorePermit, Error> {
+    // This overtakes nobody: what is released goes to those who wait.
+    if let Ok(permit) = Arc::clone(budget).try_acquire_many_owned(permits(bytes)) {
+        return Ok(permit);
+    }
     let permit = budget.clone().acquire_many_owned(permits(bytes));
-    match tokio::time::timeout(limits::IN_FLIGHT_PATIENCE, permit).await {
+    match Box::pin(tokio::time::timeout(limits::IN_FLIGHT_PATIENCE, permit)).await {
         Ok(Ok(permit)) => Ok(permit),
         Ok(Err(_)) | Err(_) => Err(memory_exhausted()),
     }

@@ -37,7 +37,7 @@ pub const OF_SOURCE: Names = Names {
 
 impl Names {
     pub fn is_present(&self, headers: &HeaderMap) -> bool {
-        [self.algorithm, self.key, self.md5].iter().any(|name| headers.contains_key(*name))
+        headers.keys().any(|name| [self.algorithm, self.key, self.md5].contains(&name.as_str()))
     }
 }
 

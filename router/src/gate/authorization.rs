@@ -2,12 +2,13 @@
 //! it. If the two parsers disagreed, a header could pass as signed that the signature never
 //! covered.
 
-/// The parts of the header that the gate needs. s3s uses the key and the signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Authorization<'a> {
-    pub region: &'a str,
+    /// The access key, a slash and the scope.
+    pub credential: &'a str,
     /// Header names separated by semicolons, as sent.
     pub signed_headers: &'a str,
+    pub signature: &'a str,
 }
 
 /// The only supported algorithm. s3s accepts any name in its place.
@@ -21,18 +22,21 @@ pub fn parse(text: &str) -> Option<Authorization<'_>> {
     if credential.len() == rest.len() {
         return None;
     }
-    let rest = credential.strip_prefix("Credential=")?;
+    let credential = credential.strip_prefix("Credential=")?;
     // A key may contain a comma, so the slashes separate the fields.
-    let (_key, rest) = rest.split_once('/')?;
+    let (_key, rest) = credential.split_once('/')?;
     let (_date, rest) = rest.split_once('/')?;
-    let (region, rest) = rest.split_once('/')?;
+    let (_region, rest) = rest.split_once('/')?;
     let (_service, rest) = rest.split_once('/')?;
-    let rest = rest.strip_prefix("aws4_request,")?.trim_start_matches(SPACE);
+    let rest = rest.strip_prefix("aws4_request")?;
+    let credential = credential.strip_suffix(rest)?;
+    let rest = rest.strip_prefix(',')?.trim_start_matches(SPACE);
     let (signed_headers, rest) = rest.strip_prefix("SignedHeaders=")?.split_once(',')?;
-    let signature = rest.trim_start_matches(SPACE).strip_prefix("Signature=")?;
-    let hexadecimal =
-        signature.trim_end_matches(SPACE).bytes().all(|byte| byte.is_ascii_hexdigit());
-    hexadecimal.then_some(Authorization { region, signed_headers })
+    let signature =
+        rest.trim_start_matches(SPACE).strip_prefix("Signature=")?.trim_end_matches(SPACE);
+    // Without a branch for each digit, which no processor could predict.
+    let hexadecimal = signature.bytes().fold(true, |all, byte| all & byte.is_ascii_hexdigit());
+    hexadecimal.then_some(Authorization { credential, signed_headers, signature })
 }
 
 const SPACE: [char; 2] = [' ', '\t'];
@@ -45,7 +49,6 @@ mod tests {
 
     #[test]
     fn one_credential_one_list_one_signature() {
-        let fine = Authorization { region: "eu-1", signed_headers: "host;x-amz-date" };
         for text in [
             "AWS4-HMAC-SHA256 Credential=K/SCOPE, SignedHeaders=host;x-amz-date, Signature=0a",
             "AWS4-HMAC-SHA256   Credential=K/SCOPE,SignedHeaders=host;x-amz-date,Signature=0a ",
@@ -53,7 +56,12 @@ mod tests {
             "AWS4-HMAC-SHA256 Credential=a,SignedHeaders=x/SCOPE, \
              SignedHeaders=host;x-amz-date, Signature=0a",
         ] {
-            assert_eq!(parse(&text.replace("SCOPE", SCOPE)), Some(fine), "{text}");
+            let text = text.replace("SCOPE", SCOPE);
+            let Authorization { credential, signed_headers, signature } = parse(&text).unwrap();
+            assert!(
+                text.contains(&format!("Credential={credential},")) && credential.ends_with(SCOPE)
+            );
+            assert_eq!((signed_headers, signature), ("host;x-amz-date", "0a"), "{text}");
         }
         for text in [
             "AWS4-HMAC-SHA256,SignedHeaders=x Credential=K/SCOPE, SignedHeaders=host, Signature=0",

@@ -1,8 +1,6 @@
 //! Checks the signature of a request before s3s verifies it: the scheme must be supported, and
 //! nothing that changes the request's meaning may be unsigned.
 
-use std::collections::BTreeSet;
-
 use http::HeaderMap;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, HeaderName, HeaderValue};
 
@@ -110,24 +108,30 @@ fn check_covered(
     headers: &HeaderMap,
     exempt: impl Fn(&str) -> bool,
 ) -> Result<Vec<HeaderName>, Error> {
-    let names: BTreeSet<&str> = signed.split(';').collect();
-    if !names.contains("host") {
+    let mut names: Vec<&str> = signed.split(';').collect();
+    names.sort_unstable();
+    names.dedup();
+    if !names.contains(&"host") {
         return Err(unsigned("host"));
     }
     let mut absent = Vec::new();
     for name in &names {
-        let mut values = headers.get_all(*name).iter();
+        let mut values = headers.get_all(*name).iter().peekable();
+        let is_sent = values.peek().is_some();
         let is_text = values.all(|value| std::str::from_utf8(value.as_bytes()).is_ok());
         let may_be_absent = !name.starts_with("x-amz-") && *name != CONTENT_LENGTH.as_str();
-        match HeaderName::try_from(*name) {
-            Ok(header) if header.as_str() != *name || !is_text => return Err(not_sent(name)),
-            Ok(header) if headers.contains_key(&header) => {}
-            Ok(header) if may_be_absent => absent.push(header),
-            Ok(_) | Err(_) => return Err(not_sent(name)),
+        if name.bytes().any(|byte| byte.is_ascii_uppercase())
+            || !is_text
+            || !(is_sent || may_be_absent)
+        {
+            return Err(not_sent(name));
+        }
+        if !is_sent {
+            absent.push(HeaderName::try_from(*name).map_err(|_| not_sent(name))?);
         }
     }
     for name in headers.keys().map(HeaderName::as_str) {
-        if name.starts_with("x-amz-") && !exempt(name) && !names.contains(name) {
+        if name.starts_with("x-amz-") && !exempt(name) && names.binary_search(&name).is_err() {
             return Err(unsigned(name));
         }
     }

@@ -262,29 +262,35 @@ pub fn resolve(method: &Method, resource: Resource, query: &Query) -> Result<Ope
 
 impl Route {
     fn accepts(&self, query: &Query) -> bool {
+        if !self.selectors.iter().all(|name| query.has(name)) {
+            return false;
+        }
         let (presigned, presigned_v2) = (query.has("X-Amz-Signature"), query.has("Signature"));
-        self.selectors.iter().all(|name| query.has(name))
-            && query.iter().all(|(name, _)| {
-                self.selectors.contains(&name)
-                    || self.optional.contains(&name)
-                    || ALWAYS_ALLOWED.contains(&name)
-                    || is_ignored(self.operation, name)
-                    || (presigned && hoisted(name))
-                    || (presigned_v2 && copied_by_v2(name))
-            })
+        query.iter().all(|(name, _)| {
+            self.selectors.contains(&name)
+                || self.optional.contains(&name)
+                || ALWAYS_ALLOWED.contains(&name)
+                || is_ignored(self.operation, name)
+                || (presigned && hoisted(name))
+                || (presigned_v2 && copied_by_v2(name))
+        })
     }
 }
 
 /// Whether a parameter has no effect. Applications look for those that begin with `x-` in logs.
 /// Websites ask for `style.css?v=3`, so that browsers do not take the file from their caches.
 pub fn is_ignored(operation: Operation, name: &str) -> bool {
-    let lower = name.to_ascii_lowercase();
-    if lower.starts_with("x-amz-") || ALWAYS_ALLOWED.contains(&name) {
+    if begins_with(name, "x-amz-") || ALWAYS_ALLOWED.contains(&name) {
         return false;
     }
     let reads_object = matches!(operation, Operation::GetObject | Operation::HeadObject);
     let is_known = || READ.contains(&name) || SUB_RESOURCES.contains(&name);
-    lower.starts_with("x-") || reads_object && !is_known()
+    begins_with(name, "x-") || reads_object && !is_known()
+}
+
+/// In letters of either case.
+fn begins_with(name: &str, start: &str) -> bool {
+    name.get(..start.len()).is_some_and(|own| own.eq_ignore_ascii_case(start))
 }
 
 /// Whether a parameter is a header that presigners of SigV2 copy into the query. It has no effect
@@ -334,9 +340,9 @@ pub fn hoisted(name: &str) -> bool {
         "x-amz-tagging",
         "x-amz-user-agent",
     ];
-    let lower = name.to_ascii_lowercase();
-    NAMES.contains(&lower.as_str())
-        || lower.strip_prefix("x-amz-meta-").is_some_and(|rest| !rest.is_empty())
+    const META: &str = "x-amz-meta-";
+    NAMES.iter().any(|known| known.eq_ignore_ascii_case(name))
+        || name.len() > META.len() && begins_with(name, META)
 }
 
 #[cfg(test)]

@@ -18,8 +18,9 @@ use crate::condition::{self, Validators};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
-use crate::lookup::{self, Manifest};
+use crate::lookup::{self, FoundEntry, Manifest};
 use crate::operation::Operation;
+use crate::query::Query;
 use crate::range::{self, RangeSpec};
 use crate::reply::{self, Reply};
 use crate::{
@@ -53,28 +54,54 @@ async fn absence(ctx: &Context, call: &Call, refusal: &Error) -> Option<Error> {
     found.err().filter(|error| error.is(Code::NoSuchKey))
 }
 
+/// Whether a request needs the parts of its version.
+pub fn manifest(operation: Operation, query: &Query) -> Manifest {
+    match operation == Operation::GetObject || query.has("partNumber") {
+        true => Manifest::Include,
+        false => Manifest::LeaveOut,
+    }
+}
+
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
-    let bucket = match access::bucket(ctx, &mut call).await {
+    answer(ctx, &mut call, None).await
+}
+
+/// `entry` is the current version, if that was read together with the bucket.
+pub async fn answer(
+    ctx: &Arc<Context>,
+    call: &mut Call,
+    mut entry: Option<FoundEntry>,
+) -> Result<Reply, Error> {
+    let bucket = match access::bucket(ctx, call).await {
         Ok(bucket) => bucket,
         // Boxed, so that other requests do not carry its size.
-        Err(error) => return Err(Box::pin(absence(ctx, &call, &error)).await.unwrap_or(error)),
+        Err(error) => return Err(Box::pin(absence(ctx, call, &error)).await.unwrap_or(error)),
     };
     let selector = query::version(call.query.get("versionId"))?;
-    let part = part_number(&call)?;
+    let part = part_number(call)?;
     let reads = call.operation == Operation::GetObject;
-    let manifest = if reads || part.is_some() { Manifest::Include } else { Manifest::LeaveOut };
+    let manifest = manifest(call.operation, &call.query);
     for attempt in 1.. {
         let key = call.object_key()?;
-        let mut version = match lookup::version(ctx, &bucket, key, selector, manifest).await {
-            Ok(version) => version,
-            Err(error) => return Err(access::hide_absence(ctx, &call, &bucket, error).await),
+        let found = match entry.take() {
+            Some(found) => found,
+            None => lookup::entry(ctx, bucket.id, key, selector, manifest).await,
         };
-        let customer_key = encryption::to_read(ctx, &call, &version)?;
+        let mut version = match lookup::object_of(found, key, selector) {
+            Ok(version) => version,
+            Err(error) => {
+                return Err(Box::pin(access::hide_absence(ctx, call, &bucket, error)).await);
+            }
+        };
+        let customer_key = encryption::to_read(ctx, call, &version)?;
         let validators = Validators { etag: version.etag, modified: version.modified };
         condition::check_read(&call.headers, validators)
             .map_err(|error| describe_unchanged(error, &version, bucket.versioning))?;
-        let plan = plan(&call, &version, part)?;
-        if reads && let Some(body) = archive::open(ctx, &call, &bucket, key, &version).await? {
+        let plan = plan(call, &version, part)?;
+        if reads
+            && version.archived.is_some()
+            && let Some(body) = Box::pin(archive::open(ctx, call, &bucket, key, &version)).await?
+        {
             version.body = body;
         }
         let mut answer = reply::empty(plan.status);
@@ -87,15 +114,12 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         if selector.is_none() {
             lifecycle::describe(ctx, &bucket, key, &version, answer.headers_mut()).await?;
         }
-        describe_plan(&mut answer, &call, &version, &plan);
+        describe_plan(&mut answer, call, &version, &plan);
         if !reads {
             return Ok(answer);
         }
         encryption::check_key(ctx, &version).await?;
-        let read = AccessKind::Get {
-            size_bytes: version.size_bytes,
-            sent_bytes: plan.range.end - plan.range.start,
-        };
+        let read = AccessKind::read_of(&version, plan.range.end - plan.range.start);
         let excerpt = Excerpt::new(bucket.id, key, version, plan.range)?.opened_with(customer_key);
         match outgoing::body(ctx, excerpt).await {
             Ok(body) => {

@@ -3,19 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::future::join_all;
 use tokio::time::Instant;
-use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::command::changes::{BucketChange, UserRulesChange};
-use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::row::quota::Quota;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{
-    Answer, BucketName, Catalog, CatalogError, Command, Consistency, Operation, Query, Response,
-    UserId,
+    Answer, BucketName, Catalog, Consistency, Operation, Query, Response, UserId,
 };
 
+use crate::test_support::slow_catalog::SlowCatalog;
 use crate::test_support::world::World;
 
 async fn limit(world: &World, bucket: &str, quota: Quota) -> UserId {
@@ -77,33 +74,6 @@ async fn the_buckets_of_a_user_share_its_quota() {
     world.put("/videos/a").body("x".repeat(700)).await.expect(200);
     world.put("/photos/a").body("x".repeat(301)).await.refused(403, "QuotaExceeded");
     world.put("/photos/a").body("x".repeat(300)).await.expect(200);
-}
-
-/// How long a commit takes, or a read that a leader confirms.
-const COMMIT: Duration = Duration::from_millis(20);
-
-#[derive(Debug)]
-struct SlowCatalog(Arc<LocalCatalog>);
-
-#[async_trait]
-impl Catalog for SlowCatalog {
-    fn cluster(&self) -> &ClusterRow {
-        self.0.cluster()
-    }
-
-    async fn query(&self, query: Query, consistency: Consistency) -> Result<Answer, CatalogError> {
-        tokio::time::sleep(COMMIT).await;
-        self.0.query(query, consistency).await
-    }
-
-    async fn commit_within(
-        &self,
-        command: Command,
-        wait: Duration,
-    ) -> Result<Response, CatalogError> {
-        tokio::time::sleep(COMMIT).await;
-        self.0.commit_within(command, wait).await
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,140 @@
+//! The short way for GETs, HEADs and PUTs of objects, which are most requests. It verifies the signature of
+//! what the gate has parsed, and reads signer, bucket and version at once. It refuses no signature: what it
+//! cannot verify takes the long way through s3s, and so do bodies in aws-chunked encoding.
+
+mod body;
+mod signature;
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use http::request::Parts;
+use http_body::Body as _;
+use quick_cache::sync::Cache;
+use s3s::Body;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::{AccessKey, Bucket};
+use vaultaire_proto::{BucketId, BucketName, Consistency};
+
+use crate::auth::Identity;
+use crate::call::Context;
+use crate::error::Error;
+use crate::gate::{ParsedRequest, chunked};
+use crate::lookup::{self, FoundEntry};
+use crate::operation::Operation;
+use crate::ops::get_object;
+use crate::{limits, traffic};
+use signature::{Claim, SigningKey};
+
+const FRESH: Consistency = Consistency::Linearizable;
+const HASH_OF_NOTHING: &[u8; 64] =
+    b"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+
+pub struct ShortWay {
+    /// By their credentials, with the sealed secrets that they came from.
+    signing_keys: Cache<String, Arc<(Vec<u8>, SigningKey)>>,
+    /// The id and the generation that each bucket had last.
+    buckets: Cache<BucketName, (BucketId, u64)>,
+}
+
+/// The rows for a request whose signature is right. Its access remains to be checked.
+pub struct VerifiedRequest {
+    pub identity: Identity,
+    pub bucket: Option<Bucket>,
+    /// None: the version remains to be read.
+    pub entry: Option<FoundEntry>,
+}
+
+impl Default for ShortWay {
+    fn default() -> Self {
+        Self {
+            signing_keys: Cache::new(limits::SECRETS_CACHED_MAX),
+            buckets: Cache::new(limits::BUCKETS_CACHED_MAX),
+        }
+    }
+}
+
+impl ShortWay {
+    /// From then on, `body` checks itself. `None`: the request has to take the long way.
+    pub async fn verify(
+        &self,
+        ctx: &Context,
+        head: &Parts,
+        parsed: &ParsedRequest,
+        body: &mut Body,
+    ) -> Result<Option<VerifiedRequest>, Error> {
+        let ParsedRequest { operation, bucket, key, query, .. } = parsed;
+        let (Some(name), Some(key), Some(size_bytes)) =
+            (bucket, key, plain_size(*operation, head, body))
+        else {
+            return Ok(None);
+        };
+        let fits = |claim: &Claim<'_>| {
+            size_bytes > 0 || claim.body_hash.is_none_or(|hash| hash == *HASH_OF_NOTHING)
+        };
+        let Some(claim) = Claim::of(head, query).filter(fits) else { return Ok(None) };
+        let known =
+            self.signing_keys.get(claim.credential).filter(|known| claim.is_signed_with(&known.1));
+        let expected = self.buckets.get(name);
+        // No version is read for a stranger: it may have 10,000 parts.
+        let reads_ahead =
+            known.is_some() && *operation != Operation::PutObject && !query.has("versionId");
+        let entry = async {
+            let Some((id, _)) = expected.filter(|_| reads_ahead) else { return Ok(None) };
+            let manifest = get_object::manifest(*operation, query);
+            Ok(Some(lookup::entry(ctx, id, key, None, manifest).await))
+        };
+        let (signer, bucket, entry) = futures::try_join!(
+            queries::access_key(&*ctx.catalog, FRESH, claim.access_key.to_owned()),
+            queries::bucket(&*ctx.catalog, FRESH, name.clone()),
+            entry,
+        )?;
+        let Some(signer) = signer else { return Ok(None) };
+        let is_verified = known.is_some_and(|known| known.0 == signer.sealed_secret);
+        if !is_verified && !self.verify_anew(ctx, &claim, &signer) {
+            return Ok(None);
+        }
+        if let Some(hash) = claim.body_hash.filter(|_| size_bytes > 0) {
+            *body = body::checked(std::mem::take(body), size_bytes, hash);
+        }
+        // The version may have been read before the bucket, so it counts only if that has not changed since
+        // an earlier request.
+        let found = bucket
+            .as_ref()
+            .filter(|row| is_self_contained(row))
+            .map(|row| (row.id, row.generation));
+        match found {
+            _ if found == expected => {}
+            Some(found) => self.buckets.insert(name.clone(), found),
+            None => _ = self.buckets.remove(name),
+        }
+        let entry = entry.filter(|_| found == expected);
+        Ok(Some(VerifiedRequest { identity: Identity::of(signer), bucket, entry }))
+    }
+
+    fn verify_anew(&self, ctx: &Context, claim: &Claim<'_>, signer: &AccessKey) -> bool {
+        let key = ctx.secrets.unseal(signer).map(|secret| claim.signing_key(secret.expose()));
+        let Some(key) = key.filter(|key| claim.is_signed_with(key)) else { return false };
+        self.signing_keys
+            .insert(claim.credential.to_owned(), Arc::new((signer.sealed_secret.clone(), key)));
+        true
+    }
+}
+
+/// The length of the body, if the request is of a kind that can take the short way.
+fn plain_size(operation: Operation, head: &Parts, body: &Body) -> Option<u64> {
+    match operation {
+        Operation::GetObject | Operation::HeadObject => body.is_end_stream().then_some(0),
+        Operation::PutObject if !chunked::is_announced(&head.headers) => {
+            body.size_hint().exact().filter(|size| *size == traffic::length(&head.headers))
+        }
+        _ => None,
+    }
+}
+
+/// Reads of other buckets may first ask their origins, or wait for other regions.
+fn is_self_contained(bucket: &Bucket) -> bool {
+    bucket.rules.adoption.is_none() && !bucket.rules.has_replication
+}

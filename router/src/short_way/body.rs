@@ -1,0 +1,27 @@
+//! Checks a body against the hash that its request has signed.
+
+use futures::StreamExt;
+use http_body::Frame;
+use http_body_util::StreamBody;
+use s3s::Body;
+use sha2::{Digest, Sha256};
+
+use super::signature::digits;
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::error::map::boxed;
+
+/// `size_bytes` is the body's exact length, and not zero. With another hash, an error takes the place of its
+/// last bytes: an origin that it is passed on to must never get all of it.
+pub fn checked(body: Body, size_bytes: u64, signed: [u8; 64]) -> Body {
+    let (mut hash, mut left_bytes) = (Sha256::new(), size_bytes);
+    Body::http_body(StreamBody::new(body.map(move |chunk| {
+        let chunk = chunk?;
+        hash.update(&chunk);
+        left_bytes = left_bytes.saturating_sub(chunk.len() as u64);
+        if left_bytes == 0 && digits(&hash.clone().finalize().into()) != signed {
+            return Err(boxed(Error::new(Code::XAmzContentSHA256Mismatch)));
+        }
+        Ok(Frame::data(chunk))
+    })))
+}

@@ -1,0 +1,153 @@
+//! Signature Version 4 of a request that was sent just as it was signed, as SDKs send it.
+//! Nothing is decoded or normalised: a request that would need it does not match, and s3s judges it.
+
+use std::time::UNIX_EPOCH;
+
+use chrono::NaiveDate;
+use hmac::{Hmac, KeyInit, Mac};
+use http::header::{AUTHORIZATION, AsHeaderName, HeaderName};
+use http::request::Parts;
+use sha2::{Digest, Sha256};
+use subtle::ConstantTimeEq;
+
+use crate::gate::authorization::{self, ALGORITHM, Authorization};
+use crate::limits;
+use crate::query::Query;
+
+const DATE: HeaderName = HeaderName::from_static("x-amz-date");
+const PAYLOAD: HeaderName = HeaderName::from_static("x-amz-content-sha256");
+const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
+
+/// Credentials are kept in memory, and their signers choose the region.
+const CREDENTIAL_BYTES_MAX: usize = 256;
+
+/// Room for most canonical requests.
+const CANONICAL_BYTES: usize = 768;
+
+/// What a request says of its signature, which is in time. It remains to be verified.
+pub struct Claim<'request> {
+    /// The access key, a slash and the scope.
+    pub credential: &'request str,
+    pub access_key: &'request str,
+    /// What the body must have, in hexadecimal digits. None: it is not signed.
+    pub body_hash: Option<[u8; 64]>,
+    scope: &'request str,
+    time: &'request str,
+    request_hash: [u8; 64],
+    signature: &'request str,
+}
+
+/// What signs for one secret, on one day and in one region.
+pub struct SigningKey(Hmac<Sha256>);
+
+impl<'request> Claim<'request> {
+    /// The request must have passed the gate, which sees to it that all that matters is signed.
+    pub fn of(head: &'request Parts, query: &'request Query) -> Option<Self> {
+        let skew_s = i64::from(limits::CLOCK_SKEW_SECONDS_MAX);
+        let (signed, time, payload, lasts_s) = match query.get("X-Amz-Signature") {
+            Some(_) if head.headers.contains_key(PAYLOAD) => return None,
+            Some(signature) => {
+                query.get("X-Amz-Algorithm").filter(|name| *name == ALGORITHM)?;
+                let (credential, signed_headers) =
+                    (query.get("X-Amz-Credential")?, query.get("X-Amz-SignedHeaders")?);
+                let signed = Authorization { credential, signed_headers, signature };
+                (
+                    signed,
+                    query.get("X-Amz-Date")?,
+                    UNSIGNED,
+                    query.get("X-Amz-Expires")?.parse().ok()?,
+                )
+            }
+            None => {
+                let signed = authorization::parse(sole(head, AUTHORIZATION)?)?;
+                (signed, sole(head, DATE)?, sole(head, PAYLOAD)?, skew_s)
+            }
+        };
+        let Authorization { credential, signed_headers, signature } = signed;
+        let (access_key, scope) = credential.split_once('/')?;
+        let (day, region) = scope.strip_suffix("/s3/aws4_request")?.split_once('/')?;
+        // s3s goes by the same clock.
+        let age_s = i64::try_from(UNIX_EPOCH.elapsed().ok()?.as_secs()).ok()? - seconds(time)?;
+        let is_usual = (-skew_s..lasts_s).contains(&age_s)
+            && credential.len() <= CREDENTIAL_BYTES_MAX
+            && time.get(..8) == Some(day)
+            && region.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+        let is_hash =
+            payload.bytes().fold(true, |all, byte| all & matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+        let body_hash = match payload {
+            UNSIGNED => None,
+            _ if is_hash => Some(payload.as_bytes().try_into().ok()?),
+            _ => return None,
+        };
+        let request_hash =
+            digits(&Sha256::digest(canonical(head, signed_headers, payload)?).into());
+        is_usual.then_some(Self {
+            credential,
+            access_key,
+            body_hash,
+            scope,
+            time,
+            request_hash,
+            signature,
+        })
+    }
+
+    pub fn signing_key(&self, secret: &str) -> SigningKey {
+        let keyed = |key: &[u8]| Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes any key");
+        let derive =
+            |mac: Hmac<Sha256>, step| keyed(&mac.chain_update(step).finalize().into_bytes());
+        SigningKey(self.scope.split('/').fold(keyed(format!("AWS4{secret}").as_bytes()), derive))
+    }
+
+    pub fn is_signed_with(&self, key: &SigningKey) -> bool {
+        let mut mac = key.0.clone();
+        for line in [ALGORITHM, self.time, self.scope] {
+            mac.update(line.as_bytes());
+            mac.update(b"\n");
+        }
+        mac.update(&self.request_hash);
+        digits(&mac.finalize().into_bytes().into()).ct_eq(self.signature.as_bytes()).into()
+    }
+}
+
+fn canonical(head: &Parts, signed_headers: &str, payload: &str) -> Option<String> {
+    let pairs = head.uri.query().unwrap_or_default().split_terminator('&');
+    let mut pairs: Vec<_> = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).collect();
+    pairs.retain(|(name, _)| *name != "X-Amz-Signature");
+    pairs.sort_by_key(|(name, _)| *name);
+    let mut text = String::with_capacity(CANONICAL_BYTES);
+    text.extend([head.method.as_str(), "\n", head.uri.path(), "\n"]);
+    for (place, (name, value)) in pairs.into_iter().enumerate() {
+        text.extend([if place == 0 { "" } else { "&" }, name, "=", value]);
+    }
+    for name in signed_headers.split(';') {
+        text.extend(["\n", name, ":", sole(head, name)?]);
+    }
+    text.extend(["\n\n", signed_headers, "\n", payload]);
+    Some(text)
+}
+
+/// The value of a header that was sent once.
+fn sole(head: &Parts, name: impl AsHeaderName) -> Option<&str> {
+    let mut values = head.headers.get_all(name).into_iter();
+    str::from_utf8(values.next().filter(|_| values.next().is_none())?.as_bytes()).ok()
+}
+
+/// Reads `20130524T000000Z`.
+fn seconds(time: &str) -> Option<i64> {
+    let (day, clock) = time.strip_suffix('Z')?.split_once('T')?;
+    let thirds = |text: &str, length| {
+        let is_plain = text.len() == length && !text.starts_with('+');
+        let number: u32 = text.parse().ok().filter(|_| is_plain)?;
+        Some((number / 10_000, number / 100 % 100, number % 100))
+    };
+    let ((year, month, day), (hour, minute, second)) = (thirds(day, 8)?, thirds(clock, 6)?);
+    let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, month, day)?;
+    Some(date.and_hms_opt(hour, minute, second)?.and_utc().timestamp())
+}
+
+pub fn digits(hash: &[u8; 32]) -> [u8; 64] {
+    let mut digits = [0; 64];
+    hex::encode_to_slice(hash, &mut digits).expect("a byte has two digits");
+    digits
+}
