@@ -67,7 +67,7 @@ struct SharedRun {
 }
 
 pub async fn run(args: Args, rate: Option<f64>) -> Result<Measurement, Error> {
-    let requests = Requests::build(&args.plan, &args.access_key, &args.secret_key, &args.address);
+    let requests = Requests::build(&args.plan, &args.access_key, &args.secret_key, &args.address)?;
     let mut connections = Vec::new();
     for _ in 0..args.connections {
         connections.push(Connection::open(&args.address).await?);

@@ -49,6 +49,8 @@ enum Command {
         #[arg(long, default_value_t = 5)]
         times: u32,
     },
+    /// Measure AES-256-GCM on one core, in frames of 16 KiB.
+    ProbeAes,
     /// Measure MD5 on one core.
     ProbeMd5 {
         #[arg(long, default_value_t = 64 * 1024 * 1024)]
@@ -62,6 +64,7 @@ fn main() -> ExitCode {
         Command::Open { args, rate } => measure(args, Some(rate)),
         Command::ProbeSync { dir, seconds } => probe::sync(&dir, seconds),
         Command::ProbeFile { dir, size, times } => probe::file(&dir, size, times),
+        Command::ProbeAes => probe::aes(),
         Command::ProbeMd5 { size } => Ok(probe::md5(size)),
     };
     print_result(outcome)

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use md5::{Digest, Md5};
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use rustix::fs::{Advice, fadvise};
 use serde_json::{Value, json};
 use vaultaire_benches::Error;
@@ -81,4 +82,19 @@ pub fn md5(size: usize) -> Value {
 fn median(values: &mut [f64]) -> f64 {
     values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or(0.0)
+}
+
+pub fn aes() -> Result<serde_json::Value, Error> {
+    const FRAMES: usize = 16 * 1024;
+    let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &[7; 32]).map_err(|_| "no key")?);
+    let (mut frame, began) = ([0; 16 * 1024], Instant::now());
+    for _ in 0..FRAMES {
+        let nonce = Nonce::assume_unique_for_key([0; 12]);
+        let _tag = key
+            .seal_in_place_separate_tag(nonce, Aad::empty(), &mut frame)
+            .map_err(|_| "not sealed")?;
+    }
+    Ok(
+        json!({ "aes_bytes_per_second": (FRAMES * frame.len()) as f64 / began.elapsed().as_secs_f64() }),
+    )
 }

@@ -1,5 +1,7 @@
 //! The requests of a measurement, built and signed before it starts: one for each key.
 
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -39,6 +41,12 @@ pub struct Plan {
     prefix: String,
     #[arg(long = "size", default_value_t = 4096)]
     size_bytes: usize,
+    /// GETs ask for `size` bytes from this offset on.
+    #[arg(long)]
+    offset: Option<usize>,
+    /// PUTs send this file instead of noise.
+    #[arg(long)]
+    file: Option<PathBuf>,
 }
 
 /// The heads of all requests, and their common body.
@@ -55,10 +63,14 @@ pub fn key(prefix: &str, number: usize) -> String {
 }
 
 impl Requests {
-    pub fn build(plan: &Plan, access_key: &str, secret_key: &str, host: &str) -> Self {
+    pub fn build(plan: &Plan, access_key: &str, secret_key: &str, host: &str) -> io::Result<Self> {
         let signer = Signer::new(access_key, secret_key, host, SystemTime::now());
         let is_put = plan.operation == Operation::Put;
-        let body = if is_put { noise(plan.size_bytes) } else { Vec::new() };
+        let body = match &plan.file {
+            _ if !is_put => Vec::new(),
+            Some(file) => std::fs::read(file)?,
+            None => noise(plan.size_bytes),
+        };
         let payload = match body.len() > SIGNED_BYTES_MAX {
             true => Payload::Unsigned,
             false => Payload::signed(&body),
@@ -72,7 +84,7 @@ impl Requests {
             Operation::Head => Some(0),
             Operation::Put | Operation::Delete | Operation::List | Operation::ListFolders => None,
         };
-        Self { heads, body: Arc::new(body), answer_bytes }
+        Ok(Self { heads, body: Arc::new(body), answer_bytes })
     }
 }
 
@@ -81,7 +93,13 @@ impl Plan {
         let bucket = &self.bucket;
         let path = format!("/{bucket}/{}", key(&self.prefix, number));
         match self.operation {
-            Operation::Get => signer.head("GET", &path, "", payload, 0),
+            Operation::Get => {
+                let range = self.offset.map(|first| {
+                    format!("range: bytes={first}-{}\r\n", first + self.size_bytes - 1)
+                });
+                let head = signer.head("GET", &path, "", payload, 0);
+                format!("{}\r\n{}\r\n", head.trim_end(), range.unwrap_or_default())
+            }
             Operation::Head => signer.head("HEAD", &path, "", payload, 0),
             Operation::Put => signer.head("PUT", &path, "", payload, length),
             Operation::Delete => signer.head("DELETE", &path, "", payload, 0),

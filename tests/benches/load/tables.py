@@ -4,6 +4,7 @@ import platform
 import statistics
 
 MIB = 1024 * 1024
+ALONE = "the machine alone"
 
 
 def median(found, name):
@@ -18,58 +19,37 @@ def latency(found):
     return f"{median(found, 'p50_us') / 1000:.2f} / {median(found, 'p99_us') / 1000:.2f}"
 
 
-def ratio(found, peer, name="per_second"):
-    if peer not in found:
-        return ""
-    return f"{median(found['vaultaire'], name) / median(found[peer], name):.2f}x"
+def ratio(own, others):
+    """The median over the rounds, since the machine's speed changes between them."""
+    return statistics.median(one["per_second"] / other["per_second"] for one, other in zip(own, others))
 
 
-def processor(found):
-    """The processor time per request in microseconds, for each server."""
-    return " / ".join(f"{median(figures, 'cpu_us'):,.0f}" for figures in found.values())
+def compared(label, found, speed, bound_text=""):
+    cells = {"": label, ALONE: bound_text}
+    for server, figures in found.items():
+        cells[server] = f"{speed(median(figures, 'per_second'))}, {latency(figures)} ms, {median(figures, 'cpu_us'):,.0f} us"
+        if server != "vaultaire":
+            cells[server] += f": **{ratio(found['vaultaire'], figures):.2f}**"
+    return cells
 
 
 def rates(label, found, syncs=None):
-    """A row with requests per second, ratios and latencies of all servers."""
-    cells = {"": label}
-    for server, figures in found.items():
-        cells[server] = f"{median(figures, 'per_second'):,.0f}/s"
-        cells[f"{server} ms"] = latency(figures)
-    cells["CPU us"] = processor(found)
-    cells["to former"] = ratio(found, "former")
-    cells["to s3s-fs"] = ratio(found, "s3s-fs")
-    cells["to nginx"] = ratio(found, "nginx")
-    if syncs:
-        cells["the machine alone"] = f"{syncs:,.0f} fdatasync/s"
-    return cells
+    return compared(label, found, lambda rate: f"{rate:,.0f}/s", f"{syncs:,.0f} fdatasync/s" if syncs else "")
 
 
-def throughput(label, found, size, bound, bound_text):
-    """A row with bytes per second, compared with the limit of the machine."""
-    cells = {"": label}
-    for server, figures in found.items():
-        cells[server] = mib(median(figures, "per_second") * size)
-        cells[f"{server} ms"] = latency(figures)
-    cells["CPU us"] = processor(found)
-    own = median(found["vaultaire"], "per_second") * size
-    cells["to former"] = ratio(found, "former")
-    cells["to s3s-fs"] = ratio(found, "s3s-fs")
-    cells["to nginx"] = ratio(found, "nginx")
-    cells["the machine alone"] = f"{bound_text}: {own / bound:.2f}x"
-    return cells
+def throughput(label, found, size, bound_text=""):
+    return compared(label, found, lambda rate: mib(rate * size), bound_text)
 
 
 def single(label, figures, syncs=None):
     return rates(label, {"vaultaire": figures}, syncs)
 
 
-COLUMNS = ("", "vaultaire", "vaultaire ms", "former", "former ms", "s3s-fs", "s3s-fs ms", "nginx", "nginx ms", "CPU us", "to former", "to s3s-fs", "to nginx", "the machine alone")
-
-
 def markdown(rows, bench):
-    columns = [column for column in COLUMNS if "former" not in column or "former" in bench.servers]
+    columns = ["", *bench.servers, ALONE]
     lines = [
-        f"Medians of {bench.round_count} interleaved rounds of {bench.seconds:g} s; ms are p50 / p99, CPU us are the servers' for one request, in their order. Server and tool on one core each of {platform.machine()}.",
+        f"Medians of {bench.round_count} interleaved rounds of {bench.seconds:g} s on {platform.machine()}: rate, p50 / p99, and the server's "
+        "processor time for one request. In bold, how many times as fast vaultaire is.",
         "",
         "| " + " | ".join(columns) + " |",
         "|---" * len(columns) + "|",
