@@ -8,14 +8,15 @@ WORKDIR /build
 COPY . .
 # musl's target links everything in; the profile is the smallest and fastest one.
 RUN cargo build --profile dist --locked --features graphql \
+    && cargo build --profile dist --locked -p vaultaire-functions \
     && mkdir -p /image/etc/vaultaire /image/var/lib/vaultaire \
-    && cp target/dist/vaultaire /image/vaultaire \
+    && cp target/dist/vaultaire target/dist/vaultaire-functions /image/ \
     && cp deploy/vaultaire.toml /image/etc/vaultaire/vaultaire.toml
 
 FROM scratch
 # Certificates of the public authorities, for backends on https.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
-COPY --from=build /image/vaultaire /vaultaire
+COPY --from=build /image/vaultaire /image/vaultaire-functions /
 COPY --from=build /image/etc/vaultaire /etc/vaultaire
 COPY --from=build --chown=65532:65532 /image/var/lib/vaultaire /var/lib/vaultaire
 USER 65532:65532

@@ -10,6 +10,7 @@
 //! choice     finds the rules of the file: plan    outlook    what they are promised to save
 //! besides    lists, egress, versions, uploads     unread     what tiers save if nobody reads
 //! actions    all of it as one list                table      folders for a spreadsheet
+//! compact    compression and packs, which do need Vaultaire
 //! ```
 
 pub mod actions;
@@ -17,6 +18,7 @@ pub mod appraisal;
 pub mod besides;
 pub mod census;
 pub mod choice;
+pub mod compact;
 pub mod folders;
 pub mod forecast;
 pub mod habits;
@@ -156,6 +158,7 @@ impl Advice {
         advice.bill =
             against_bill(&survey, std::iter::once(&found.today).chain(besides.ledgers()))?;
         advice.actions = actions::all(&advice, options, log.requests.sent_bytes > 0);
+        advice.add_compact(book, options, &buckets);
         Ok(advice)
     }
 
@@ -179,6 +182,7 @@ impl Advice {
         advice.unread = unread::by_tier(book, &options.allowed(book), &buckets);
         advice.besides = advice.former_versions.beside().into_iter().collect();
         advice.actions = actions::all(&advice, options, false);
+        advice.add_compact(book, options, &buckets);
         Ok(advice)
     }
 

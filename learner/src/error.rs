@@ -142,6 +142,8 @@ pub enum Error {
     TooLarge,
     #[error("there is no policy {name:?}; there are {known}")]
     NoSuchPolicy { name: String, known: String },
+    #[error("the placement rule failed: {why}")]
+    OwnRule { why: String },
     #[error("there is no class of workload {name:?}; there are {known}")]
     NoSuchClass { name: String, known: String },
     #[error("there is no scenario {name:?}; there are {known}")]

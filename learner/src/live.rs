@@ -31,7 +31,7 @@ pub(crate) mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::Ticks;
@@ -45,6 +45,7 @@ use crate::live::compared::Rules;
 use crate::live::day::{BucketRules, Day};
 use crate::live::in_place::WayUp;
 use crate::live::placed::{Place, during, now};
+use crate::live::proposals::Stake;
 use crate::live::proposals::{Proposal, Proposals};
 use crate::live::savings::{MOVES_MAX, Savings};
 use crate::live::terms::Terms;
@@ -59,6 +60,7 @@ use crate::objects::points::{self, Point};
 use crate::objects::source::{self, Handle, KnownObject, Standing};
 use crate::planner::profiles;
 use crate::policies::learned::Learned;
+use crate::policies::own_rule::RuleAnswers;
 use crate::policies::policy::{ObjectView, Policy, ReadTotals};
 use crate::progress::Progress;
 use crate::spill::spool::Spool;
@@ -111,13 +113,19 @@ pub fn plan(day: &Day<'_>, progress: &Progress) -> Result<Planned, Error> {
     source::map_shares(day.objects, |share| task.share(share))?
         .into_iter()
         .for_each(|part| totals.merge(part));
-    let Decided { proposals, renewals } =
+    let Decided { proposals, rule_failures, renewals } =
         task.decided.into_inner().unwrap_or_else(PoisonError::into_inner);
     let (proposals, planned) = proposals.affordable(day.buckets)?;
     let moves =
         proposals.records().take(MOVES_MAX).map(|proposal| Ok(totals::shown(&proposal?, day.book)));
     let moves = moves.collect::<Result<_, Error>>()?;
-    let savings = Savings { decides: decides_s, moves, planned, ..totals.savings(day, window)? };
+    let savings = Savings {
+        decides: decides_s,
+        moves,
+        planned,
+        rule_failures,
+        ..totals.savings(day, window)?
+    };
     Ok(Planned { savings, proposals, renewals, model: trained.map(weights::to_bytes).transpose()? })
 }
 
@@ -143,6 +151,7 @@ struct Task<'a> {
 
 #[derive(Default)]
 struct Decided {
+    rule_failures: BTreeMap<String, String>,
     proposals: Proposals,
     renewals: Vec<PlannedRenewal>,
 }
@@ -209,9 +218,12 @@ impl<'a> Task<'a> {
         for (version, life) in
             lives.iter().enumerate().filter(|(_, life)| life.until_s >= window.from_s)
         {
-            let cards = self.book(rules).cards(life.size_bytes);
-            let prices = self.prices(rules, &cards);
             let moves = during(placed, lives, version);
+            let cards = match moves.first().is_some_and(|first| first.at_s < rules.packed_since_s) {
+                true => self.book(rules).single_cards(life.size_bytes),
+                false => self.book(rules).cards(life.size_bytes),
+            };
+            let prices = self.prices(rules, &cards);
             let is_within =
                 |renewal: &&Renewal| (life.from_s..life.until_s).contains(&renewal.at_s);
             let renewals: Vec<Renewal> =
@@ -288,21 +300,50 @@ impl<'a> Task<'a> {
     fn propose(&self, Batch { objects, circumstances, .. }: Batch<'_>) -> Result<(), Error> {
         let Some(forecaster) = self.forecaster else { return Ok(()) };
         let forecasts = forecaster.forecasts(&objects)?;
+        let mut answers = BTreeMap::new();
         for ((object, circumstances), forecasts) in objects.iter().zip(circumstances).zip(forecasts)
         {
+            let answers = answers
+                .entry(object.bucket)
+                .or_insert_with(|| self.ask_rule(object.bucket, circumstances.rules, &objects));
             for (subject, forecast) in object.subjects.iter().zip(&forecasts) {
-                self.decide((object, subject), circumstances, forecast.as_ref())?;
+                self.decide((object, subject), circumstances, forecast.as_ref(), answers.as_ref())?;
             }
         }
         Ok(())
     }
 
-    /// Adds what the policy `learned` does with this object in its present tier.
+    /// None: the bucket has no rule of its own. One that has failed is not asked again, and spoils no other plan.
+    fn ask_rule(
+        &self,
+        bucket: u32,
+        rules: &BucketRules,
+        objects: &[Object],
+    ) -> Option<RuleAnswers> {
+        let (program, names) = (rules.own_rule.as_deref()?, self.day.objects.buckets());
+        let name = &names[bucket as usize];
+        if self.decided().rule_failures.contains_key(name) {
+            return Some(RuleAnswers::default());
+        }
+        let own = objects.iter().filter(|object| object.bucket == bucket);
+        let answers = RuleAnswers::ask(program, (self.book(rules), &rules.allowed), names, own);
+        Some(answers.unwrap_or_else(|error| {
+            self.decided().rule_failures.insert(name.clone(), error.to_string());
+            RuleAnswers::default()
+        }))
+    }
+
+    fn decided(&self) -> MutexGuard<'_, Decided> {
+        self.decided.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds what the bucket's rule, or else the policy `learned`, does with this object in its present tier.
     fn decide(
         &self,
         (object, subject): (&Object, &Subject),
         Circumstances { rules, place, has_moved, standing, handle }: Circumstances<'_>,
         forecast: Option<&Forecast>,
+        answers: Option<&RuleAnswers>,
     ) -> Result<(), Error> {
         let now_s = self.day.now_s;
         let cards = self.book(rules).cards(subject.life.size_bytes);
@@ -328,6 +369,8 @@ impl<'a> Task<'a> {
             forecast,
         };
         let proposal = match rules.in_place {
+            None if let Some(answers) = answers => Stake::of_rule(view, answers.decide(view))?
+                .map_or(Ok(None), |stake| Proposal::of(view, stake))?,
             None => Proposal::new(view)?,
             // What somebody else has put into a colder class is not brought up.
             Some(_) if place.tier != self.day.book.hot && !has_moved => {
@@ -336,19 +379,19 @@ impl<'a> Task<'a> {
             Some(way_up) => in_place::proposal(view, way_up)?,
         };
         let bucket = || self.day.objects.buckets()[object.bucket as usize].clone();
-        let decided = || self.decided.lock().unwrap_or_else(PoisonError::into_inner);
+
         match proposal {
             // The risk of a move was charged when the object was sent.
             Some(proposal)
                 if [Standing::Unpriced, Standing::Underway(proposal.to)].contains(&standing) => {}
             Some(mut proposal) => {
                 (proposal.bucket, proposal.handle) = (bucket(), handle);
-                decided().proposals.add(proposal, rules)?;
+                self.decided().proposals.add(proposal, rules)?;
             }
             None => {
                 if let Some(renewal) = Learned.renewal(view) {
                     let (object, key) = (object.number, object.key.clone());
-                    decided().renewals.push(PlannedRenewal {
+                    self.decided().renewals.push(PlannedRenewal {
                         object,
                         bucket: bucket(),
                         key,

@@ -6,6 +6,7 @@ pub mod break_even;
 pub mod idle;
 pub mod intelligent_tiering;
 pub mod learned;
+pub mod own_rule;
 
 use vaultaire_proto::prices::Book;
 
@@ -55,6 +56,11 @@ pub const NAMES: [&str; 8] = [
     guard::NAME,
 ];
 
+/// All that a report can have, in display order.
+pub fn reported() -> impl Iterator<Item = &'static str> {
+    NAMES.into_iter().chain([own_rule::NAME])
+}
+
 /// What a policy does, in a sentence for people.
 pub fn in_words(name: &str) -> &'static str {
     match name {
@@ -77,13 +83,15 @@ pub fn in_words(name: &str) -> &'static str {
         guard::NAME => {
             "Is what a Vaultaire cluster does: the moves of learned, as far as a budget covers their risk."
         }
+        own_rule::NAME => "Is the rule that was given with --policy, without a budget.",
         _ => "",
     }
 }
 
 /// Whether a policy takes a cluster to carry it out, and not only the provider.
 pub fn needs_vaultaire(name: &str) -> bool {
-    NAMES.contains(&name) && !["stay", lifecycle::NAME, "intelligent-tiering"].contains(&name)
+    reported().any(|known| known == name)
+        && !["stay", lifecycle::NAME, "intelligent-tiering"].contains(&name)
 }
 
 /// Whether this policy needs forecasts.

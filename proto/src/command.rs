@@ -5,6 +5,7 @@ pub mod changes;
 pub mod custody;
 pub mod level;
 pub mod members;
+pub mod packs;
 pub mod profile;
 pub mod replication;
 
@@ -12,6 +13,7 @@ use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::changes::{BucketChange, SetGuard, UserRulesChange};
 use crate::command::custody::{CustodyChange, OriginalChange};
 use crate::command::members::MemberChange;
+use crate::command::packs::PackBlobs;
 use crate::command::replication::{BeginReplica, LinkChange, PutReplica, ReplicasSent};
 use crate::etag::ETag;
 use crate::id::{
@@ -73,86 +75,189 @@ pub enum Operation {
     /// Reserves the name. Objects can be put once the shards know the bucket.
     CreateBucket(NewBucket),
     /// Changes a rule of a bucket. Access in progress is checked again.
-    ChangeBucket { bucket: BucketId, change: BucketChange },
+    ChangeBucket {
+        bucket: BucketId,
+        change: BucketChange,
+    },
     /// Begins a new round in which the quotas of a bucket and its owner are shared out.
-    BeginSharing { bucket: BucketId },
+    BeginSharing {
+        bucket: BucketId,
+    },
     /// Replaces a bucket's tags.
-    SetBucketTags { bucket: BucketId, tags: Vec<(String, String)> },
+    SetBucketTags {
+        bucket: BucketId,
+        tags: Vec<(String, String)>,
+    },
     /// Replaces a bucket's policy. Access in progress is checked again.
-    SetPolicy { bucket: BucketId, policy: String },
+    SetPolicy {
+        bucket: BucketId,
+        policy: String,
+    },
     /// Says what may be public in a bucket.
-    SetPublicAccess { bucket: BucketId, block: PublicAccessBlock },
+    SetPublicAccess {
+        bucket: BucketId,
+        block: PublicAccessBlock,
+    },
     /// Replaces a bucket's rules for scripts of other websites.
-    SetCors { bucket: BucketId, rules: Vec<CorsRule> },
+    SetCors {
+        bucket: BucketId,
+        rules: Vec<CorsRule>,
+    },
     /// Enables or suspends versioning, which can never be off again.
-    SetVersioning { bucket: BucketId, versioning: Versioning },
+    SetVersioning {
+        bucket: BucketId,
+        versioning: Versioning,
+    },
     /// Sets how many copies objects have. None: the default.
-    SetCopies { bucket: BucketId, copies: Option<CopyPolicy> },
+    SetCopies {
+        bucket: BucketId,
+        copies: Option<CopyPolicy>,
+    },
     /// Begins a delete. `SettleBucket` ends it.
-    DeleteBucket { bucket: BucketId },
+    DeleteBucket {
+        bucket: BucketId,
+    },
     /// Every shard has applied the bucket's `generation`. `empty` counts for a delete only: whether
     /// no shard has anything in the bucket.
-    SettleBucket { bucket: BucketId, generation: u64, empty: bool },
+    SettleBucket {
+        bucket: BucketId,
+        generation: u64,
+        empty: bool,
+    },
     /// Adds a user under a name that nobody has.
-    CreateUser { name: String },
+    CreateUser {
+        name: String,
+    },
     /// Adds a key whose secret the proposer has encrypted.
-    CreateAccessKey { user: UserId, access_key: String, sealed_secret: Vec<u8> },
+    CreateAccessKey {
+        user: UserId,
+        access_key: String,
+        sealed_secret: Vec<u8>,
+    },
     /// Revokes a key: no later request can use it.
-    DeleteAccessKey { access_key: String },
+    DeleteAccessKey {
+        access_key: String,
+    },
     /// Changes what users may do.
     ChangeUserRules(UserRulesChange),
     /// Creates a bucket whose objects stay at another store.
-    AdoptBucket { name: BucketName, owner: UserId, origin: OriginBucket, mode: AdoptionMode },
+    AdoptBucket {
+        name: BucketName,
+        owner: UserId,
+        origin: OriginBucket,
+        mode: AdoptionMode,
+    },
     /// Deletes such a bucket here, and leaves its objects there.
-    ForgetOrigin { bucket: BucketId },
+    ForgetOrigin {
+        bucket: BucketId,
+    },
     /// Takes such a bucket over, step by step, or gives it back.
-    ChangeCustody { bucket: BucketId, change: CustodyChange },
+    ChangeCustody {
+        bucket: BucketId,
+        change: CustodyChange,
+    },
     /// Adds a role, or replaces the one of this name.
-    PutRole { role: Role, policy: String },
+    PutRole {
+        role: Role,
+        policy: String,
+    },
     /// Deletes a role, and ends its sessions.
-    DeleteRole { name: String },
+    DeleteRole {
+        name: String,
+    },
     /// Adds a temporary key, which acts as a role or as an ordinary user.
-    CreateSession { key: AccessKey, role: Option<String> },
+    CreateSession {
+        key: AccessKey,
+        role: Option<String>,
+    },
     /// Ends all sessions that a user has by now.
-    RevokeSessions { user: UserId },
+    RevokeSessions {
+        user: UserId,
+    },
     /// Finds the user of an account at an identity provider. The first time adds one that may do nothing.
-    EnrolAccount { issuer: String, subject: String, name: String },
+    EnrolAccount {
+        issuer: String,
+        subject: String,
+        name: String,
+    },
     /// Adds an inventory, or replaces the one of its bucket and id.
     PutInventory(Inventory),
     /// Ends an inventory. Its files stay.
-    DeleteInventory { bucket: Option<BucketId>, id: String },
+    DeleteInventory {
+        bucket: Option<BucketId>,
+        id: String,
+    },
     /// Says how a run of an inventory has ended.
-    NoteInventory { bucket: Option<BucketId>, id: String, attempt: NightlyRun },
+    NoteInventory {
+        bucket: Option<BucketId>,
+        id: String,
+        attempt: NightlyRun,
+    },
     /// The same for the load of a database.
-    NoteLoad { name: String, attempt: NightlyRun },
+    NoteLoad {
+        name: String,
+        attempt: NightlyRun,
+    },
     /// Says why a database does not take changes, or with an empty text that it does again.
-    NoteDelivery { name: String, problem: String },
+    NoteDelivery {
+        name: String,
+        problem: String,
+    },
     /// Adds a link, and removes the expired ones of its user.
     PutShare(Share),
     /// Withdraws a link.
-    DeleteShare { user: UserId, id: String },
+    DeleteShare {
+        user: UserId,
+        id: String,
+    },
     /// Leaves the audit record of a change that has no command here.
     NoteChange(Attribution),
     /// Adds a named key, or changes the way to its manager.
     PutNamedKey(NamedKey),
     /// Frees the name of a key that no bucket asks for.
-    DeleteNamedKey { name: String },
+    DeleteNamedKey {
+        name: String,
+    },
     /// Adds a key to the ring, if `number` is the next one.
-    AddRingKey { number: u32, sealed_key: Vec<u8> },
+    AddRingKey {
+        number: u32,
+        sealed_key: Vec<u8>,
+    },
     /// Somebody has a copy of all keys of the ring up to this one.
-    NoteKeyExport { number: u32 },
+    NoteKeyExport {
+        number: u32,
+    },
     /// Adds a backend, or finds the one of this name and node.
-    PutBackend { name: String, kind: String, state: BackendState, node: Option<NodeId> },
+    PutBackend {
+        name: String,
+        kind: String,
+        state: BackendState,
+        node: Option<NodeId>,
+    },
     /// Every shard has applied the backend's `generation`.
-    SettleBackend { backend: BackendId, generation: u64 },
+    SettleBackend {
+        backend: BackendId,
+        generation: u64,
+    },
     /// Moves a backend to its next state. It never goes back from being lost or removed.
-    SetBackendState { backend: BackendId, state: BackendState },
+    SetBackendState {
+        backend: BackendId,
+        state: BackendState,
+    },
     /// While garbage of a backend is kept, no worker deletes it.
-    KeepGarbage { backend: BackendId, kept: bool },
+    KeepGarbage {
+        backend: BackendId,
+        kept: bool,
+    },
     /// Gives a disk to the node that it was moved to, if its former node was removed.
-    MoveBackend { backend: BackendId, node: NodeId },
+    MoveBackend {
+        backend: BackendId,
+        node: NodeId,
+    },
     /// How long garbage is kept on all backends, so that backups can refer to it.
-    KeepForBackups { kept_ms: u64 },
+    KeepForBackups {
+        kept_ms: u64,
+    },
     /// Deletions begin that a new generation has to wait for.
     LetUnknownGo,
     /// Deletions wait until then, since stores have more than the rows know: the rows were put back to
@@ -160,7 +265,10 @@ pub enum Operation {
     KeepUnknown,
     /// The time was confirmed, and goes on from there. `since` is when it went on from the last change
     /// that a starting node knew of.
-    ConfirmTime { since: TimeMs, now: TimeMs },
+    ConfirmTime {
+        since: TimeMs,
+        now: TimeMs,
+    },
     /// Records a start of a node.
     RegisterNode {
         node: NodeId,
@@ -175,11 +283,17 @@ pub enum Operation {
     /// Invitations, joins, removals and changes of role.
     ChangeMembers(MemberChange),
     /// Every node can apply these kinds of commands.
-    RaiseKinds { kinds: u32 },
+    RaiseKinds {
+        kinds: u32,
+    },
     /// While deletions are paused, no worker removes bytes from a backend.
-    PauseDeletions { paused: bool },
+    PauseDeletions {
+        paused: bool,
+    },
     /// While transitions are paused, no object moves to another tier.
-    PauseTransitions { paused: bool },
+    PauseTransitions {
+        paused: bool,
+    },
     /// Configures a tier. A storage class never changes once it is set.
     PutTier(Tier),
     /// The shards learn of it by `ConfigureTiering`.
@@ -187,25 +301,40 @@ pub enum Operation {
     /// Adds a webhook, or replaces the one of this name.
     PutWebhook(Webhook),
     /// Deletes a webhook that no bucket reports to.
-    DeleteWebhook { name: String },
+    DeleteWebhook {
+        name: String,
+    },
     /// Creates the bucket of the cluster's access log, unless there is one.
     CreateLogBucket,
     /// Replaces the price book by this text.
-    PutPriceBook { text: String },
+    PutPriceBook {
+        text: String,
+    },
     /// Adds a remote, or replaces the one of this name. A pause goes on.
     PutRemote(Remote),
     /// Deletes a remote that no bucket replicates to.
-    DeleteRemote { name: String },
+    DeleteRemote {
+        name: String,
+    },
     /// While a remote is paused, nothing is sent to it.
-    PauseRemote { name: String, paused: bool },
+    PauseRemote {
+        name: String,
+        paused: bool,
+    },
     /// Takes the note of another region, which shows its last receipt, and answers with the next one.
     NoteMarks(MarkNote),
 
     // Every group.
     /// Another command, which leaves an audit record if it is accepted.
-    Attributed { attribution: Attribution, operation: Box<Operation> },
+    Attributed {
+        attribution: Attribution,
+        operation: Box<Operation>,
+    },
     /// One node goes on as the only member, with what it has.
-    BeginGeneration { generation: u32, survivor: NodeId },
+    BeginGeneration {
+        generation: u32,
+        survivor: NodeId,
+    },
     /// The settings take effect with the next command.
     PutSettings(Settings),
 
@@ -215,20 +344,42 @@ pub enum Operation {
     /// Answered with what the shard has of each bucket, and may have.
     ShareQuota(ShareQuota),
     /// Sets to whom the shard reports changes of a bucket's objects.
-    ConfigureEvents { bucket: BucketId, events: ShardEvents },
+    ConfigureEvents {
+        bucket: BucketId,
+        events: ShardEvents,
+    },
     /// A webhook has taken the reports up to a number.
-    EventsSent { webhook: String, until: u64 },
+    EventsSent {
+        webhook: String,
+        until: u64,
+    },
     /// Lets a shard accept bytes on a backend, or stop doing so.
-    ConfigureBackend { backend: BackendId, generation: u64, state: BackendState },
+    ConfigureBackend {
+        backend: BackendId,
+        generation: u64,
+        state: BackendState,
+    },
 
     // Index shards: write epochs.
     /// Opens an epoch, and closes those from before the node's last restart.
-    OpenEpoch { node: NodeId, incarnation: u64 },
+    OpenEpoch {
+        node: NodeId,
+        incarnation: u64,
+    },
     /// Closes an epoch for ever.
-    CloseEpoch { generation: u32, node: NodeId, epoch: EpochId },
+    CloseEpoch {
+        generation: u32,
+        node: NodeId,
+        epoch: EpochId,
+    },
     /// Closes an epoch that no row knows, so that it is swept. It is of an earlier generation, or else
     /// `is_forgotten`: the rows were put back to a moment before it was opened.
-    AdoptEpoch { generation: u32, node: NodeId, epoch: EpochId, is_forgotten: bool },
+    AdoptEpoch {
+        generation: u32,
+        node: NodeId,
+        epoch: EpochId,
+        is_forgotten: bool,
+    },
     /// `round` is the number of earlier sweeps of this backend, so that a sweep counts once if two
     /// leaders do it at the same time.
     EpochSwept {
@@ -240,9 +391,16 @@ pub enum Operation {
         last: bool,
     },
     /// Deletes the spent ones among the next `limit` blob rows of a swept epoch.
-    PruneEpoch { generation: u32, node: NodeId, epoch: EpochId, limit: u32 },
+    PruneEpoch {
+        generation: u32,
+        node: NodeId,
+        epoch: EpochId,
+        limit: u32,
+    },
     /// This garbage was deleted from its backends.
-    Collected { blobs: Vec<Location> },
+    Collected {
+        blobs: Vec<Location>,
+    },
 
     // Index shards: objects.
     /// One of the following commands, in a bucket whose changes are reported.
@@ -250,22 +408,37 @@ pub enum Operation {
     /// Makes new bytes the current version.
     PutVersion(PutVersion),
     /// Removes a version, or hides the current one.
-    DeleteVersion { delete: DeleteVersion, mode: DeleteMode },
+    DeleteVersion {
+        delete: DeleteVersion,
+        mode: DeleteMode,
+    },
     /// Changes one guard of a version, and nothing else.
     SetGuard(SetGuard),
     /// Lets go what a lifecycle rule says.
     Expire(Expire),
     /// Replaces the tags of a version, and nothing else.
-    SetTags { target: Target, version: Option<VersionSelector>, tags: Vec<(String, String)> },
+    SetTags {
+        target: Target,
+        version: Option<VersionSelector>,
+        tags: Vec<(String, String)>,
+    },
     /// Adds a copy of a blob, or moves one.
     PutCopy(PutCopy),
     /// Drops one of several copies, never the last that can be read.
-    DropCopy { copy: Location },
+    DropCopy {
+        copy: Location,
+    },
     /// Starts the move of a version to a tier, for an operator, a plan or a lifecycle `rule`.
-    SendToTier { send: SendToTier, rule: Option<RuleCondition> },
+    SendToTier {
+        send: SendToTier,
+        rule: Option<RuleCondition>,
+    },
     /// Continues or ends such a move. `archive` is the class of the tier, as S3 clients know it, if
     /// that is an archive.
-    MoveBlobs { moved: MoveBlobs, archive: Option<String> },
+    MoveBlobs {
+        moved: MoveBlobs,
+        archive: Option<String>,
+    },
     /// Asks for a copy of an archived version that can be read.
     RequestRestore(RequestRestore),
     /// The copy is there.
@@ -274,6 +447,7 @@ pub enum Operation {
     EndRestore(FinishRestore),
     /// Like `PutCopy`, with bytes that were found on their backend and that no row knew.
     AdoptCopy(PutCopy),
+    PackBlobs(PackBlobs),
     /// The shard's part of a bucket's budget for moves.
     ConfigureTiering(ConfigureTiering),
 
@@ -285,11 +459,17 @@ pub enum Operation {
     /// Makes the listed parts the current version.
     CompleteUpload(CompleteUpload),
     /// Turns all parts of an upload into garbage.
-    AbortUpload { target: Target, upload: UploadId },
+    AbortUpload {
+        target: Target,
+        upload: UploadId,
+    },
 
     // Index shards: other regions.
     /// Sets what the shard sends of a bucket.
-    ConfigureReplication { bucket: BucketId, replication: ShardReplication },
+    ConfigureReplication {
+        bucket: BucketId,
+        replication: ShardReplication,
+    },
     /// Sorts in a version of another region.
     PutReplica(PutReplica),
     /// Begins the upload for such a version.
@@ -297,15 +477,30 @@ pub enum Operation {
     /// Removes the rows of versions that have arrived.
     ReplicasSent(ReplicasSent),
     /// Queues, moves or deletes a page of a link's rows.
-    ChangeLink { bucket: BucketId, link: LinkId, change: LinkChange },
+    ChangeLink {
+        bucket: BucketId,
+        link: LinkId,
+        change: LinkChange,
+    },
 
     // Index shards: adopted buckets that the cluster owns.
     /// Gives rows to those of these objects that have none.
-    AddOriginals { bucket: BucketId, owner: UserId, rows: Vec<(ObjectKey, Fingerprint)> },
+    AddOriginals {
+        bucket: BucketId,
+        owner: UserId,
+        rows: Vec<(ObjectKey, Fingerprint)>,
+    },
     /// Changes what is known of one key at the origin. `owner` is the bucket's.
-    ChangeOriginal { bucket: BucketId, owner: UserId, key: ObjectKey, change: OriginalChange },
+    ChangeOriginal {
+        bucket: BucketId,
+        owner: UserId,
+        key: ObjectKey,
+        change: OriginalChange,
+    },
     /// Removes a page of the rows about the origin.
-    PurgeOrigin { bucket: BucketId },
+    PurgeOrigin {
+        bucket: BucketId,
+    },
 
     // Every group.
     /// Changes nothing. Each replica hashes its rows as they are after this entry, and keeps the

@@ -12,6 +12,7 @@ mod field;
 mod guards;
 mod inventory;
 mod object;
+mod packs;
 mod people;
 mod query;
 mod regions;

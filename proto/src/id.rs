@@ -1,9 +1,11 @@
 //! Identifiers that nodes and the state machine assign. Names that users choose are in `name.rs`.
 
+pub mod form;
 pub mod order;
 
 use std::fmt::{self, Write};
 
+use self::form::{BlobForm, Extent, PACK_ENDING};
 use crate::name::InvalidText;
 
 /// Declares unsigned ids with a decimal `Display`.
@@ -195,6 +197,7 @@ pub struct BlobKey {
     pub node: NodeId,
     pub epoch: EpochId,
     pub seq: u64,
+    pub form: BlobForm,
 }
 
 /// The bits of a blob's number that count the keys of its epoch.
@@ -219,28 +222,27 @@ impl BlobKey {
         self.seq >> COUNT_BITS
     }
 
-    pub const ENCODED_LEN: usize = 4 + 2 + 8 + 8 + 8;
-
-    /// Big-endian in field order, so that one epoch is one key range.
-    pub fn to_bytes(self) -> [u8; Self::ENCODED_LEN] {
-        let mut bytes = [0; Self::ENCODED_LEN];
-        bytes[..4].copy_from_slice(&self.generation.to_be_bytes());
-        bytes[4..6].copy_from_slice(&self.shard.0.to_be_bytes());
-        bytes[6..14].copy_from_slice(&self.node.0.to_be_bytes());
-        bytes[14..22].copy_from_slice(&self.epoch.0.to_be_bytes());
-        bytes[22..].copy_from_slice(&self.seq.to_be_bytes());
+    /// Appends it big-endian in field order, so that one epoch is one key range.
+    pub fn append_to(self, mut bytes: Vec<u8>) -> Vec<u8> {
+        bytes.reserve(size_of::<Self>());
+        bytes.extend(self.generation.to_be_bytes());
+        bytes.extend(self.shard.0.to_be_bytes());
+        bytes.extend([self.node.0, self.epoch.0, self.seq].map(u64::to_be_bytes).as_flattened());
+        self.form.write(&mut bytes);
         bytes
     }
 
-    /// The inverse of [`Self::to_bytes`].
-    pub fn from_bytes(bytes: [u8; Self::ENCODED_LEN]) -> Self {
-        Self {
-            generation: u32::from_be_bytes(field(&bytes, 0)),
-            shard: GroupId(u16::from_be_bytes(field(&bytes, 4))),
-            node: NodeId(u64::from_be_bytes(field(&bytes, 6))),
-            epoch: EpochId(u64::from_be_bytes(field(&bytes, 14))),
-            seq: u64::from_be_bytes(field(&bytes, 22)),
-        }
+    /// The inverse of [`Self::append_to`].
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (numbers, form) = bytes.split_first_chunk::<30>()?;
+        Some(Self {
+            generation: u32::from_be_bytes(field(numbers, 0)),
+            shard: GroupId(u16::from_be_bytes(field(numbers, 4))),
+            node: NodeId(u64::from_be_bytes(field(numbers, 6))),
+            epoch: EpochId(u64::from_be_bytes(field(numbers, 14))),
+            seq: u64::from_be_bytes(field(numbers, 22)),
+            form: BlobForm::from_bytes(form)?,
+        })
     }
 
     /// The prefix of all backend keys of this blob's epoch, with a slash at the end.
@@ -253,15 +255,18 @@ impl BlobKey {
     }
 
     /// The key under which a backend stores this blob:
-    /// `w/<cluster>/<generation>/<shard>/<node>/<epoch>/<seq>`.
+    /// `w/<cluster>/<generation>/<shard>/<node>/<epoch>/<seq>`, and its form.
     pub fn backend_key(&self, cluster: ClusterId) -> BackendKey {
-        BackendKey(self.epoch_prefix(cluster) + &self.seq.to_string())
+        let mut key = self.epoch_prefix(cluster);
+        let _ = write!(key, "{}{}", self.seq, self.form);
+        BackendKey(key)
     }
 
     /// Reads a backend key of `cluster`; `None` for a key that no node of it can have written.
     pub fn from_backend_key(key: &BackendKey, cluster: ClusterId) -> Option<Self> {
         let rest = key.0.strip_prefix("w/")?;
         let rest = rest.strip_prefix(&cluster.to_string())?.strip_prefix('/')?;
+        let (rest, form) = BlobForm::split(rest)?;
         let mut fields = rest.split('/');
         let parsed = Self {
             generation: fields.next()?.parse().ok()?,
@@ -269,6 +274,7 @@ impl BlobKey {
             node: NodeId(fields.next()?.parse().ok()?),
             epoch: EpochId(fields.next()?.parse().ok()?),
             seq: fields.next()?.parse().ok()?,
+            form,
         };
         match fields.next() {
             Some(_) => None,
@@ -305,6 +311,20 @@ impl BackendKey {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// The key of its pack and its place there, if it is that of a member.
+    pub fn in_pack(&self) -> Option<(Self, Extent)> {
+        // Every read asks, and most keys have no dot.
+        if !self.0.contains('.') {
+            return None;
+        }
+        match BlobForm::split(&self.0)? {
+            (before, BlobForm::Member(extent)) => {
+                Some((Self(format!("{before}{PACK_ENDING}")), extent))
+            }
+            (_, BlobForm::Single | BlobForm::Pack) => None,
+        }
+    }
 }
 
 impl fmt::Display for BackendKey {
@@ -333,22 +353,25 @@ mod tests {
         }
 
         #[test]
-        fn blob_keys_round_trip(generation: u32, shard: u16, node: u64, epoch: u64, seq: u64) {
-            let cluster = ClusterId([7; 16]);
-            let key = BlobKey {
-                generation, shard: GroupId(shard), node: NodeId(node), epoch: EpochId(epoch), seq,
-            };
-            prop_assert_eq!(BlobKey::from_bytes(key.to_bytes()), key);
-            let text = key.backend_key(cluster);
-            prop_assert_eq!(&BackendKey::parse(text.as_str()).unwrap(), &text);
-            prop_assert_eq!(BlobKey::from_backend_key(&text, cluster), Some(key));
-            prop_assert_eq!(BlobKey::from_backend_key(&text, ClusterId([8; 16])), None);
+        fn blob_keys_round_trip(generation: u32, shard: u16, node: u64, epoch: u64, seq: u64, offset: u32, size_bytes: u32) {
+            let (cluster, mut former) = (ClusterId([7; 16]), Vec::new());
+            for form in [BlobForm::Single, BlobForm::Pack, BlobForm::Member(Extent { offset, size_bytes })] {
+                let key = BlobKey { generation, shard: GroupId(shard), node: NodeId(node), epoch: EpochId(epoch), seq, form };
+                let bytes = key.append_to(Vec::new());
+                prop_assert_eq!(BlobKey::from_bytes(&bytes), Some(key));
+                prop_assert!(former < bytes);
+                former = bytes;
+                let text = key.backend_key(cluster);
+                prop_assert_eq!(&BackendKey::parse(text.as_str()).unwrap(), &text);
+                prop_assert_eq!(BlobKey::from_backend_key(&text, cluster), Some(key));
+                prop_assert_eq!(BlobKey::from_backend_key(&text, ClusterId([8; 16])), None);
+            }
         }
 
         #[test]
         fn a_key_tells_what_was_acknowledged_before_it(count in 0..100_000_u64, index in 0..1_u64 << 44, epoch: u64) {
             let (seq, epoch) = (BlobKey::number(count, index), EpochId(epoch));
-            let key = BlobKey { generation: 1, shard: GroupId(1), node: NodeId(1), epoch, seq };
+            let key = BlobKey { generation: 1, shard: GroupId(1), node: NodeId(1), epoch, seq, form: BlobForm::Single };
             prop_assert_eq!(key.acknowledged(), index);
             prop_assert_eq!(BlobKey { seq: count, ..key }.acknowledged(), 0);
         }

@@ -10,6 +10,7 @@ use self::guards::Guards;
 use self::replication::{ReplicationState, ReplicationStatus};
 use crate::command::VersionSelector;
 use crate::etag::ETag;
+use crate::id::form::{BlobForm, Extent};
 use crate::id::{BackendId, BlobKey, UserId, VersionId};
 use crate::time::TimeMs;
 
@@ -82,6 +83,25 @@ pub struct Attributes {
 pub struct Location {
     pub backend: BackendId,
     pub key: BlobKey,
+}
+
+impl Location {
+    /// Its pack and its place there, if it is a member of one.
+    pub fn in_pack(self) -> Option<(Self, Extent)> {
+        match self.key.form {
+            BlobForm::Member(extent) => Some((self.with_form(BlobForm::Pack), extent)),
+            BlobForm::Single | BlobForm::Pack => None,
+        }
+    }
+
+    /// What its backend lists, restores and deletes: its pack, or itself.
+    pub fn stored(self) -> Self {
+        self.in_pack().map_or(self, |(pack, _)| pack)
+    }
+
+    pub fn with_form(self, form: BlobForm) -> Self {
+        Self { key: BlobKey { form, ..self.key }, ..self }
+    }
 }
 
 /// The immutable bytes of (part of) one version, with every copy of them.
@@ -215,6 +235,12 @@ impl Version {
     /// What a tier charges for, after compression.
     pub fn billed_bytes(&self) -> u64 {
         self.size_bytes.saturating_sub(self.spared_bytes)
+    }
+
+    /// The pack of its first copy that is in one.
+    pub fn pack(&self) -> Option<Location> {
+        let Body::Whole(blob) = &self.body else { return None };
+        blob.copies.iter().find_map(|copy| Some(copy.in_pack()?.0))
     }
 
     pub fn is_original(&self) -> bool {

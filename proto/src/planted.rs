@@ -73,9 +73,13 @@ pub enum PlantedFault {
     ClaimIgnored,
     /// A write that was forwarded to an origin gets no row.
     ForwardedUnnoted,
+    /// A pack is collected while one of its members is live.
+    PackCollectedEarly,
+    /// The members of a pack are recorded one byte behind their places.
+    MemberOffByOne,
 }
 
-pub const ALL: [PlantedFault; 29] = [
+pub const ALL: [PlantedFault; 31] = [
     PlantedFault::AckBeforeSync,
     PlantedFault::VoteUnsynced,
     PlantedFault::ReadWithoutBarrier,
@@ -105,6 +109,8 @@ pub const ALL: [PlantedFault; 29] = [
     PlantedFault::OriginDeletedBlindly,
     PlantedFault::ClaimIgnored,
     PlantedFault::ForwardedUnnoted,
+    PlantedFault::PackCollectedEarly,
+    PlantedFault::MemberOffByOne,
 ];
 
 /// The name in kebab case, such as `ack-before-sync`.

@@ -70,6 +70,8 @@ pub struct Tier {
     pub restore: Option<Restore>,
     /// All speeds of restoring, the chosen one first.
     pub speeds: Vec<RestoreSpeed>,
+    /// Whether small objects come here in packs. No book says that: it is among the terms of a bucket.
+    pub takes_packs: bool,
 }
 
 /// A speed at which archived objects can be restored.

@@ -6,11 +6,13 @@ pub mod archive;
 pub mod audit;
 pub mod custody;
 pub mod events;
+pub mod function;
 pub mod inventory;
 pub mod lifecycle;
 pub mod link;
 pub mod named_key;
 pub mod origin;
+pub mod pack;
 pub mod quota;
 pub mod replication;
 pub mod role;
@@ -22,8 +24,10 @@ pub mod website;
 use self::archive::ArchiveRules;
 use self::custody::Custody;
 use self::events::EventRule;
+use self::function::Function;
 use self::lifecycle::LifecycleRule;
 use self::origin::{AdoptionMode, OriginBucket};
+use self::pack::PackUsage;
 use self::quota::{Quota, QuotaShare};
 use self::replication::{Replication, SharedBucket};
 use self::role::Session;
@@ -191,6 +195,8 @@ pub struct BucketExtras {
     /// Where the objects of an adopted bucket are.
     pub origin: Option<OriginBucket>,
     pub custody: Custody,
+    /// In the order of their names.
+    pub functions: Vec<Function>,
 }
 
 /// A key of the ring that objects are encrypted with. `secrets.key` has sealed it.
@@ -538,6 +544,8 @@ pub struct Epoch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BlobState {
     Live(BlobOwner),
+    /// A pack that is in use. Its members have rows of their own while they are live, and none after.
+    Pack(PackUsage),
     Garbage {
         ready_at: TimeMs,
         /// Whether its bytes were copied to another tier first, so that deleting them loses

@@ -38,6 +38,7 @@ pub mod origin;
 pub mod custody;
 pub mod original;
 pub mod deviation;
+pub mod pack;
 pub mod pass;
 pub mod query;
 pub mod quota;
@@ -63,6 +64,7 @@ pub mod version;
 mod tests;
 
 use crate::command::{Command, Entry, Operation};
+use crate::id::form::BlobForm;
 use crate::id::{ClusterId, GroupId};
 use crate::rejection::Rejection;
 use crate::response::Response;
@@ -298,6 +300,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             object::set_tags(context, target, *version, tags)
         }
         Operation::PutCopy(copy) => copy::put(context, copy),
+        Operation::DropCopy { copy } if copy.key.form == BlobForm::Pack => {
+            pack::drop_empty(context, *copy)
+        }
         Operation::DropCopy { copy } => copy::drop_copy(context, *copy),
         Operation::SendToTier { send, rule: None } => transition::send(context, send),
         Operation::SendToTier { send, rule: Some(rule) } => expiry::send(context, send, rule),
@@ -308,6 +313,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::FinishRestore(finish) => restore::finish(context, finish),
         Operation::EndRestore(expired) => restore::end(context, expired),
         Operation::AdoptCopy(found) => copy::adopt(context, found),
+        Operation::PackBlobs(packed) => pack::fill(context, packed),
         Operation::ConfigureTiering(configure) => Ok(tiering::configure(context, configure)),
         Operation::CreateUpload(create) => upload::create(context, create),
         Operation::PutPart(part) => upload::put_part(context, part),

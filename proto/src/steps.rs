@@ -44,6 +44,12 @@ pub enum CrashPoint {
     CopyAdded,
     /// A surplus copy was dropped.
     CopyDropped,
+    /// A pack is on its backends, and no row refers to it.
+    PackWritten,
+    /// The rows of its members refer to it.
+    PackFilled,
+    /// What lived in some packs is in a new one.
+    PackCompacted,
     /// Tables were synced, so that the log can be purged.
     TablesPersisted,
     LogPurged,
@@ -59,7 +65,7 @@ pub enum CrashPoint {
     SegmentRemoved,
 }
 
-pub const ALL: [CrashPoint; 27] = [
+pub const ALL: [CrashPoint; 30] = [
     CrashPoint::EpochOpened,
     CrashPoint::CopyWritten,
     CrashPoint::CopiesWritten,
@@ -80,6 +86,9 @@ pub const ALL: [CrashPoint; 27] = [
     CrashPoint::CopyMade,
     CrashPoint::CopyAdded,
     CrashPoint::CopyDropped,
+    CrashPoint::PackWritten,
+    CrashPoint::PackFilled,
+    CrashPoint::PackCompacted,
     CrashPoint::TablesPersisted,
     CrashPoint::LogPurged,
     CrashPoint::SnapshotReceived,

@@ -34,7 +34,7 @@ use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::ops::get_acl;
 use crate::reply::Reply;
-use crate::{custody, s3};
+use crate::{custody, functions, s3};
 
 /// False for most requests to other buckets, which so pay nothing for adoption.
 pub fn may_concern(call: &Call) -> bool {
@@ -64,6 +64,11 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         Way::Copy => Box::pin(copy::handle(ctx, call)).await,
         _ if row.rules.adoption.is_none() => s3::serve_own(ctx, call).await,
         Way::Here => s3::serve_own(ctx, call).await,
+        // Who asks for a redacted object must not get the original.
+        Way::Read if let Some(name) = call.query.get(functions::FUNCTION) => {
+            let refusal = functions::unknown(name);
+            access::bucket(ctx, &mut call).await.and(Err(refusal))
+        }
         Way::Read | Way::Write if !row.rules.is_forwarded() => {
             let bucket = row.clone();
             Box::pin(owned::handle(ctx, call, bucket)).await

@@ -20,6 +20,7 @@ use crate::encryption::ring::KeyRing;
 use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::functions;
 use crate::host::ClientAddress;
 use crate::limits;
 use crate::operation::Operation;
@@ -54,6 +55,8 @@ pub struct Context {
     /// Limits the memory for XML bodies. They are kept whole while they wait for `budget_in`, so
     /// they cannot share it.
     pub xml_budget: Semaphore,
+    /// Limits the memory for the inputs and results of functions.
+    pub function_budget: Arc<Semaphore>,
     pub sharing: SharingTurn,
     /// Limits how many requests wait for archives.
     pub archive_readers: Semaphore,
@@ -90,6 +93,7 @@ impl Context {
             read_shares: ReadShares::new(half / 2),
             frame_tables: FrameTables::default(),
             xml_budget,
+            function_budget: Arc::new(Semaphore::new(functions::IN_FLIGHT_BYTES_MAX)),
             sharing: SharingTurn::default(),
             archive_readers: Semaphore::new(limits::ARCHIVE_READERS_MAX),
             lost_copies: LostCopies::default(),

@@ -9,6 +9,7 @@ use vaultaire_proto::row::rules::ObjectOwnership;
 use vaultaire_proto::row::{CorsRule, PublicAccessBlock};
 
 use crate::accesses::AccessLog;
+use crate::functions::Functions;
 use crate::limits;
 use crate::ops::sts::IdentityProviders;
 use crate::regions::Regions;
@@ -70,6 +71,8 @@ pub struct Settings {
     pub providers: Option<Arc<dyn IdentityProviders>>,
     /// None: no webhook is greeted.
     pub webhooks: Option<Arc<dyn Webhooks>>,
+    /// None: no function can run.
+    pub functions: Option<Arc<dyn Functions>>,
     pub defaults: Arc<SharedDefaults>,
     /// The most body bytes of all requests together in memory.
     pub in_flight_bytes_max: usize,
@@ -86,6 +89,7 @@ impl Settings {
             website_domain: None,
             providers: None,
             webhooks: None,
+            functions: None,
             defaults: Arc::default(),
             in_flight_bytes_max: limits::IN_FLIGHT_BYTES_MAX,
         }

@@ -34,13 +34,20 @@ impl DamagedCopies {
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::id::form::BlobForm;
     use vaultaire_proto::{BackendId, BlobKey, EpochId, GroupId, NodeId};
 
     use super::*;
 
     fn copy(seq: u64) -> Location {
-        let key =
-            BlobKey { generation: 0, shard: GroupId(1), node: NodeId(1), epoch: EpochId(1), seq };
+        let key = BlobKey {
+            generation: 0,
+            shard: GroupId(1),
+            node: NodeId(1),
+            epoch: EpochId(1),
+            seq,
+            form: BlobForm::Single,
+        };
         Location { backend: BackendId(1), key }
     }
 

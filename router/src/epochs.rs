@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use vaultaire_proto::catalog::WAIT_MAX;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{
     BlobKey, Catalog, CatalogError, Clock, Command, EpochId, GroupId, NodeId, Operation, Rejection,
@@ -159,8 +160,14 @@ impl Epochs {
         let acknowledged = open.acknowledged.load(Ordering::Relaxed);
         let applied = self.own_log.get().map_or(acknowledged, |log| log.applied(shard));
         let seq = BlobKey::number(count, acknowledged.min(applied));
-        let key =
-            BlobKey { generation: open.generation, shard, node: self.node, epoch: open.epoch, seq };
+        let key = BlobKey {
+            generation: open.generation,
+            shard,
+            node: self.node,
+            epoch: open.epoch,
+            seq,
+            form: BlobForm::Single,
+        };
         KeyLease { key, began: Instant::now(), open: open.clone() }
     }
 

@@ -32,6 +32,7 @@ pub mod encryption;
 pub mod epochs;
 pub mod error;
 pub mod form;
+pub mod functions;
 pub mod gate;
 pub mod headers;
 pub mod host;

@@ -11,6 +11,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BackendKey, ObjectKey, Operation, Response};
 use vaultaire_storage::backend::{Backend, ByteStream, collect};
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::label;
 use vaultaire_storage::pipeline::expand::expanded;
 use vaultaire_storage::pipeline::seal::{self, Header};
 
@@ -41,8 +42,7 @@ impl Salvager {
         adopted::owned::check_writable(bucket)?;
         let backend = ctx.registry.get(found.backend)?;
         let place = found.key.backend_key(ctx.catalog.cluster().cluster);
-        let stream =
-            expanded(open(ctx, &*backend, &place, stored_bytes).await?, place.to_string()).await?;
+        let stream = open(ctx, &*backend, &place, stored_bytes).await?;
         let mut attributes = Attributes::default();
         let master = match bucket.rules.encrypts || ctx.keys.is_default().await? {
             true => ctx.keys.current().await?,
@@ -85,7 +85,7 @@ impl Salvager {
     }
 }
 
-/// The bytes without their encryption.
+/// The client's bytes.
 async fn open(
     ctx: &Context,
     backend: &dyn Backend,
@@ -99,14 +99,31 @@ async fn open(
         }
         false => None,
     };
+    let names = backend.describe(key).await.unwrap_or_default().attributes;
     let stored = backend.get(key, None).await?.stream;
     let (Some(header), Some(size_bytes)) = (header, seal::plain_size(stored_bytes)) else {
-        return Ok(stored);
+        return content(stored, key, (stored_bytes, names.size_bytes)).await;
     };
     if header.ring_key == 0 {
         let (subject, reason) = (key.to_string(), "only its client has the key".to_owned());
         return Err(StorageError::Corrupt { subject, reason }.into());
     }
     let master = ctx.keys.get(header.ring_key).await?;
-    Ok(seal::opened(stored, &master, &header, size_bytes, key.to_string()))
+    let opened =
+        names.sealed_name.as_ref().and_then(|name| label::open(name, &master, &header.salt));
+    let unsealed = seal::opened(stored, &master, &header, size_bytes, key.to_string());
+    content(unsealed, key, (size_bytes, opened.unwrap_or(names).size_bytes)).await
+}
+
+/// Bytes of the size that their label names were not compressed here, even if they look so: a client may
+/// store the blobs of another cluster.
+async fn content(
+    unsealed: ByteStream,
+    key: &BackendKey,
+    (size_bytes, labelled_bytes): (u64, Option<u64>),
+) -> Result<ByteStream, Error> {
+    match labelled_bytes == Some(size_bytes) {
+        true => Ok(unsealed),
+        false => Ok(expanded(unsealed, key.to_string()).await?),
+    }
 }

@@ -474,6 +474,7 @@ fn is_low(space: Space) -> bool {
 mod tests {
     use std::sync::Arc;
 
+    use vaultaire_proto::id::form::BlobForm;
     use vaultaire_proto::{BlobKey, EpochId, GroupId, NodeId};
     use vaultaire_storage::backends::memory::Memory;
 
@@ -600,6 +601,7 @@ mod tests {
             node: NodeId(1),
             epoch: EpochId(1),
             seq: 1,
+            form: BlobForm::Single,
         };
         let copies: Vec<Location> =
             [two, one].map(|backend| Location { backend, key }).into_iter().collect();

@@ -10,6 +10,7 @@ pub mod export;
 pub mod label;
 pub mod layer;
 pub mod origin;
+pub mod pack;
 pub mod pipeline;
 pub mod probe;
 pub mod region;

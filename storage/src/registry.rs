@@ -17,6 +17,7 @@ use crate::backends::memory::Memory;
 use crate::backends::trial_archive::{self, SystemClock, TrialArchive, TrialOptions};
 use crate::config::BackendConfig;
 use crate::error::Error;
+use crate::pack::members::PackMembers;
 
 /// The open backends. They change only when an operator adds or removes one.
 #[derive(Debug, Default)]
@@ -53,7 +54,7 @@ impl Registry {
         if backends.values().any(|other| other.name() == backend.name()) {
             return Err(taken("its name is taken; give it another"));
         }
-        backends.insert(backend.id(), backend);
+        backends.insert(backend.id(), Arc::new(PackMembers(backend)));
         Ok(())
     }
 

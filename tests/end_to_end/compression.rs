@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use aws_sdk_s3::types::{MetadataDirective, ServerSideEncryption};
+use vaultaire_storage::pipeline::frames::MARKER;
 use vaultaire_storage::pipeline::seal::Header;
 use vaultaire_tests::cluster::{BUCKET, Cluster};
 
@@ -140,6 +141,14 @@ async fn blobs_that_outlive_their_rows_are_expanded() {
     secret.server_side_encryption(ServerSideEncryption::Aes256).send().await.expect("a put");
     let stored = large(&cluster).expect("its blob").bytes;
     assert!(Header::read(&stored).is_some() && stored.len() < MIB);
+    put(&cluster, 1, "plain", lines(MIB)).await;
+    let compressed = blobs_below(&hot_disk(&cluster))
+        .into_iter()
+        .find(|blob| blob.bytes.starts_with(MARKER))
+        .expect("its blob")
+        .bytes;
+    switch(&cluster, "--off");
+    put(&cluster, 1, "later-a-blob-itself", &compressed).await;
     std::fs::write(&blob, stored).expect("a file can be written");
     cluster.run_cli(1, &["keys", "export", text(&keys)]);
     cluster.run_cli(
@@ -154,4 +163,5 @@ async fn blobs_that_outlive_their_rows_are_expanded() {
     assert!(get(&cluster, 1, "moved").await == parts.concat());
     cluster.run_cli(1, &["catalog", "take-back", &format!("s3://{BUCKET}/later")]);
     assert!(get(&cluster, 1, "later").await == lines(2 * MIB));
+    assert!(get(&cluster, 1, "later-a-blob-itself").await == compressed);
 }

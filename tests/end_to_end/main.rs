@@ -51,6 +51,7 @@ mod snapshots;
 mod start;
 mod successions;
 mod surfaces;
+mod tier_packs;
 mod tiers;
 mod tour;
 mod users;

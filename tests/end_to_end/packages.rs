@@ -27,6 +27,8 @@ fn a_package_has_all_its_files_and_its_program_serves() {
     for name in [
         "etc/vaultaire/vaultaire.toml",
         "lib/systemd/system/vaultaire.service",
+        "lib/systemd/system/vaultaire-functions.service",
+        "usr/bin/vaultaire-functions",
         "usr/share/man/man1/vaultaire.1.gz",
         "usr/share/man/man1/vaultaire-cluster-join.1.gz",
         "usr/share/bash-completion/completions/vaultaire",

@@ -1,6 +1,7 @@
 //! Clients and gateways. A request is first uploaded as bytes and then proposed as a command, as in
 //! `router`, with all delays and losses that can happen in between.
 
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::{BackendId, BlobKey, Response};
 
@@ -60,8 +61,14 @@ pub fn fresh_place(
         Some(Fault::KeyReuse | Fault::StaleCollector) => {}
         _ => *given += 1,
     }
-    let key =
-        BlobKey { generation: GENERATION, shard: SHARD, node: node(gateway), epoch: *epoch, seq };
+    let key = BlobKey {
+        generation: GENERATION,
+        shard: SHARD,
+        node: node(gateway),
+        epoch: *epoch,
+        seq,
+        form: BlobForm::Single,
+    };
     Some(Location { backend, key })
 }
 

@@ -2,6 +2,7 @@
 //! reads, or removes rows that it wrote.
 
 use vaultaire_proto::command::PutCopy;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::{Blob, Body, Location, Version};
 use vaultaire_proto::response::RememberedAnswer;
 use vaultaire_proto::row::{BlobRow, BlobState, Epoch, EpochState};
@@ -18,8 +19,14 @@ use crate::fault::Fault;
 pub type Undo = Option<(Vec<u8>, Option<Vec<u8>>)>;
 
 /// The key of a copy that does not exist.
-const NOWHERE: BlobKey =
-    BlobKey { generation: 0, shard: GroupId(0), node: NodeId(0), epoch: EpochId(0), seq: 0 };
+const NOWHERE: BlobKey = BlobKey {
+    generation: 0,
+    shard: GroupId(0),
+    node: NodeId(0),
+    epoch: EpochId(0),
+    seq: 0,
+    form: BlobForm::Single,
+};
 
 pub fn before(fault: Option<Fault>, tables: &mut MemTables, command: &mut Command) -> Undo {
     match fault? {

@@ -108,6 +108,7 @@ fn blobs(tables: &MemTables) -> BTreeMap<Location, BlobPhase> {
         unreachable!("blobs were asked for")
     };
     let life = |state| match state {
+        BlobState::Pack(_) => panic!("the model makes no packs"),
         BlobState::Live(_) => BlobPhase::Live,
         BlobState::Garbage { .. } => BlobPhase::Garbage,
         BlobState::Spent => BlobPhase::Spent,

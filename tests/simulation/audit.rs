@@ -1,7 +1,7 @@
 //! The checks after all faults: every group serves on every node, all replicas have equal rows, the
 //! rows keep their invariants, and the clients' histories are linearizable.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use vaultaire_cluster::raft::replica::GroupMetrics;
 use vaultaire_proto::catalog::{ListedUpload, queries};
 use vaultaire_proto::object::{Blob, Body, Location, TierAssignment, Version, VersionEntry};
 use vaultaire_proto::row::BackendState;
+use vaultaire_proto::row::BlobState;
 use vaultaire_proto::state::upload::PART_NUMBER_MAX;
 use vaultaire_proto::state::{invariants, snapshot};
 use vaultaire_proto::{
@@ -164,8 +165,8 @@ pub async fn check_bytes(world: &World, nodes: &Nodes) {
     world.fail(format!("bytes and rows do not agree: {found:?}"));
 }
 
-/// Every copy that a version or an open upload refers to, with its checksum.
-pub async fn wanted(ready: &RunningNode) -> Result<BTreeMap<Place, u64>, String> {
+/// Every copy that a version or an open upload refers to.
+pub async fn wanted(ready: &RunningNode) -> Result<BTreeSet<Place>, String> {
     Ok(blobs(ready).await?.iter().flat_map(places).collect())
 }
 
@@ -214,33 +215,37 @@ async fn check_blobs(world: &World, ready: &RunningNode) -> Result<(), String> {
     for shard in (1..=SHARDS).map(GroupId) {
         check_no_moves(ready, shard).await?;
         check_drained(ready, shard).await?;
+        check_erased(ready, shard).await?;
     }
     let blobs = blobs(ready).await?;
     if let Some(alone) = blobs.iter().find(|blob| disks(blob) < COPIES_MIN) {
         return Err(format!("a disk must not go, since one has the only copy: {:?}", alone.copies));
     }
-    let wanted: BTreeMap<Place, u64> = blobs.iter().flat_map(places).collect();
+    let wanted: BTreeSet<Place> = blobs.iter().flat_map(places).collect();
     // Listed after the rows were read. If blobs were moved meanwhile, the next attempt finds them.
     let there = listed(world).await;
-    if let Some((backend, key)) = wanted.keys().find(|place| !there.contains(place)) {
+    if let Some((backend, key)) = wanted.iter().find(|place| !there.contains(place)) {
         return Err(format!("a version or an upload refers to {key} on {backend}, which is gone"));
     }
-    let is_left = |place: &&Place| !wanted.contains_key(place) && !world.is_forgotten(place);
+    let is_left = |place: &&Place| !wanted.contains(place) && !world.is_forgotten(place);
     if let Some((backend, key)) = there.iter().find(is_left) {
         let (of, epoch) = (there.len(), epoch_of(ready, key).await);
         let what = format!("{key} on {backend} belongs to nobody, of {of} blobs");
         return Err(format!("{what}; its epoch: {epoch}"));
     }
-    for (place, crc64nvme) in wanted {
-        check_copy(world, &place, crc64nvme).await?;
+    for blob in &blobs {
+        for copy in &blob.copies {
+            check_copy(world, *copy, blob.crc64nvme).await?;
+        }
     }
     Ok(())
 }
 
 /// Checks a copy against its row, including copies that no client has read. A damaged read may be
 /// an error of the backend, so only repeated ones count.
-async fn check_copy(world: &World, (backend, key): &Place, crc64nvme: u64) -> Result<(), String> {
-    let store = world.registry.get(*backend).expect("it was never lost");
+async fn check_copy(world: &World, copy: Location, crc64nvme: u64) -> Result<(), String> {
+    let (backend, key) = (copy.backend, &copy.key.backend_key(CLUSTER));
+    let store = world.registry.get(backend).expect("it was never lost");
     let mut last = None;
     for _ in 0..READS_MAX {
         let got = match store.get(key, None).await {
@@ -286,16 +291,15 @@ async fn parts(ready: &RunningNode) -> Result<Vec<Blob>, String> {
     Ok(blobs)
 }
 
-/// Where a copy lies.
+/// Where a copy lies. The members of a pack share one.
 pub type Place = (BackendId, BackendKey);
 
-/// The places of the copies, with the expected checksum.
-pub fn places(blob: &Blob) -> Vec<(Place, u64)> {
-    blob.copies.iter().map(|copy| (place(copy), blob.crc64nvme)).collect()
+pub fn places(blob: &Blob) -> Vec<Place> {
+    blob.copies.iter().map(place).collect()
 }
 
 fn place(copy: &Location) -> Place {
-    (copy.backend, copy.key.backend_key(CLUSTER))
+    (copy.backend, copy.stored().key.backend_key(CLUSTER))
 }
 
 /// The epoch of an orphaned key, for the message.
@@ -341,6 +345,25 @@ async fn check_no_moves(ready: &RunningNode, shard: GroupId) -> Result<(), Strin
     match ready.catalog.query(query, Consistency::Linearizable).await {
         Ok(Answer::Transitions { rows, .. }) if rows.is_empty() => Ok(()),
         other => Err(format!("on their way in shard {shard}: {other:?}")),
+    }
+}
+
+/// Checks that no pack keeps the bytes of a member that has left, unless deletions wait for an operator.
+async fn check_erased(ready: &RunningNode, shard: GroupId) -> Result<(), String> {
+    let (catalog, stale) = (&*ready.catalog, Consistency::Stale);
+    let status =
+        queries::cluster_status(catalog, stale).await.map_err(|error| error.to_string())?;
+    let rows = queries::blobs(catalog, stale, shard, None, VERSIONS_MAX)
+        .await
+        .map_err(|error| error.to_string())?;
+    match rows
+        .iter()
+        .find(|(_, row)| matches!(row.state, BlobState::Pack(usage) if usage.shrunk.is_some()))
+    {
+        Some((pack, _)) if status.deletions_wait_since().is_none() => {
+            Err(format!("{pack:?} is not compacted"))
+        }
+        Some(_) | None => Ok(()),
     }
 }
 

@@ -7,12 +7,16 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use vaultaire_cluster::raft::startup::Origin;
+use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::level::supported_command_level;
 use vaultaire_proto::command::{ConfigureBucket, InitCluster};
 use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::pack::Packing;
+use vaultaire_proto::row::rules::BucketRules;
 use vaultaire_proto::row::{BackendState, BucketPhase, Settings, Versioning};
 use vaultaire_proto::{
-    BackendId, BucketId, ClusterId, Command, GroupId, NodeId, Operation, RequestId, TimeMs,
+    BackendId, BucketId, BucketName, ClusterId, Command, GroupId, NodeId, Operation, RequestId,
+    Response, TimeMs,
 };
 
 use super::members::{Members, address};
@@ -22,7 +26,9 @@ use super::world::{Backends, World};
 
 pub const SHARDS: u16 = 2;
 pub const NODES: u64 = 3;
-pub const BUCKET: BucketId = BucketId(7);
+
+/// It comes from a place in the log, which the founding fills up to.
+pub const BUCKET: BucketId = BucketId(32 * 1024);
 /// A pool with one backend for each node.
 pub const BACKENDS: [BackendId; 3] = [BackendId(1), BackendId(2), BackendId(3)];
 /// The same for a tier that receives no new objects.
@@ -129,6 +135,7 @@ impl Founding {
         let kinds = supported_command_level();
         members.nodes[&NodeId(1)].ready().expect("the first node runs").groups.kinds().learn(kinds);
         members.commit(GroupId::CONTROL, Operation::RaiseKinds { kinds }).await;
+        create_bucket(members).await;
         let settings = Settings { drain_ms: DRAIN_MS, ..Settings::default() };
         for group in (0..=SHARDS).map(GroupId) {
             members.commit(group, Operation::PutSettings(settings)).await;
@@ -149,4 +156,25 @@ impl Founding {
             }
         }
     }
+}
+
+/// Its small objects move in packs, and those are compacted as soon as a member has left.
+async fn create_bucket(members: &mut Members) {
+    let user = members
+        .commit(GroupId::CONTROL, Operation::CreateUser { name: "founder".to_owned() })
+        .await;
+    let Response::User(user) = user else { panic!("a user is answered {user:?}") };
+    for _ in user.id.0 / 1024 + 1..BUCKET.0 / 1024 {
+        members.commit(GroupId::CONTROL, Operation::PauseTransitions { paused: false }).await;
+    }
+    let packing = Packing { since: Some(TimeMs(0)), erase_within_ms: Some(DRAIN_MS) };
+    let new = NewBucket::plain(
+        BucketName::parse("packed").expect("a valid name"),
+        user.id,
+        String::new(),
+    );
+    let new =
+        NewBucket { rules: Some((BucketRules { packing, ..BucketRules::default() }, None)), ..new };
+    let created = members.commit(GroupId::CONTROL, Operation::CreateBucket(new)).await;
+    assert!(matches!(&created, Response::Bucket(row) if row.id == BUCKET), "{created:?}");
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -22,11 +23,16 @@ use super::dice::Dice;
 use super::gateway::WrittenBlob;
 use super::history::{Action, Event, History, Outcome, Value};
 use super::node::{Nodes, RunningNode};
+use super::operator;
 use super::upload;
 use super::world::World;
 
 /// How many keys are in use at the same time.
 const KEYS: u64 = 6;
+
+/// Objects that are left alone for long enough to share packs.
+const RESTING: &str = "resting";
+const RESTING_KEYS: u64 = 6;
 
 /// After how many operations a key is replaced, since the checker gets slower with each.
 const OPERATIONS_PER_KEY: u64 = 48;
@@ -132,7 +138,36 @@ impl Clients {
             let action = self.action(&key, &dice);
             match action.value().is_some_and(content::is_in_parts) {
                 true => self.upload(client, &key, action, &dice).await,
-                false => self.operate(client, &key, action, &dice).await,
+                false => _ = self.operate(client, &key, action, &dice).await,
+            }
+        }
+    }
+
+    /// Writes objects, has them packed, and then reads one and deletes one now and then, so that packs shrink.
+    pub async fn run_resting(self: Arc<Self>, first_client: u64, dice: Dice) {
+        let keys: Vec<_> = (0..RESTING_KEYS)
+            .map(|at| ObjectKey::parse(&format!("{RESTING}-{at}")).expect("a valid key"))
+            .collect();
+        let (clients, dice) = (&self, &dice);
+        let writes = (first_client..).zip(&keys).map(|(client, key)| async move {
+            while !clients.stop.is_cancelled()
+                && !clients
+                    .operate(client, key, Action::Put(clients.history.fresh_value()), dice)
+                    .await
+            {
+                sleep(dice.ms(100, 400)).await;
+            }
+        });
+        join_all(writes).await;
+        while self
+            .stop
+            .run_until_cancelled(operator::send_prefix(&self.world, &self.nodes, dice, RESTING))
+            .await
+            .is_some()
+        {
+            sleep(dice.ms(1000, 2500)).await;
+            for action in [Action::Read, Action::Delete] {
+                self.operate(first_client, dice.pick(&keys), action, dice).await;
             }
         }
     }
@@ -154,19 +189,21 @@ impl Clients {
         }
     }
 
-    async fn operate(&self, client: u64, key: &ObjectKey, action: Action, dice: &Dice) {
+    /// Returns whether it has entered the history.
+    async fn operate(&self, client: u64, key: &ObjectKey, action: Action, dice: &Dice) -> bool {
         let began = self.history.now();
         let outcome = match self.attempt(client, key, ClientTask::Object(action), dice).await.0 {
             AttemptResult::Outcome(outcome) => outcome,
-            AttemptResult::Nothing => return,
+            AttemptResult::Nothing => return false,
         };
         self.world.trace.add(format_args!("client {client} {action:?} {key} {outcome:?}"));
         let unknown = outcome == Outcome::Unknown;
         if unknown && action == Action::Read {
-            return;
+            return false;
         }
         let ended = (!unknown).then(|| self.history.now());
         self.history.add(key, Event { client, action, outcome, began, ended });
+        true
     }
 
     /// Tries nodes until one gives a definite result, or the client gives up.

@@ -11,8 +11,9 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use vaultaire_proto::planted::PlantedFault;
+use vaultaire_proto::steps::CrashPoint;
 use vaultaire_tests::simulation::disaster::Disaster;
-use vaultaire_tests::simulation::run::{Outcome, Plan, run};
+use vaultaire_tests::simulation::run::{Outcome, Plan, StepCounts, run};
 use vaultaire_tests::simulation::trace::TraceMode;
 
 #[derive(Parser)]
@@ -73,7 +74,7 @@ struct Total {
     lines: u64,
     leader_changes: u64,
     transitions: u64,
-    moves: u64,
+    steps: StepCounts,
     faults: BTreeMap<&'static str, u64>,
 }
 
@@ -89,7 +90,10 @@ impl Total {
         self.lines += outcome.lines;
         self.leader_changes += outcome.leader_changes;
         self.transitions += outcome.transitions;
-        self.moves += outcome.moves;
+        outcome
+            .steps
+            .iter()
+            .for_each(|(step, times)| *self.steps.entry(*step).or_default() += times);
         for (fault, count) in &outcome.faults {
             *self.faults.entry(fault).or_default() += count;
         }
@@ -102,12 +106,15 @@ impl Total {
 
     fn print(&self, took: Duration) {
         let Self { runs, failed, operations, unknown, undecided, lines, .. } = self;
-        let Self { leader_changes, transitions, moves, .. } = self;
+        let Self { leader_changes, transitions, steps, .. } = self;
+        let [moves, packs, compactions] =
+            [CrashPoint::CopyAdded, CrashPoint::PackFilled, CrashPoint::PackCompacted]
+                .map(|step| steps.get(&step).unwrap_or(&0));
         let (failures, simulated) = (failed.len(), self.simulated.as_secs());
         println!(
             "{runs} seeds, {failures} failed {failed:?}; {simulated} simulated seconds, {operations} operations \
              ({unknown} unknown, {undecided} keys undecided), {lines} events, {leader_changes} leader changes, \
-             {transitions} transitions, {moves} moves"
+             {transitions} transitions, {moves} moves, {packs} packs, {compactions} compactions"
         );
         let (took, slowest) = (took.as_secs_f64(), self.slowest_convergence.as_secs_f64());
         let each_ms = took * 1000.0 / (*runs).max(1) as f64;

@@ -28,7 +28,7 @@ use super::client::Clients;
 use super::dice::Dice;
 use super::faults::Counts;
 use super::node::{Node, NodeData, Nodes, ProcessEnd};
-use super::run::{Outcome, Plan, count_moves, judge};
+use super::run::{Outcome, Plan, count_steps, judge};
 use super::world::{Backends, World};
 
 /// Long enough to put data back. No message is in flight afterwards.
@@ -126,7 +126,7 @@ pub async fn simulate(
     nodes.values().for_each(|node| node.start(origin(node.id)));
     let mut watching = JoinSet::new();
     watching.spawn(audit::watch_positions(Arc::clone(&world)));
-    let moves = count_moves();
+    let reached = count_steps();
     let mut site =
         Site { world: Arc::clone(&world), nodes, plan, clients: Vec::new(), counts: Counts::new() };
     let struck = timeout(LASTS_MAX, async {
@@ -145,5 +145,5 @@ pub async fn simulate(
     });
     steps::listen(None);
     let Site { clients, counts, .. } = site;
-    Outcome { converged, faults: counts, moves: moves.get(), ..judge(seed, &world, &clients) }
+    Outcome { converged, faults: counts, steps: reached.take(), ..judge(seed, &world, &clients) }
 }

@@ -16,6 +16,7 @@ use vaultaire_proto::{
 use super::bootstrap::{BUCKET, SHARDS, TIERS, command};
 use super::dice::Dice;
 use super::node::Nodes;
+use super::node::RunningNode;
 use super::world::World;
 
 /// How many of 1,000 decisions are carried out much later.
@@ -49,31 +50,60 @@ pub async fn run(
     calm.run_until_cancelled(join_all(sends)).await;
 }
 
+/// Sends all objects with a prefix to the cold tier at once, so that they share packs.
+pub async fn send_prefix(world: &World, nodes: &Nodes, dice: &Dice, prefix: &str) {
+    let Some(ready) = &any_node(nodes, dice) else { return };
+    let of_shards = (1..=SHARDS).map(|shard| async move {
+        let unsent = objects(ready, GroupId(shard))
+            .await
+            .into_iter()
+            .filter(|(key, version)| key.as_str().starts_with(prefix) && version.tiered.is_none());
+        join_all(unsent.map(|object| {
+            send_one(world, ready, object, TIERS[1].to_owned(), u128::from_be_bytes(dice.bytes()))
+        }))
+        .await;
+    });
+    let _ = timeout(ANSWERS_WITHIN, join_all(of_shards)).await;
+}
+
 /// Sends a random object to a random tier, if there is one.
 async fn send(world: &World, nodes: &Nodes, dice: &Dice, request: u128) {
-    let running: Vec<_> = nodes.values().filter_map(|node| node.ready()).collect();
-    if running.is_empty() {
+    let Some(ready) = any_node(nodes, dice) else { return };
+    let objects = objects(&ready, GroupId(1 + dice.below(u64::from(SHARDS)) as u16)).await;
+    if objects.is_empty() {
         return;
     }
-    let ready = dice.pick(&running);
-    let shard = GroupId(1 + dice.below(u64::from(SHARDS)) as u16);
+    let object = dice.pick(&objects).clone();
+    if dice.permille(LATE_PERMILLE) {
+        sleep(dice.ms(500, 5000)).await;
+    }
+    send_one(world, &ready, object, (*dice.pick(&TIERS)).to_owned(), request).await;
+}
+
+fn any_node(nodes: &Nodes, dice: &Dice) -> Option<Arc<RunningNode>> {
+    let running: Vec<_> = nodes.values().filter_map(|node| node.ready()).collect();
+    (!running.is_empty()).then(|| Arc::clone(dice.pick(&running)))
+}
+
+async fn objects(ready: &RunningNode, shard: GroupId) -> Vec<(ObjectKey, Version)> {
     let query = Query::Versions { shard, after: None, limit: OBJECTS_MAX };
     let Ok(Answer::Versions(found)) = ready.catalog.query(query, Consistency::Stale).await else {
-        return;
+        return Vec::new();
     };
     let objects = found.into_iter().filter_map(|(position, entry)| match entry {
         VersionEntry::Object(version) => Some((position.key, version)),
         VersionEntry::DeleteMarker(_) => None,
     });
-    let objects: Vec<(ObjectKey, Version)> = objects.collect();
-    if objects.is_empty() {
-        return;
-    }
-    let (key, version) = dice.pick(&objects).clone();
-    if dice.permille(LATE_PERMILLE) {
-        sleep(dice.ms(500, 5000)).await;
-    }
-    let tier = (*dice.pick(&TIERS)).to_owned();
+    objects.collect()
+}
+
+async fn send_one(
+    world: &World,
+    ready: &RunningNode,
+    (key, version): (ObjectKey, Version),
+    tier: String,
+    request: u128,
+) {
     world.trace.add(format_args!("operator sends {key} to {tier}"));
     let after = version.tiered.map(|tiered| tiered.transition);
     let target = Target { bucket: BUCKET, bucket_generation: 1, key };

@@ -1,6 +1,7 @@
 //! One run: faults, healing, convergence and final checks. Everything follows from the seed.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::{Arc, Once};
 use std::time::Duration;
@@ -69,6 +70,9 @@ impl Default for Plan {
     }
 }
 
+/// How often the nodes have reached each step.
+pub type StepCounts = BTreeMap<CrashPoint, u64>;
+
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     pub seed: u64,
@@ -88,8 +92,7 @@ pub struct Outcome {
     pub leader_changes: u64,
     /// How often an object was sent to another tier.
     pub transitions: u64,
-    /// How many commits have given blobs their new copies, in other tiers or by repair.
-    pub moves: u64,
+    pub steps: StepCounts,
     /// Whether the requested crash happened.
     pub crashed: bool,
 }
@@ -162,16 +165,19 @@ async fn simulate(seed: u64, plan: Plan, initial_cluster: &InitialCluster) -> Ou
     for client in 1..=plan.clients {
         working.spawn(Arc::clone(&clients).run(client, world.dice.fork("client")));
     }
+    working.spawn(Arc::clone(&clients).run_resting(plan.clients + 1, world.dice.fork("resting")));
     let dice = world.dice.fork("chaos");
     let mut chaos =
         Chaos { world: Arc::clone(&world), nodes: nodes.clone(), dice, counts: Counts::new() };
-    let (crashed, moves) = match plan.crash {
+    let (crashed, reached) = match plan.crash {
         Some(crash) => (Some(crash_at(crash, &nodes)), Rc::default()),
-        None => (None, count_moves()),
+        None => (None, count_steps()),
     };
     let has_crashed = || crashed.as_ref().is_some_and(|crashed| crashed.get());
     chaos.inject(plan.chaos, &has_crashed).await;
-    steps::listen(None);
+    if crashed.is_some() {
+        steps::listen(None);
+    }
     chaos.heal();
     calm.cancel();
     // Only the first failure is informative, and a run that did not reach its crash is not checked.
@@ -184,10 +190,11 @@ async fn simulate(seed: u64, plan: Plan, initial_cluster: &InitialCluster) -> Ou
         }
         false => heal(&world, &nodes, &clients, working).await,
     };
+    steps::listen(None);
     Outcome {
         converged,
         faults: chaos.counts,
-        moves: moves.get(),
+        steps: reached.take(),
         crashed: has_crashed(),
         ..judge(seed, &world, &[clients])
     }
@@ -214,15 +221,11 @@ pub(super) fn judge(seed: u64, world: &World, clients: &[Arc<Clients>]) -> Outco
     }
 }
 
-pub(super) fn count_moves() -> Rc<Cell<u64>> {
-    let moves = Rc::new(Cell::new(0));
-    let counted = Rc::clone(&moves);
-    steps::listen(Some(Box::new(move |step| {
-        if step == CrashPoint::CopyAdded {
-            counted.set(counted.get() + 1);
-        }
-    })));
-    moves
+pub(super) fn count_steps() -> Rc<RefCell<StepCounts>> {
+    let counts = Rc::<RefCell<StepCounts>>::default();
+    let counted = Rc::clone(&counts);
+    steps::listen(Some(Box::new(move |step| *counted.borrow_mut().entry(step).or_default() += 1)));
+    counts
 }
 
 /// Prepares the crash. Returns a flag that says whether it has happened.

@@ -272,12 +272,14 @@ fn a_leader_whose_clock_is_far_ahead_stamps_what_the_others_clocks_say() {
 }
 
 /// Mistakes that are found within a few seeds. The others need more, and `vaultaire-simulate`.
-const PLANTED: [PlantedFault; 5] = [
+const PLANTED: [PlantedFault; 7] = [
     PlantedFault::AckBeforeSync,
     PlantedFault::ReadWithoutBarrier,
     PlantedFault::DedupeOff,
     PlantedFault::LocalClock,
     PlantedFault::MovedKept,
+    PlantedFault::PackCollectedEarly,
+    PlantedFault::MemberOffByOne,
 ];
 
 #[test]

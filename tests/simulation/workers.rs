@@ -9,6 +9,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::replica::Role;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{Answer, Consistency, GroupId, NodeId, Query};
 use vaultaire_router::place::{Accepts, Candidate, NodeLocation};
@@ -20,6 +21,7 @@ use vaultaire_server::lifecycle::worker::{self, LifecycleWorker};
 use vaultaire_server::members::leaders::{self, LeaderBalancer};
 use vaultaire_server::members::{fences, membership};
 use vaultaire_server::observe::metrics::Metrics;
+use vaultaire_server::packs::compaction::Compactor;
 use vaultaire_server::recovery::marks::{self, MarkFolder, Marker};
 use vaultaire_server::repair::{self, Repairer};
 use vaultaire_server::tiers::mover::{self, MoveLimits, Mover};
@@ -69,7 +71,9 @@ pub async fn run(ready: Arc<RunningNode>, id: NodeId, proposer: Proposer, regist
     let mut repairer =
         Repairer::new(Arc::new(Throttle::new(RepairSettings::default().bytes_per_second)));
     let repairs = repeated!(repairer.step(&context), repair::PAUSE);
-    let mut mover = Mover::new(Arc::new(MoveLimits::new(&TieringSettings::default())));
+    let limits =
+        MoveLimits { pack_quiet: Duration::ZERO, ..MoveLimits::new(&TieringSettings::default()) };
+    let mut mover = Mover::new(Arc::new(limits));
     let moves = repeated!(mover.step(&context), mover::PAUSE);
     let members = repeated!(membership::step(&ready.groups, &proposer, &pool), membership::PAUSE);
     let mut leaders = LeaderBalancer::default();
@@ -89,7 +93,8 @@ pub async fn run(ready: Arc<RunningNode>, id: NodeId, proposer: Proposer, regist
     let removed = repeated!(fences::step(&context), fences::PAUSE);
     let mut marker = Marker::new(MarkFolder::new(context.proposer.catalog().cluster(), id));
     let marks = repeated!(marker.step(&ready.groups, &context), marks::PAUSE);
-    let rest = async { tokio::join!(expiries, marks) };
+    let compactions = repeated!(compact(&context), repair::PAUSE);
+    let rest = async { tokio::join!(expiries, marks, compactions) };
     tokio::join!(members, leads, epochs, garbage, sweeps, heard, repairs, moves, removed, rest);
 }
 
@@ -113,6 +118,20 @@ fn context(ready: &Arc<RunningNode>, proposer: Proposer, registry: Arc<Registry>
         epochs: Arc::clone(&ready.gateway.epochs),
         metrics: Arc::new(metrics),
         notes: None,
+    }
+}
+
+/// The census of repair does this too, but rests for most of a run.
+async fn compact(context: &WorkerContext) {
+    let (catalog, unlimited) = (context.proposer.catalog(), Throttle::new(RATE.into()));
+    for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
+        let (rows, mut compactor) = (
+            queries::blobs(catalog, Consistency::Stale, shard, None, usize::MAX).await,
+            Compactor::default(),
+        );
+        for page in [rows.unwrap_or_default(), Vec::new()] {
+            compactor.visit(context, &unlimited, &page).await;
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use crate::files::Finding;
 const PROTO: &str = "vaultaire-proto";
 const STORAGE: &str = "vaultaire-storage";
 const LEARNER: &str = "vaultaire-learner";
+const FUNCTIONS: &str = "vaultaire-functions";
 const ROUTER: &str = "vaultaire-router";
 const CLUSTER: &str = "vaultaire-cluster";
 const SERVER: &str = "vaultaire-server";
@@ -18,27 +19,29 @@ const BENCHES: &str = "vaultaire-benches";
 const JEPSEN: &str = "vaultaire-jepsen";
 
 /// For each crate of the workspace, those that it may depend on.
-pub const EDGES: [(&str, &[&str]); 11] = [
+pub const EDGES: [(&str, &[&str]); 12] = [
     (PROTO, &[]),
     (STORAGE, &[PROTO]),
     (LEARNER, &[PROTO]),
-    (ROUTER, &[PROTO, STORAGE]),
+    (FUNCTIONS, &[]),
+    (ROUTER, &[PROTO, STORAGE, FUNCTIONS]),
     (CLUSTER, &[PROTO, STORAGE]),
-    (SERVER, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER]),
+    (SERVER, &[PROTO, STORAGE, LEARNER, FUNCTIONS, ROUTER, CLUSTER]),
     (CONSOLE, &[PROTO, LEARNER, ROUTER, CLUSTER, SERVER]),
-    (CLI, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER, CONSOLE]),
+    (CLI, &[PROTO, STORAGE, LEARNER, FUNCTIONS, ROUTER, CLUSTER, SERVER, CONSOLE]),
     (TESTS, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER, BENCHES]),
     (BENCHES, &[]),
     (JEPSEN, &[PROTO]),
 ];
 
 /// For each library, the only crates that may depend on it. A name ending in `*` is a prefix.
-pub const OWNERS: [(&str, &[&str]); 15] = [
+pub const OWNERS: [(&str, &[&str]); 16] = [
     ("openraft*", &[CLUSTER]),
     ("fjall", &[CLUSTER]),
     ("object_store", &[STORAGE]),
     ("aws-sigv4", &[STORAGE, JEPSEN]),
     ("candle-*", &[LEARNER]),
+    ("wasmtime", &[FUNCTIONS]),
     ("sled", &[CONSOLE]),
     ("apollo-compiler", &[CONSOLE]),
     ("tokio-postgres*", &[SERVER]),
@@ -133,7 +136,7 @@ fn matches(pattern: &str, name: &str) -> bool {
 fn manifest(name: &str) -> String {
     let folder = name.strip_prefix("vaultaire-").unwrap_or("cli");
     let parent = match name {
-        CLUSTER | SERVER | CONSOLE | CLI => "node/",
+        CLUSTER | SERVER | CONSOLE | CLI | FUNCTIONS => "node/",
         BENCHES => "tests/",
         _ => "",
     };

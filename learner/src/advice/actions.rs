@@ -4,9 +4,13 @@
 use std::cmp::Reverse;
 
 use serde::Serialize;
+use vaultaire_proto::prices::Book;
 
 use crate::advice::Advice;
 use crate::advice::besides::{Beside, BesideKind};
+use crate::advice::compact;
+use crate::advice::plan::Bucket;
+use crate::bill::pricing::Mover;
 use crate::bill::report::{Report, per_month};
 use crate::bill::simulate::Options;
 use crate::guard;
@@ -19,7 +23,7 @@ use crate::page::text::{money, share};
 const VERSION_DAYS: u32 = 30;
 
 /// Commands are spelt out for this many buckets.
-const BUCKETS_MAX: usize = 3;
+pub(super) const BUCKETS_MAX: usize = 3;
 
 /// What saves less than this part of the bill is not worth a line.
 const WORTHWHILE_PART: i128 = 200;
@@ -50,6 +54,8 @@ pub enum ActionKind {
     Lists,
     Egress,
     Vaultaire,
+    Compression,
+    Packs,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -71,9 +77,15 @@ impl Action {
         format!("{most}{}", money(self.month_nanousd))
     }
 
-    fn new(what: ActionKind, title: String, month_nanousd: i128, details: String) -> Self {
-        let is_at_most = matches!(what, ActionKind::Lists | ActionKind::Egress);
-        let needs_vaultaire = what == ActionKind::Vaultaire;
+    pub(super) fn new(
+        what: ActionKind,
+        title: String,
+        month_nanousd: i128,
+        details: String,
+    ) -> Self {
+        let is_at_most = matches!(what, ActionKind::Lists | ActionKind::Egress | ActionKind::Packs);
+        let needs_vaultaire =
+            matches!(what, ActionKind::Vaultaire | ActionKind::Compression | ActionKind::Packs);
         Self {
             what,
             title,
@@ -103,6 +115,23 @@ pub fn all(advice: &Advice, options: &Options, has_addresses: bool) -> Vec<Actio
 }
 
 impl Advice {
+    /// Adds compression and packs, if they are worth a line. A cluster's own log has the sizes after them.
+    pub(super) fn add_compact(&mut self, book: &Book, options: &Options, buckets: &[Bucket]) {
+        if options.mover == Mover::Provider {
+            let both = compact::compression(book, buckets).into_iter().chain(compact::packs(
+                book,
+                &options.allowed(book),
+                buckets,
+            ));
+            self.actions.extend(
+                both.filter(|action| {
+                    action.month_nanousd * WORTHWHILE_PART > self.paid.month_nanousd
+                }),
+            );
+            self.actions.sort_by_key(|action| Reverse(action.month_nanousd));
+        }
+    }
+
     /// Adds what a cluster would have saved beyond the provider's rules, if that is worth a line.
     pub fn add_cluster(&mut self, report: &Report) {
         let (Some(bill), Some(logged)) = (report.policies.get(guard::NAME), &self.logged) else {

@@ -168,7 +168,7 @@ impl Listings for Census<'_> {
             size_bytes,
             (created_s, written_s.is_none()),
         );
-        usage.add_stock(tier, size_bytes, (created_s, self.listed_s));
+        usage.add_stock(tier, (key, size_bytes), (created_s, self.listed_s));
     }
 
     fn add_former(&mut self, listing: Listing<'_>) {

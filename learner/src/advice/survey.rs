@@ -153,7 +153,7 @@ impl<'a> Survey<'a> {
         let tiers = (course.uploaded, course.tier_at(life.until_s));
         usage.of_object(rules, (key, rest), life.size_bytes, written).add_version(
             self.period,
-            life,
+            (key, life),
             tiers,
         );
     }

@@ -310,3 +310,26 @@ fn former_versions_that_two_tables_list_count_once() {
         assert_eq!((stats.former_versions, stats.former_bytes), (3, 80));
     }
 }
+
+#[test]
+fn text_gets_a_line_for_compression_and_small_old_objects_one_for_packs() {
+    let (book, options) = (books::builtin(), instant());
+    let lines = |ending: &str, days: u64| {
+        let mut census = Census::new(&book, &options.present_rules, BEGAN_S + days * DAY_S);
+        for key in (0..1000).map(|number| format!("{number}.{ending}")) {
+            census.add_current(Listing {
+                bucket: "b",
+                key: &key,
+                size_bytes: 20 << 10,
+                written_s: Some(BEGAN_S),
+                class: None,
+                moved_s: None,
+            });
+        }
+        let actions = Advice::of_inventory(census, &book, &options).unwrap().actions;
+        Vec::from_iter(actions.iter().map(|action| (action.what, action.month_nanousd / 1000)))
+    };
+    // In millionths, they cost 438.7 a month. In packs it is 76.8, and a twelfth of 448 for the move.
+    assert_eq!(lines("JSON", 400), [(ActionKind::Packs, 324), (ActionKind::Compression, 263)]);
+    assert_eq!(lines("json.gz", 10), []);
+}

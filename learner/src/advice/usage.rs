@@ -8,6 +8,7 @@ use std::ops::Range;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::DAY_S;
 
+use crate::advice::compact;
 use crate::lifecycle::Lifecycle;
 use crate::objects::history::Life;
 
@@ -67,6 +68,8 @@ pub struct Usage {
     pub ages: BTreeMap<(usize, usize), AgeSums>,
     /// What is there at the end, by tier and range of ages.
     pub stock: BTreeMap<(usize, usize), Stock>,
+    /// What of that could be compressed, by tier.
+    pub texts: BTreeMap<usize, Stock>,
     /// What was written, by tier and part of the log.
     pub written: BTreeMap<(usize, usize), Stock>,
     /// The highest age that an object has reached, and at which one was read.
@@ -188,15 +191,28 @@ pub fn initial(text: &str) -> u128 {
 
 impl Usage {
     /// Adds an object that is in a tier at the end.
-    pub fn add_stock(&mut self, tier: usize, size_bytes: u64, (created_s, now_s): (u64, u64)) {
+    pub fn add_stock(
+        &mut self,
+        tier: usize,
+        (key, size_bytes): (&str, u64),
+        (created_s, now_s): (u64, u64),
+    ) {
         let age_s = now_s.saturating_sub(created_s - created_s % DAY_S);
         self.oldest_days = self.oldest_days.max(age_s / DAY_S);
         let one = Stock { objects: 1, bytes: size_bytes.into(), ages_s: age_s.into() };
         self.stock.entry((tier, ages_of(age_s / DAY_S))).or_default().add(one);
+        if compact::is_text(key, size_bytes) {
+            self.texts.entry(tier).or_default().add(one);
+        }
     }
 
     /// Adds all of a version that the log shows. It was written to one tier, and ends in another.
-    pub fn add_version(&mut self, period: Period, life: &Life, (uploaded, tier): (usize, usize)) {
+    pub fn add_version(
+        &mut self,
+        period: Period,
+        (key, life): (&str, &Life),
+        (uploaded, tier): (usize, usize),
+    ) {
         let born_s = life.created_s - life.created_s % DAY_S;
         let age_days = |at_s: u64| at_s.saturating_sub(born_s) / DAY_S;
         let (from_s, bytes) = (life.from_s.max(period.from_s), u128::from(life.size_bytes.max(1)));
@@ -235,7 +251,7 @@ impl Usage {
             self.written.entry((uploaded, period.part_of(life.from_s))).or_default().add(one);
         }
         if !life.has_ended {
-            return self.add_stock(tier, life.size_bytes, (life.created_s, period.until_s));
+            return self.add_stock(tier, (key, life.size_bytes), (life.created_s, period.until_s));
         }
         // The last second of the version tells its range, also where it ends at a midnight.
         let days = age_days(life.until_s.saturating_sub(1));
@@ -278,6 +294,10 @@ impl Usage {
             .written
             .into_iter()
             .for_each(|(at, new)| self.written.entry(at).or_default().add(new));
+        other
+            .texts
+            .into_iter()
+            .for_each(|(tier, texts)| self.texts.entry(tier).or_default().add(texts));
         self.oldest_days = self.oldest_days.max(other.oldest_days);
         self.oldest_read_days = self.oldest_read_days.max(other.oldest_read_days);
     }

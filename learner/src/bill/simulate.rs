@@ -26,6 +26,7 @@ use crate::model::{train, weights};
 use crate::objects::forecasts::Forecaster;
 use crate::objects::history::{self, Window};
 use crate::objects::source::LoggedObjects;
+use crate::policies::own_rule::RuleProgram;
 use crate::policies::policy::Policy;
 use crate::policies::{self, PolicyContext, idle};
 use crate::progress::Progress;
@@ -40,6 +41,8 @@ pub struct Options {
     pub charge_from_s: Option<u64>,
     /// Names of policies; empty means all.
     pub policies: Vec<String>,
+    /// One more policy.
+    pub own_rule: Option<Arc<dyn RuleProgram>>,
     /// Also use tiers whose objects must be restored before they can be read.
     pub allow_archive: bool,
     /// The lifecycle rules that the buckets have now, which are part of what is paid today.
@@ -78,6 +81,7 @@ impl Default for Options {
         Self {
             charge_from_s: None,
             policies: Vec::new(),
+            own_rule: None,
             allow_archive: true,
             present_rules: LifecycleFile::default(),
             mover: Mover::Provider,
@@ -161,6 +165,7 @@ pub fn run_with_forecaster(
         allowed: &allowed,
         egress: options.egress.unwrap_or_default(),
         policies: tried,
+        own_rule: options.own_rule.as_deref(),
         provided: common.into_iter().chain(own).collect(),
         present: Present::new(log, book, &options.present_rules),
         mover: options.mover,

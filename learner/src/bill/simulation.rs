@@ -24,6 +24,7 @@ use crate::objects::hazards::Forecast;
 use crate::objects::history::{self, Life, Window};
 use crate::optimum;
 use crate::policies;
+use crate::policies::own_rule::{self, RuleAnswers, RuleProgram};
 use crate::policies::policy::{ObjectView, Policy};
 use crate::progress::Progress;
 use crate::shares;
@@ -37,6 +38,7 @@ pub struct Simulation<'a> {
     pub allowed: &'a [usize],
     pub egress: NanoUsd,
     pub policies: Vec<Box<dyn Policy>>,
+    pub own_rule: Option<&'a dyn RuleProgram>,
     /// Rules that the provider carries out by itself, with their names. None: the present ones.
     pub provided: Vec<(&'static str, Option<Lifecycle>)>,
     pub present: Present<'a>,
@@ -68,7 +70,11 @@ pub struct ShareResult<'a> {
 impl<'a> Simulation<'a> {
     /// The policies in the order of their ledgers, without `guarded`.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
-        let policies = self.policies.iter().map(|policy| policy.name());
+        let policies = self
+            .policies
+            .iter()
+            .map(|policy| policy.name())
+            .chain(self.own_rule.map(|_| own_rule::NAME));
         policies.chain(self.provided.iter().map(|(name, _)| *name))
     }
 
@@ -152,6 +158,12 @@ impl<'a> Simulation<'a> {
     ) -> Result<(), Error> {
         let forecasts = self.forecaster.map(|forecaster| forecaster.forecasts(objects));
         let mut forecasts = forecasts.transpose()?.unwrap_or_default().into_iter();
+        let ask = |rule| {
+            RuleAnswers::ask(rule, (self.book, self.allowed), &self.log.names.buckets, objects)
+        };
+        let answers = self.own_rule.map(ask).transpose()?;
+        let mut tried: Vec<&dyn Policy> = self.policies.iter().map(Box::as_ref).collect();
+        tried.extend(answers.as_ref().map(|answers| answers as &dyn Policy));
         let mut batch = DecisionBatch::default();
         for (object, courses) in objects.iter().zip(courses) {
             for subject in &object.subjects {
@@ -159,6 +171,7 @@ impl<'a> Simulation<'a> {
                 let forecasts = forecasts.next().unwrap_or_default();
                 result.calibration.add(subject, &forecasts, self.window.until_s);
                 self.simulate_version(
+                    &tried,
                     (subject, &courses[subject.place]),
                     &forecasts,
                     result,
@@ -175,6 +188,7 @@ impl<'a> Simulation<'a> {
     /// Prices one object version under every policy.
     fn simulate_version(
         &self,
+        tried: &[&dyn Policy],
         (subject, course): (&Subject, &Course),
         forecasts: &[Option<Forecast>],
         result: &mut ShareResult<'a>,
@@ -187,8 +201,7 @@ impl<'a> Simulation<'a> {
         let bucket = self.log.names.bucket_of(life.object);
         // What the provider does may cost less than anything that a worker could do.
         let mut provided = Vec::new();
-        for (index, policy) in self.policies.iter().enumerate() {
-            let policy = policy.as_ref();
+        for (index, policy) in tried.iter().copied().enumerate() {
             let mut decided = |view: ObjectView<'_>, step: TierStep| {
                 if self.decision_log.keep.records.is_some() {
                     batch.records.extend(policy.record(view, step, &self.log.names));
@@ -209,7 +222,7 @@ impl<'a> Simulation<'a> {
                 || course.itinerary(life),
                 |rules| rules.steps(self.book, life, key).into(),
             );
-            let index = self.policies.len() + place;
+            let index = tried.len() + place;
             let ledger = result.ledgers[index].for_bucket(bucket);
             let owed = charge_moves(Mover::Provider, prices, life, &itinerary, ledger);
             ledger.owe(owed);

@@ -10,6 +10,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::{Book, books};
 
 use crate::advice::Advice;
+use crate::advice::actions::ActionKind;
 use crate::bill::decision_files::write_decisions;
 use crate::bill::report::Report;
 use crate::bill::simulate::{Options, Outcome};
@@ -263,7 +264,7 @@ fn a_burst_of_reads_in_an_archive_costs_one_restore() {
 
     let mut advice = Advice::of_log(&log, &book, &options).unwrap();
     advice.add_cluster(&report);
-    let action = advice.actions.iter().find(|action| action.needs_vaultaire).unwrap();
+    let action = advice.actions.iter().find(|action| action.what == ActionKind::Vaultaire).unwrap();
     assert!(
         action.commands[0].starts_with("vaultaire bucket tiering b --live --risk "),
         "{action:?}"

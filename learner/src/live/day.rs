@@ -9,9 +9,10 @@ use crate::live::in_place::WayUp;
 use crate::live::terms::Terms;
 use crate::model::network::Ensemble;
 use crate::objects::source::ObjectSource;
+use crate::policies::own_rule::RuleProgram;
 
 /// The settings for tiering a bucket, and what was risked in it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct BucketRules {
     /// Tiers of the book that objects may use, including the hot one.
     pub allowed: Vec<usize>,
@@ -21,6 +22,10 @@ pub struct BucketRules {
     pub budget: i64,
     pub risked: i64,
     pub terms: Terms,
+    /// What moved before has moved by itself, whatever the terms say of packs.
+    pub packed_since_s: u64,
+    /// None: the planner chooses the tiers.
+    pub own_rule: Option<Arc<dyn RuleProgram>>,
     /// None: workers move its objects. Otherwise it is adopted, and its store does.
     pub in_place: Option<WayUp>,
 }

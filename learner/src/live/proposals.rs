@@ -43,14 +43,26 @@ impl Stake {
     pub fn of(view: ObjectView<'_>) -> Result<Option<Self>, Error> {
         let allowed = learned::allowed(view);
         let moving = learned::planned(view, &allowed).filter(|plan| plan.tier != view.tier);
-        let Some(plan) = moving else { return Ok(None) };
+        moving.map(|plan| Self::of_plan(view, &allowed, &plan)).transpose()
+    }
+
+    /// The same for a tier that a rule has chosen. The move may well be expected to lose.
+    pub fn of_rule(view: ObjectView<'_>, tier: usize) -> Result<Option<Self>, Error> {
+        let allowed = learned::allowed(view);
+        let situation = learned::situation(view, &allowed).filter(|_| tier != view.tier);
+        situation
+            .map(|situation| Self::of_plan(view, &allowed, &Plan { tier, ..plan(&situation) }))
+            .transpose()
+    }
+
+    fn of_plan(view: ObjectView<'_>, allowed: &[usize], plan: &Plan) -> Result<Self, Error> {
         let to = plan.tier;
         let goes = allowed.iter().position(|tier| *tier == to).map(|place| plan.costs[place]);
         let saved = plan.stays.unwrap_or(0) - goes.unwrap_or(0);
         let saved = ExactAmount::of_units(i128::from(saved))
             .times(2_i128.saturating_pow(plan.dropped_bits));
         let book = view.prices.book;
-        Ok(Some(Self { to, saves: rounded(book, saved)?, risk: rounded(book, risk(view, to))? }))
+        Ok(Self { to, saves: rounded(book, saved)?, risk: rounded(book, risk(view, to))? })
     }
 
     /// What saves more for its risk comes first. A risk of zero counts as one nano-dollar.

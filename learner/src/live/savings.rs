@@ -49,6 +49,9 @@ pub struct Savings {
     pub moved: Vec<Move>,
     /// Objects that were sent to a tier without a price. They are charged as where they were before.
     pub unpriced_objects: u64,
+    /// Why the placement rule of a bucket has failed. Objects that it did not answer for stay where they are.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub rule_failures: BTreeMap<String, String>,
     /// None: time and traffic are real. The caller that carries out plans adds it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub demonstration: Option<Demonstration>,

@@ -28,6 +28,9 @@ pub struct Terms {
     pub speed: Option<String>,
     /// The tiers that are no disks of nodes. Each read and each move sends their bytes to a node.
     pub stores: BTreeSet<String>,
+    /// The tiers that its small objects go to in packs.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub packed: BTreeSet<String>,
 }
 
 impl Terms {
@@ -42,6 +45,7 @@ impl Terms {
             if self.stores.contains(&tier.name) {
                 tier.retrieval.0 = tier.retrieval.0.saturating_add(to_nodes.0);
             }
+            tier.takes_packs = self.packed.contains(&tier.name);
             multiply(tier, self.copies_in(&tier.name));
             let is_wanted = |name: &str| Some(common_name(name)) == self.speed.as_deref();
             if let Some(place) = tier.speeds.iter().position(|speed| is_wanted(&speed.name)) {

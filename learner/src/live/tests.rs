@@ -32,6 +32,7 @@ use crate::objects::history;
 use crate::objects::source::LoggedObjects;
 use crate::planner::record::Record;
 use crate::policies::learned;
+use crate::policies::own_rule::{self, RuleProgram};
 use crate::progress::Progress;
 use crate::tests::{itineraries, read_text};
 use crate::traces;
@@ -81,14 +82,7 @@ fn rules(log: &Log, rules: &BucketRules) -> BTreeMap<String, BucketRules> {
 }
 
 pub fn watched(book: &Book) -> BucketRules {
-    BucketRules {
-        allowed: allowed(book),
-        live: false,
-        budget: 0,
-        risked: 0,
-        terms: Terms::default(),
-        in_place: None,
-    }
+    BucketRules { allowed: allowed(book), ..BucketRules::default() }
 }
 
 /// A plan with its proposals in memory.
@@ -595,4 +589,87 @@ fn a_first_copy_costs_and_saves_from_its_arrival_on_and_keeps_its_age() {
     }
     let all_hot = savings.buckets.values().map(|bucket| bucket.all_hot).sum::<i64>();
     assert!(savings.rules["stay"].abs_diff(all_hot) <= 20, "{savings:?}");
+}
+
+#[test]
+fn only_what_moved_after_packs_were_switched_on_is_priced_as_packed() {
+    let (log, book) =
+        (read_text(&format!("{}\n{START_S},a,k,PUT,20480,\n", csv::HEADER)), books::builtin());
+    let moved = TierStep { at_s: START_S + DAY_S, tier: book.tier("GLACIER_IR").unwrap() };
+    let [packed, single] = [moved.at_s, moved.at_s + 1].map(|packed_since_s| {
+        let terms = Terms { packed: ["GLACIER_IR".to_owned()].into(), ..Terms::default() };
+        let buckets = rules(&log, &BucketRules { terms, packed_since_s, ..watched(&book) });
+        planned(&day((&log, &book), &buckets, &[(0, vec![moved])].into(), START_S + 2 * DAY_S))
+            .savings
+    });
+    assert_eq!((packed.tiers[0].month, single.tiers[0].month), (77, 488));
+    // A move costs 20,000 billionths, or a GET and a 409th of that. A day of storage is 13 less.
+    let less = single.buckets["a"].paid - packed.buckets["a"].paid;
+    assert!(less.abs_diff(20_000 - 448 + 13) <= 2, "{less}");
+}
+
+/// Answers with this text for what has rested for a month.
+#[derive(Debug)]
+struct RestedRule(&'static str);
+
+impl RuleProgram for RestedRule {
+    fn run(&self, input: &[u8]) -> Result<Vec<u8>, String> {
+        let questions =
+            serde_json::Deserializer::from_slice(input).into_iter::<serde_json::Value>();
+        let answers = questions.map(|question| {
+            if question.unwrap()["idle_days"].as_u64() >= Some(30) { self.0 } else { "\n" }
+        });
+        Ok(answers.collect::<String>().into())
+    }
+}
+
+#[test]
+fn a_rule_moves_within_the_budget_and_a_wrong_one_stops_only_its_bucket() {
+    let (log, book, placed) = (read_text(&made_up()), books::builtin(), BTreeMap::new());
+    let bucket = &log.names.buckets[0];
+    let plan_by = |answer, budget| {
+        let mut buckets = rules(&log, &watched(&book));
+        let ruled = BucketRules {
+            own_rule: Some(Arc::new(RestedRule(answer))),
+            live: true,
+            budget,
+            ..watched(&book)
+        };
+        buckets.insert(bucket.clone(), ruled);
+        let Planned { proposals, mut savings, .. } =
+            planned(&day((&log, &book), &buckets, &placed, END_S));
+        let (own, others): (Vec<_>, Vec<_>) =
+            proposals.into_iter().partition(|one| one.bucket == *bucket);
+        assert!(
+            !others.is_empty() && own.iter().all(|one| Some(one.to) == book.tier("STANDARD_IA"))
+        );
+        (own.iter().map(|one| one.risk).sum::<i64>(), savings.rule_failures.remove(bucket))
+    };
+    let (whole, failure) = plan_by("STANDARD_IA\r\n", i64::MAX);
+    assert!(failure.is_none() && (1..=whole / 2).contains(&plan_by("STANDARD_IA\n", whole / 2).0));
+    for (answer, why) in [("DEEP_ARCHIVE\n", "may only be in STANDARD"), ("", "line(s) for")] {
+        assert!(
+            matches!(plan_by(answer, i64::MAX), (0, Some(failure)) if failure.contains(why)),
+            "{answer}"
+        );
+    }
+}
+
+#[test]
+fn a_simulated_rule_costs_what_the_same_built_in_one_does() {
+    let lines =
+        (0..60).map(|day| format!("{},a,{day},PUT,900000000,\n", START_S + day * DAY_S + 60));
+    let log = read_text(&format!("{}\n{}", csv::HEADER, lines.collect::<String>()));
+    let options = Options {
+        policies: vec!["idle-30-90".to_owned()],
+        own_rule: Some(Arc::new(RestedRule("STANDARD_IA\n"))),
+        ..Options::default()
+    };
+    let keep = RecordingOptions { decisions: false, records: None };
+    let report = simulate::run(&log, &books::builtin(), &options, keep, &Progress::default())
+        .unwrap()
+        .report;
+    let [own, built_in] = [own_rule::NAME, "idle-30-90"].map(|name| &report.policies[name]);
+    assert!(own.transitions > 20);
+    assert_eq!(own.total_nanousd, built_in.total_nanousd);
 }

@@ -13,7 +13,7 @@ use crate::page::bars::{self, Unit, legend};
 use crate::page::plot::{self, Dot, Line};
 use crate::page::text::{days, dollars, escaped, grouped, money, share};
 use crate::page::{BUCKETS_MAX, section};
-use crate::policies::{self, NAMES, idle, learned};
+use crate::policies::{self, idle, learned, own_rule};
 
 /// Names of the lines that are not policies.
 const TODAY: &str = "today";
@@ -56,7 +56,7 @@ pub fn html(report: &Report) -> String {
 }
 
 /// The lines of the plots, each at the number of its colour in the style sheet.
-const COLOURS: [&str; 10] = [
+const COLOURS: [&str; 11] = [
     ALL_HOT,
     idle::NAME,
     "intelligent-tiering",
@@ -67,12 +67,13 @@ const COLOURS: [&str; 10] = [
     OPTIMUM,
     lifecycle::NAME,
     TODAY,
+    own_rule::NAME,
 ];
 
 /// All lines of the plots in display order: name, colour and bill.
 fn bills(report: &Report) -> Vec<(&str, usize, &Bill)> {
     // The present rules are what is paid today.
-    let policies = NAMES.into_iter().filter(|name| *name != "stay");
+    let policies = policies::reported().filter(|name| *name != "stay");
     let policies = policies.filter_map(|name| Some((name, report.policies.get(name)?)));
     let all_hot = (report.all_hot.total_nanousd != report.today.total_nanousd)
         .then_some((ALL_HOT, &report.all_hot));

@@ -52,7 +52,7 @@ pub enum Command {
     },
     /// List what has no copy outside a backend.
     Losses { name: String },
-    /// List the small blobs in a disk's pack, or take them out, without a cluster.
+    /// List the small blobs in a pack, or take them out, without a cluster.
     Unpack(unpack::Args),
 }
 

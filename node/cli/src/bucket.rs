@@ -8,7 +8,7 @@ use vaultaire_server::grpc::names::{BUCKETS, USERS};
 
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};
-use crate::{archive, compression, quota, replicate, tiering};
+use crate::{archive, compression, packing, quota, replicate, tiering};
 
 const PAGES_MAX: usize = 10_000;
 
@@ -47,6 +47,8 @@ pub enum Command {
     },
     /// Store new objects compressed, stop that, or show what it saves.
     Compression(compression::Args),
+    /// Move small objects to other tiers in packs, stop that, or show it.
+    Packing(packing::Args),
     /// Let the learner plan for a bucket: at first it only tells what moving would save.
     Tiering(tiering::Args),
     /// Show what a bucket holds and may hold, or change that.
@@ -103,6 +105,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             };
             copies(client, output, &name, request).await
         }
+        Command::Packing(args) => packing::run(client, args, output).await,
         Command::Compression(args) => compression::run(client, args, output).await,
         Command::Replicate(args) => replicate::run(client, args, output).await,
         Command::Delete { name } => delete(client, output, &name).await,

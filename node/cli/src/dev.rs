@@ -265,6 +265,7 @@ fn settings(path: &Path, args: &Args) -> Settings {
         tls: if args.tls { Tls::Own } else { Tls::Off },
         repair: RepairSettings::default(),
         replication_bytes_per_second: None,
+        functions_socket: None,
         tiering: TieringSettings::default(),
         backup: None,
         access_log: Some(ACCESS_LOG_EVERY),

@@ -84,6 +84,7 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
         "since_ms": found.since_ms,
         "moves_to": bare(&found.moves_to),
         "planned": record,
+        "pack": found.pack.as_ref().map(pack_to_json),
         "costs": found.costs.iter().map(cost_to_json).collect::<Vec<_>>(),
     });
     output.print(&value, || {
@@ -94,6 +95,7 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
             "" => format!(" since {since}\n"),
             tier => format!(", and on its way to {tier} since {since}\n"),
         };
+        text.extend(found.pack.as_ref().map(pack_text));
         text += &match &record {
             None if !found.without_record.is_empty() => format!("{}\n", found.without_record),
             None if was_sent => {
@@ -125,6 +127,15 @@ async fn explain_object(url: &str, target: &Target, output: Output) -> Result<()
         let costs = table(&["TIER", "A MONTH", "TO MOVE THERE", "TO READ IT"], rows);
         format!("{text}\n{costs}\n{COPIES_COUNTED}")
     })
+}
+
+fn pack_text(pack: &admin::Pack) -> String {
+    let (size, others) = (bytes(pack.size_bytes), pack.live_members.saturating_sub(1));
+    format!("it shares the pack {} ({size}) with {others} other(s)\n", pack.key)
+}
+
+fn pack_to_json(admin::Pack { key, size_bytes, live_members, live_bytes }: &admin::Pack) -> Value {
+    json!({ "key": key, "size_bytes": size_bytes, "live_members": live_members, "live_bytes": live_bytes })
 }
 
 fn cost_to_json(cost: &admin::TierCost) -> Value {

@@ -26,6 +26,7 @@ pub const GROUPS: [(&str, &[&str]); 10] = [
             "share",
             "policy",
             "lifecycle",
+            "function",
             "webhook",
             "encryption",
         ],

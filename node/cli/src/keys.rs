@@ -16,6 +16,7 @@ use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::id::form::PACK_ENDING;
 use vaultaire_proto::row::named_key::NamedKey;
 use vaultaire_server::admin;
 use vaultaire_server::encryption::manager;
@@ -265,7 +266,11 @@ async fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Result
     let refuse = |why: String| Error::Usage(format!("{}: {why}", blob.display()));
     let mut file = File::open(blob).map_err(fail)?;
     let stored_bytes = file.metadata().map_err(fail)?.len();
-    if blob.file_name().and_then(|name| name.to_str()).is_some_and(pack::is_name) {
+    if blob
+        .file_name()
+        .and_then(|name| name.to_str())
+        .is_some_and(|name| pack::is_name(name) || name.ends_with(PACK_ENDING))
+    {
         return Err(refuse(
             "it is a pack; `vaultaire backend unpack` takes its blobs out".to_owned(),
         ));

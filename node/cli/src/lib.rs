@@ -20,6 +20,7 @@ pub mod dev;
 pub mod evacuate;
 pub mod explain;
 pub mod export;
+mod function;
 pub mod gc;
 pub mod generate_trace;
 pub mod help;
@@ -32,6 +33,7 @@ pub mod man;
 pub mod operations;
 pub mod output;
 pub mod output_files;
+mod packing;
 pub mod policy;
 pub mod prices;
 pub mod quota;
@@ -109,6 +111,8 @@ enum Command {
     Audit(audit::Args),
     /// Make, list and withdraw links with which anybody can read.
     Share(NodeArgs<share::Command>),
+    /// Run programs in WebAssembly on what is read, such as thumbnails.
+    Function(NodeArgs<function::Command>),
     /// Show which buckets cost most to keep, or what does in one folder.
     Costs(costs::Args),
     /// Show how every node of the cluster is doing.
@@ -241,6 +245,7 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Console(args) => run_command(console::run(args, output)),
         Command::Audit(args) => run_command(audit::run(args, output)),
         Command::Share(args) => run_command(share::run(args, output)),
+        Command::Function(args) => run_command(function::run(args, output)),
         Command::Costs(args) => run_command(costs::run(args, output)),
         Command::Info(target) => run_command(info::run(target, output)),
         Command::Status(target) => run_command(status::run(target, output)),

@@ -126,6 +126,12 @@ fn text(savings: &Savings) -> String {
         time(savings.until.saturating_mul(1000)),
         savings.book,
     );
+    text.extend(
+        savings
+            .rule_failures
+            .iter()
+            .map(|(bucket, why)| format!("objects of {bucket} stay where they are, since {why}\n")),
+    );
     if savings.owed > 0 {
         text += &format!(
             "{} more would be due if everything were deleted now: the rest of minimum stays\n",

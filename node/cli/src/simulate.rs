@@ -36,6 +36,7 @@ use vaultaire_learner::progress::Progress;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 
+use crate::function;
 use crate::output::{Output, line, print_note};
 use crate::prices;
 use crate::simulate::args::Args;
@@ -122,6 +123,7 @@ fn options(args: &Args, invocation: Invocation, book: &Book) -> Result<Options, 
     Ok(Options {
         charge_from_s: args.charge_from,
         policies: args.policies.clone(),
+        own_rule: args.policy.as_deref().map(function::local_rule).transpose()?,
         allow_archive: args.allow_archive,
         present_rules: present.transpose().map_err(to_cli_error)?.unwrap_or_default(),
         mover: if args.cluster { Mover::Worker } else { Mover::Provider },

@@ -1,6 +1,8 @@
 //! `vaultaire bucket tiering`: whether the objects of a bucket move between tiers by themselves,
 //! and how much that may lose.
 
+use std::path::PathBuf;
+
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::money::NanoUsd;
@@ -8,6 +10,7 @@ use vaultaire_server::admin;
 use vaultaire_server::grpc::names::{BUCKETS, TIERS};
 
 use crate::client::{Client, Target};
+use crate::function;
 use crate::output::{Output, all_bare, bare};
 
 /// Let the learner plan for a bucket: at first it only tells what moving would save.
@@ -30,6 +33,10 @@ pub struct Args {
     /// the bucket costs now in the hot tier, or dollars. [default: the former budget, or 3months]
     #[arg(long, value_name = "1month|2.50usd", value_parser = risk, allow_hyphen_values = true)]
     risk: Option<Risk>,
+    /// Let this rule in WebAssembly choose the tiers, within the same budget. `vaultaire function delete placement`
+    /// ends that.
+    #[arg(long, value_name = "FILE", conflicts_with = "off")]
+    policy: Option<PathBuf>,
 }
 
 /// The loss budget.
@@ -65,6 +72,10 @@ fn risk(text: &str) -> Result<Risk, String> {
 pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
     let client = target.connect().await?;
     let bucket = format!("{BUCKETS}{}", args.name);
+    // First, so that no plan moves objects by anything else.
+    if let Some(module) = &args.policy {
+        function::put_rule(&client, &args.name, module).await?;
+    }
     let changes =
         args.live || args.shadow || args.off || !args.tiers.is_empty() || args.risk.is_some();
     let tiering = match changes {

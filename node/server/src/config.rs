@@ -6,6 +6,7 @@ pub mod access_log;
 pub mod backup;
 pub mod certificate;
 pub mod file;
+pub mod functions;
 pub mod gc;
 pub mod http;
 pub mod repair;

@@ -23,6 +23,7 @@ use crate::grpc::names;
 use crate::inventory::facts::BucketFacts;
 use crate::inventory::reads::PublishedReads;
 use crate::learning::{gather, month_nano_usd};
+use crate::packs;
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -183,6 +184,7 @@ fn add(sum: &mut admin::StorageCost, version: &Version, facts: &BucketFacts) {
         .tier_of(version)
         .and_then(|name| book.tier(name))
         .or(book.tier(&book.hot_tier().name));
+    let book = &packs::book_as_stored(book, tier, version.pack());
     let price = |bytes| {
         tier.and_then(|tier| Some(quotes(book, bytes, None, 0).get(tier)?.month)).unwrap_or(0)
     };

@@ -41,10 +41,12 @@ use vaultaire_proto::row::{Bucket, Tiering};
 use vaultaire_proto::{Consistency, ObjectKey, Operation, Rejection};
 
 use crate::adoption::ledger::AdoptionLedger;
+use crate::functions;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
 use crate::learning::planner::PlanOptions;
+use crate::packs;
 use crate::tiers::transfer;
 use crate::{admin, adoption, handlers};
 
@@ -314,6 +316,7 @@ async fn explain(
     let costs = book.map(|book| {
         let entered = held.first().and_then(|tier| Some(TierStep { at_s, tier: book.tier(tier)? }));
         let now_s = in_log(ctx.proposer.clock().now());
+        let book = packs::book_as_stored(&book, entered.map(|step| step.tier), version.pack());
         costs(&book, quotes(&book, version.billed_bytes(), entered, now_s))
     });
     let until_s = ctx.planner.own_savings().await?.map_or(0, |savings| savings.until);
@@ -328,7 +331,12 @@ async fn explain(
         record_json: records::json_of(&ctx.planner.objects, records::OF_CLUSTER, name, times_s)
             .await?,
         costs: costs.unwrap_or_default(),
-        without_record: String::new(),
+        without_record: functions::placement(catalog, bucket.id)
+            .await?
+            .map_or_else(String::new, |_| {
+                "plans follow the placement rule of its bucket".to_owned()
+            }),
+        pack: packs::describe(catalog, version.pack()).await?,
     })
 }
 

@@ -19,6 +19,7 @@ pub mod quotas;
 pub mod encryption;
 pub mod lifecycle;
 pub mod webhooks;
+pub mod functions;
 pub mod regions;
 pub mod settle;
 
@@ -30,6 +31,7 @@ pub mod verify;
 
 // What they cost.
 pub mod tiers;
+pub mod packs;
 pub mod costs;
 pub mod archives;
 pub mod evacuation;

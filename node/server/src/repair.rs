@@ -27,6 +27,7 @@ use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendState, BlobState, ShardBackend};
 use vaultaire_proto::settle::settle_backend;
@@ -35,6 +36,7 @@ use vaultaire_proto::{
 };
 use vaultaire_router::encryption::ring::KeyRing;
 
+use crate::packs::compaction::Compactor;
 use crate::regions::RegionClients;
 use crate::repair::blob_repair::{BackendStates, BlobRepair, RepairOutcome};
 use crate::repair::damaged::DamagedCopyQueue;
@@ -83,6 +85,7 @@ struct WalkProgress {
     last: Tally,
     /// When the next pass may begin, and how long this pause is. `None` after a pass with changes.
     rest: Option<(Instant, Duration)>,
+    compactor: Compactor,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -191,13 +194,19 @@ impl Repairer {
             page.into_iter().take_while(|(location, _)| walk.covers(*location)).collect();
         let last = in_walk.last().map(|(location, _)| *location);
         let (throttle, fetcher) = (&self.throttle, self.fetcher.as_ref());
+        if walk == Walk::Census {
+            progress.compactor.visit(context, throttle, &in_walk).await;
+        }
         let repairs = in_walk.into_iter().filter_map(|(copy, row)| {
             let leaves = states.leaving.contains(&copy.backend);
             match row.state {
                 BlobState::Live(owner) if leaves == (walk != Walk::Census) => {
                     Some(BlobRepair { context, throttle, fetcher, shard, copy, owner, states })
                 }
-                BlobState::Live(_) | BlobState::Garbage { .. } | BlobState::Spent => None,
+                BlobState::Live(_)
+                | BlobState::Pack(_)
+                | BlobState::Garbage { .. }
+                | BlobState::Spent => None,
             }
         });
         let runs: Vec<_> = repairs.map(BlobRepair::run).collect();
@@ -249,7 +258,13 @@ impl Walk {
 
 impl WalkProgress {
     fn new(walk: Walk) -> Self {
-        Self { after: walk.start(), tally: Tally::default(), last: Tally::default(), rest: None }
+        Self {
+            after: walk.start(),
+            tally: Tally::default(),
+            last: Tally::default(),
+            rest: None,
+            compactor: Compactor::default(),
+        }
     }
 
     /// Ends a pass. The next one begins at once if this one had effects, or else after a pause.
@@ -297,7 +312,10 @@ impl Tally {
 /// A location below every blob of a backend: epochs are log indexes, which begin at one.
 pub fn first_location(backend: BackendId) -> Location {
     let (shard, node, epoch) = (GroupId(0), NodeId(0), EpochId(0));
-    Location { backend, key: BlobKey { generation: 0, shard, node, epoch, seq: 0 } }
+    Location {
+        backend,
+        key: BlobKey { generation: 0, shard, node, epoch, seq: 0, form: BlobForm::Single },
+    }
 }
 
 /// Marks all garbage of a lost or removed backend as collected, since nothing can be deleted there.

@@ -10,6 +10,7 @@ use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::command::{
     DeleteMode, DeleteVersion, NewBucket, Preconditions, PutVersion, Target, shard_of,
 };
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::{Attributes, Blob, Location};
 use vaultaire_proto::row::{BackendState, Bucket, Settings as Shared};
 use vaultaire_proto::settle::{settle_backend, settle_bucket};
@@ -106,7 +107,14 @@ impl TestCluster {
     /// A fresh key of the open epoch.
     pub fn fresh_key(&self) -> BlobKey {
         let seq = self.seq.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
-        BlobKey { generation: 1, shard: SHARD, node: NODE, epoch: self.epoch, seq }
+        BlobKey {
+            generation: 1,
+            shard: SHARD,
+            node: NODE,
+            epoch: self.epoch,
+            seq,
+            form: BlobForm::Single,
+        }
     }
 
     /// Writes bytes to the backend that no row refers to yet.

@@ -8,6 +8,8 @@ use crate::catalog::{
 };
 use crate::command::VersionSelector;
 use crate::command::level::{REGIONS_LEVEL, ROLES_LEVEL};
+
+use crate::id::form::{BlobForm, Extent, MEMBERS_MAX};
 use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, VersionEntry};
@@ -208,12 +210,31 @@ pub async fn blob_row(
     Ok(found.map(|(_, row)| row))
 }
 
-/// The greatest location below another one. Epochs are log indexes, which begin at one.
+/// The rows of what lives in a pack.
+pub async fn pack_members(
+    catalog: &dyn Catalog,
+    consistency: Consistency,
+    pack: Location,
+) -> Result<Vec<(Location, BlobRow)>, CatalogError> {
+    let mut page = blobs(catalog, consistency, pack.key.shard, Some(pack), MEMBERS_MAX).await?;
+    page.retain(|(found, _)| found.stored() == pack);
+    Ok(page)
+}
+
+/// The greatest location below another one. Epochs are log indexes, which begin at one, and no member lies
+/// at the start of its pack.
 fn predecessor(location: Location) -> Location {
-    let key = location.key;
-    let key = match key.seq.checked_sub(1) {
-        Some(seq) => BlobKey { seq, ..key },
-        None => BlobKey { epoch: EpochId(key.epoch.0.saturating_sub(1)), seq: u64::MAX, ..key },
+    let last_at = |offset| BlobForm::Member(Extent { offset, size_bytes: u32::MAX });
+    let (key, form) = (location.key, last_at(u32::MAX));
+    let key = match (key.form, key.seq.checked_sub(1)) {
+        (BlobForm::Member(extent), _) => {
+            BlobKey { form: last_at(extent.offset.saturating_sub(1)), ..key }
+        }
+        (BlobForm::Pack, _) => BlobKey { form: BlobForm::Single, ..key },
+        (BlobForm::Single, Some(seq)) => BlobKey { seq, form, ..key },
+        (BlobForm::Single, None) => {
+            BlobKey { epoch: EpochId(key.epoch.0.saturating_sub(1)), seq: u64::MAX, form, ..key }
+        }
     };
     Location { key, ..location }
 }
@@ -340,6 +361,7 @@ mod tests {
             node: NodeId(1),
             epoch: EpochId(epoch),
             seq,
+            form: BlobForm::Single,
         };
         let at = |epoch, seq| Location { backend: BackendId(1), key: key(epoch, seq) };
         assert_eq!(predecessor(at(5, 3)), at(5, 2));

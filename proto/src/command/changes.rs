@@ -6,8 +6,10 @@ use crate::id::UserId;
 use crate::object::guards::{Acl, Retention};
 use crate::row::archive::ArchiveRules;
 use crate::row::events::EventRule;
+use crate::row::function::Function;
 use crate::row::lifecycle::{LifecycleRule, LifecycleState};
 use crate::row::origin::{AdoptionMode, OriginBucket};
+use crate::row::pack::Packing;
 use crate::row::quota::Quota;
 use crate::row::replication::Replication;
 use crate::row::rules::{EncryptionRule, ObjectLock, ObjectOwnership};
@@ -21,6 +23,12 @@ pub enum BucketChange {
     Encryption(bool),
     /// Whether new objects are stored compressed if they shrink.
     Compression(bool),
+    Packing(Packing),
+    /// Adds, replaces or deletes the function of this name.
+    SetFunction {
+        name: String,
+        function: Option<Function>,
+    },
     Ownership(ObjectOwnership),
     /// Once versions can be locked, that never ends.
     Lock(ObjectLock),

@@ -5,7 +5,7 @@ use crate::planted;
 /// The newest kinds of commands that this release can apply. Each release that adds commands raises
 /// it. They are proposed only once every node can apply them, since a replica that cannot apply an
 /// entry must stop.
-pub const COMMAND_LEVEL: u32 = 19;
+pub const COMMAND_LEVEL: u32 = 20;
 
 /// From this level on, commands name the level that they need in the log. So a new field of a command
 /// only needs a level of its own in `profile.rs`, not a new kind of command.

@@ -219,7 +219,9 @@ impl Operation {
             // A repeat finds another state, and is rejected.
             Self::FinishRestore(_)         => row(9, Shards, Harmless),
             Self::EndRestore(_)            => row(9, Shards, Harmless),
-            Self::AdoptCopy(copy)          => row(11, Shards, Harmless).with_blob(&copy.blob),
+            Self::AdoptCopy(copy)          => row(level_of_found(&copy.blob), Shards, Harmless).with_blob(&copy.blob),
+            Self::PackBlobs(packed)        => row(20, Shards, Harmless)
+                .with_blob(&packed.pack).with_bytes(packed.members.len() * MOVED_BLOB_BYTES),
 
             Self::CreateUpload(create)     => row(level_of_upload(create), ShardOf(&create.target), Remembered)
                 .with_bytes(object_bytes(&create.target, &create.attributes)),
@@ -396,6 +398,11 @@ fn level_of(change: &MemberChange) -> u32 {
     }
 }
 
+/// Rows that were put back may be older than the first pack.
+fn level_of_found(blob: &Blob) -> u32 {
+    if blob.copies.iter().any(|copy| copy.in_pack().is_some()) { 20 } else { 11 }
+}
+
 /// What a lifecycle rule does on the condition of tags needs a later level than the rest.
 fn level_with(tags: &[(String, String)], plain: u32) -> u32 {
     if tags.is_empty() { plain } else { 11 }
@@ -404,6 +411,7 @@ fn level_with(tags: &[(String, String)], plain: u32) -> u32 {
 /// Quotas, reports, rules for tiers, archives, regions and websites came later than other changes.
 fn level_of_bucket(change: &BucketChange) -> u32 {
     match change {
+        BucketChange::Packing(_) | BucketChange::SetFunction { .. } => 20,
         BucketChange::Compression(_) => 19,
         BucketChange::Subscribe { .. } => 18,
         BucketChange::Origin { mode, .. } if mode.has_rows() => 16,

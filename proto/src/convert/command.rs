@@ -33,6 +33,7 @@ choice!(
         PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
         Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy, PutRemote, NoteMarks,
         PutReplica, BeginReplica, ReplicasSent, PutNamedKey, NoteChange, PutShare, PutInventory,
+        PackBlobs,
     ],
     records {
         ChangeBucket { bucket, change },

@@ -276,7 +276,7 @@ macro_rules! rejections {
 with_rejections!(rejections);
 
 record!(VersionId, "version id", { generation, index, sub });
-record!(BlobKey, "blob key", { generation, shard, node, epoch, seq });
+record!(BlobKey, "blob key", { generation, shard, node, epoch, seq, form });
 record!(Settings, "settings", { drain_ms, dedupe_ms });
 
 impl Wire for UploadId {

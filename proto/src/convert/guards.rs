@@ -50,7 +50,7 @@ record!(
     BucketRules, "rules of a bucket",
     {
         encrypts, compresses, ownership, lock, lifecycle, has_quota, has_reports, has_replication,
-        adoption,
+        adoption, packing,
     },
     renamed { handed_over_until: handed_over_until_ms },
     absent Some(Self::default())
@@ -106,6 +106,7 @@ choice!(
     values {
         Encryption in Encryption { encrypts },
         Compression in Compress { compresses },
+        Packing in Pack { packing },
         Ownership in Ownership { ownership },
         Lock in Lock { lock },
         Acl in AccessList { acl },
@@ -120,7 +121,12 @@ choice!(
         Website in Publish { website },
         SwitchedOff in SwitchOff { feature },
     },
-    records { CheckLifecycle { generation, state }, Origin { origin, mode }, Subscribe { webhook, rule } },
+    records {
+        CheckLifecycle { generation, state },
+        Origin { origin, mode },
+        Subscribe { webhook, rule },
+        SetFunction { name, function },
+    },
 );
 embedded!(BucketChange);
 choice!(

@@ -2,6 +2,7 @@
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::row::archive::ArchiveRules;
+use crate::row::function::Function;
 use crate::row::time_gap::TimeGap;
 use crate::row::{
     AccessKey, BackendRow, BlobOwner, BlobRow, BlobState, Bucket, BucketExtras, ClusterRow,
@@ -29,7 +30,11 @@ record!(
 );
 record!(
     BucketExtras, "extras of a bucket",
-    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin, custody }
+    { cors, tags, policy, public_access, acl, lifecycle, quota, events, archive, replication, encryption, website, switched_off, origin, custody, functions }
+);
+record!(
+    Function, "function",
+    { name, module, sha256, content_type, memory_bytes_max, time_ms_max, public_arguments }
 );
 record!(ArchiveRules, "rules for archives", { restores, days, speed, wait_s });
 record!(
@@ -93,7 +98,7 @@ record!(BlobRow, "blob row", { size_bytes, crc64nvme, state });
 choice!(
     BlobState => BlobStateOneof in blob_row, "blob state",
     units [Spent],
-    messages [Live],
+    messages [Live, Pack],
     renamed { Garbage in Garbage { ready_at: ready_at_ms, moved: moved } },
 );
 embedded!(BlobState);

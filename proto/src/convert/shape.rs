@@ -321,7 +321,7 @@ macro_rules! choice {
 
 /// Converts a `oneof` whose message holds nothing else.
 macro_rules! wrapped {
-    ($domain:ident in $message:path, $field:ident) => {
+    ($domain:ident in $message:path, $field:ident $(, absent $absent:expr)?) => {
         impl Wire for $domain {
             type Message = $message;
             const WHAT: &'static str = <Self as Choice>::WHAT;
@@ -333,6 +333,10 @@ macro_rules! wrapped {
             fn from_wire(message: $message) -> Result<Self, ConversionError> {
                 Self::from_present(message.$field)
             }
+
+            $(fn absent() -> Option<Self> {
+                $absent
+            })?
 
             #[cfg(test)]
             fn values() -> proptest::strategy::BoxedStrategy<Self> {

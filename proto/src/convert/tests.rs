@@ -7,6 +7,7 @@ mod golden;
 mod inventory;
 mod compression;
 mod origins;
+mod packs;
 mod people;
 mod refusals;
 mod regions;

@@ -1,5 +1,7 @@
 //! A book's prices for one object: what writing, storing, reading and moving it costs.
 
+use crate::id::form::{MEMBER_BYTES_MAX, MEMBER_OVERHEAD_BYTES, MEMBERS_MAX, PACK_BYTES_MAX};
+use crate::money::NanoUsd;
 use crate::prices::calendar::DAY_S;
 use crate::prices::exact::ExactAmount;
 use crate::prices::{Book, Tier};
@@ -46,7 +48,34 @@ pub struct RestoreCard {
 impl Book {
     /// The prices of every tier for an object of this size.
     pub fn cards(&self, size_bytes: u64) -> Vec<ObjectPrices> {
+        let card = |tier: &Tier| match tier.takes_packs && size_bytes <= MEMBER_BYTES_MAX {
+            true => self.member_card(tier, size_bytes),
+            false => self.card(tier, size_bytes),
+        };
+        self.tiers.iter().map(card).collect()
+    }
+
+    /// The same for an object that is known to lie in no pack.
+    pub fn single_cards(&self, size_bytes: u64) -> Vec<ObjectPrices> {
         self.tiers.iter().map(|tier| self.card(tier, size_bytes)).collect()
+    }
+
+    /// A member has its share of a full pack of its like. It is read by itself to get there, and all of the
+    /// pack is restored for it.
+    fn member_card(&self, tier: &Tier, size_bytes: u64) -> ObjectPrices {
+        let members = (PACK_BYTES_MAX / size_bytes.max(1)).min(MEMBERS_MAX as u64);
+        let pack_bytes = members * (size_bytes + MEMBER_OVERHEAD_BYTES);
+        let billed = pack_bytes.max(tier.billed_bytes_min).saturating_add(tier.overhead_bytes);
+        let (hot, share) = (self.hot_tier(), |bytes: u64| bytes.div_ceil(members));
+        let storage = self.rent(tier.storage, share(billed))
+            + self.rent(hot.storage, share(tier.overhead_hot_bytes));
+        let transition = self.once(NanoUsd(tier.transition.0 / i128::from(members)))
+            + self.once(hot.requests.get);
+        ObjectPrices {
+            transition,
+            phases: vec![Phase { idle_s: 0, storage }],
+            ..self.card(tier, pack_bytes)
+        }
     }
 
     fn card(&self, tier: &Tier, size_bytes: u64) -> ObjectPrices {

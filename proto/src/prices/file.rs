@@ -201,6 +201,7 @@ fn tier(file: &TierFile) -> Result<Tier, BookError> {
         native: file.native.as_ref().map(|file| native(name, file)).transpose()?,
         restore: speeds.first().map(|speed| speed.restore),
         speeds,
+        takes_packs: false,
     })
 }
 

@@ -3,6 +3,7 @@
 use crate::object::guards::RetentionMode;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::origin::AdoptionMode;
+use crate::row::pack::Packing;
 use crate::row::quota::Quota;
 use crate::time::TimeMs;
 
@@ -13,6 +14,7 @@ pub struct BucketRules {
     pub encrypts: bool,
     /// Whether new objects are stored compressed if they shrink.
     pub compresses: bool,
+    pub packing: Packing,
     /// None: nobody has said.
     pub ownership: Option<ObjectOwnership>,
     /// None: nothing in the bucket can be locked.

@@ -7,7 +7,7 @@ use crate::planted::{self, PlantedFault};
 use crate::response::Response;
 use crate::row::{BlobOwner, BlobRow, BlobState, ShardBackend};
 use crate::state::context::Context;
-use crate::state::{epoch, key, rows};
+use crate::state::{epoch, key, pack, rows};
 use crate::tables::{Reader, Tables};
 
 /// Whether any copy of these bytes has a row: then the same command was applied before.
@@ -21,6 +21,9 @@ pub(crate) fn make_live(context: &mut Context<'_>, blob: &Blob, owner: &BlobOwne
         let state = BlobState::Live(owner.clone());
         let row = BlobRow { size_bytes: blob.size_bytes, crc64nvme: blob.crc64nvme, state };
         rows::put(context.tables, key::blob(*location), &row);
+        if let Some(place) = location.in_pack() {
+            pack::enter(context, place, owner.bucket());
+        }
         let row_key = key::shard_backend(location.backend);
         rows::update::<ShardBackend>(context.tables, row_key, |backend| {
             backend.live_blobs = backend.live_blobs.saturating_add(1);
@@ -42,7 +45,14 @@ pub(crate) fn release_copies(context: &mut Context<'_>, blob: &Blob, moved: bool
     };
     let ready_at = context.now.plus_ms(drain_ms);
     for location in &blob.copies {
-        make_garbage(context.tables, *location, blob, BlobState::Garbage { ready_at, moved });
+        let garbage = BlobState::Garbage { ready_at, moved };
+        match location.in_pack() {
+            Some(place) => {
+                context.tables.delete(&key::blob(*location));
+                pack::leave(context, place, garbage);
+            }
+            None => make_garbage(context.tables, *location, blob, garbage),
+        }
         let row_key = key::shard_backend(location.backend);
         rows::update::<ShardBackend>(context.tables, row_key, |backend| {
             backend.live_blobs = backend.live_blobs.saturating_sub(1);
@@ -78,7 +88,12 @@ pub(crate) fn is_gone(reader: &dyn Reader, backend: BackendId) -> bool {
         .is_some_and(|row| row.state.is_gone())
 }
 
-fn make_garbage(tables: &mut dyn Tables, location: Location, blob: &Blob, state: BlobState) {
+pub(super) fn make_garbage(
+    tables: &mut dyn Tables,
+    location: Location,
+    blob: &Blob,
+    state: BlobState,
+) {
     let BlobState::Garbage { ready_at, .. } = state else {
         return;
     };

@@ -8,6 +8,7 @@ use crate::name::BucketName;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::events::EventRule;
+use crate::row::function::FUNCTIONS_MAX;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::quota::Quota;
 use crate::row::replication::ReplicationRule;
@@ -104,6 +105,17 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
             });
         }
         BucketChange::Compression(compresses) => rules.compresses = *compresses,
+        BucketChange::Packing(packing) => rules.packing = *packing,
+        BucketChange::SetFunction { name, function } => {
+            let mut functions = extras(context.tables, id).functions;
+            functions.retain(|other| other.name != *name);
+            functions.extend(function.clone());
+            functions.sort_by(|one, other| one.name.cmp(&other.name));
+            if functions.len() > FUNCTIONS_MAX {
+                return Err(Rejection::Malformed);
+            }
+            change_extras(context, id, |extras| extras.functions = functions);
+        }
         BucketChange::Ownership(ownership) => rules.ownership = Some(*ownership),
         BucketChange::Lock(_) if row.versioning != Versioning::Enabled => {
             return Err(Rejection::Malformed);

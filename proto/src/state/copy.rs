@@ -33,7 +33,11 @@ pub(crate) fn adopt(context: &mut Context<'_>, found: &PutCopy) -> Outcome {
 }
 
 /// Changes nothing if it fails.
-fn add_copy(context: &mut Context<'_>, put: &PutCopy, new: Location) -> Result<(), Rejection> {
+pub(super) fn add_copy(
+    context: &mut Context<'_>,
+    put: &PutCopy,
+    new: Location,
+) -> Result<(), Rejection> {
     let row: BlobRow =
         rows::get(context.tables, &key::blob(put.beside)).ok_or(Rejection::Superseded)?;
     let known = (row.size_bytes, row.crc64nvme);

@@ -2,6 +2,7 @@
 //! anything: the bucket and backends as this group knows them (I10), and S3's preconditions.
 
 use crate::command::{ETagCondition, InitCluster, Preconditions, Target};
+use crate::id::form::BlobForm;
 use crate::object::{Blob, Location, Version};
 use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
@@ -10,6 +11,7 @@ use crate::row::{
     BackendState, BucketPhase, ClusterRow, Settings, ShardBackend, ShardBucket, Versioning,
 };
 use crate::state::context::{Context, Outcome};
+use crate::state::pack;
 use crate::state::{epoch, key, rows};
 use crate::time::TimeMs;
 
@@ -85,7 +87,15 @@ pub(crate) fn bucket(
 /// epoch is open (I7). Refused bytes get no row: they are proposed again, or the sweep deletes
 /// them.
 pub(crate) fn new_bytes(context: &Context<'_>, blob: &Blob) -> Result<(), Rejection> {
-    if blob.copies.is_empty() {
+    new_bytes_of_form(context, blob, BlobForm::Single)
+}
+
+pub(super) fn new_bytes_of_form(
+    context: &Context<'_>,
+    blob: &Blob,
+    form: BlobForm,
+) -> Result<(), Rejection> {
+    if blob.copies.is_empty() || blob.copies.iter().any(|copy| copy.key.form != form) {
         return Err(Rejection::Malformed);
     }
     for location in &blob.copies {
@@ -108,8 +118,14 @@ pub(crate) fn new_bytes(context: &Context<'_>, blob: &Blob) -> Result<(), Reject
 /// Whether bytes that were found may be referenced for the first time. Where their epoch is open, somebody
 /// may be writing them.
 pub(crate) fn found_bytes(context: &Context<'_>, copy: &Location) -> Result<(), Rejection> {
-    if copy.key.shard != context.group || copy.key.generation > context.generation {
+    if copy.key.shard != context.group
+        || copy.key.generation > context.generation
+        || copy.key.form == BlobForm::Pack
+    {
         return Err(Rejection::Malformed);
+    }
+    if copy.in_pack().is_some_and(|(pack, _)| !pack::takes_found(context, pack)) {
+        return Err(Rejection::Superseded);
     }
     let backend: ShardBackend = rows::get(context.tables, &key::shard_backend(copy.backend))
         .ok_or(Rejection::ConfigAhead)?;

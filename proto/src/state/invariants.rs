@@ -36,6 +36,7 @@ pub fn check(reader: &dyn Reader) -> Vec<Violation> {
         i9_place_epochs_are_positive(reader),
         i10_objects_have_their_bucket(reader),
         i11_deviations_are_exact(reader),
+        i12_packs_count_their_members(reader),
         heads_are_the_newest(reader),
         counters_are_exact(reader),
         bucket_counters_are_exact(reader),
@@ -160,7 +161,7 @@ pub fn i4_garbage_index_is_exact(reader: &dyn Reader) -> Result<(), Violation> {
         .into_iter()
         .filter_map(|(location, row)| match row.state {
             BlobState::Garbage { ready_at, .. } => Some((location, ready_at)),
-            BlobState::Live(_) | BlobState::Spent => None,
+            BlobState::Live(_) | BlobState::Pack(_) | BlobState::Spent => None,
         })
         .collect();
     match indexed.symmetric_difference(&stated).next() {
@@ -239,6 +240,26 @@ pub fn i11_deviations_are_exact(reader: &dyn Reader) -> Result<(), Violation> {
         }
     }
     Ok(())
+}
+
+/// I12: a member is live and lies in a pack that counts it. Only a pack that was found outlives its members.
+pub fn i12_packs_count_their_members(reader: &dyn Reader) -> Result<(), Violation> {
+    let mut uncounted: BTreeMap<Location, (u32, u64)> = BTreeMap::new();
+    for (location, row) in blob_rows(reader) {
+        if let Some((pack, _)) = location.in_pack() {
+            let left = uncounted.get_mut(&pack).filter(|_| matches!(row.state, BlobState::Live(_)));
+            let (members, bytes) =
+                left.ok_or_else(|| format!("I12: {location:?} is not live in a pack"))?;
+            (*members, *bytes) = (members.wrapping_sub(1), bytes.wrapping_sub(row.size_bytes));
+        } else if let BlobState::Pack(usage) = row.state {
+            if usage.live_members == 0 && !usage.is_found {
+                return Err(format!("I12: {location:?} is empty and no garbage"));
+            }
+            uncounted.insert(location, (usage.live_members, usage.live_bytes));
+        }
+    }
+    let odd = uncounted.iter().find(|(_, left)| **left != (0, 0));
+    odd.map_or(Ok(()), |(pack, _)| Err(format!("I12: {pack:?} miscounts its members")))
 }
 
 fn shard_buckets(reader: &dyn Reader) -> impl Iterator<Item = (BucketId, ShardBucket)> {

@@ -540,7 +540,7 @@ pub fn manifest_row(id: VersionId, number: u16) -> Vec<u8> {
 }
 
 pub fn blob(location: Location) -> Vec<u8> {
-    joined(Prefix::Blob, &[&location.backend.0.to_be_bytes(), &location.key.to_bytes()])
+    location.key.append_to(joined(Prefix::Blob, &[&location.backend.0.to_be_bytes()]))
 }
 
 /// The location of a blob row.
@@ -548,7 +548,7 @@ pub fn split_blob(key: &[u8]) -> Option<Location> {
     let (backend, rest) = key.strip_prefix(&[Prefix::Blob as u8])?.split_first_chunk::<4>()?;
     Some(Location {
         backend: BackendId(u32::from_be_bytes(*backend)),
-        key: BlobKey::from_bytes(rest.try_into().ok()?),
+        key: BlobKey::from_bytes(rest)?,
     })
 }
 
@@ -573,9 +573,7 @@ pub fn blobs_of_epoch(
 }
 
 pub fn garbage(ready_at: TimeMs, location: Location) -> Vec<u8> {
-    let mut row = garbage_from(location.backend, ready_at);
-    row.extend_from_slice(&location.key.to_bytes());
-    row
+    location.key.append_to(garbage_from(location.backend, ready_at))
 }
 
 /// Where the garbage of a backend begins that becomes ready at `time` or later.
@@ -589,7 +587,7 @@ pub fn split_garbage(key: &[u8]) -> Option<(TimeMs, Location)> {
     let (ready, rest) = rest.split_first_chunk::<8>()?;
     let location = Location {
         backend: BackendId(u32::from_be_bytes(*backend)),
-        key: BlobKey::from_bytes(rest.try_into().ok()?),
+        key: BlobKey::from_bytes(rest)?,
     };
     Some((TimeMs(u64::from_be_bytes(*ready)), location))
 }

@@ -59,6 +59,8 @@ pub(crate) fn check_change(row: &Bucket, change: &BucketChange) -> Result<(), Re
         BucketChange::Encryption(_)
         | BucketChange::EncryptionRule(_)
         | BucketChange::Compression(_)
+        | BucketChange::Packing(_)
+        | BucketChange::SetFunction { .. }
         | BucketChange::Ownership(_)
         | BucketChange::Lock(_)
         | BucketChange::Lifecycle(_)

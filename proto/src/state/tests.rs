@@ -25,6 +25,7 @@ mod locks;
 mod model;
 mod inventory;
 mod moved;
+mod packs;
 mod pages;
 mod people;
 mod regions;

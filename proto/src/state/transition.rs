@@ -91,7 +91,7 @@ pub(crate) fn move_blobs(
 }
 
 /// Changes no copy if it fails.
-fn apply_moves(
+pub(super) fn apply_moves(
     context: &mut Context<'_>,
     moved: &MoveBlobs,
     archive: Option<&str>,

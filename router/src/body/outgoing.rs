@@ -80,9 +80,9 @@ pub fn stream(ctx: &Arc<Context>, excerpt: Excerpt) -> ByteStream {
 }
 
 /// Bytes with their share of the memory budget.
-struct BudgetedBytes {
-    bytes: Bytes,
-    _permit: OwnedSemaphorePermit,
+pub(crate) struct BudgetedBytes {
+    pub bytes: Bytes,
+    pub _permit: OwnedSemaphorePermit,
 }
 
 impl AsRef<[u8]> for BudgetedBytes {

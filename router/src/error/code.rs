@@ -51,6 +51,7 @@ codes! {
     EntityTooSmall = BAD_REQUEST "A part other than the last is smaller than 5 MiB; upload larger parts.";
     ExpiredToken = BAD_REQUEST "The provided token has expired.";
     ExpiredTokenException = BAD_REQUEST "The web identity token has expired; get a new one from its provider.";
+    FunctionFailed = BAD_GATEWAY "The function has failed; the object can be read without it.";
     IDPCommunicationError = BAD_REQUEST "The keys of the identity provider could not be fetched; try again.";
     IllegalLocationConstraintException = BAD_REQUEST "The location constraint is incompatible with the region of this endpoint.";
     IncompleteBody = BAD_REQUEST "You did not provide the number of bytes specified by the Content-Length header; send the request again.";

@@ -24,7 +24,8 @@ use crate::query::Query;
 use crate::range::{self, RangeSpec};
 use crate::reply::{self, Reply};
 use crate::{
-    access, archive, checksum, encryption, headers, lifecycle, limits, object_lock, query, regions,
+    access, archive, checksum, encryption, functions, headers, lifecycle, limits, object_lock,
+    query, regions,
 };
 
 /// The bytes to send, and how the response describes them.
@@ -77,6 +78,9 @@ pub async fn answer(
         // Boxed, so that other requests do not carry its size.
         Err(error) => return Err(Box::pin(absence(ctx, call, &error)).await.unwrap_or(error)),
     };
+    if call.query.has(functions::FUNCTION) {
+        return Box::pin(functions::answer(ctx, call, &bucket)).await;
+    }
     let selector = query::version(call.query.get("versionId"))?;
     let part = part_number(call)?;
     let reads = call.operation == Operation::GetObject;
@@ -250,6 +254,11 @@ fn describe_plan(answer: &mut Reply, call: &Call, version: &Version, plan: &Read
             headers::describe_checksum(answer.headers_mut(), stored, &value);
         }
     }
+    override_headers(answer, call);
+}
+
+/// Sets the headers that the query names.
+pub fn override_headers(answer: &mut Reply, call: &Call) {
     for (query, name) in [
         ("response-content-type", "content-type"),
         ("response-content-language", "content-language"),

@@ -1,6 +1,7 @@
 //! Tests of placement over generated clusters.
 
 use proptest::prelude::*;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::{BlobKey, EpochId, GroupId};
 
 use super::upkeep::{HeldCopies, UpkeepStep, next};
@@ -9,8 +10,14 @@ use super::*;
 const TWO: CopyPolicy = CopyPolicy { count: 2, spread: Spread::Node };
 
 fn copy(backend: u32) -> Location {
-    let key =
-        BlobKey { generation: 1, shard: GroupId(1), node: NodeId(1), epoch: EpochId(1), seq: 1 };
+    let key = BlobKey {
+        generation: 1,
+        shard: GroupId(1),
+        node: NodeId(1),
+        epoch: EpochId(1),
+        seq: 1,
+        form: BlobForm::Single,
+    };
     Location { backend: BackendId(backend), key }
 }
 

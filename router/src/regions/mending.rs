@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::object::{Location, Version, VersionEntry};
 use vaultaire_proto::row::{BackendRow, BackendState, BlobOwner, BlobState};
@@ -96,8 +97,14 @@ async fn is_absent(ctx: &Context, id: BackendId) -> bool {
 
 /// True also as long as not all rows were looked at.
 async fn has_shared_copies(ctx: &Context, backend: BackendId) -> Result<bool, CatalogError> {
-    let key =
-        BlobKey { generation: 0, shard: GroupId(0), node: NodeId(0), epoch: EpochId(0), seq: 0 };
+    let key = BlobKey {
+        generation: 0,
+        shard: GroupId(0),
+        node: NodeId(0),
+        epoch: EpochId(0),
+        seq: 0,
+        form: BlobForm::Single,
+    };
     for shard in settle::shards(&*ctx.catalog) {
         let known = ctx.lost_copies.0.lock().get(&(backend, shard)).copied();
         let Some(after) = known.unwrap_or(Some(Location { backend, key })) else { continue };

@@ -336,7 +336,8 @@ impl Backend for Cloud {
             true => WriteOnce::Atomic,
             false => WriteOnce::Checked,
         };
-        Capabilities { write_once, attributes: AttributesKept::Yes }
+        let attributes = if self.store_names { AttributesKept::Yes } else { AttributesKept::No };
+        Capabilities { write_once, attributes }
     }
 
     async fn put(

@@ -145,7 +145,14 @@ impl Cluster {
             let (risked, terms) = (of(&self.risked), Terms::default());
             (
                 name.clone(),
-                BucketRules { allowed, live: true, budget, risked, terms, in_place: None },
+                BucketRules {
+                    allowed,
+                    live: true,
+                    budget,
+                    risked,
+                    terms,
+                    ..BucketRules::default()
+                },
             )
         };
         log.names.buckets.iter().map(rules).collect()

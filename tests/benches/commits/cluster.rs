@@ -14,6 +14,7 @@ use vaultaire_cluster::tables::Store as Tables;
 use vaultaire_cluster::tables::meta::Meta;
 use vaultaire_proto::command::{PutVersion, Target, shard_of};
 use vaultaire_proto::convert::Stored;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::{Attributes, Blob, Location};
 use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::state::key;
@@ -205,7 +206,7 @@ impl Shard {
 
     fn blob(&self, node: NodeId, seq: u64) -> BlobKey {
         let Self { group, generation, epoch, .. } = *self;
-        BlobKey { generation, shard: group, node, epoch, seq }
+        BlobKey { generation, shard: group, node, epoch, seq, form: BlobForm::Single }
     }
 }
 

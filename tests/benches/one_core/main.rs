@@ -55,7 +55,7 @@ fn time_plan(log: &Log, model: Option<Vec<u8>>, seed: u64) -> Result<f64, Error>
         budget: i64::MAX,
         risked: 0,
         terms: Terms::default(),
-        in_place: None,
+        ..BucketRules::default()
     };
     let buckets = log.names.buckets.iter().map(|name| (name.clone(), rules.clone())).collect();
     let now_s = (log.last_s / DAY_S + 1) * DAY_S;

@@ -110,6 +110,7 @@ impl Comparison<'_> {
             seed: self.args.seed,
             model: None,
             threads: self.threads,
+            own_rule: None,
             events_max: guard::EVENTS_MAX,
         };
         let (book, progress) = (&books::builtin(), &Progress::default());

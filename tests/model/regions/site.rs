@@ -17,6 +17,7 @@ use vaultaire_proto::command::{
     VersionSelector,
 };
 use vaultaire_proto::convert::Stored;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::{Attributes, Blob, Location, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::region::portable;
@@ -280,6 +281,7 @@ impl Site {
                 node: NODE,
                 epoch: self.epoch,
                 seq,
+                form: BlobForm::Single,
             },
         };
         let mut copies = (first_seq..first_seq + 100).map(copy);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use vaultaire_proto::object::Blob;
+use vaultaire_storage::pack;
 
 use super::Site;
 use super::load::Load;
@@ -90,6 +91,7 @@ async fn contents(world: &World) -> BTreeSet<u64> {
         let object = backend.get(&key, None).await.expect("the backends of disasters do not fail");
         let bytes = object.collect(content::BYTES_MAX).await.expect("it was just listed");
         contents.extend(content::crc64nvme(&bytes));
+        contents.extend(pack::table(&bytes).into_iter().flatten().map(|member| member.crc64nvme));
     }
     contents
 }
@@ -105,7 +107,7 @@ async fn count_missing(
 ) -> Result<u64, String> {
     let there = audit::listed(world).await;
     let is_missing = |blob: &&Blob| {
-        let has_copy = audit::places(blob).iter().any(|(place, _)| there.contains(place));
+        let has_copy = audit::places(blob).iter().any(|place| there.contains(place));
         !has_copy && blob.size_bytes == WHOLE_BYTES && contents.contains(&blob.crc64nvme)
     };
     Ok(audit::blobs(ready).await?.iter().filter(is_missing).count() as u64)

@@ -2,7 +2,7 @@
 //! row knows what was written since. It may be somebody's only copy of an acknowledged object, so nobody
 //! may delete it before an operator says so.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,6 +61,5 @@ pub async fn strike(site: &mut Site) -> Option<Duration> {
 /// The places of all copies that the rows refer to.
 async fn known(site: &Site) -> Option<BTreeSet<Place>> {
     let ready = site.nodes.values().find_map(|node| node.ready())?;
-    let wanted: Result<BTreeMap<Place, u64>, String> = audit::wanted(&ready).await;
-    wanted.map_err(|why| site.world.fail(why)).ok().map(|wanted| wanted.into_keys().collect())
+    audit::wanted(&ready).await.map_err(|why| site.world.fail(why)).ok()
 }

@@ -51,7 +51,7 @@ impl Rot {
         for (_, copy) in others {
             let backend = registry.get(copy.backend).expect("it was never lost");
             let key = copy.key.backend_key(CLUSTER);
-            let spoiled = match self.dice.permille(500) {
+            let spoiled = match self.dice.permille(500) && copy.in_pack().is_none() {
                 true => backend.delete(&key).await,
                 false => damage(&*backend, &key, self.dice.draw()).await,
             };
@@ -61,12 +61,15 @@ impl Rot {
     }
 }
 
-/// Flips a bit of what is stored.
+/// Flips a bit of what is stored. The neighbours of a member stay whole, since it may be their last copy.
 async fn damage(backend: &dyn Backend, key: &BackendKey, seed: u64) -> Result<(), Error> {
-    let bytes = collect(backend.get(key, None).await?.stream).await?;
+    let flipped = flip_a_bit(&collect(backend.get(key, None).await?.stream).await?, seed);
+    let (key, offset) =
+        key.in_pack().map_or((key.clone(), 0), |(pack, extent)| (pack, extent.offset as usize));
+    let mut bytes = collect(backend.get(&key, None).await?.stream).await?.to_vec();
+    bytes[offset..][..flipped.len()].copy_from_slice(&flipped);
     // Keys are written once, so the blob has to go first.
-    backend.delete(key).await?;
-    let damaged = one_chunk_stream(flip_a_bit(&bytes, seed));
-    backend.put(key, &BlobAttributes::default(), None, damaged).await?;
+    backend.delete(&key).await?;
+    backend.put(&key, &BlobAttributes::default(), None, one_chunk_stream(bytes.into())).await?;
     Ok(())
 }

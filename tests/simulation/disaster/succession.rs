@@ -45,7 +45,7 @@ pub async fn wanted(ready: &RunningNode) -> Result<BTreeSet<Place>, String> {
     let mut failed = String::new();
     for _ in 0..ATTEMPTS_MAX {
         match audit::wanted(ready).await {
-            Ok(wanted) => return Ok(wanted.into_keys().collect()),
+            Ok(wanted) => return Ok(wanted),
             // An upload has ended before its parts were asked for, say.
             Err(why) => failed = why,
         }

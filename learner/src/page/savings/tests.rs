@@ -50,6 +50,7 @@ fn savings() -> Savings {
         month: cents * CENT,
     };
     Savings {
+        rule_failures: Default::default(),
         from: FIRST_DAY * DAY_S,
         until: (FIRST_DAY + 60) * DAY_S,
         decides: (FIRST_DAY + 15) * DAY_S,

@@ -2,18 +2,22 @@
 
 use std::fs::{self, File};
 use std::io::Write;
+use std::io::{self, Read};
 use std::path::PathBuf;
 
 use serde_json::json;
 use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::id::form::PACK_BYTES_MAX;
+use vaultaire_storage::backend::BlobDescription;
 use vaultaire_storage::backends::disk::pack::{self, Member};
+use vaultaire_storage::pack as tier_pack;
 
 use crate::output::{Output, bytes, table};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A file of a disk whose name begins with %.
+    /// A file of a disk whose name begins with %, or a blob of a tier whose name ends with .pack.
     pack: PathBuf,
     /// A new folder, which gets a file for each blob [default: they are only listed].
     #[arg(long)]
@@ -21,12 +25,12 @@ pub struct Args {
 }
 
 pub fn run(Args { pack, output: folder }: Args, output: Output) -> Result<(), Error> {
-    let read = File::open(&pack).and_then(|file| pack::unpack(&file));
+    let read = File::open(&pack).and_then(|file| members(&file));
     let (members, damaged) = read.map_err(|source| Error::file("read", &pack, source))?;
     let pack = pack.display();
     if members.is_empty() {
         return Err(Error::Usage(format!(
-            "{pack} has no whole blob; packs lie below blobs/w of a disk, and their names begin with %"
+            "{pack} has no whole blob; the names of packs begin with % or end with .pack"
         )));
     }
     if let Some(folder) = &folder {
@@ -46,6 +50,21 @@ pub fn run(Args { pack, output: folder }: Args, output: Output) -> Result<(), Er
             "{damaged} more blob(s) of {pack} are damaged or cut; other disks may have copies"
         ))),
     }
+}
+
+/// The members that are whole, and how many are damaged.
+fn members(file: &File) -> io::Result<(Vec<Member>, usize)> {
+    let mut bytes = Vec::new();
+    // Table and labels take less than the members may.
+    file.take(2 * PACK_BYTES_MAX).read_to_end(&mut bytes)?;
+    let Some(table) = tier_pack::table(&bytes) else { return pack::unpack(file) };
+    let whole = (0..).zip(&table).filter_map(|(number, entry)| {
+        let (bytes, attributes) = entry.extract(&bytes, 0)?;
+        Some(Member { number, bytes, description: BlobDescription { attributes, written: None } })
+    });
+    let whole: Vec<Member> = whole.collect();
+    let damaged = table.len() - whole.len();
+    Ok((whole, damaged))
 }
 
 /// `None`: the blob has no name, or an encrypted one.

@@ -15,6 +15,7 @@ use vaultaire_server::config::file::Config;
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::backends::identity::{ANY_GENERATION, ExpectedIdentity};
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pack::members::PackMembers;
 use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 use vaultaire_storage::registry::{self, OpenOptions};
 
@@ -165,6 +166,7 @@ impl Backends {
             };
             match registry::open(config, opening).await {
                 Ok(backend) => {
+                    let backend: Arc<dyn Backend> = Arc::new(PackMembers(backend));
                     self.open.insert(place.backend_id, Arc::clone(&backend));
                     return Ok(backend);
                 }

@@ -59,15 +59,29 @@ fn paid(advice: &Advice) -> String {
 }
 
 fn actions(advice: &Advice) -> String {
-    if advice.actions.is_empty() {
-        return advice.rules_provider.map_or("", |_| advice.nothing_to_do()).to_owned();
+    let (of_cluster, own): (Vec<_>, Vec<_>) =
+        advice.actions.iter().partition(|action| action.needs_vaultaire);
+    let numbered = |actions: &[&Action], before: usize| {
+        let lines =
+            (before + 1..).zip(actions).map(|(number, one)| action(one, &format!("{number}. ")));
+        lines.collect::<Vec<_>>().join("\n")
+    };
+    let mut text = match own.is_empty() {
+        true => advice
+            .rules_provider
+            .map_or(String::new(), |_| format!("{}\n\n", advice.nothing_to_do())),
+        false => format!(
+            "What to do, the largest saving first. None of it needs Vaultaire:\n\n{}\n",
+            numbered(&own, 0)
+        ),
+    };
+    if !of_cluster.is_empty() {
+        text += &format!(
+            "With Vaultaire, each against today's bill:\n\n{}",
+            numbered(&of_cluster, own.len())
+        );
     }
-    let numbered =
-        (1..).zip(&advice.actions).map(|(number, one)| action(one, &format!("{number}. ")));
-    format!(
-        "What to do, the largest saving first. None of it needs Vaultaire:\n\n{}",
-        numbered.collect::<Vec<_>>().join("\n")
-    )
+    text
 }
 
 pub fn action(action: &Action, number: &str) -> String {

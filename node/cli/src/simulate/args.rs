@@ -103,6 +103,9 @@ pub struct Args {
     /// Compare only these policies. With `none` there is only the list of what to do, which is quick.
     #[arg(help_heading = POLICIES, long, value_delimiter = ',')]
     pub policies: Vec<String>,
+    /// Compare a rule of your own with them: a program in WebAssembly that names a tier for each line of JSON.
+    #[arg(help_heading = POLICIES, long, value_name = "FILE")]
+    pub policy: Option<PathBuf>,
     /// Charge from this day on, or from a time in seconds since 1970; until then only habits are learnt.
     #[arg(help_heading = POLICIES, long, value_name = "WHEN", value_parser = time_s)]
     pub charge_from: Option<u64>,
@@ -151,6 +154,8 @@ impl Args {
             "--records, --model and --write-model are for a policy that learns: name it among --policies"
         } else if self.records.is_some() && !policies.contains(&learned::NAME) {
             "--records is of what the policy learned plans: name it among --policies"
+        } else if self.policy.is_some() && (!has_log || policies.is_empty()) {
+            "--policy is compared with others on a log: name one with --log, and --policies stay if no other matters"
         } else if self.decisions.is_some() && policies.is_empty() {
             "--decisions is of what policies do: name some among --policies"
         } else {

@@ -1,6 +1,7 @@
 //! What people see of the policies: what each would have saved of what is paid today.
 
 use vaultaire_learner::advice::Advice;
+use vaultaire_learner::advice::actions::ActionKind;
 use vaultaire_learner::bill::report::{Bill, Report};
 use vaultaire_learner::bill::simulate;
 use vaultaire_learner::page::text::days;
@@ -36,7 +37,7 @@ pub fn text(advice: &Advice, report: &Report) -> String {
             );
         }
     }
-    for action in advice.actions.iter().filter(|action| action.needs_vaultaire) {
+    for action in advice.actions.iter().filter(|action| action.what == ActionKind::Vaultaire) {
         text += &format!("\n\nOne more thing to do:\n{}", advice::action(action, "").trim_end());
     }
     text
@@ -75,8 +76,7 @@ fn compared(report: &Report, amount: impl Fn(&Bill) -> i128, columns: Columns) -
         }
         cells
     };
-    let policies =
-        policies::NAMES.into_iter().filter_map(|name| Some((name, report.policies.get(name)?)));
+    let policies = policies::reported().filter_map(|name| Some((name, report.policies.get(name)?)));
     let rows = [("today", &report.today), ("all hot", &report.all_hot)]
         .into_iter()
         .chain(policies)

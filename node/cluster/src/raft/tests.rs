@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tempfile::TempDir;
 use vaultaire_proto::command::{ConfigureBucket, ETagCondition, InitCluster, PutVersion, Target};
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::{Attributes, Blob, Body, Location, VersionEntry};
 use vaultaire_proto::row::{BackendState, BucketPhase, Versioning};
 use vaultaire_proto::{
@@ -150,7 +151,8 @@ impl World {
         let shard = vaultaire_proto::command::shard_of(BUCKET, &key, SHARDS);
         let epoch = self.epochs[usize::from(shard.0) - 1];
         let seq = self.seq.fetch_add(1, Ordering::Relaxed);
-        let blob_key = BlobKey { generation: 1, shard, node: NODE, epoch, seq };
+        let blob_key =
+            BlobKey { generation: 1, shard, node: NODE, epoch, seq, form: BlobForm::Single };
         let put = PutVersion {
             target: Target { bucket: BUCKET, bucket_generation: 1, key },
             owner: UserId(1),

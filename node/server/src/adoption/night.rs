@@ -284,6 +284,8 @@ impl AdoptedNight<'_> {
             budget: to_i64(tiering.budget_nano_usd.saturating_add(saved)),
             risked: ledger.census.risked,
             terms: Terms::default(),
+            packed_since_s: 0,
+            own_rule: None,
             in_place: Some(if may_copy { WayUp::Open } else { WayUp::Closed }),
         };
         let entries = vec![vec![reads.digest.entries(&reads.bucket), journal.entries()]];

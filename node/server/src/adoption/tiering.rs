@@ -242,6 +242,7 @@ pub async fn explain(
         )
         .await?,
         costs: learning::costs(&store.book, quotes(&store.book, object.size_bytes, entered, now_s)),
+        pack: None,
         without_record: match (tagged_s, holdback) {
             (Some(_), _) => {
                 "a plan has tagged it; only the reasons of the 10,000 best moves of a plan are kept"

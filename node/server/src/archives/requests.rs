@@ -1,6 +1,6 @@
 //! Restores that an operator asks for: what they cost at each speed, and the requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -9,6 +9,7 @@ use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::command::{Target, shard_of};
+use vaultaire_proto::object::Location;
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::object::{Body, Version};
 use vaultaire_proto::prices::{Book, Restore, Tier};
@@ -19,6 +20,7 @@ use crate::admin;
 use crate::buckets::object_pages::ObjectPages;
 use crate::grpc::context::AdminContext;
 use crate::learning::gather;
+use crate::packs;
 
 const IN_FLIGHT: usize = 64;
 
@@ -37,10 +39,32 @@ pub struct RestorePrices {
     speeds: BTreeMap<RestoreSpeed, (i128, u32, u64)>,
     versions: u64,
     pub unpriced: u64,
+    packs: BTreeSet<Location>,
 }
 
 impl RestorePrices {
-    /// Adds a version that is in an archive now.
+    /// Adds a version that is in an archive now. A pack is restored whole, and once.
+    pub async fn add_stored(
+        &mut self,
+        ctx: &AdminContext,
+        book: Option<&Book>,
+        version: &Version,
+        days: u32,
+    ) -> Result<(), Error> {
+        if version.pack().is_some_and(|pack| self.packs.contains(&pack)) {
+            return Ok(());
+        }
+        let pack = packs::describe(ctx.proposer.catalog(), version.pack()).await?;
+        let whole = pack.map(|pack| Version {
+            size_bytes: pack.size_bytes,
+            spared_bytes: 0,
+            ..version.clone()
+        });
+        self.add(book, whole.as_ref().unwrap_or(version), days, ctx.proposer.clock().now());
+        Ok(())
+    }
+
+    /// The same without a look at the rows, as if it lay by itself.
     pub fn add(&mut self, book: Option<&Book>, version: &Version, days: u32, now: TimeMs) {
         let tier = version.tiered.as_ref().map(|tiered| tiered.tier.as_str());
         let priced = book.and_then(|book| Some((book, book.tiers.get(book.tier(tier?)?)?)));
@@ -49,6 +73,7 @@ impl RestorePrices {
             return;
         };
         self.versions += 1;
+        self.packs.extend(version.pack());
         let rest_of_stay = rest_of_stay(book, tier, version, now);
         for offered in &tier.speeds {
             let Some(speed) = speed_named(&offered.name) else { continue };
@@ -180,7 +205,7 @@ impl Restoring {
             }
             tally.counts.objects += 1;
             tally.counts.size_bytes = tally.counts.size_bytes.saturating_add(version.size_bytes);
-            tally.prices.add(book, &version, self.days, now);
+            tally.prices.add_stored(&self.ctx, book, &version, self.days).await?;
             wanted.push((key, version));
         }
         let Some(speed) = self.speed else { return Ok(()) };

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
@@ -14,6 +15,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::command::archives::FinishRestore;
+use vaultaire_proto::object::Location;
 use vaultaire_proto::object::{Blob, VersionEntry};
 use vaultaire_proto::row::RestoreRow;
 use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response, TimeMs};
@@ -47,6 +49,33 @@ pub struct Restorer {
 struct Pass {
     began: TimeMs,
     next: Instant,
+}
+
+/// What archives have said of packs in this pass, so that each is asked once for all its members.
+#[derive(Debug, Default)]
+struct PackStatuses(parking_lot::Mutex<BTreeMap<Location, SharedStatus>>);
+
+/// Members take turns, since a request for fewer days would shorten what another has just asked for.
+type SharedStatus = Arc<tokio::sync::Mutex<Option<RestoreStatus>>>;
+
+impl PackStatuses {
+    async fn restore(
+        &self,
+        context: &WorkerContext,
+        blob: &Blob,
+        order: RestoreOrder,
+    ) -> Result<RestoreStatus, StorageError> {
+        let Some((pack, _)) = blob.copies.first().and_then(|copy| copy.in_pack()) else {
+            return restore_blob(context, blob, order).await;
+        };
+        let shared = Arc::clone(self.0.lock().entry(pack).or_default());
+        let mut known = shared.lock().await;
+        let ends_early = |status: &RestoreStatus| matches!(status, RestoreStatus::Readable { until: Some(until) } if *until < order.until);
+        match known.filter(|status| !ends_early(status)) {
+            Some(status) => Ok(status),
+            None => Ok(*known.insert(restore_blob(context, blob, order).await?)),
+        }
+    }
 }
 
 impl Restorer {
@@ -91,7 +120,7 @@ async fn pass(
             break;
         }
     }
-    let (mut after, mut seen) = (0, 0_u32);
+    let (mut after, mut seen, packs) = (0, 0_u32, &PackStatuses::default());
     loop {
         let rows = queries::restores(catalog, stale, shard, after, PAGE).await?;
         let Some(last_row) = rows.last() else { break };
@@ -100,7 +129,7 @@ async fn pass(
         let is_due = |row: &RestoreRow| is_due(row.requested, last, now);
         let due = rows.into_iter().filter(is_due).map(|row| async move {
             let number = row.number;
-            if let Err(error) = follow(context, shard, row, last).await {
+            if let Err(error) = follow(context, packs, shard, row, last).await {
                 tracing::warn!(%shard, restore = number, %error, "an archived object cannot be restored yet");
             }
         });
@@ -146,6 +175,7 @@ async fn version_of(
 /// Asks for what is missing, and ends the restore if everything can be read.
 async fn follow(
     context: &WorkerContext,
+    packs: &PackStatuses,
     shard: GroupId,
     row: RestoreRow,
     last: Option<TimeMs>,
@@ -156,7 +186,7 @@ async fn follow(
     let order = RestoreOrder { speed: restore.speed, days: restore.days, until };
     // Once all of them were asked for, the first that cannot be read tells enough.
     let is_asked = last.is_some_and(|last| last > restore.requested);
-    let asked = blobs.iter().map(|blob| restore_blob(context, blob, order));
+    let asked = blobs.iter().map(|blob| packs.restore(context, blob, order));
     let asked: Vec<_> = asked.collect();
     let mut statuses = stream::iter(asked).buffered(if is_asked { 1 } else { BLOBS_IN_FLIGHT });
     let (mut is_readable, mut first_end) = (true, None::<TimeMs>);

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::StreamExt;
 use parking_lot::Mutex;
 use vaultaire_cluster::error::Error;
@@ -13,7 +14,7 @@ use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::{BlobOwner, Bucket};
 use vaultaire_proto::{BackendId, BackendKey, ClusterId, GroupId};
 use vaultaire_router::epochs::{Epochs, KeyLease};
-use vaultaire_storage::backend::{Backend, BlobAttributes, ByteStream};
+use vaultaire_storage::backend::{Backend, BlobAttributes, ByteStream, collect};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 use vaultaire_storage::registry::Registry;
@@ -77,6 +78,22 @@ impl CopySource<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// The checked bytes of a small blob, and the names for a new copy. `None`: no copy can be read at the moment.
+    pub async fn read(self) -> Option<(Bytes, BlobAttributes)> {
+        let WorkerContext { registry, targets, .. } = self.context;
+        for from in targets.read_order(registry, self.blob) {
+            self.throttle.take(self.blob.size_bytes).await;
+            match async { collect(self.open(from).await?).await }.await {
+                Ok(bytes) => return Some((bytes, self.attributes_of(from).await.into_owned())),
+                Err(error) => {
+                    tracing::warn!(?from, %error, "a copy cannot be read; trying another");
+                    targets.note(from.backend, &error);
+                }
+            }
+        }
+        None
     }
 
     /// Reads a whole copy and checks it.

@@ -229,7 +229,13 @@ async fn losses(
             (BlobState::Live(owner), Some(copy)) => {
                 SharedBlob::of(proposer.catalog(), *copy, owner).await?
             }
-            (BlobState::Live(_) | BlobState::Garbage { .. } | BlobState::Spent, _) => None,
+            (
+                BlobState::Live(_)
+                | BlobState::Pack(_)
+                | BlobState::Garbage { .. }
+                | BlobState::Spent,
+                _,
+            ) => None,
         };
         let Some(loss) = loss(proposer, row).await? else { return Ok::<_, Error>(None) };
         let Some(shared) = shared else { return Ok(Some(loss)) };

@@ -252,6 +252,7 @@ mod tests {
     use vaultaire_cluster::catalog::commands::Proposer;
     use vaultaire_proto::catalog::local::LocalCatalog;
     use vaultaire_proto::command::members::MemberChange;
+    use vaultaire_proto::id::form::BlobForm;
     use vaultaire_proto::object::{Blob, Location};
     use vaultaire_proto::row::{CopyPolicy, NodeRole};
     use vaultaire_proto::settle::settle_backend;
@@ -378,6 +379,7 @@ mod tests {
             node: NodeId(1),
             epoch: EpochId(1),
             seq: 1,
+            form: BlobForm::Single,
         };
         let copies = [far, in_region, in_zone, own].map(|backend| Location { backend, key });
         let blob = Blob { copies: copies.to_vec(), ..Blob::default() };

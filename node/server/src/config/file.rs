@@ -19,6 +19,7 @@ use vaultaire_storage::config::secret::SecretSource;
 
 use crate::config::access_log::AccessLogSection;
 use crate::config::backup::BackupSection;
+use crate::config::functions::FunctionsSection;
 use crate::config::gc::{self, Gc};
 use crate::config::http::HttpSection;
 use crate::config::repair::RepairSection;
@@ -76,6 +77,9 @@ pub struct Config {
     /// What goes to other regions.
     #[serde(default)]
     pub replication: ReplicationSection,
+    /// [Programs in WebAssembly](../deploy/functions/README.md).
+    #[serde(default)]
+    pub functions: FunctionsSection,
     /// Limits over all shards that this node leads.
     #[serde(default)]
     pub tiering: TieringSection,
@@ -315,6 +319,7 @@ impl Config {
         let resolve = |path: &mut PathBuf| *path = folder.join(&*path);
         self.data_dir.as_mut().map(resolve);
         self.secrets_file.as_mut().map(resolve);
+        self.functions.socket.as_mut().map(resolve);
         self.http.paths().into_iter().for_each(resolve);
         self.first.secret_key_file.as_mut().map(resolve);
         if let Some(backup) = &mut self.backup {
@@ -391,6 +396,7 @@ impl Config {
             garbage: self.gc.settle()?,
             repair: self.repair.settle()?,
             replication_bytes_per_second: self.replication.settle()?,
+            functions_socket: self.functions.socket,
             tiering: self.tiering.settle()?,
             access_log: self.access_log.settle()?,
             log_haste: None,

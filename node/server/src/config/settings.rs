@@ -75,6 +75,8 @@ pub struct Settings {
     pub repair: RepairSettings,
     /// What this node sends to other regions. `None`: no limit.
     pub replication_bytes_per_second: Option<u64>,
+    /// None: the node starts a runner of its own.
+    pub functions_socket: Option<PathBuf>,
     pub tiering: TieringSettings,
     /// `None` if the cluster stores no backups by itself.
     pub backup: Option<BackupSettings>,

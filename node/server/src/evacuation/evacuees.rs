@@ -225,8 +225,18 @@ pub struct Evacuation {
 impl Evacuation {
     pub async fn move_all(&self, versions: Vec<NamedVersion>) -> Result<Vec<MoveResult>, Error> {
         let there = TierBackends::of(&self.ctx, &self.to).await?;
-        let until = Instant::now() + WAIT_MAX;
-        let moves = versions.into_iter().map(|version| self.move_one(&there, until, version));
+        // All are sent before any is waited for, so that they can fill packs.
+        self.move_until(&there, Instant::now(), &versions).await?;
+        self.move_until(&there, Instant::now() + WAIT_MAX, &versions).await
+    }
+
+    async fn move_until(
+        &self,
+        there: &TierBackends,
+        until: Instant,
+        versions: &[NamedVersion],
+    ) -> Result<Vec<MoveResult>, Error> {
+        let moves = versions.iter().map(|version| self.move_one(there, until, version));
         let moves: Vec<_> = moves.collect();
         let results = stream::iter(moves).buffered(MOVES_IN_FLIGHT);
         let results: Vec<Result<MoveResult, Error>> = results.collect().await;
@@ -237,7 +247,7 @@ impl Evacuation {
         &self,
         there: &TierBackends,
         until: Instant,
-        named: NamedVersion,
+        named: &NamedVersion,
     ) -> Result<MoveResult, Error> {
         let catalog = self.ctx.proposer.catalog();
         let Some(bucket) = queries::bucket_by_id(catalog, FRESH, named.bucket).await? else {
@@ -309,7 +319,7 @@ pub async fn plan(
                 planned.archived_versions += 1;
                 planned.archived_bytes =
                     planned.archived_bytes.saturating_add(version.billed_bytes());
-                restores.add(book.as_ref(), version, RESTORED_DAYS, now);
+                restores.add_stored(ctx, book.as_ref(), version, RESTORED_DAYS).await?;
             }
             let blobs = blobs_of(version.clone());
             let held = blobs.iter().flat_map(|blob| &blob.copies);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{Epoch, EpochState, Sweep};
 use vaultaire_proto::steps::{self, CrashPoint};
@@ -160,7 +161,8 @@ impl BackendSweep<'_> {
         }
         let cluster = context.proposer.catalog().cluster().cluster;
         let (generation, node, epoch_id) = (epoch.generation, epoch.node, epoch.id);
-        let any = BlobKey { generation, shard, node, epoch: epoch_id, seq: 0 };
+        let any =
+            BlobKey { generation, shard, node, epoch: epoch_id, seq: 0, form: BlobForm::Single };
         let prefix = any.epoch_prefix(cluster);
         // Unfinished uploads are aborted first, so that none completes after the listing.
         backend.identify().await?;

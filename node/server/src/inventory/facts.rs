@@ -10,6 +10,7 @@ use vaultaire_proto::catalog::{
     ListItem, ListObjects, ListVersions, ListedObject, ListedVersion, queries,
 };
 use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::Location;
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::inventory::Inventory;
@@ -19,6 +20,7 @@ use vaultaire_proto::{Consistency, ObjectKey, TimeMs};
 use crate::grpc::context::AdminContext;
 use crate::inventory::reads::{KeyReads, ReadCursor};
 use crate::learning::gather;
+use crate::packs;
 
 /// What all objects of a bucket share.
 pub struct BucketFacts {
@@ -38,6 +40,7 @@ pub struct ObjectFacts {
     pub tier: Option<String>,
     /// Of one copy.
     pub stored_bytes: Option<u64>,
+    pack: Option<Location>,
     /// None: not known. The log names no versions, so reads count for the latest.
     pub reads: Option<KeyReads>,
 }
@@ -84,11 +87,12 @@ impl BucketFacts {
         if let Some(views) = views {
             entry = views.completed(self.row.id, &key, entry);
         }
-        let (mut tier, mut stored_bytes) = (None, None);
+        let (mut tier, mut stored_bytes, mut pack) = (None, None, None);
         if let VersionEntry::Object(version) = &mut entry
             && !version.is_original()
         {
             tier = self.tier_of(version).map(str::to_owned);
+            pack = version.pack();
             stored_bytes = blobs(version)
                 .map(|blob| blob.size_bytes)
                 .reduce(u64::saturating_add)
@@ -98,7 +102,16 @@ impl BucketFacts {
         }
         let is_current = is_latest && matches!(entry, VersionEntry::Object(_));
         let reads = reads.filter(|_| is_current).map(|reads| reads.since(entry.modified()));
-        ObjectFacts { bucket: Arc::clone(self), key, entry, is_latest, tier, stored_bytes, reads }
+        ObjectFacts {
+            bucket: Arc::clone(self),
+            key,
+            entry,
+            is_latest,
+            tier,
+            stored_bytes,
+            pack,
+            reads,
+        }
     }
 }
 
@@ -115,6 +128,7 @@ impl ObjectFacts {
     pub fn month_usd(&self) -> Option<f64> {
         let book = self.bucket.book.as_ref()?;
         let tier = book.tier(self.tier.as_ref()?)?;
+        let book = &packs::book_as_stored(book, Some(tier), self.pack);
         quotes(book, self.stored_bytes?, None, 0).get(tier).map(|quote| dollars(quote.month))
     }
 
@@ -125,6 +139,7 @@ impl ObjectFacts {
         let entered =
             book.tier(self.tier.as_ref()?).map(|tier| TierStep { at_s: since.0 / 1000, tier });
         let names = book.tiers.iter().map(|tier| tier.name.as_str());
+        let book = &packs::book_as_stored(book, entered.map(|step| step.tier), self.pack);
         Some(names.zip(quotes(book, self.stored_bytes?, entered, now.0 / 1000)).collect())
     }
 }

@@ -73,7 +73,7 @@ impl KeyReads {
 
 impl ReadLog {
     pub async fn read(ctx: &AdminContext) -> Result<Self, Error> {
-        let Planner { objects, notes, digests, lock } = &*ctx.planner;
+        let Planner { objects, notes, digests, lock, .. } = &*ctx.planner;
         let _not_while_planning = lock.lock().await;
         let until = notes.clock.of(ctx.proposer.clock().now());
         Ok(Self {

@@ -11,6 +11,7 @@ use vaultaire_proto::{BucketId, Consistency};
 
 use crate::accesses::objects::InternalBucket;
 use crate::learning::book;
+use crate::packs::PackTiers;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -34,10 +35,12 @@ pub async fn terms(objects: &InternalBucket, bucket: &Bucket) -> Result<Terms, E
     let backends = queries::backends(catalog, FRESH).await?;
     let archive = queries::bucket_extras(catalog, FRESH, bucket.id).await?.archive;
     let stores = backends.iter().filter(|row| row.node.is_none() && !row.state.is_gone());
+    let pack_tiers = PackTiers::read(catalog, &objects.targets).await?;
     Ok(Terms {
         copies: book::copies(&backends, bucket.copies.unwrap_or_default()),
         speed: Some(archive.unwrap_or_default().speed.name().to_owned()),
         stores: stores.map(|row| row.name.clone()).collect(),
+        packed: pack_tiers.of(bucket.rules.packing).map(|tier| tier.name.clone()).collect(),
     })
 }
 

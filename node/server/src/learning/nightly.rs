@@ -21,6 +21,7 @@ use vaultaire_proto::{BucketName, Consistency, TimeMs};
 use super::gather::{self, TieredBuckets};
 use super::planner::{PlanOptions, Planner, SAVINGS, json, saved, to_i64};
 use super::{blocking, models, records, renewals, sends, stock};
+use crate::functions;
 
 /// Objects in the internal bucket: the model of the last plans, and the last plan that was carried out.
 const MODEL: &str = "learner/model";
@@ -34,7 +35,7 @@ const CLOCKS_APART_MS: u64 = 5 * 60 * 1000;
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct CarriedOut {
     until_s: u64,
-    /// Sum of the generations of all tierings. If it changes, all objects are considered again.
+    /// Sum of the generations of all tierings and their buckets. If it changes, all objects are considered again.
     settings: u64,
 }
 
@@ -58,7 +59,8 @@ impl NightlyPlan<'_> {
         let rules = self.rules(&book, &former).await?;
         let before = planner.read(CARRIED_OUT).await?.unwrap_or_default();
         let before: CarriedOut = serde_json::from_slice(&before).unwrap_or_default();
-        let settings = buckets.values().map(|(_, tiering)| tiering.generation).sum();
+        let settings =
+            buckets.values().map(|(bucket, tiering)| bucket.generation + tiering.generation).sum();
         // A plan from the future was made with a wrong clock.
         let is_future = former.until > now_s;
         // Once a month all objects are considered again, including those that no budget had room
@@ -92,10 +94,20 @@ impl NightlyPlan<'_> {
             .try_next()
             .await?
             .unwrap_or_default();
-        let reasons = best.iter().filter_map(|own| Some(own.record(books.get(&own.bucket)?)));
+        // A record says that a move costs least, which a rule's need not.
+        let is_planned =
+            |bucket| rules.get(bucket).is_some_and(|rules: &BucketRules| rules.own_rule.is_none());
+        let reasons = best
+            .iter()
+            .filter(|own| is_planned(&own.bucket))
+            .filter_map(|own| Some(own.record(books.get(&own.bucket)?)));
         records::store(objects, (&bucket, records::OF_CLUSTER), now_s, reasons).await?;
         renewals::ask(objects, buckets, &planned.renewals).await?;
-        if sends::carry_out(planner, (buckets, &book), &planned).await? {
+        let failures = &planned.savings.rule_failures;
+        failures
+            .iter()
+            .for_each(|(bucket, why)| tracing::warn!(bucket, why, "objects stay where they are"));
+        if sends::carry_out(planner, (buckets, &book), &planned).await? && failures.is_empty() {
             objects
                 .put(&bucket, CARRIED_OUT, json(&CarriedOut { until_s: now_s, settings })?)
                 .await?;
@@ -113,6 +125,13 @@ impl NightlyPlan<'_> {
         for (bucket, tiering) in self.buckets.values() {
             let shares = self.planner.shares(bucket.id).await?;
             let risked = shares.values().map(|share| share.risked).fold(0, u64::saturating_add);
+            let own_rule =
+                match functions::placement(self.planner.objects.proposer.catalog(), bucket.id)
+                    .await?
+                {
+                    Some(function) => Some(self.planner.functions.rule(&function).await),
+                    None => None,
+                };
             let of_one = BucketRules {
                 allowed: tiering.tiers.iter().filter_map(|tier| book.tier(tier)).collect(),
                 live: tiering.live,
@@ -121,6 +140,12 @@ impl NightlyPlan<'_> {
                 ),
                 risked: to_i64(risked),
                 terms: gather::terms(&self.planner.objects, bucket).await?,
+                packed_since_s: bucket
+                    .rules
+                    .packing
+                    .since
+                    .map_or(0, |since| self.planner.notes.clock.of(since).0 / 1000),
+                own_rule,
                 in_place: None,
             };
             rules.insert(bucket.name.to_string(), of_one);

@@ -23,6 +23,7 @@ use crate::accesses::objects::{InternalBucket, is_lost, parse_key};
 use crate::adoption::ledger::AdoptionLedger;
 use crate::adoption::night::AdoptedNight;
 use crate::adoption::{journal, store_log};
+use crate::functions::calls::FunctionCaller;
 
 /// The ledger of the cluster's own buckets, in the internal bucket.
 pub const SAVINGS: &str = "learner/savings.json";
@@ -32,6 +33,7 @@ pub struct Planner {
     pub objects: InternalBucket,
     pub notes: Arc<AccessLogBuffer>,
     pub digests: Digests,
+    pub functions: Arc<FunctionCaller>,
     /// Held while a plan is made or the log is tidied up.
     pub lock: Mutex<()>,
 }

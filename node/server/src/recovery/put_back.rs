@@ -15,6 +15,7 @@ use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::replica::Replica;
 use vaultaire_cluster::tables::table::Table;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{Epoch, EpochState, NodeRole};
 use vaultaire_proto::{BackendKey, BlobKey, Consistency, GroupId, NodeId, Operation};
@@ -147,7 +148,14 @@ async fn later_key(
             epoch.state == EpochState::Open && (epoch.node == start.node || is_gateway(epoch.node))
         });
         for Epoch { generation, node, id: epoch, .. } in epochs {
-            let any = BlobKey { generation, shard: shard.id, node, epoch, seq: 0 };
+            let any = BlobKey {
+                generation,
+                shard: shard.id,
+                node,
+                epoch,
+                seq: 0,
+                form: BlobForm::Single,
+            };
             for store in stores {
                 let acknowledged = newest_acknowledged(proposer, store, &any).await.unwrap_or(0);
                 let log_end = match acknowledged > end_at_start && node != start.node {

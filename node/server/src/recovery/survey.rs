@@ -72,6 +72,7 @@ async fn look_through(
             let Some(blob) = BlobKey::from_backend_key(&listed.key, cluster) else { continue };
             match state(shards, Location { backend: backend.id(), key: blob }) {
                 Some(BlobState::Live(_)) => survey.found += 1,
+                Some(BlobState::Pack(usage)) => survey.found += u64::from(usage.live_members),
                 // What is garbage or was deleted already is no object of anybody.
                 Some(BlobState::Garbage { .. } | BlobState::Spent) => {}
                 None => survey.unknown += 1,

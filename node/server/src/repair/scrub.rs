@@ -19,6 +19,7 @@ use futures::{StreamExt, stream};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BlobRow, BlobState};
 use vaultaire_proto::{BackendId, BackendKey, BlobKey, Consistency, GroupId};
@@ -244,7 +245,7 @@ async fn compare_epoch(
     let Some((first, _)) = rows.first().cloned() else {
         return Ok(ScrubbedPage { after: None, copies: 0, bytes: 0, damaged: 0 });
     };
-    let epoch = |location: &Location| BlobKey { seq: 0, ..location.key };
+    let epoch = |location: &Location| BlobKey { seq: 0, form: BlobForm::Single, ..location.key };
     let is_of_epoch = |(location, _): &(Location, BlobRow)| epoch(location) == epoch(&first);
     while let Some((last, _)) = rows.last().cloned().filter(|last| is_of_epoch(last)) {
         let next = rows_after(context, (shard, last), LIST_PAGE).await?;
@@ -262,7 +263,11 @@ async fn compare_epoch(
             continue;
         }
         page.copies = page.copies.saturating_add(1);
-        if found.get(&location.key) != Some(&row.size_bytes)
+        let is_whole = |size_bytes: &u64| match location.in_pack() {
+            Some((_, extent)) => *size_bytes >= extent.range().end,
+            None => *size_bytes == row.size_bytes,
+        };
+        if !found.get(&location.stored().key).is_some_and(is_whole)
             && context.targets.damaged.report(location)
         {
             page.damaged = page.damaged.saturating_add(1);

@@ -74,6 +74,7 @@ impl LiveSettings {
                     == (&old.peer, old.snapshot_bytes_per_second),
             ),
             ("access_log", new.access_log == old.access_log),
+            ("functions.socket", new.functions_socket == old.functions_socket),
             ("gc", new.garbage == old.garbage),
             ("repair.scrub_every", new.repair.scrub_every == old.repair.scrub_every),
             ("backup", new.backup == old.backup),

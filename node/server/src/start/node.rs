@@ -16,6 +16,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::startup;
+use vaultaire_functions::client::Runner;
 use vaultaire_proto::catalog::WAIT_MAX;
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::Epochs;
@@ -30,6 +31,7 @@ use crate::accesses::writer::{self, AccessLogWriter, NodeRun};
 use crate::config::settings::Settings;
 use crate::config::tls::{self, ServerTls};
 use crate::encryption::unsealer::SecretUnsealer;
+use crate::functions::calls::FunctionCaller;
 use crate::grpc::context::AdminContext;
 use crate::grpc::recent_requests::RecentRequests;
 use crate::learning::digests::Digests;
@@ -248,7 +250,9 @@ impl Node {
         if let Some(every) = settings.access_log {
             self.store_access_log(&engine, &metrics, (&notes, &objects), every);
         }
+        let runner = Arc::new(Runner::new(settings.functions_socket.clone()));
         let planner = Arc::new(Planner {
+            functions: Arc::new(FunctionCaller { runner, objects: objects.clone() }),
             objects,
             notes: Arc::clone(&notes),
             digests: Digests {
@@ -280,6 +284,7 @@ impl Node {
                 website_domain: settings.website_domain.clone(),
                 providers: Some(Arc::new(OpenIdProviders::default())),
                 webhooks: Some(Arc::new(greeter)),
+                functions: Some(Arc::clone(&planner.functions) as _),
                 defaults: Arc::clone(&self.live.defaults),
                 accesses: notes.clone().map(|notes| notes as _),
                 regions: Some(homecoming),

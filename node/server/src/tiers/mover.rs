@@ -5,19 +5,20 @@
 //! M1: copy each blob to as many backends of the tier as it needs there (`copying`). M2: one
 //! command gives the blobs their new copies and turns the former ones into garbage, for many parts
 //! at once. So a blob is never in two tiers, and never on fewer backends than it should be. Reads
-//! of the former copies can finish, since garbage stays readable for a while.
+//! of the former copies can finish, since garbage stays readable for a while. Small objects
+//! of some buckets take both steps together, in `packs`.
 
 pub mod version_move;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
@@ -27,6 +28,8 @@ use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_router::custody::Custodian;
 
 use crate::config::settings::TieringSettings;
+use crate::packs::PackTiers;
+use crate::packs::gathering::{Gathering, PlannedPack};
 use crate::tiers::mover::version_move::{MoveOutcome, ObjectMove};
 use crate::workers::WorkerContext;
 
@@ -38,6 +41,9 @@ const PAGE: usize = 256;
 const STEP_MAX: Duration = Duration::from_secs(5);
 
 const OBJECTS_IN_FLIGHT: usize = 8;
+
+/// Longer than the pause between two steps of whoever sends objects.
+pub const PACK_QUIET: Duration = Duration::from_millis(1500);
 
 /// Pause before objects that could not be moved are tried again, doubled each time.
 const REST_MIN: Duration = Duration::from_secs(5);
@@ -57,6 +63,8 @@ pub struct Mover {
 pub struct MoveLimits {
     pub bytes: Throttle,
     pub commands: Throttle,
+    /// A pack that is not full leaves when nothing has come for this long.
+    pub pack_quiet: Duration,
 }
 
 impl MoveLimits {
@@ -64,6 +72,7 @@ impl MoveLimits {
         Self {
             bytes: Throttle::new(tiering.bytes_per_second),
             commands: Throttle::new(tiering.commands_per_second),
+            pack_quiet: PACK_QUIET,
         }
     }
 }
@@ -77,11 +86,18 @@ struct ShardProgress {
     /// When the queue is started over to retry those objects.
     retry_at: Option<Instant>,
     retry_pause: Duration,
+    gathering: Gathering,
 }
 
 impl Default for ShardProgress {
     fn default() -> Self {
-        Self { after: 0, blocked: None, retry_at: None, retry_pause: REST_MIN }
+        Self {
+            after: 0,
+            blocked: None,
+            retry_at: None,
+            retry_pause: REST_MIN,
+            gathering: Gathering::default(),
+        }
     }
 }
 
@@ -129,6 +145,8 @@ impl ShardProgress {
                 return Ok(());
             }
             let Some(&(last, _)) = page.rows.last() else {
+                let quiet = self.gathering.take_quiet(limits.pack_quiet);
+                self.send_packs(context, limits, shard, quiet).await;
                 self.end(shard);
                 return Ok(());
             };
@@ -144,6 +162,7 @@ impl ShardProgress {
             };
             let emptied = ids(&|row| row.keeps_garbage);
             let archived = ids(&|row| archives.contains_key(&row.name));
+            let pack_tiers = &PackTiers::read(catalog, &context.targets).await?;
             let moves = page.rows.into_iter().map(|(transition, row)| {
                 let archive = archives.get(&row.tier).copied();
                 let (emptied, archives) = (&emptied, &archived);
@@ -157,19 +176,41 @@ impl ShardProgress {
                     archive,
                     archives,
                     emptied,
+                    pack_tiers,
                 }
                 .run()
+                .map(move |outcome| (transition, outcome))
             });
             let moves: Vec<_> = moves.collect();
             let mut outcomes = stream::iter(moves).buffer_unordered(OBJECTS_IN_FLIGHT);
-            while let Some(outcome) = outcomes.next().await {
-                if let MoveOutcome::Retry(why) = outcome {
-                    self.blocked = Some(why);
+            let mut packs = self.gathering.take_overdue();
+            while let Some((transition, outcome)) = outcomes.next().await {
+                match outcome {
+                    MoveOutcome::Finished => {}
+                    MoveOutcome::Retry(why) => self.blocked = Some(why),
+                    MoveOutcome::Joins(member, to) => {
+                        packs.extend(self.gathering.add(transition, *member, to))
+                    }
                 }
             }
+            self.send_packs(context, limits, shard, packs).await;
             self.after = last;
         }
         Ok(())
+    }
+
+    async fn send_packs(
+        &mut self,
+        context: &WorkerContext,
+        limits: &MoveLimits,
+        shard: GroupId,
+        packs: Vec<PlannedPack>,
+    ) {
+        for pack in packs {
+            if let Err(error) = pack.send(context, limits, shard).await {
+                self.blocked = Some(error.to_string());
+            }
+        }
     }
 
     /// Called at the end of the queue. New transitions are appended there. Those that failed are

@@ -419,6 +419,7 @@ fn backends_of(body: &Body) -> Option<Vec<Vec<BackendId>>> {
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::id::form::BlobForm;
     use vaultaire_proto::object::{Location, Part};
     use vaultaire_proto::{BlobKey, EpochId, NodeId};
 
@@ -433,6 +434,7 @@ mod tests {
                 node: NodeId(1),
                 epoch: EpochId(1),
                 seq: 1,
+                form: BlobForm::Single,
             };
             let copies = backends.map(|id| Location { backend: BackendId(id), key }).to_vec();
             let blob = Blob { size_bytes: 1, copies, ..Blob::default() };

@@ -2,15 +2,20 @@
 //! epoch that a sweep will still clean up (I4). Any other key is an orphan, which only costs money.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
+use vaultaire_proto::row::BlobState;
 use vaultaire_proto::row::{Epoch, EpochState};
 use vaultaire_proto::{BackendKey, BlobKey, CatalogError, EpochId, GroupId, NodeId, Operation};
 use vaultaire_storage::backend::{Backend, BlobAttributes, BlobDescription, collect};
 use vaultaire_storage::label;
+use vaultaire_storage::pack;
 use vaultaire_storage::pipeline::seal::{self, Header};
 
 use crate::admin::{FindingKind, VerifyPhase};
@@ -97,22 +102,57 @@ impl Verifier {
         let is_open = view.epoch.as_ref().is_some_and(|row| row.state == EpochState::Open);
         let awaits_sweep = awaits_sweep(view.epoch.as_ref()) || is_lost && (unswept || adopts);
         for (key, size_bytes) in blobs {
-            if view.kept.contains(&key) {
-                continue;
-            }
-            let location = Location { backend: backend.id(), key };
-            let unknown = UnknownBlob { location, size_bytes, awaits_sweep };
-            if self.reunion.as_mut().is_some_and(|reunion| reunion.finds(&unknown)) {
-                continue;
-            }
-            // These are mostly uploads that are under way.
-            let is_new = generation == current && (is_open || !self.keeps_unknown);
-            match awaits_sweep {
-                true if !unswept || is_new => self.summary.unswept += 1,
-                _ => self.report_unknown(unknown).await?,
+            let listed = UnknownBlob {
+                location: Location { backend: backend.id(), key },
+                size_bytes,
+                awaits_sweep,
+            };
+            for unknown in self.unknown_of(listed, &view.kept).await? {
+                if self.reunion.as_mut().is_some_and(|reunion| reunion.finds(&unknown)) {
+                    continue;
+                }
+                // These are mostly uploads that are under way.
+                let is_new = generation == current && (is_open || !self.keeps_unknown);
+                match awaits_sweep {
+                    true if !unswept || is_new => self.summary.unswept += 1,
+                    _ => self.report_unknown(unknown).await?,
+                }
             }
         }
         Ok(())
+    }
+
+    /// What no row knows of a listed blob. Who looks for objects gets the members of a pack in its place.
+    async fn unknown_of(
+        &self,
+        listed: UnknownBlob,
+        kept: &BTreeSet<BlobKey>,
+    ) -> Result<Vec<UnknownBlob>, Error> {
+        let (catalog, fresh, location) =
+            (self.proposer.catalog(), Consistency::Linearizable, listed.location);
+        let whole = Vec::from_iter((!kept.contains(&location.key)).then_some(listed));
+        if location.key.form != BlobForm::Pack || !(self.options.unswept || self.reunion.is_some())
+        {
+            return Ok(whole);
+        }
+        let row = queries::blob_row(catalog, fresh, location).await?;
+        if row.is_some_and(|row| !matches!(row.state, BlobState::Pack(usage) if usage.is_found)) {
+            return Ok(whole);
+        }
+        let (backend, key) = self.place(location)?;
+        // One in an archive cannot be read.
+        let Ok(table) = pack::read_table(&*backend, &key).await else { return Ok(whole) };
+        let known: BTreeSet<_> = queries::pack_members(catalog, fresh, location)
+            .await?
+            .into_iter()
+            .map(|(member, _)| member)
+            .collect();
+        let members = table.iter().map(|entry| UnknownBlob {
+            location: location.with_form(BlobForm::Member(entry.extent)),
+            size_bytes: entry.extent.size_bytes.into(),
+            ..listed
+        });
+        Ok(members.filter(|member| !known.contains(&member.location)).collect())
     }
 
     /// What cannot be adopted yet stays an orphan, which is no reason to keep all deletions waiting.

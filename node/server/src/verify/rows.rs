@@ -2,6 +2,7 @@
 //! refers to live blobs. Rows are read again before a problem is reported, as they may have
 //! changed.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{StreamExt, stream};
@@ -39,27 +40,61 @@ fn live_blob(location: Location, row: BlobRow) -> Option<LiveBlob> {
     let recorded = RecordedBlob { size_bytes: row.size_bytes, crc64nvme: row.crc64nvme };
     match row.state {
         BlobState::Live(owner) => Some(LiveBlob { location, recorded, owner }),
-        BlobState::Garbage { .. } | BlobState::Spent => None,
+        BlobState::Pack(_) | BlobState::Garbage { .. } | BlobState::Spent => None,
     }
 }
 
 impl Verifier {
     /// Checks the bytes of every live blob of a shard.
     pub(super) async fn check_blobs(&mut self, shard: GroupId) -> Result<(), Error> {
-        let mut after = None;
+        let (mut after, mut packs) = (None::<Location>, BTreeMap::new());
         loop {
             let catalog = self.proposer.catalog();
             let fresh = Consistency::Linearizable;
-            let page = queries::blobs(catalog, fresh, shard, after, queries::PAGE).await?;
+            let mut page = queries::blobs(catalog, fresh, shard, after, queries::PAGE).await?;
             let Some((last, _)) = page.last() else { return Ok(()) };
+            packs.retain(|pack, _| Some(*pack) == after.map(Location::stored));
             after = Some(*last);
-            let blobs: Vec<LiveBlob> = page
-                .into_iter()
-                .filter(|(location, _)| self.covers(location.backend))
-                .filter_map(|(location, row)| live_blob(location, row))
-                .collect();
+            page.retain(|(location, _)| self.covers(location.backend));
+            packs.extend(self.intact_packs(&page).await);
+            let mut blobs = Vec::new();
+            for blob in page.into_iter().filter_map(|(location, row)| live_blob(location, row)) {
+                match packs.get(&blob.location.stored()) {
+                    Some(read_bytes) => {
+                        let checked_bytes = blob.recorded.size_bytes.min(*read_bytes);
+                        self.count_copy().await?;
+                        self.report_copy(&blob, CopyStatus::Intact { checked_bytes }).await?;
+                    }
+                    None => blobs.push(blob),
+                }
+            }
             self.check_page(blobs).await?;
         }
+    }
+
+    /// The packs of a page whose members need no requests of their own, with the bytes that were read of each.
+    async fn intact_packs(&self, page: &[(Location, BlobRow)]) -> Vec<(Location, u64)> {
+        let cluster = self.proposer.catalog().cluster().cluster;
+        let (backends, checksums) =
+            ((&*self.registry, &*self.unresponsive), self.options.checksums);
+        let packs = page
+            .iter()
+            .filter(|(_, row)| matches!(row.state, BlobState::Pack(usage) if !usage.is_found));
+        let checks = packs.map(|(pack, row)| async move {
+            let recorded = RecordedBlob { size_bytes: row.size_bytes, crc64nvme: row.crc64nvme };
+            let status = check_copy(
+                backends,
+                pack.backend,
+                &pack.key.backend_key(cluster),
+                recorded,
+                checksums,
+            )
+            .await;
+            let CopyStatus::Intact { checked_bytes } = status else { return None };
+            Some((*pack, checked_bytes))
+        });
+        let checks = stream::iter(checks.collect::<Vec<_>>()).buffer_unordered(COPIES_IN_FLIGHT);
+        checks.filter_map(std::future::ready).collect().await
     }
 
     async fn check_page(&mut self, blobs: Vec<LiveBlob>) -> Result<(), Error> {

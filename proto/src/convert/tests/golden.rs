@@ -75,6 +75,7 @@ fn stored_bytes_never_change() {
     super::people::check(&mut golden);
     super::inventory::check(&mut golden);
     super::compression::check(&mut golden);
+    super::packs::check(&mut golden);
     super::origins::check(&mut golden, bucket());
 
     let Golden { lines, wrong } = golden;
@@ -222,6 +223,7 @@ fn control_rows(golden: &mut Golden) {
     golden.check("bucket.with_copies", &Bucket { copies, ..bucket() });
     golden.check("bucket.with_policy", &Bucket { has_policy: true, ..bucket() });
     let extras = BucketExtras {
+        functions: Vec::new(),
         cors: vec![cors_rule()],
         tags: attributes().tags,
         policy: policy(),

@@ -11,6 +11,7 @@ use crate::command::{
     Reported, RuleCondition, SendToTier, SetTiering, ShareQuota, Target, VersionSelector,
 };
 use crate::etag::ETag;
+use crate::id::form::BlobForm;
 use crate::id::{
     BackendId, BlobKey, BucketId, ClusterId, EpochId, GroupId, NodeId, RequestId, UploadId, UserId,
     VersionId,
@@ -59,7 +60,14 @@ pub(super) fn key() -> ObjectKey {
 }
 
 pub(super) fn location() -> Location {
-    let key = BlobKey { generation: 1, shard: GroupId(2), node: NODE, epoch: EPOCH, seq: 77 };
+    let key = BlobKey {
+        generation: 1,
+        shard: GroupId(2),
+        node: NODE,
+        epoch: EPOCH,
+        seq: 77,
+        form: BlobForm::Single,
+    };
     Location { backend: BACKEND, key }
 }
 
@@ -102,6 +110,7 @@ pub(super) fn bucket_rules() -> BucketRules {
         has_reports: false,
         has_replication: false,
         compresses: false,
+        packing: Default::default(),
         handed_over_until: None,
         adoption: None,
     }

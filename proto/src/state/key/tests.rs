@@ -4,6 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::id::form::BlobForm;
 
 fn object_key() -> impl Strategy<Value = ObjectKey> {
     "[\\x00\\x01a-c/\u{fffd}]{1,6}".prop_map(|text| ObjectKey::parse(&text).unwrap())
@@ -42,7 +43,7 @@ proptest! {
     fn blob_and_garbage_rows_round_trip(at: u64, backend: u32, epoch: u64, seq: u64) {
         let location = Location {
             backend: BackendId(backend),
-            key: BlobKey { generation: 1, shard: GroupId(2), node: NodeId(3), epoch: EpochId(epoch), seq },
+            key: BlobKey { generation: 1, shard: GroupId(2), node: NodeId(3), epoch: EpochId(epoch), seq, form: BlobForm::Single },
         };
         prop_assert_eq!(split_blob(&blob(location)), Some(location));
         let indexed = garbage(TimeMs(at), location);

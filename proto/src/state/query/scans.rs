@@ -38,7 +38,7 @@ pub fn garbage(
                 BlobState::Garbage { ready_at, moved } => {
                     Some(Garbage { ready_at, location, size_bytes: row.size_bytes, moved })
                 }
-                BlobState::Live(_) | BlobState::Spent => None,
+                BlobState::Live(_) | BlobState::Pack(_) | BlobState::Spent => None,
             }
         })
         .take(limit)
@@ -77,7 +77,7 @@ pub fn sweep_view(
         }
         let row: Option<BlobRow> = rows::get(reader, &key::blob(Location { backend, key: **blob }));
         match row.map(|row| row.state) {
-            Some(BlobState::Live(_)) => true,
+            Some(BlobState::Live(_) | BlobState::Pack(_)) => true,
             Some(BlobState::Garbage { .. }) => {
                 garbage = true;
                 true

@@ -104,6 +104,7 @@ impl Script {
 
     pub fn lives(&self) -> BTreeMap<BlobKey, Life> {
         let life = |row: BlobRow| match row.state {
+            BlobState::Pack(_) => panic!("no script makes packs"),
             BlobState::Live(_) => Life::Live,
             BlobState::Garbage { .. } => Life::Garbage,
             BlobState::Spent => Life::Spent,

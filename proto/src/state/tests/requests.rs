@@ -5,6 +5,7 @@ use crate::command::{
     Preconditions, PutPart, PutVersion, Target, VersionSelector,
 };
 use crate::etag::ETag;
+use crate::id::form::BlobForm;
 use crate::id::{BlobKey, BucketId, UploadId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::Compression;
@@ -30,7 +31,14 @@ impl Script {
     pub fn blob(&mut self) -> Blob {
         self.seq += 1;
         let epoch = self.random.pick(&self.epochs).copied().unwrap();
-        let key = BlobKey { generation: 1, shard: SHARD, node: NODE, epoch, seq: self.seq };
+        let key = BlobKey {
+            generation: 1,
+            shard: SHARD,
+            node: NODE,
+            epoch,
+            seq: self.seq,
+            form: BlobForm::Single,
+        };
         let size_bytes = if self.random.one_in(3) { 10 } else { PART_BYTES_MIN };
         let compression = Compression { size_bytes, crc64nvme: self.seq, frame_sizes: Vec::new() };
         // The model knows that all large ones shrink by half.

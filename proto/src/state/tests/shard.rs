@@ -5,6 +5,7 @@ use crate::command::{
     PutVersion, Target, VersionSelector,
 };
 use crate::etag::ETag;
+use crate::id::form::BlobForm;
 use crate::id::{
     BackendId, BlobKey, BucketId, ClusterId, EpochId, GroupId, NodeId, RequestId, UserId,
 };
@@ -116,7 +117,8 @@ impl Shard {
     pub fn blob(&mut self) -> Blob {
         self.seq += 1;
         let (epoch, seq) = (self.epoch, self.seq);
-        let key = BlobKey { generation: 1, shard: SHARD, node: NODE, epoch, seq };
+        let key =
+            BlobKey { generation: 1, shard: SHARD, node: NODE, epoch, seq, form: BlobForm::Single };
         let copies = vec![Location { backend: BACKEND, key }];
         Blob { size_bytes: 10, crc64nvme: seq, copies, sealing: None, compression: None }
     }

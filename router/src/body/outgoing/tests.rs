@@ -3,6 +3,7 @@
 
 use tokio::time::Instant;
 use vaultaire_proto::catalog::local::LocalCatalog;
+use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::{self, Version};
 use vaultaire_proto::time::ManualClock;
 use vaultaire_proto::{
@@ -31,8 +32,14 @@ struct World {
 async fn world(backends: Vec<(Arc<dyn Backend>, Bytes)>, bytes: Bytes) -> World {
     let clock = Arc::new(ManualClock::new(TimeMs(0)));
     let catalog = Arc::new(LocalCatalog::new(1, clock.clone()));
-    let key =
-        BlobKey { generation: 1, shard: GroupId(1), node: NodeId(1), epoch: EpochId(1), seq: 1 };
+    let key = BlobKey {
+        generation: 1,
+        shard: GroupId(1),
+        node: NodeId(1),
+        epoch: EpochId(1),
+        seq: 1,
+        form: BlobForm::Single,
+    };
     let registry = Arc::new(Registry::default());
     let mut copies = Vec::new();
     for (backend, stored) in backends {

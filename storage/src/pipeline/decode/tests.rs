@@ -51,7 +51,7 @@ impl StoredBlob {
             }
         });
         let copies =
-            vec![Location { backend: BackendId(1), key: BlobKey::from_bytes(Default::default()) }];
+            vec![Location { backend: BackendId(1), key: BlobKey::from_bytes(&[0; 30]).unwrap() }];
         let blob = Blob { size_bytes, crc64nvme, copies, sealing: None, compression };
         Self { blob, bytes, key: None, tables: FrameTables::default() }
     }

@@ -123,7 +123,7 @@ mod blob_key {
 
     pub fn serialize<S: Serializer>(key: &Option<BlobKey>, to: S) -> Result<S::Ok, S::Error> {
         match key {
-            Some(key) => to.serialize_some(&hex::encode(key.to_bytes())),
+            Some(key) => to.serialize_some(&hex::encode(key.append_to(Vec::new()))),
             None => to.serialize_none(),
         }
     }
@@ -131,9 +131,9 @@ mod blob_key {
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<BlobKey>, D::Error> {
         let text = Option::<String>::deserialize(from)?;
         let read = |text: String| {
-            let mut bytes = [0; BlobKey::ENCODED_LEN];
-            hex::decode_to_slice(text, &mut bytes).map_err(serde::de::Error::custom)?;
-            Ok(BlobKey::from_bytes(bytes))
+            let bytes = hex::decode(text).map_err(serde::de::Error::custom)?;
+            BlobKey::from_bytes(&bytes)
+                .ok_or_else(|| serde::de::Error::custom("it is no key of a blob"))
         };
         text.map(read).transpose()
     }

@@ -16,18 +16,18 @@ use crate::config::settings::{GcSettings, TieringSettings};
 use crate::garbage::tests::{add_memory, collect as collect_garbage};
 use crate::world::{SHARD, TestCluster};
 
-const BYTES: &[u8] = b"the bytes of an object";
+pub const BYTES: &[u8] = b"the bytes of an object";
 const FRESH: Consistency = Consistency::Linearizable;
 
 /// One node with a backend for each of two tiers.
-struct Tiers {
-    world: TestCluster,
-    cold: Arc<Memory>,
+pub struct Tiers {
+    pub world: TestCluster,
+    pub cold: Arc<Memory>,
     mover: Mover,
 }
 
 impl Tiers {
-    async fn new() -> Self {
+    pub async fn new() -> Self {
         // The allowance is zero: the brake must not count moved blobs.
         let garbage = GcSettings {
             drain_ms: 0,
@@ -62,7 +62,7 @@ impl Tiers {
         ]);
     }
 
-    async fn version(&self, key: &str) -> Version {
+    pub async fn version(&self, key: &str) -> Version {
         let (catalog, key) =
             (self.world.context.proposer.catalog(), ObjectKey::parse(key).unwrap());
         match queries::version(catalog, FRESH, self.world.bucket.id, key, None).await.unwrap() {
@@ -71,7 +71,7 @@ impl Tiers {
         }
     }
 
-    async fn send(&self, key: &str, tier: &str) {
+    pub async fn send(&self, key: &str, tier: &str) {
         let version = self.version(key).await;
         let send = SendToTier {
             target: self.world.target(key),
@@ -89,17 +89,17 @@ impl Tiers {
         assert!(matches!(sent, Ok(Response::SentToTier { .. })), "{sent:?}");
     }
 
-    async fn step(&mut self) {
+    pub async fn step(&mut self) {
         self.mover.step(&self.world.context).await;
     }
 
-    async fn left(&self) -> u64 {
+    pub async fn left(&self) -> u64 {
         let catalog = self.world.context.proposer.catalog();
         queries::transitions(catalog, FRESH, SHARD, 0, 0).await.unwrap().underway.objects
     }
 
     /// The backend of an object's only copy, after checking its bytes.
-    async fn place(&self, key: &str) -> BackendId {
+    pub async fn place(&self, key: &str) -> BackendId {
         let blob = super::version_move::blobs_of(self.version(key).await).remove(0);
         let [Location { backend, key }] = blob.copies[..] else { panic!("{blob:?}") };
         let cluster = self.world.context.proposer.catalog().cluster().cluster;

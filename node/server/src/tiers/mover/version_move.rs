@@ -8,6 +8,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::command::{MoveBlobs, MovedBlob, Target, VersionSelector};
+use vaultaire_proto::id::form::MEMBER_BYTES_MAX;
 use vaultaire_proto::object::{Blob, Body, Location, PARTS_PER_ROW, Version, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::archive::ArchiveRules;
@@ -23,6 +24,9 @@ use vaultaire_storage::backend::BlobAttributes;
 use super::MoveLimits;
 use crate::backends::blob_copy::{self, CopySource};
 use crate::custody;
+use crate::packs::PackTiers;
+use crate::packs::gathering::Destination;
+use crate::packs::writer::NewMember;
 use crate::workers::WorkerContext;
 
 /// Blobs of one object that are copied concurrently.
@@ -45,6 +49,7 @@ pub struct ObjectMove<'step> {
     pub archives: &'step BTreeSet<BackendId>,
     /// Backends that are being emptied. What was copied from there is read back before it counts.
     pub emptied: &'step BTreeSet<BackendId>,
+    pub pack_tiers: &'step PackTiers,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +58,8 @@ pub enum MoveOutcome {
     Finished,
     /// The reason why the move has to be tried again.
     Retry(String),
+    /// It is to move together with others.
+    Joins(Box<NewMember>, Destination),
 }
 
 /// A blob that has to move, its position among the parts, and its target backends.
@@ -88,6 +95,7 @@ impl ObjectMove<'_> {
         if version.is_original() {
             return Box::pin(self.fetch(bucket, &version)).await;
         }
+        let is_packed = self.is_packed(&version, bucket.as_ref());
         let archived = version.archived.clone();
         let copies = bucket.as_ref().and_then(|row| row.copies).unwrap_or_default();
         let owner = BlobOwner::Version {
@@ -95,7 +103,10 @@ impl ObjectMove<'_> {
             key: self.row.key.clone(),
             version: self.row.version,
         };
-        let attributes = blob_copy::attributes(&owner, bucket.as_ref());
+        let attributes = BlobAttributes {
+            size_bytes: Some(version.size_bytes),
+            ..blob_copy::attributes(&owner, bucket.as_ref())
+        };
         let mut moves = Vec::new();
         for (place, blob) in (0..).zip(blobs_of(version)) {
             match self.plan_blob(place, blob, copies) {
@@ -116,6 +127,12 @@ impl ObjectMove<'_> {
         let now = self.context.proposer.clock().now();
         if leaves_archive && archived.is_some_and(|archived| !archived.is_readable(now)) {
             return self.restore(bucket.as_ref(), rules.unwrap_or_default()).await;
+        }
+        if is_packed
+            && let Some(joins) =
+                batches.peek().and_then(|batch| self.join(batch.first()?, &attributes))
+        {
+            return Ok(joins);
         }
         while let Some(batch) = batches.next() {
             // No batch may begin once an operator has paused moves.
@@ -141,6 +158,38 @@ impl ObjectMove<'_> {
             }
         }
         Ok(MoveOutcome::Finished)
+    }
+
+    fn is_packed(&self, version: &Version, bucket: Option<&Bucket>) -> bool {
+        let packing = bucket.map(|row| row.rules.packing).unwrap_or_default();
+        matches!(version.body, Body::Whole(_))
+            && version.billed_bytes() <= MEMBER_BYTES_MAX
+            && self.pack_tiers.of(packing).any(|tier| tier.name == self.row.tier)
+    }
+
+    /// `None`: some of its copies are there already, and stay.
+    fn join(
+        &self,
+        BlobMove { blob, to, .. }: &BlobMove,
+        attributes: &BlobAttributes,
+    ) -> Option<MoveOutcome> {
+        let held = || blob.copies.iter().map(|copy| &copy.backend);
+        let destination = Destination {
+            bucket: self.row.bucket,
+            tier: self.row.tier.clone(),
+            backends: to.clone(),
+            archive: self.archive.map(str::to_owned),
+            reads_back: held().any(|backend| self.emptied.contains(backend)),
+        };
+        let member = NewMember {
+            blob: blob.clone(),
+            attributes: attributes.clone(),
+            from: blob.copies.clone(),
+            transition: Some(self.transition),
+        };
+        held()
+            .all(|backend| !to.contains(backend))
+            .then(|| MoveOutcome::Joins(Box::new(member), destination))
     }
 
     /// Moves an object of an owned bucket that is still at its origin.

@@ -1,0 +1,159 @@
+//! What a cluster would save by storing the same objects more compactly: compressed, or in packs. Both are
+//! against today's storage, so neither adds to what rules save on the same objects.
+
+use std::collections::BTreeMap;
+
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::MONTH_TICKS;
+
+use crate::advice::actions::{Action, ActionKind, BUCKETS_MAX};
+use crate::advice::plan::Bucket;
+use crate::advice::tariff::Tariff;
+use crate::advice::usage::{AGES_DAYS, Stock, Usage};
+use crate::lifecycle::commands::quoted;
+use crate::lifecycle::provider::Provider;
+use crate::page::text::{grouped, money, size};
+
+/// No log has the bytes, so names have to tell.
+const TEXT_ENDINGS: [&str; 15] = [
+    "json", "jsonl", "ndjson", "geojson", "csv", "tsv", "log", "txt", "xml", "html", "sql", "js",
+    "css", "svg", "yaml",
+];
+
+/// A cluster stores smaller objects as they come.
+const TEXT_BYTES_MIN: u64 = 16 << 10;
+
+/// What is left of tables, which shrink least of all text that was measured.
+const TEXT_SHARE: f64 = 0.4;
+
+/// Younger objects are taken to be in use.
+const RESTING_DAYS_MIN: u64 = 30;
+
+/// In nano-dollars.
+#[derive(Default)]
+struct Saving<'a> {
+    stock: Stock,
+    fee: f64,
+    months: BTreeMap<&'a str, f64>,
+}
+
+pub fn is_text(key: &str, size_bytes: u64) -> bool {
+    let has = |ending: &str| TEXT_ENDINGS.iter().any(|known| known.eq_ignore_ascii_case(ending));
+    size_bytes >= TEXT_BYTES_MIN && key.rsplit_once('.').is_some_and(|(_, ending)| has(ending))
+}
+
+pub fn compression(book: &Book, buckets: &[Bucket]) -> Option<Action> {
+    let mut saving = Saving::default();
+    for (bucket, _, usage) in usages(buckets) {
+        for (tier, stock) in &usage.texts {
+            let [plain, shrunk] = [1.0, TEXT_SHARE].map(|share| month(book, *tier, stock, share));
+            saving.add(bucket, stock, plain - shrunk, 0.0);
+        }
+    }
+    let details = format!(
+        "Only their names tell that they are text. They are taken to shrink to {:.0} %, as tables do; logs shrink more. Objects are compressed as they are written or copied to a cluster.",
+        TEXT_SHARE * 100.0
+    );
+    saving.action(
+        ActionKind::Compression,
+        format!("Store {} compressed", saving.in_words("text files")),
+        details,
+        "compression",
+    )
+}
+
+/// For the tier where they save most.
+pub fn packs(book: &Book, allowed: &[usize], buckets: &[Bucket]) -> Option<Action> {
+    let is_azure = Provider::of(book) == Some(Provider::Azure);
+    let takes_packs = |tier: &usize| {
+        *tier != book.hot
+            && book.tiers[*tier].native.is_none()
+            && !(is_azure && book.tiers[*tier].restore.is_some())
+    };
+    let actions = allowed
+        .iter()
+        .copied()
+        .filter(takes_packs)
+        .filter_map(|tier| packs_in(book, tier, buckets));
+    actions.max_by_key(|action| action.month_nanousd)
+}
+
+fn packs_in(book: &Book, to: usize, buckets: &[Bucket]) -> Option<Action> {
+    let (mut saving, mut packed) = (Saving::default(), book.clone());
+    packed.tiers[to].takes_packs = true;
+    // Only the first range of sizes is out of the reach of rules.
+    for (bucket, _, usage) in usages(buckets).filter(|(_, sizes, _)| *sizes == 0) {
+        let rests_days = usage.oldest_read_days.map_or(0, |days| days + 1).max(RESTING_DAYS_MIN);
+        for (_, stock) in usage
+            .stock
+            .iter()
+            .filter(|((tier, ages), _)| *tier == book.hot && AGES_DAYS[*ages] >= rests_days)
+        {
+            let card = packed.cards(stock.mean_bytes() as u64).swap_remove(to);
+            let [there, fee] =
+                [card.storage().times(MONTH_TICKS.into()), card.transition].map(|amount| {
+                    book.rounded(amount.times(stock.objects.into()))
+                        .map_or(f64::MAX, |sum| sum.0 as f64)
+                });
+            saving.add(bucket, stock, month(book, book.hot, stock, 1.0) - there, fee);
+        }
+    }
+    let details = format!(
+        "They are too small to move alone, and older than any of their like that is known to have been read. The amount is for the coming year if none is read or deleted, after {} for the moves. A plan or a lifecycle rule of the cluster sends them.",
+        money(saving.fee as i128)
+    );
+    let title =
+        format!("Move {} to {} in packs", saving.in_words("small objects"), book.tiers[to].name);
+    saving.action(ActionKind::Packs, title, details, "packing")
+}
+
+impl<'a> Saving<'a> {
+    /// Leaves out what does not pay within a year.
+    fn add(&mut self, bucket: &'a str, stock: &Stock, month: f64, fee: f64) {
+        if month > fee / 12.0 {
+            self.stock.add(*stock);
+            self.fee += fee;
+            *self.months.entry(bucket).or_default() += month - fee / 12.0;
+        }
+    }
+
+    fn in_words(&self, noun: &str) -> String {
+        format!(
+            "{} {noun} ({})",
+            grouped(self.stock.objects.into()),
+            size(self.stock.bytes.cast_signed())
+        )
+    }
+
+    fn action(
+        &self,
+        what: ActionKind,
+        title: String,
+        details: String,
+        switch: &str,
+    ) -> Option<Action> {
+        let mut buckets = Vec::from_iter(&self.months);
+        buckets.sort_by(|one, other| other.1.total_cmp(one.1));
+        let commands = buckets
+            .iter()
+            .take(BUCKETS_MAX)
+            .map(|(name, _)| format!("vaultaire bucket {switch} {} --on", quoted(name)))
+            .collect();
+        let month = self.months.values().sum::<f64>() as i128;
+        (month > 0).then(|| Action { commands, ..Action::new(what, title, month, details) })
+    }
+}
+
+/// What storing this share of each object costs.
+fn month(book: &Book, tier: usize, stock: &Stock, share: f64) -> f64 {
+    let day = Tariff::of(book, tier, stock.mean_bytes() * share).storage_after(stock.mean_days());
+    day * Tariff::month_days(book) * stock.objects as f64
+}
+
+/// Each with its bucket and its range of sizes.
+fn usages(buckets: &[Bucket]) -> impl Iterator<Item = (&str, usize, &Usage)> {
+    buckets.iter().flat_map(|bucket| {
+        let groups = bucket.root.all().flat_map(|folder| &folder.usage.groups);
+        groups.map(|(group, usage)| (bucket.name.as_str(), group.sizes, usage))
+    })
+}

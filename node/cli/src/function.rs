@@ -1,0 +1,216 @@
+//! `vaultaire function`: programs in WebAssembly that change what clients read, or choose tiers.
+
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_functions::call::{Call, DATA_BYTES_MAX, Limits, MODULE_BYTES_MAX, sha256};
+use vaultaire_functions::client::Runner;
+use vaultaire_learner::policies::own_rule::RuleProgram;
+use vaultaire_proto::row::function::PLACEMENT;
+use vaultaire_server::admin;
+use vaultaire_server::config::gc::millis;
+use vaultaire_server::functions::calls::PlacementRule;
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::client::{Client, NodeArgs};
+use crate::output::{Output, bytes, table};
+
+/// Enough of a hash to tell modules apart.
+const SHOWN_DIGITS: usize = 12;
+
+#[derive(Debug, clap::Subcommand)]
+pub enum Command {
+    /// Run a module from standard input to standard output as a node would, without a cluster.
+    Test {
+        module: PathBuf,
+        arguments: Vec<String>,
+        #[command(flatten)]
+        limits: LimitArgs,
+    },
+    /// Give a bucket a function, or replace it. Readers ask for it with ?x-function=NAME&x-arg=ARGUMENT.
+    Put {
+        /// The one called `placement` chooses the tiers of objects instead.
+        name: String,
+        module: PathBuf,
+        #[arg(long)]
+        bucket: String,
+        /// The content type of its results [default: that of the object].
+        #[arg(long = "type", value_name = "TYPE")]
+        content_type: Option<String>,
+        /// Let anonymous readers call it with these arguments, or '' for none. It may be given more than once.
+        #[arg(long, value_name = "ARGUMENTS")]
+        public: Vec<String>,
+        #[command(flatten)]
+        limits: LimitArgs,
+    },
+    /// List the functions of a bucket.
+    List {
+        #[arg(long)]
+        bucket: String,
+    },
+    /// Take a function from a bucket.
+    Delete {
+        name: String,
+        #[arg(long)]
+        bucket: String,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+pub struct LimitArgs {
+    /// The most memory of a call [default: 256MiB].
+    #[arg(long)]
+    memory: Option<ByteSize>,
+    /// The most processor time of a call [default: 5s].
+    #[arg(long, value_parser = humantime::parse_duration)]
+    time: Option<Duration>,
+}
+
+impl From<LimitArgs> for Limits {
+    fn from(LimitArgs { memory, time }: LimitArgs) -> Self {
+        Self {
+            memory_bytes: memory.map_or(Self::DEFAULT.memory_bytes, |size| size.as_u64()),
+            time_ms: time.map_or(Self::DEFAULT.time_ms, millis),
+        }
+    }
+}
+
+pub async fn run(
+    NodeArgs { command, target }: NodeArgs<Command>,
+    output: Output,
+) -> Result<(), Error> {
+    match command {
+        Command::Test { module, arguments, limits } => test(&module, arguments, limits.into()),
+        Command::Put { name, module, bucket, content_type, public, limits } => {
+            let function = admin::Function {
+                content_type: content_type.unwrap_or_default(),
+                public_arguments: public,
+                ..limited(&name, limits.into())
+            };
+            let function = put(&target.connect().await?, &bucket, function, &module).await?;
+            output.print(&to_json(&function), || match name.as_str() {
+                PLACEMENT => format!(
+                    "plans for {bucket} follow this rule; see `vaultaire bucket tiering {bucket}`"
+                ),
+                _ => format!("who may read an object of {bucket} can add ?x-function={name}"),
+            })
+        }
+        Command::List { bucket } => {
+            let request = admin::ListFunctionsRequest { bucket: format!("{BUCKETS}{bucket}") };
+            let functions = target.connect().await?.call(request).await?.functions;
+            let value = json!({ "functions": functions.iter().map(to_json).collect::<Vec<_>>() });
+            output.print(&value, || {
+                table(
+                    &["NAME", "SHA-256", "TYPE", "MEMORY", "TIME", "PUBLIC"],
+                    functions.iter().map(row),
+                )
+            })
+        }
+        Command::Delete { name, bucket } => {
+            let request = admin::DeleteFunctionRequest {
+                bucket: format!("{BUCKETS}{bucket}"),
+                name: name.clone(),
+            };
+            target.connect().await?.call(request).await?;
+            output.print(&json!({ "deleted": name }), || format!("function {name} is deleted"))
+        }
+    }
+}
+
+pub async fn put_rule(client: &Client, bucket: &str, module: &Path) -> Result<(), Error> {
+    put(client, bucket, limited(PLACEMENT, Limits::DEFAULT), module).await.map(drop)
+}
+
+/// A rule that runs here. It is tried at once, since a log may take long to read.
+pub fn local_rule(path: &Path) -> Result<Arc<dyn RuleProgram>, Error> {
+    let module = read_module(path)?;
+    let call =
+        Call { sha256: sha256(&module), arguments: Some(Vec::new()), limits: Limits::DEFAULT };
+    let rule = PlacementRule { runner: Arc::default(), call, module: Ok(module.into()) };
+    rule.run(&[]).map_err(|why| Error::Unmet(format!("{}: {why}", path.display())))?;
+    Ok(Arc::new(rule))
+}
+
+async fn put(
+    client: &Client,
+    bucket: &str,
+    function: admin::Function,
+    module: &Path,
+) -> Result<admin::Function, Error> {
+    let request = admin::PutFunctionRequest {
+        bucket: format!("{BUCKETS}{bucket}"),
+        function: Some(function),
+        module: read_module(module)?,
+    };
+    Ok(client.call(request).await?.function.unwrap_or_default())
+}
+
+fn test(path: &Path, arguments: Vec<String>, limits: Limits) -> Result<(), Error> {
+    let module = read_module(path)?;
+    let input = read_up_to(io::stdin(), DATA_BYTES_MAX)
+        .map_err(|error| Error::Usage(format!("standard input: {error}")))?;
+    let call = Call { sha256: sha256(&module), arguments: Some(arguments), limits };
+    let result = Runner::default()
+        .call(&call, Some(&module), &input)
+        .map_err(|failure| Error::Unmet(format!("{}: {failure}", path.display())))?;
+    io::stdout()
+        .write_all(&result)
+        .and_then(|()| io::stdout().flush())
+        .map_err(|error| Error::engine("stdout", error))
+}
+
+fn read_module(path: &Path) -> Result<Vec<u8>, Error> {
+    File::open(path)
+        .and_then(|file| read_up_to(file, MODULE_BYTES_MAX))
+        .map_err(|source| Error::file("read", path, source))
+}
+
+fn read_up_to(from: impl Read, bytes_max: usize) -> io::Result<Vec<u8>> {
+    let mut read = Vec::new();
+    match from.take(bytes_max as u64 + 1).read_to_end(&mut read)? > bytes_max {
+        true => Err(io::Error::other(format!(
+            "it has more than the {} MiB that are allowed",
+            bytes_max >> 20
+        ))),
+        false => Ok(read),
+    }
+}
+
+fn limited(name: &str, Limits { memory_bytes, time_ms }: Limits) -> admin::Function {
+    admin::Function {
+        name: name.to_owned(),
+        memory_bytes_max: memory_bytes,
+        time_ms_max: time_ms,
+        ..admin::Function::default()
+    }
+}
+
+fn to_json(function: &admin::Function) -> Value {
+    json!({
+        "name": function.name,
+        "sha256": function.sha256,
+        "content_type": function.content_type,
+        "memory_bytes_max": function.memory_bytes_max,
+        "time_ms_max": function.time_ms_max,
+        "public_arguments": function.public_arguments,
+    })
+}
+
+fn row(function: &admin::Function) -> Vec<String> {
+    let public: Vec<String> =
+        function.public_arguments.iter().map(|arguments| format!("{arguments:?}")).collect();
+    vec![
+        function.name.clone(),
+        function.sha256.chars().take(SHOWN_DIGITS).collect(),
+        function.content_type.clone(),
+        bytes(function.memory_bytes_max),
+        humantime::format_duration(Duration::from_millis(function.time_ms_max)).to_string(),
+        public.join(" "),
+    ]
+}

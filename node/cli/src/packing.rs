@@ -1,0 +1,68 @@
+//! `vaultaire bucket packing`: whether a bucket's small objects move to other tiers in packs.
+
+use std::time::Duration;
+
+use serde_json::json;
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::config::gc::millis;
+use vaultaire_server::grpc::names::BUCKETS;
+
+use crate::client::Client;
+use crate::output::{Output, all_bare};
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    name: String,
+    /// Move objects of up to 1 MiB together, for one fee and one minimum size.
+    #[arg(long, conflicts_with = "off")]
+    on: bool,
+    /// Move them one by one. Packs that are there stay.
+    #[arg(long)]
+    off: bool,
+    /// Rewrite a pack when one of its objects has been deleted for this long, and send no packs to archives,
+    /// where that is not done. `default` is 90 days, with packs in archives.
+    #[arg(long, value_name = "30d|default", value_parser = erase_within_ms)]
+    erase_within: Option<u64>,
+}
+
+fn erase_within_ms(text: &str) -> Result<u64, humantime::DurationError> {
+    match text {
+        "default" => Ok(0),
+        time => humantime::parse_duration(time).map(|time| millis(time).max(1)),
+    }
+}
+
+pub async fn run(
+    client: Client,
+    Args { name, on, off, erase_within }: Args,
+    output: Output,
+) -> Result<(), Error> {
+    let (bucket, packs) = (format!("{BUCKETS}{name}"), (on || off).then_some(on));
+    if packs.is_some() || erase_within.is_some() {
+        client
+            .call(admin::SetPackingRequest {
+                bucket: bucket.clone(),
+                packs,
+                erase_within_ms: erase_within,
+            })
+            .await?;
+    }
+    let admin::GetPackingResponse { packs, erase_within_ms, tiers } =
+        client.call(admin::GetPackingRequest { bucket }).await?;
+    let tiers = all_bare(&tiers);
+    output.print(&json!({ "name": name, "packs": packs, "erase_within_ms": erase_within_ms, "tiers": tiers }), || {
+        let how = match (packs, tiers.is_empty()) {
+            (false, _) => "one by one".to_owned(),
+            (true, true) => "in packs once a tier can take them".to_owned(),
+            (true, false) => format!("to {} in packs", tiers.join(", ")),
+        };
+        let within = match erase_within_ms % DAY_MS {
+            0 => format!("{}d", erase_within_ms / DAY_MS),
+            _ => humantime::format_duration(Duration::from_millis(erase_within_ms)).to_string(),
+        };
+        format!("small objects of bucket {name} move {how}\ndeleted bytes stay in a pack for up to {within}, and in an archive until all of the pack is deleted")
+    })
+}

@@ -1,0 +1,84 @@
+//! What goes over the socket, in frames that begin with their size. A connection has one call: a [`Call`],
+//! the module or nothing, and the input. The answer is its outcome, and then the output.
+
+use std::io::{self, Read, Write};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+/// Of input and of output, which are in memory whole.
+pub const DATA_BYTES_MAX: usize = 64 << 20;
+
+/// A module is one request of the admin API.
+pub const MODULE_BYTES_MAX: usize = 15 << 20;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Call {
+    pub sha256: [u8; 32],
+    /// None: the module is only compiled.
+    pub arguments: Option<Vec<String>>,
+    pub limits: Limits,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Limits {
+    pub memory_bytes: u64,
+    pub time_ms: u64,
+}
+
+impl Limits {
+    pub const DEFAULT: Self = Self { memory_bytes: 256 << 20, time_ms: 5000 };
+
+    /// The memory is all that 32 bits can address. After that time, clients have given up.
+    pub const MAX: Self = Self { memory_bytes: 4 << 30, time_ms: 60_000 };
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Failure {
+    #[error("the runner does not have its module")]
+    UnknownModule,
+    #[error("it is no program for WASI preview 1 (wasm32-wasip1): {0}")]
+    Invalid(String),
+    #[error("too many functions are running")]
+    Busy,
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("it took longer than its limit of {0} ms")]
+    Time(u64),
+    #[error("it needs more memory than its limit of {} MiB", .0 >> 20)]
+    Memory(u64),
+    #[error("it wrote more than {} MiB", DATA_BYTES_MAX >> 20)]
+    Output,
+    #[error("it crashed: {0}")]
+    Trap(String),
+    /// With the first line of its standard error.
+    #[error("it ended with code {code}: {complaint:?}")]
+    Exit { code: u32, complaint: String },
+}
+
+pub fn sha256(module: &[u8]) -> [u8; 32] {
+    Sha256::digest(module).into()
+}
+
+pub fn write_frame(to: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+    to.write_all(&(bytes.len() as u64).to_le_bytes())?;
+    to.write_all(bytes)
+}
+
+pub fn read_frame(from: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut size = [0; 8];
+    from.read_exact(&mut size)?;
+    let size =
+        usize::try_from(u64::from_le_bytes(size)).ok().filter(|size| *size <= DATA_BYTES_MAX);
+    let mut bytes = vec![0; size.ok_or(io::ErrorKind::FileTooLarge)?];
+    from.read_exact(&mut bytes).map(|()| bytes)
+}
+
+pub fn write_json(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
+    write_frame(to, &serde_json::to_vec(value)?)
+}
+
+pub fn read_json<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
+    Ok(serde_json::from_slice(&read_frame(from)?)?)
+}

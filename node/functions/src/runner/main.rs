@@ -1,0 +1,82 @@
+//! `vaultaire-functions`: runs the functions of a node. `server` takes the calls, `sandbox` compiles and
+//! limits them, and `wasi` is all that they can reach. It keeps nothing that a restart could lose.
+
+mod server;
+mod sandbox;
+mod wasi;
+
+#[cfg(test)]
+mod tests;
+
+use std::io::{self, Write};
+use std::num::NonZeroUsize;
+use std::os::unix::fs::FileTypeExt;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::{fs, thread};
+
+use clap::Parser;
+use vaultaire_functions::client::READY;
+
+use crate::sandbox::Sandbox;
+
+/// Requests without functions come first, and leave them a quarter of a busy core.
+const NICENESS: i32 = 5;
+
+/// Run the WebAssembly functions of a Vaultaire node.
+#[derive(Debug, Parser)]
+#[command(version)]
+struct Args {
+    /// Where to listen. The node's configuration names it as `functions.socket`.
+    #[arg(long)]
+    socket: PathBuf,
+    /// How many functions run at once [default: half the cores].
+    #[arg(long)]
+    at_once: Option<NonZeroUsize>,
+    /// End with standard input, and remove the socket's folder.
+    #[arg(long, hide = true)]
+    child: bool,
+}
+
+fn main() -> ExitCode {
+    let Err(why) = run(Args::parse()) else { return ExitCode::SUCCESS };
+    // A parent reads only the first line.
+    let _ = writeln!(io::stderr(), "{why}");
+    ExitCode::FAILURE
+}
+
+fn run(Args { socket, at_once, child }: Args) -> Result<(), String> {
+    // A unit may forbid it, and has its own setting then.
+    let _ = rustix::process::nice(NICENESS);
+    let sandbox = Sandbox::new().map_err(|error| {
+        format!("no code can be run here ({error:#}); under MemoryDenyWriteExecute, start vaultaire-functions.service and set functions.socket")
+    })?;
+    let listener = listen(&socket)
+        .map_err(|error| format!("cannot listen at {}: {error}", socket.display()))?;
+    // In one piece, since a parent closes the pipe after it.
+    let _ = io::stderr().write_all(format!("{READY} at {}\n", socket.display()).as_bytes());
+    if child {
+        thread::spawn(move || end_with_parent(&socket));
+    }
+    let half = thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
+    server::serve(&listener, &sandbox, at_once.map_or(half, NonZeroUsize::get))
+        .map_err(|error| format!("cannot take calls: {error}"))
+}
+
+/// Takes the place of a runner that has died, and of nothing else.
+fn listen(socket: &Path) -> io::Result<UnixListener> {
+    if fs::metadata(socket).is_ok_and(|found| found.file_type().is_socket())
+        && UnixStream::connect(socket).is_err()
+    {
+        fs::remove_file(socket)?;
+    }
+    UnixListener::bind(socket)
+}
+
+/// A parent that was killed can neither stop this process nor tidy up.
+fn end_with_parent(socket: &Path) {
+    let _ = io::copy(&mut io::stdin(), &mut io::sink());
+    let _ = (fs::remove_file(socket), socket.parent().map(fs::remove_dir));
+    std::process::exit(0);
+}

@@ -1,0 +1,192 @@
+//! The functions of buckets. A row names each, and its module is an object of the internal bucket, so every
+//! node has it. `calls` runs them for readers and for the planner.
+
+pub mod calls;
+
+use bytes::Bytes;
+use vaultaire_cluster::error::Error;
+use vaultaire_functions::call::{self, Limits, MODULE_BYTES_MAX};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::function::{FUNCTIONS_MAX, Function, PLACEMENT};
+use vaultaire_proto::{BucketId, Catalog, Consistency, Operation, TimeMs};
+
+use crate::grpc::context::AdminContext;
+use crate::grpc::handler::{Effect, reads};
+use crate::grpc::names;
+use crate::learning::gather;
+use crate::{admin, buckets, handlers};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// Modules lie below it as `BUCKET/TIME/SHA256`.
+const MODULES: &str = "functions/";
+
+/// A younger module may be waiting for its row.
+const UNNAMED_MS_MAX: u64 = 24 * 60 * 60 * 1000;
+
+const NAME_BYTES_MAX: usize = 63;
+const TEXTS_BYTES_MAX: usize = 2048;
+
+handlers! {
+    PutFunctionRequest => put, |request| {
+        let name = request.function.as_ref().map_or("", |function| &function.name);
+        Effect::on(&format!("{} {name}", request.bucket))
+    };
+    ListFunctionsRequest => list, reads;
+    DeleteFunctionRequest => delete, |request| Effect::on(&format!("{} {}", request.bucket, request.name));
+}
+
+/// The function that chooses the tiers of a bucket's objects.
+pub async fn placement(catalog: &dyn Catalog, bucket: BucketId) -> Result<Option<Function>, Error> {
+    Ok(all(catalog, bucket).await?.into_iter().find(|function| function.name == PLACEMENT))
+}
+
+async fn all(catalog: &dyn Catalog, bucket: BucketId) -> Result<Vec<Function>, Error> {
+    Ok(queries::bucket_extras(catalog, FRESH, bucket).await?.functions)
+}
+
+async fn put(
+    ctx: &AdminContext,
+    request: admin::PutFunctionRequest,
+) -> Result<admin::PutFunctionResponse, Error> {
+    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let (wanted, module) = (request.function.unwrap_or_default(), Bytes::from(request.module));
+    check(&wanted, &module, &all(ctx.proposer.catalog(), bucket.id).await?)
+        .map_err(Error::Usage)?;
+    let admin::Function {
+        name, content_type, memory_bytes_max, time_ms_max, public_arguments, ..
+    } = wanted;
+    let sha256 = call::sha256(&module);
+    let key =
+        format!("{MODULES}{}/{}/{}", bucket.id, ctx.proposer.clock().now().0, hex::encode(sha256));
+    let function = Function {
+        name: name.clone(),
+        module: key,
+        sha256,
+        content_type,
+        memory_bytes_max,
+        time_ms_max,
+        public_arguments,
+    };
+    let change = BucketChange::SetFunction { name, function: Some(function.clone()) };
+    ctx.ensure_supported(&Operation::ChangeBucket { bucket: bucket.id, change: change.clone() })
+        .await?;
+    let compiled = ctx.planner.functions.compile(&function, module.clone()).await;
+    compiled.map_err(|failure| Error::Unmet(format!("function {}: {failure}", function.name)))?;
+    let objects = &ctx.planner.objects;
+    objects.put(&objects.make_bucket().await?, &function.module, module).await?;
+    commit(ctx, &bucket, change).await?;
+    Ok(admin::PutFunctionResponse { function: Some(to_proto(function)) })
+}
+
+fn check(function: &admin::Function, module: &[u8], present: &[Function]) -> Result<(), String> {
+    let admin::Function {
+        name, content_type, memory_bytes_max, time_ms_max, public_arguments, ..
+    } = function;
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    let texts_bytes: usize =
+        public_arguments.iter().chain([content_type]).map(|text| text.len() + 1).sum();
+    let Limits { memory_bytes, time_ms } = Limits::MAX;
+    Err(if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
+        format!("the name of a function has 1 to {NAME_BYTES_MAX} letters, digits, - and _")
+    } else if !content_type.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        "the type must be one such as image/jpeg".to_owned()
+    } else if texts_bytes > TEXTS_BYTES_MAX {
+        format!("the type and the public arguments may have {TEXTS_BYTES_MAX} bytes together")
+    } else if !(1 << 20..=memory_bytes).contains(memory_bytes_max)
+        || !(1..=time_ms).contains(time_ms_max)
+    {
+        format!(
+            "a function may have 1 MiB to {} GiB, and 1 ms to {} s",
+            memory_bytes >> 30,
+            time_ms / 1000
+        )
+    } else if module.len() > MODULE_BYTES_MAX {
+        format!("a module may have {} MiB", MODULE_BYTES_MAX >> 20)
+    } else if present.iter().filter(|other| other.name != *name).count() >= FUNCTIONS_MAX {
+        format!("a bucket may have {FUNCTIONS_MAX} functions: delete one first")
+    } else {
+        return Ok(());
+    })
+}
+
+async fn list(
+    ctx: &AdminContext,
+    request: admin::ListFunctionsRequest,
+) -> Result<admin::ListFunctionsResponse, Error> {
+    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let functions = all(ctx.proposer.catalog(), bucket.id).await?;
+    Ok(admin::ListFunctionsResponse { functions: functions.into_iter().map(to_proto).collect() })
+}
+
+async fn delete(
+    ctx: &AdminContext,
+    admin::DeleteFunctionRequest { bucket, name }: admin::DeleteFunctionRequest,
+) -> Result<admin::DeleteFunctionResponse, Error> {
+    let bucket = names::find_bucket(ctx, &bucket).await?;
+    if all(ctx.proposer.catalog(), bucket.id).await?.iter().all(|function| function.name != name) {
+        return Err(Error::Unmet(format!(
+            "there is no function {name:?}: see `vaultaire function list --bucket {}`",
+            bucket.name
+        )));
+    }
+    commit(ctx, &bucket, BucketChange::SetFunction { name, function: None }).await?;
+    Ok(admin::DeleteFunctionResponse {})
+}
+
+async fn commit(ctx: &AdminContext, bucket: &Bucket, change: BucketChange) -> Result<(), Error> {
+    buckets::change(ctx, bucket, change).await?;
+    if let Err(error) = delete_unnamed_modules(ctx).await {
+        tracing::warn!(%error, "old modules are left for the next change of a function");
+    }
+    Ok(())
+}
+
+async fn delete_unnamed_modules(ctx: &AdminContext) -> Result<(), Error> {
+    let (objects, catalog) = (&ctx.planner.objects, ctx.proposer.catalog());
+    let Some(internal) = objects.bucket().await? else { return Ok(()) };
+    for module in objects.all(&internal, MODULES).await? {
+        let mut numbers =
+            module.key.as_str().split('/').skip(1).map_while(|number| number.parse().ok());
+        let (Some(bucket), Some(written)) =
+            (numbers.next().map(BucketId), numbers.next().map(TimeMs))
+        else {
+            continue;
+        };
+        let is_old = ctx.proposer.clock().now().since_ms(written) > UNNAMED_MS_MAX;
+        let is_named = queries::bucket_by_id(catalog, FRESH, bucket)
+            .await?
+            .as_ref()
+            .is_some_and(gather::exists)
+            && all(catalog, bucket)
+                .await?
+                .iter()
+                .any(|function| function.module == module.key.as_str());
+        if is_old && !is_named {
+            objects.delete(&internal, &module.key).await?;
+        }
+    }
+    Ok(())
+}
+
+fn to_proto(function: Function) -> admin::Function {
+    let Function {
+        name,
+        sha256,
+        content_type,
+        memory_bytes_max,
+        time_ms_max,
+        public_arguments,
+        ..
+    } = function;
+    admin::Function {
+        name,
+        sha256: hex::encode(sha256),
+        content_type,
+        memory_bytes_max,
+        time_ms_max,
+        public_arguments,
+    }
+}

@@ -1,0 +1,100 @@
+//! Sends calls to this node's runner, with their modules if it lacks them.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use vaultaire_cluster::error::Error;
+use vaultaire_functions::call::{Call, Failure, Limits};
+use vaultaire_functions::client::Runner;
+use vaultaire_learner::policies::own_rule::RuleProgram;
+use vaultaire_proto::row::function::Function;
+use vaultaire_router::functions::Functions;
+
+use crate::accesses::objects::{InternalBucket, parse_key};
+
+/// A plan can wait for readers. The runner lets each attempt wait for some seconds.
+const RULE_ATTEMPTS_MAX: usize = 24;
+
+#[derive(Debug)]
+pub struct FunctionCaller {
+    pub runner: Arc<Runner>,
+    pub objects: InternalBucket,
+}
+
+/// A function as the learner asks it, from threads that may block.
+#[derive(Debug)]
+pub struct PlacementRule {
+    pub runner: Arc<Runner>,
+    pub call: Call,
+    /// A module that cannot be read fails only the plan of its bucket.
+    pub module: Result<Bytes, Failure>,
+}
+
+impl FunctionCaller {
+    pub async fn compile(&self, function: &Function, module: Bytes) -> Result<(), Failure> {
+        self.send(call_of(function, None), Some(module), Bytes::new()).await.map(drop)
+    }
+
+    pub async fn rule(&self, function: &Function) -> Arc<dyn RuleProgram> {
+        let (runner, call) = (Arc::clone(&self.runner), call_of(function, Some(Vec::new())));
+        Arc::new(PlacementRule { runner, call, module: self.module(function).await })
+    }
+
+    async fn module(&self, function: &Function) -> Result<Bytes, Failure> {
+        let gone = || Error::Unmet("it is gone; put the function again".to_owned());
+        let read = async {
+            let bucket = self.objects.bucket().await?.ok_or_else(gone)?;
+            self.objects.get(&bucket, &parse_key(&function.module)?).await?.ok_or_else(gone)
+        };
+        read.await
+            .map_err(|error| Failure::Unavailable(format!("its module cannot be read: {error}")))
+    }
+
+    async fn send(
+        &self,
+        call: Call,
+        module: Option<Bytes>,
+        input: Bytes,
+    ) -> Result<Vec<u8>, Failure> {
+        let runner = Arc::clone(&self.runner);
+        let sent =
+            tokio::task::spawn_blocking(move || runner.call(&call, module.as_deref(), &input));
+        sent.await.map_err(|error| Failure::Unavailable(error.to_string()))?
+    }
+}
+
+impl Functions for FunctionCaller {
+    fn run<'call>(
+        &'call self,
+        function: &'call Function,
+        arguments: Vec<String>,
+        input: Bytes,
+    ) -> BoxFuture<'call, Result<Vec<u8>, Failure>> {
+        let call = call_of(function, Some(arguments));
+        Box::pin(async move {
+            match self.send(call.clone(), None, input.clone()).await {
+                Err(Failure::UnknownModule) => {
+                    self.send(call, Some(self.module(function).await?), input).await
+                }
+                outcome => outcome,
+            }
+        })
+    }
+}
+
+impl RuleProgram for PlacementRule {
+    fn run(&self, input: &[u8]) -> Result<Vec<u8>, String> {
+        let attempts = std::iter::repeat_with(|| {
+            self.runner.call(&self.call, Some(&self.module.clone()?), input)
+        });
+        let outcome =
+            attempts.take(RULE_ATTEMPTS_MAX).find(|outcome| *outcome != Err(Failure::Busy));
+        outcome.unwrap_or(Err(Failure::Busy)).map_err(|failure| failure.to_string())
+    }
+}
+
+fn call_of(function: &Function, arguments: Option<Vec<String>>) -> Call {
+    let limits = Limits { memory_bytes: function.memory_bytes_max, time_ms: function.time_ms_max };
+    Call { sha256: function.sha256, arguments, limits }
+}

@@ -1,0 +1,126 @@
+//! Small objects of one shard that wait for others on the same way, so that packs are full although the mover
+//! is faster than who sends them. Their transitions stay in the rows, so nothing is lost with this.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::{BackendId, BucketId, GroupId};
+
+use super::writer::{NewMember, PackWriter, fits};
+use crate::tiers::mover::MoveLimits;
+use crate::workers::WorkerContext;
+
+/// How long a pack waits for members that trickle in.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+const WAYS_MAX: usize = 64;
+
+/// Where the members of a pack go. Packs across buckets would never die whole.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Destination {
+    pub bucket: BucketId,
+    pub tier: String,
+    pub backends: Vec<BackendId>,
+    pub archive: Option<String>,
+    pub reads_back: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Gathering(Vec<PlannedPack>);
+
+#[derive(Debug)]
+pub struct PlannedPack {
+    destination: Destination,
+    members: BTreeMap<u64, NewMember>,
+    size_bytes: u64,
+    begun: Instant,
+    grown: Instant,
+}
+
+impl Gathering {
+    /// Returns a pack that has to leave, to make room.
+    pub fn add(
+        &mut self,
+        transition: u64,
+        member: NewMember,
+        mut destination: Destination,
+    ) -> Option<PlannedPack> {
+        let is_same = |other: &Destination| {
+            (other.bucket, &other.tier) == (destination.bucket, &destination.tier)
+        };
+        let place = self.0.iter().position(|pack| is_same(&pack.destination));
+        let (now, size_bytes) = (Instant::now(), member.blob.size_bytes);
+        if let Some(pack) = place.map(|place| &mut self.0[place]) {
+            // The mover has started its queue over.
+            if pack.members.contains_key(&transition) {
+                return None;
+            }
+            if fits(pack.members.len() + 1, pack.size_bytes + size_bytes) {
+                destination.reads_back |= pack.destination.reads_back;
+                pack.members.insert(transition, member);
+                (pack.destination, pack.size_bytes, pack.grown) =
+                    (destination, pack.size_bytes + size_bytes, now);
+                return None;
+            }
+        }
+        self.0.push(PlannedPack {
+            destination,
+            members: [(transition, member)].into(),
+            size_bytes,
+            begun: now,
+            grown: now,
+        });
+        place.or((self.0.len() > WAYS_MAX).then_some(0)).map(|place| self.0.remove(place))
+    }
+
+    pub fn take_overdue(&mut self) -> Vec<PlannedPack> {
+        self.0.extract_if(.., |pack| pack.begun.elapsed() >= WAIT_MAX).collect()
+    }
+
+    /// For the end of the queue: before it, quiet only means that the mover was busy.
+    pub fn take_quiet(&mut self, quiet: Duration) -> Vec<PlannedPack> {
+        self.0.extract_if(.., |pack| pack.grown.elapsed() >= quiet).collect()
+    }
+}
+
+impl PlannedPack {
+    /// Fails unless all members have arrived.
+    pub async fn send(
+        self,
+        context: &WorkerContext,
+        limits: &MoveLimits,
+        shard: GroupId,
+    ) -> Result<(), Error> {
+        let (Destination { bucket, tier, backends, archive, reads_back }, count) =
+            (self.destination, self.members.len());
+        limits.commands.take(1).await;
+        let writer = PackWriter {
+            context,
+            throttle: &limits.bytes,
+            shard,
+            bucket,
+            to: &backends,
+            archive: archive.as_deref(),
+            reads_back,
+        };
+        let arrived = writer.write(self.members.into_values().collect()).await?;
+        for NewMember { blob, attributes, .. } in &arrived {
+            context.metrics.copies_sent(backends.len(), blob.size_bytes * backends.len() as u64);
+            if let Some(notes) = &context.notes {
+                notes.moved(
+                    context.proposer.clock().now(),
+                    &attributes.bucket,
+                    &attributes.key,
+                    &tier,
+                );
+            }
+        }
+        match count - arrived.len() {
+            0 => Ok(()),
+            left => Err(Error::Found(format!(
+                "{left} members of a pack cannot be read, or were changed meanwhile"
+            ))),
+        }
+    }
+}

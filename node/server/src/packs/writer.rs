@@ -1,0 +1,237 @@
+//! Makes one pack. K1: read the members and check each. K2: write the pack under a fresh key of this node's
+//! own epoch, synced. K3: `PackBlobs` gives the members their places. After a crash between K2 and K3 the
+//! sweep of the epoch deletes the pack. Stored bytes are copied as they are, so this needs no key.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use vaultaire_cluster::catalog::commands::unexpected;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::packs::{PackBlobs, PackMember};
+use vaultaire_proto::id::form::{BlobForm, Extent, MEMBERS_MAX, PACK_BYTES_MAX};
+use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::steps::{self, CrashPoint};
+use vaultaire_proto::{
+    BackendId, BlobKey, BucketId, ClusterId, Consistency, GroupId, Operation, Rejection, Response,
+};
+use vaultaire_storage::backend::{AttributesKept, BlobAttributes, one_chunk_stream};
+use vaultaire_storage::pack::{self, TableEntry};
+
+use crate::backends::blob_copy::{self, CopyError, CopySource};
+use crate::workers::WorkerContext;
+
+const READS_IN_FLIGHT: usize = 16;
+
+/// Where retrieval costs most, a request costs as much as reading so many bytes more.
+const GAP_BYTES_MAX: u64 = 256 << 10;
+
+/// A blob that is to become a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewMember {
+    /// With the copies that may be read.
+    pub blob: Blob,
+    pub attributes: BlobAttributes,
+    /// As in [`PackMember`].
+    pub from: Vec<Location>,
+    pub transition: Option<u64>,
+}
+
+pub struct PackWriter<'step> {
+    pub context: &'step WorkerContext,
+    pub throttle: &'step Throttle,
+    pub shard: GroupId,
+    pub bucket: BucketId,
+    pub to: &'step [BackendId],
+    pub archive: Option<&'step str>,
+    /// Whether the pack is read again before it counts.
+    pub reads_back: bool,
+}
+
+/// Whether so many members with so many bytes together make one pack.
+pub fn fits(members: usize, size_bytes: u64) -> bool {
+    members <= MEMBERS_MAX && size_bytes <= PACK_BYTES_MAX
+}
+
+impl PackWriter<'_> {
+    /// Returns the members that are in the pack now. The others could not be read, or have changed.
+    pub async fn write(&self, mut members: Vec<NewMember>) -> Result<Vec<NewMember>, Error> {
+        members.sort_by(|one, other| one.attributes.key.cmp(&other.attributes.key));
+        let contents = self.read_all(&members).await;
+        let read = members
+            .into_iter()
+            .zip(contents)
+            .filter_map(|(member, content)| Some((member, content?)));
+        let (members, contents): (Vec<_>, Vec<_>) = read.unzip();
+        if members.is_empty() {
+            return Ok(members);
+        }
+        let (bytes, table) = pack::assemble(&contents);
+        let lease = blob_copy::reserve_key(&self.context.epochs, self.shard).await?;
+        let pack = self.store(BlobKey { form: BlobForm::Pack, ..lease.key }, bytes).await?;
+        steps::reach(CrashPoint::PackWritten);
+        let seated = self.commit(pack, members.iter().zip(&table).map(record).collect()).await?;
+        let arrived =
+            members.into_iter().zip(table).filter(|(_, entry)| seated.contains(&entry.extent));
+        Ok(arrived.map(|(member, _)| member).collect())
+    }
+
+    /// K1: the bytes and the names of each member.
+    async fn read_all(&self, members: &[NewMember]) -> Vec<Option<(Bytes, BlobAttributes)>> {
+        let together = &self.read_neighbours(members).await;
+        let has_names = self.to.iter().all(|id| {
+            let backend = self.context.registry.get(*id);
+            backend.is_ok_and(|to| {
+                to.kind().is_of_node() || to.capabilities().attributes == AttributesKept::Yes
+            })
+        });
+        let reads = members.iter().map(|member| async move {
+            let source = self.source(&member.blob, &member.attributes);
+            let (bytes, attributes) =
+                match member.blob.copies.iter().find_map(|copy| together.get(copy)) {
+                    Some(content) => content.clone(),
+                    None => source.read().await?,
+                };
+            Some((bytes, if has_names { attributes } else { BlobAttributes::default() }))
+        });
+        stream::iter(reads.collect::<Vec<_>>()).buffered(READS_IN_FLIGHT).collect().await
+    }
+
+    /// Reads members that come from the same pack with one request. What fails is left to single reads.
+    async fn read_neighbours(
+        &self,
+        members: &[NewMember],
+    ) -> BTreeMap<Location, (Bytes, BlobAttributes)> {
+        let WorkerContext { registry, targets, .. } = self.context;
+        let mut packs: BTreeMap<Location, BTreeMap<Extent, &NewMember>> = BTreeMap::new();
+        for member in members {
+            if let Some((pack, extent)) = targets
+                .read_order(registry, &member.blob)
+                .into_iter()
+                .next()
+                .and_then(Location::in_pack)
+            {
+                packs.entry(pack).or_default().insert(extent, member);
+            }
+        }
+        let mut read = BTreeMap::new();
+        for (pack, members) in packs {
+            let Some((start, span)) =
+                self.read_span(pack, &Vec::from_iter(members.keys().copied())).await
+            else {
+                continue;
+            };
+            for (extent, NewMember { blob, attributes, .. }) in members {
+                let Some((bytes, label)) =
+                    TableEntry { extent, crc64nvme: blob.crc64nvme }.extract(&span, start)
+                else {
+                    continue;
+                };
+                let sealed_name =
+                    blob.sealing.as_ref().map(|_| label.sealed_name.unwrap_or_default());
+                read.insert(
+                    pack.with_form(BlobForm::Member(extent)),
+                    (bytes, BlobAttributes { sealed_name, ..attributes.clone() }),
+                );
+            }
+        }
+        read
+    }
+
+    /// The bytes from the first of these extents to the last, and where they begin.
+    async fn read_span(&self, pack: Location, extents: &[Extent]) -> Option<(u64, Bytes)> {
+        let [first, .., last] = extents else { return None };
+        let (start, end) = (first.range().start, pack::label_range(*last).end);
+        if end - start
+            > extents.iter().map(|extent| u64::from(extent.size_bytes) + GAP_BYTES_MAX).sum()
+        {
+            return None;
+        }
+        self.throttle.take(end - start).await;
+        let backend = self.context.registry.get(pack.backend).ok()?;
+        let span =
+            backend.get(&pack.key.backend_key(self.cluster()), Some(start..end)).await.ok()?;
+        Some((start, span.collect(end - start).await.ok()?))
+    }
+
+    /// K2.
+    async fn store(&self, key: BlobKey, bytes: Bytes) -> Result<Blob, Error> {
+        let copies = self.to.iter().map(|backend| Location { backend: *backend, key }).collect();
+        let pack = Blob {
+            size_bytes: bytes.len() as u64,
+            crc64nvme: pack::crc64nvme(&bytes),
+            copies,
+            ..Blob::default()
+        };
+        let (key, nameless) = (key.backend_key(self.cluster()), BlobAttributes::default());
+        for copy in &pack.copies {
+            let (target, body) =
+                (self.context.registry.get(copy.backend)?, one_chunk_stream(bytes.clone()));
+            match blob_copy::store(&*target, &key, &nameless, pack.size_bytes, body).await {
+                Ok(()) if self.reads_back => self.source(&pack, &nameless).verify(*copy).await?,
+                Ok(()) => {}
+                Err(CopyError::Source(error) | CopyError::Other(Error::Storage(error))) => {
+                    self.context.targets.note(copy.backend, &error);
+                    return Err(error.into());
+                }
+                Err(CopyError::Other(error)) => return Err(error),
+            }
+        }
+        Ok(pack)
+    }
+
+    /// K3. Returns the extents that are live.
+    async fn commit(
+        &self,
+        pack: Blob,
+        members: Vec<PackMember>,
+    ) -> Result<BTreeSet<Extent>, Error> {
+        let WorkerContext { proposer, epochs, .. } = self.context;
+        let Some(&first) = pack.copies.first() else { return Ok(BTreeSet::new()) };
+        let packed = PackBlobs {
+            bucket: self.bucket,
+            pack,
+            members,
+            archive: self.archive.map(str::to_owned),
+        };
+        match proposer.commit(self.shard, Operation::PackBlobs(packed)).await? {
+            Response::Done => steps::reach(CrashPoint::PackFilled),
+            // `Unknown`: a retry after a lost answer. The rows tell what the command did.
+            Response::Rejected(Rejection::Superseded | Rejection::Unknown) => {}
+            Response::Rejected(Rejection::EpochClosed) => epochs.forget(&first.key),
+            other => {
+                return Err(unexpected(&format!("the pack at {first:?}"), "pack blobs", other));
+            }
+        }
+        let rows =
+            queries::pack_members(proposer.catalog(), Consistency::Linearizable, first).await?;
+        Ok(rows.iter().filter_map(|(member, _)| Some(member.in_pack()?.1)).collect())
+    }
+
+    fn source<'blob>(
+        &'blob self,
+        blob: &'blob Blob,
+        attributes: &'blob BlobAttributes,
+    ) -> CopySource<'blob> {
+        CopySource {
+            context: self.context,
+            throttle: self.throttle,
+            shard: self.shard,
+            blob,
+            attributes,
+        }
+    }
+
+    fn cluster(&self) -> ClusterId {
+        self.context.proposer.catalog().cluster().cluster
+    }
+}
+
+fn record((member, entry): (&NewMember, &TableEntry)) -> PackMember {
+    let TableEntry { mut extent, crc64nvme } = *entry;
+    extent.offset += u32::from(planted::is(PlantedFault::MemberOffByOne));
+    PackMember { extent, crc64nvme, from: member.from.clone(), transition: member.transition }
+}

@@ -1,0 +1,20 @@
+//! Programs in WebAssembly that an operator has given a bucket.
+
+/// The name of the function that chooses tiers. Clients cannot call it.
+pub const PLACEMENT: &str = "placement";
+
+pub const FUNCTIONS_MAX: usize = 32;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Function {
+    pub name: String,
+    /// The key of its module in the internal bucket.
+    pub module: String,
+    pub sha256: [u8; 32],
+    /// Of its results. Empty: that of the object.
+    pub content_type: String,
+    pub memory_bytes_max: u64,
+    pub time_ms_max: u64,
+    /// The arguments that anonymous readers may give. An empty one stands for none.
+    pub public_arguments: Vec<String>,
+}

@@ -1,0 +1,222 @@
+//! GETs and HEADs with `x-function`: the answer is what a function of the bucket makes of the object. Who may
+//! read the object may ask. Nothing is stored, so the result has an ETag of its own for caches, and no ranges.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use futures::future::BoxFuture;
+use http::StatusCode;
+use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, ETAG, EXPIRES, IF_MODIFIED_SINCE};
+use tokio::sync::OwnedSemaphorePermit;
+use vaultaire_functions::call::{DATA_BYTES_MAX, Failure};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::Version;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::function::{Function, PLACEMENT};
+use vaultaire_proto::{Consistency, ETag};
+
+use crate::accesses::AccessKind;
+use crate::body::outgoing::excerpt::Excerpt;
+use crate::body::outgoing::{self, BudgetedBytes};
+use crate::call::{Call, Context};
+use crate::condition::{self, Validators};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::lookup::{self, Manifest};
+use crate::operation::Operation;
+use crate::ops::get_object;
+use crate::reply::{self, Reply};
+use crate::request_id::FieldHasher;
+use crate::{archive, encryption, headers};
+
+pub const FUNCTION: &str = "x-function";
+const ARGUMENT: &str = "x-arg";
+
+/// Of all inputs and results together, and how long a request waits for its share.
+pub const IN_FLIGHT_BYTES_MAX: usize = 1 << 30;
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Runs functions. The node has their modules, and knows where its runner is.
+pub trait Functions: Send + Sync + Debug {
+    fn run<'call>(
+        &'call self,
+        function: &'call Function,
+        arguments: Vec<String>,
+        input: Bytes,
+    ) -> BoxFuture<'call, Result<Vec<u8>, Failure>>;
+}
+
+/// The caller has checked the right to read.
+pub async fn answer(ctx: &Arc<Context>, call: &mut Call, bucket: &Bucket) -> Result<Reply, Error> {
+    let (function, arguments) = requested(ctx, call, bucket).await?;
+    let mut version = lookup::named_version(ctx, call, bucket, Manifest::Include).await?;
+    let customer_key = encryption::to_read(ctx, call, &version)?;
+    let etag = etag(&function, &arguments, &version);
+    // The object's date says nothing of a function that was replaced.
+    call.headers.remove(IF_MODIFIED_SINCE);
+    condition::check_read(&call.headers, Validators { etag, modified: version.modified })?;
+    let mut answer = describe(call, bucket, &function, &version);
+    answer.headers_mut().insert(ETAG, headers::etag(etag));
+
+    let (key, size_bytes) = (call.object_key()?, version.size_bytes);
+    if size_bytes > DATA_BYTES_MAX as u64 {
+        return Err(Error::with(
+            Code::InvalidRequest,
+            format!(
+                "Functions take objects of up to {} MiB; read this one as it is.",
+                DATA_BYTES_MAX >> 20
+            ),
+        ));
+    }
+    if version.archived.is_some()
+        && let Some(body) = archive::open(ctx, call, bucket, key, &version).await?
+    {
+        version.body = body;
+    }
+    encryption::check_key(ctx, &version).await?;
+    let mut room = reserve(ctx, size_bytes as usize + DATA_BYTES_MAX).await?;
+    let read = AccessKind::read_of(&version, size_bytes);
+    let excerpt = Excerpt::new(bucket.id, key, version, 0..size_bytes)?.opened_with(customer_key);
+    let input = budgeted(read_whole(ctx, excerpt).await?, &mut room);
+    ctx.log_access(&bucket.name, key, read);
+
+    let functions =
+        ctx.settings.functions.as_ref().ok_or_else(|| Error::new(Code::NotImplemented))?;
+    let output = functions
+        .run(&function, arguments, input)
+        .await
+        .map_err(|failure| refusal(&function.name, &failure))?;
+    answer.headers_mut().insert(CONTENT_LENGTH, output.len().into());
+    if call.operation == Operation::GetObject {
+        *answer.body_mut() = budgeted(output.into(), &mut room).into();
+    }
+    Ok(answer)
+}
+
+/// The function that the request names, and its arguments.
+async fn requested(
+    ctx: &Context,
+    call: &Call,
+    bucket: &Bucket,
+) -> Result<(Function, Vec<String>), Error> {
+    if call.query.has("partNumber") {
+        return Err(Error::argument("partNumber", "The result of a function has no parts."));
+    }
+    let name = call.query.get(FUNCTION).unwrap_or_default();
+    let all = queries::bucket_extras(&*ctx.catalog, Consistency::Linearizable, bucket.id)
+        .await?
+        .functions;
+    let function = all
+        .into_iter()
+        .find(|function| function.name == name && name != PLACEMENT)
+        .ok_or_else(|| unknown(name))?;
+    let arguments: Vec<String> = call
+        .query
+        .iter()
+        .filter(|(name, _)| *name == ARGUMENT)
+        .map(|(_, value)| value.to_owned())
+        .collect();
+    // Otherwise anybody could ask for results without end that no cache has.
+    if call.identity.user.is_none() && !function.public_arguments.contains(&arguments.join(" ")) {
+        return Err(Error::with(
+            Code::AccessDenied,
+            "Access Denied: the function is not public with these arguments; sign the request.",
+        ));
+    }
+    Ok((function, arguments))
+}
+
+pub fn unknown(name: &str) -> Error {
+    Error::argument(
+        FUNCTION,
+        "The bucket has no such function; `vaultaire function list` shows those that it has.",
+    )
+    .detail("ArgumentValue", name)
+}
+
+/// It looks like that of a multipart upload, so that no client takes it for an MD5.
+fn etag(function: &Function, arguments: &[String], version: &Version) -> ETag {
+    let mut fields = FieldHasher::default();
+    fields.bytes(&version.etag.md5);
+    fields.bytes(&function.sha256);
+    fields.text(&function.content_type);
+    arguments.iter().for_each(|argument| fields.text(argument));
+    ETag { md5: fields.digest(), parts: 1 }
+}
+
+/// Metadata, checksums and the encoding are those of the object, and say nothing of the result.
+fn describe(call: &Call, bucket: &Bucket, function: &Function, version: &Version) -> Reply {
+    let (mut answer, stored) = (reply::empty(StatusCode::OK), &version.attributes.headers);
+    let content_type =
+        Some(&function.content_type).filter(|own| !own.is_empty()).or(stored.content_type.as_ref());
+    reply::set_header(
+        &mut answer,
+        CONTENT_TYPE,
+        content_type.map_or("binary/octet-stream", String::as_str),
+    );
+    for (name, value) in [(CACHE_CONTROL, &stored.cache_control), (EXPIRES, &stored.expires)] {
+        if let Some(value) = value {
+            reply::set_header(&mut answer, name, value.as_str());
+        }
+    }
+    headers::describe_id(answer.headers_mut(), version, bucket.versioning);
+    get_object::override_headers(&mut answer, call);
+    answer
+}
+
+/// Each chunk is copied and dropped, since it holds a share of the budget of all reads.
+async fn read_whole(ctx: &Arc<Context>, excerpt: Excerpt) -> Result<Bytes, Error> {
+    let (mut chunks, mut whole) = (outgoing::stream(ctx, excerpt), Vec::new());
+    while let Some(chunk) = chunks.try_next().await? {
+        whole.extend_from_slice(&chunk);
+    }
+    Ok(whole.into())
+}
+
+async fn reserve(ctx: &Context, bytes: usize) -> Result<OwnedSemaphorePermit, Error> {
+    let room = tokio::time::timeout(
+        WAIT_MAX,
+        Arc::clone(&ctx.function_budget).acquire_many_owned(bytes as u32),
+    )
+    .await;
+    room.ok().and_then(Result::ok).ok_or_else(busy)
+}
+
+/// The bytes keep their share for as long as the runner or a slow reader has them.
+fn budgeted(bytes: Bytes, room: &mut OwnedSemaphorePermit) -> Bytes {
+    match room.split(bytes.len()) {
+        Some(_permit) => Bytes::from_owner(BudgetedBytes { bytes, _permit }),
+        None => bytes,
+    }
+}
+
+fn busy() -> Error {
+    Error::slow_down("Too many functions are running; try again.")
+}
+
+/// What a function complains of may quote the object, so only the log has it.
+fn refusal(name: &str, failure: &Failure) -> Error {
+    tracing::warn!(function = name, %failure, "a function has no result");
+    let why = match failure {
+        Failure::Busy => return busy(),
+        Failure::Unavailable(_) | Failure::UnknownModule => {
+            return Error::with(
+                Code::ServiceUnavailable,
+                format!("This node cannot run function {name}; its log says why."),
+            );
+        }
+        Failure::Exit { code, .. } => format!("it ended with code {code}"),
+        Failure::Invalid(_)
+        | Failure::Time(_)
+        | Failure::Memory(_)
+        | Failure::Output
+        | Failure::Trap(_) => failure.to_string(),
+    };
+    Error::with(
+        Code::FunctionFailed,
+        format!("Function {name} failed: {why}. The object can be read without it."),
+    )
+}
