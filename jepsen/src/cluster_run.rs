@@ -177,6 +177,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
     let connections = client::connections();
     create_versioned_bucket(&ready[0], &connections).await?;
     cluster.site.compress(&[PLAIN_BUCKET, VERSIONED_BUCKET]).await?;
+    cluster.site.pack(PLAIN_BUCKET).await?;
     eprintln!("{} nodes serve, and {} gateway(s)", args.nodes, args.gateways);
     let (mut store, mut origin) = (S3::new(seed, &ready, &connections), None);
     if nemeses.contains(&Nemesis::Custody) {

@@ -23,6 +23,15 @@ impl Site {
         .await
     }
 
+    /// Lets what goes to the cold tier travel in packs, which are compacted as soon as a member has left.
+    pub async fn pack(&self, bucket: &str) -> Result<(), Error> {
+        let args = ["bucket", "packing", bucket, "--on", "--erase-within", "1s"];
+        self.retry_until("switching packs on", || async {
+            self.run_cli_on_any(&args).await.map(|_| true)
+        })
+        .await
+    }
+
     /// Sets how many copies the clients' buckets want. 0 stands for the default, which is two.
     pub async fn set_copies(&self, count: u32) -> Result<(), Error> {
         let count = count.to_string();
