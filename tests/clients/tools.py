@@ -263,6 +263,16 @@ def postgres():
     return os.path.dirname(servers()[-1])
 
 
+def c_compiler(fallback_dir):
+    """The command that compiles C for any target, with Debian's headers of stb."""
+    headers = "/usr/include/stb"
+    if not os.path.isdir(headers):
+        if not is_root() or not shutil.which("apt-get"):
+            raise RuntimeError("libstb-dev is not installed, and only root can")
+        apt_install("libstb-dev")
+    return [python_of(os.path.join(HERE, "zig.txt"), fallback_dir), "-m", "ziglang", "cc", "-O3", "-s", f"-I{headers}"]
+
+
 def fault_tools():
     """Installs the tools of the fault harness. Returns why some are missing, or None."""
     programs = {"ip": "iproute2", "nft": "nftables", "faketime": "faketime"}

@@ -67,6 +67,13 @@ class Region:
         check(ended.returncode == 0, f"{self.name}: {method} {path}: {ended.stderr}{ended.stdout}")
         return ended.stdout
 
+    def run_load(self, program, mode, *options):
+        """Runs `vaultaire-load`, which must meet no error, and returns its figures."""
+        signing = ["--address", self.endpoint.host, "--access-key", self.endpoint.access_key, f"--secret-key={self.endpoint.secret_key}"]
+        found = json.loads(subprocess.check_output([program, mode, *signing, *map(str, options)]))
+        check(not found["errors"], found)
+        return found
+
     def make_versioned(self, bucket=BUCKET):
         """Turns versioning on. Another bucket than the first is created."""
         if bucket != BUCKET:
