@@ -26,7 +26,6 @@ use vaultaire_storage::origin::refusal::LOOP;
 use vaultaire_storage::origin::{self, OriginRequest, VIA};
 
 use self::table::Way;
-use crate::access;
 use crate::accesses::AccessKind;
 use crate::call::{Call, Context};
 use crate::error::Error;
@@ -34,7 +33,7 @@ use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::ops::get_acl;
 use crate::reply::Reply;
-use crate::{custody, functions, s3};
+use crate::{access, custody, functions, s3};
 
 /// False for most requests to other buckets, which so pay nothing for adoption.
 pub fn may_concern(call: &Call) -> bool {

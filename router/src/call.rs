@@ -20,14 +20,13 @@ use crate::encryption::ring::KeyRing;
 use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::functions;
 use crate::host::ClientAddress;
-use crate::limits;
 use crate::operation::Operation;
 use crate::query::Query;
 use crate::quota::SharingTurn;
 use crate::regions::mending::LostCopies;
 use crate::request_id::{self, FieldHasher};
+use crate::{functions, limits};
 
 /// SDKs send the same value with every retry of a call.
 const INVOCATION: &str = "amz-sdk-invocation-id";

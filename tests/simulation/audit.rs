@@ -10,8 +10,7 @@ use vaultaire_cluster::raft::members::TargetMembership;
 use vaultaire_cluster::raft::replica::GroupMetrics;
 use vaultaire_proto::catalog::{ListedUpload, queries};
 use vaultaire_proto::object::{Blob, Body, Location, TierAssignment, Version, VersionEntry};
-use vaultaire_proto::row::BackendState;
-use vaultaire_proto::row::BlobState;
+use vaultaire_proto::row::{BackendState, BlobState};
 use vaultaire_proto::state::upload::PART_NUMBER_MAX;
 use vaultaire_proto::state::{invariants, snapshot};
 use vaultaire_proto::{

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use vaultaire_cluster::raft::startup::Origin;
-use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::level::supported_command_level;
-use vaultaire_proto::command::{ConfigureBucket, InitCluster};
+use vaultaire_proto::command::{ConfigureBucket, InitCluster, NewBucket};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::pack::Packing;
 use vaultaire_proto::row::rules::BucketRules;

@@ -23,9 +23,8 @@ use super::dice::Dice;
 use super::gateway::WrittenBlob;
 use super::history::{Action, Event, History, Outcome, Value};
 use super::node::{Nodes, RunningNode};
-use super::operator;
-use super::upload;
 use super::world::World;
+use super::{operator, upload};
 
 /// How many keys are in use at the same time.
 const KEYS: u64 = 6;

@@ -15,8 +15,7 @@ use vaultaire_proto::{
 
 use super::bootstrap::{BUCKET, SHARDS, TIERS, command};
 use super::dice::Dice;
-use super::node::Nodes;
-use super::node::RunningNode;
+use super::node::{Nodes, RunningNode};
 use super::world::World;
 
 /// How many of 1,000 decisions are carried out much later.

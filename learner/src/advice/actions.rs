@@ -6,10 +6,9 @@ use std::cmp::Reverse;
 use serde::Serialize;
 use vaultaire_proto::prices::Book;
 
-use crate::advice::Advice;
 use crate::advice::besides::{Beside, BesideKind};
-use crate::advice::compact;
 use crate::advice::plan::Bucket;
+use crate::advice::{Advice, compact};
 use crate::bill::pricing::Mover;
 use crate::bill::report::{Report, per_month};
 use crate::bill::simulate::Options;

@@ -36,13 +36,12 @@ use vaultaire_learner::progress::Progress;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 
-use crate::function;
 use crate::output::{Output, line, print_note};
-use crate::prices;
 use crate::simulate::args::Args;
 use crate::simulate::input::LogInput;
 use crate::simulate::outputs::Outputs;
 use crate::simulate::progress::Bars;
+use crate::{function, prices};
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -16,15 +16,13 @@ use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Consistency, ObjectKey};
 
-use crate::buckets;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Handler, reads};
 use crate::grpc::names;
 use crate::inventory::facts::BucketFacts;
 use crate::inventory::reads::PublishedReads;
 use crate::learning::{gather, month_nano_usd};
-use crate::packs;
-use crate::{admin, handlers};
+use crate::{admin, buckets, handlers, packs};
 
 const FRESH: Consistency = Consistency::Linearizable;
 

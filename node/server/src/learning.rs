@@ -41,14 +41,12 @@ use vaultaire_proto::row::{Bucket, Tiering};
 use vaultaire_proto::{Consistency, ObjectKey, Operation, Rejection};
 
 use crate::adoption::ledger::AdoptionLedger;
-use crate::functions;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
 use crate::learning::planner::PlanOptions;
-use crate::packs;
 use crate::tiers::transfer;
-use crate::{admin, adoption, handlers};
+use crate::{admin, adoption, functions, handlers, packs};
 
 const FRESH: Consistency = Consistency::Linearizable;
 

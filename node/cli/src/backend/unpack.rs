@@ -1,8 +1,7 @@
 //! `vaultaire backend unpack`: takes the blobs out of a pack, without a cluster.
 
 use std::fs::{self, File};
-use std::io::Write;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::PathBuf;
 
 use serde_json::json;

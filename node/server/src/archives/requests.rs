@@ -9,18 +9,16 @@ use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::command::{Target, shard_of};
-use vaultaire_proto::object::Location;
 use vaultaire_proto::object::archived::RestoreSpeed;
-use vaultaire_proto::object::{Body, Version};
+use vaultaire_proto::object::{Body, Location, Version};
 use vaultaire_proto::prices::{Book, Restore, Tier};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{ObjectKey, Operation, Rejection, Response, TimeMs};
 
-use crate::admin;
 use crate::buckets::object_pages::ObjectPages;
 use crate::grpc::context::AdminContext;
 use crate::learning::gather;
-use crate::packs;
+use crate::{admin, packs};
 
 const IN_FLIGHT: usize = 64;
 

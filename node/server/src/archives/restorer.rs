@@ -15,8 +15,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::command::archives::FinishRestore;
-use vaultaire_proto::object::Location;
-use vaultaire_proto::object::{Blob, VersionEntry};
+use vaultaire_proto::object::{Blob, Location, VersionEntry};
 use vaultaire_proto::row::RestoreRow;
 use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response, TimeMs};
 use vaultaire_storage::backend::{RestoreOrder, RestoreStatus};
@@ -70,8 +69,11 @@ impl PackStatuses {
         };
         let shared = Arc::clone(self.0.lock().entry(pack).or_default());
         let mut known = shared.lock().await;
-        let ends_early = |status: &RestoreStatus| matches!(status, RestoreStatus::Readable { until: Some(until) } if *until < order.until);
-        match known.filter(|status| !ends_early(status)) {
+        let suffices = |status: &RestoreStatus| match status {
+            RestoreStatus::Underway => true,
+            RestoreStatus::Readable { until } => until.is_none_or(|until| until >= order.until),
+        };
+        match known.filter(suffices) {
             Some(status) => Ok(status),
             None => Ok(*known.insert(restore_blob(context, blob, order).await?)),
         }

@@ -8,6 +8,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_functions::call::{Call, Failure, Limits};
 use vaultaire_functions::client::Runner;
 use vaultaire_learner::policies::own_rule::RuleProgram;
+use vaultaire_proto::BucketId;
 use vaultaire_proto::row::function::Function;
 use vaultaire_router::functions::Functions;
 
@@ -36,9 +37,13 @@ impl FunctionCaller {
         self.send(call_of(function, None), Some(module), Bytes::new()).await.map(drop)
     }
 
-    pub async fn rule(&self, function: &Function) -> Arc<dyn RuleProgram> {
+    pub async fn rule_of(&self, bucket: BucketId) -> Result<Option<Arc<dyn RuleProgram>>, Error> {
+        let Some(function) = &super::placement(self.objects.proposer.catalog(), bucket).await?
+        else {
+            return Ok(None);
+        };
         let (runner, call) = (Arc::clone(&self.runner), call_of(function, Some(Vec::new())));
-        Arc::new(PlacementRule { runner, call, module: self.module(function).await })
+        Ok(Some(Arc::new(PlacementRule { runner, call, module: self.module(function).await })))
     }
 
     async fn module(&self, function: &Function) -> Result<Bytes, Failure> {

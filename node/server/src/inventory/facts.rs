@@ -10,8 +10,7 @@ use vaultaire_proto::catalog::{
     ListItem, ListObjects, ListVersions, ListedObject, ListedVersion, queries,
 };
 use vaultaire_proto::command::VersionSelector;
-use vaultaire_proto::object::Location;
-use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
+use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::inventory::Inventory;
 use vaultaire_proto::row::{BackendRow, Bucket};

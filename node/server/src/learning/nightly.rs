@@ -21,7 +21,6 @@ use vaultaire_proto::{BucketName, Consistency, TimeMs};
 use super::gather::{self, TieredBuckets};
 use super::planner::{PlanOptions, Planner, SAVINGS, json, saved, to_i64};
 use super::{blocking, models, records, renewals, sends, stock};
-use crate::functions;
 
 /// Objects in the internal bucket: the model of the last plans, and the last plan that was carried out.
 const MODEL: &str = "learner/model";
@@ -104,9 +103,9 @@ impl NightlyPlan<'_> {
         records::store(objects, (&bucket, records::OF_CLUSTER), now_s, reasons).await?;
         renewals::ask(objects, buckets, &planned.renewals).await?;
         let failures = &planned.savings.rule_failures;
-        failures
-            .iter()
-            .for_each(|(bucket, why)| tracing::warn!(bucket, why, "objects stay where they are"));
+        for (bucket, why) in failures {
+            tracing::warn!(bucket, why, "objects stay where they are");
+        }
         if sends::carry_out(planner, (buckets, &book), &planned).await? && failures.is_empty() {
             objects
                 .put(&bucket, CARRIED_OUT, json(&CarriedOut { until_s: now_s, settings })?)
@@ -125,13 +124,8 @@ impl NightlyPlan<'_> {
         for (bucket, tiering) in self.buckets.values() {
             let shares = self.planner.shares(bucket.id).await?;
             let risked = shares.values().map(|share| share.risked).fold(0, u64::saturating_add);
-            let own_rule =
-                match functions::placement(self.planner.objects.proposer.catalog(), bucket.id)
-                    .await?
-                {
-                    Some(function) => Some(self.planner.functions.rule(&function).await),
-                    None => None,
-                };
+            let packed_since =
+                bucket.rules.packing.since.map(|since| self.planner.notes.clock.of(since));
             let of_one = BucketRules {
                 allowed: tiering.tiers.iter().filter_map(|tier| book.tier(tier)).collect(),
                 live: tiering.live,
@@ -140,12 +134,8 @@ impl NightlyPlan<'_> {
                 ),
                 risked: to_i64(risked),
                 terms: gather::terms(&self.planner.objects, bucket).await?,
-                packed_since_s: bucket
-                    .rules
-                    .packing
-                    .since
-                    .map_or(0, |since| self.planner.notes.clock.of(since).0 / 1000),
-                own_rule,
+                packed_since_s: packed_since.unwrap_or_default().0 / 1000,
+                own_rule: self.planner.functions.rule_of(bucket.id).await?,
                 in_place: None,
             };
             rules.insert(bucket.name.to_string(), of_one);

@@ -15,6 +15,7 @@ use vaultaire_proto::row::pack::{ERASE_WITHIN_MS, Packing};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{GroupId, Operation, Response};
 use vaultaire_storage::backend::Backend;
+use vaultaire_storage::pack::read_table;
 
 use super::compaction::pays;
 use crate::repair::Repairer;
@@ -89,6 +90,8 @@ async fn what_is_overwritten_or_unreadable_stays_behind() {
     rest(&mut tiers).await;
     assert_eq!((packs(&tiers, 1..3).await.len(), tiers.left().await), (1, 1));
     assert_eq!(tiers.place("0").await, tiers.world.backend_id());
+    let stored = tiers.cold.list("", None, 1).await.unwrap().remove(0).key;
+    assert_eq!(read_table(&*tiers.cold, &stored).await.unwrap().len(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -14,6 +14,7 @@ use vaultaire_proto::command::packs::{PackBlobs, PackMember};
 use vaultaire_proto::id::form::{BlobForm, Extent, MEMBERS_MAX, PACK_BYTES_MAX};
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::BlobState;
 use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{
     BackendId, BlobKey, BucketId, ClusterId, Consistency, GroupId, Operation, Rejection, Response,
@@ -58,7 +59,8 @@ pub fn fits(members: usize, size_bytes: u64) -> bool {
 
 impl PackWriter<'_> {
     /// Returns the members that are in the pack now. The others could not be read, or have changed.
-    pub async fn write(&self, mut members: Vec<NewMember>) -> Result<Vec<NewMember>, Error> {
+    pub async fn write(&self, members: Vec<NewMember>) -> Result<Vec<NewMember>, Error> {
+        let mut members = self.still_live(members).await?;
         members.sort_by(|one, other| one.attributes.key.cmp(&other.attributes.key));
         let contents = self.read_all(&members).await;
         let read = members
@@ -77,6 +79,20 @@ impl PackWriter<'_> {
         let arrived =
             members.into_iter().zip(table).filter(|(_, entry)| seated.contains(&entry.extent));
         Ok(arrived.map(|(member, _)| member).collect())
+    }
+
+    /// What was deleted while it waited is still readable, and would stay for as long as the pack.
+    async fn still_live(&self, members: Vec<NewMember>) -> Result<Vec<NewMember>, Error> {
+        let mut live = Vec::new();
+        for member in members {
+            let Some(copy) = member.from.first() else { continue };
+            let row = queries::blob_row(self.context.proposer.catalog(), Consistency::Stale, *copy)
+                .await?;
+            live.extend(
+                row.is_some_and(|row| matches!(row.state, BlobState::Live(_))).then_some(member),
+            );
+        }
+        Ok(live)
     }
 
     /// K1: the bytes and the names of each member.

@@ -1,22 +1,20 @@
 //! Checks bytes against rows: every key under our prefix is known to a row, or belongs to a write
 //! epoch that a sweep will still clean up (I4). Any other key is an orphan, which only costs money.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
-use vaultaire_proto::row::BlobState;
-use vaultaire_proto::row::{Epoch, EpochState};
-use vaultaire_proto::{BackendKey, BlobKey, CatalogError, EpochId, GroupId, NodeId, Operation};
+use vaultaire_proto::row::{BlobState, Epoch, EpochState};
+use vaultaire_proto::{
+    BackendKey, BlobKey, CatalogError, Consistency, EpochId, GroupId, NodeId, Operation,
+};
 use vaultaire_storage::backend::{Backend, BlobAttributes, BlobDescription, collect};
-use vaultaire_storage::label;
-use vaultaire_storage::pack;
 use vaultaire_storage::pipeline::seal::{self, Header};
+use vaultaire_storage::{label, pack};
 
 use crate::admin::{FindingKind, VerifyPhase};
 use crate::verify::{Finding, Options, Verifier};
