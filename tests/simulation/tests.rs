@@ -127,8 +127,8 @@ fn a_crash_at_any_step_costs_nothing() {
     });
 }
 
-/// Long enough for a complete sweep, although moves leave garbage in old epochs for a while.
-const CRASHING: Duration = Duration::from_secs(18);
+/// Long enough for a complete sweep, although moves and packs leave garbage in old epochs for a while.
+const CRASHING: Duration = Duration::from_secs(45);
 
 /// How soon a group must accept writes after its leader's disk began to hang.
 const RESUMES_WITHIN: Duration = Duration::from_secs(15);

@@ -364,8 +364,18 @@ mod tests {
             form: BlobForm::Single,
         };
         let at = |epoch, seq| Location { backend: BackendId(1), key: key(epoch, seq) };
-        assert_eq!(predecessor(at(5, 3)), at(5, 2));
-        assert_eq!(predecessor(at(5, 0)), at(4, u64::MAX));
-        assert!(predecessor(at(5, 0)) < at(5, 0));
+        let member = |offset, size_bytes| BlobForm::Member(Extent { offset, size_bytes });
+        let forms = [
+            BlobForm::Single,
+            BlobForm::Pack,
+            member(28, 0),
+            member(30, 9),
+            member(u32::MAX, u32::MAX),
+        ];
+        let ordered =
+            [at(4, u64::MAX), at(5, 0), at(5, 1)].map(|one| forms.map(|form| one.with_form(form)));
+        for pair in ordered.as_flattened().windows(2) {
+            assert!((pair[0]..pair[1]).contains(&predecessor(pair[1])), "{pair:?}");
+        }
     }
 }
