@@ -1,6 +1,14 @@
 //! Data of former releases opens with this one: S3 shows the same, only garbage is deleted, and new
 //! writes work. Their commands, fields and metrics are still there. `released/README.md` explains how
-//! all this was recorded.
+//! all this was recorded. The modules test the recordings of single features.
+
+mod access;
+mod adoption;
+mod blobs;
+mod formats;
+mod recording;
+mod regions;
+mod sites;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,18 +18,14 @@ use std::time::{Duration, Instant};
 use aws_sdk_s3::Client;
 use serde_json::Value;
 use tempfile::TempDir;
-use vaultaire_cluster::runtime::clock::SystemClock;
-use vaultaire_proto::Clock;
-use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_tests::cluster::Cluster;
 use vaultaire_tests::server::{Options, Server};
 use vaultaire_tests::shown;
 
+use self::recording::{RELEASED, assert_same, confirm_time, releases, unpack};
 use crate::console::{on, run, vaultaire};
 use crate::disk;
 use crate::objects::{read, write};
-
-const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/released");
 
 const COLLECTED_MAX: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -32,11 +36,6 @@ struct ReleasedData {
     blobs: u64,
     /// The file with everything that S3 showed.
     record: PathBuf,
-}
-
-fn releases() -> impl Iterator<Item = PathBuf> {
-    let entries = std::fs::read_dir(RELEASED).expect("the folder of releases");
-    entries.map(|entry| entry.expect("an entry").path()).filter(|path| path.is_dir())
 }
 
 /// The recorded data of this kind from all releases, each unpacked into its own folder.
@@ -52,48 +51,9 @@ fn released_data(kind: &str) -> Vec<(TempDir, ReleasedData)> {
     kept
 }
 
-fn unpack(archive: &Path) -> TempDir {
-    let folder = tempfile::tempdir().expect("a temporary directory can be made");
-    let mut tar = Command::new("tar");
-    tar.args(["--extract", "--gzip", "--no-same-owner", "--file"]).arg(archive);
-    let status = tar.arg("--directory").arg(folder.path()).status().expect("tar is installed");
-    assert!(status.success(), "{}: {status}", archive.display());
-    folder
-}
-
-/// Whether all recorded fields are unchanged. Additional ones are allowed.
-fn has(found: &Value, recorded: &Value) -> bool {
-    match (found, recorded) {
-        (Value::Object(found), Value::Object(recorded)) => recorded
-            .iter()
-            .all(|(name, recorded)| found.get(name).is_some_and(|found| has(found, recorded))),
-        _ => found == recorded,
-    }
-}
-
-fn assert_same(found: &[Value], record: &Path) {
-    let name = record.display();
-    let lines = std::fs::read_to_string(record).unwrap_or_else(|error| panic!("{name}: {error}"));
-    for (found, line) in found.iter().zip(lines.lines()) {
-        let recorded = serde_json::from_str(line).expect("a record has lines of JSON");
-        assert!(has(found, &recorded), "{name}: this is shown:\n{found}\nand this was:\n{line}");
-    }
-    assert_eq!(found.len(), lines.lines().count(), "{name}");
-}
-
 /// The number of blob files, including garbage.
 fn blobs_below(folder: &Path) -> u64 {
     disk::blobs_below(folder).len() as u64
-}
-
-/// A week after its release, data has rested so long that a node without NTP distrusts its clock, and no
-/// garbage becomes due. This does what the node then asks of its operator.
-fn confirm_time(data_dir: &Path) {
-    let today = Date::of_day(SystemClock.now().0 / 1000 / DAY_S).to_string();
-    let mut command = vaultaire(&["cluster", "confirm-time", &today, "--data-dir"]);
-    command.arg(data_dir);
-    let ended = run(command);
-    assert!(ended.code == 0 || ended.stderr.contains("by its clocks already"), "{}", ended.stderr);
 }
 
 /// Waits until all garbage is deleted, so that later checks also cover what should remain.

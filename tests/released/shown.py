@@ -10,6 +10,22 @@ OF_THE_ANSWER = ("connection", "date", "server", "x-amz-id-2", "x-amz-request-id
 # Those that say when an object was written.
 OF_THE_WRITE = ("last-modified", "x-amz-version-id", "x-vaultaire-version")
 
+# The key of the objects in folders named `sse-c`, as arguments and as headers.
+CUSTOMER_KEY = {
+    "SSECustomerAlgorithm": "AES256",
+    "SSECustomerKey": "YSBjdXN0b21lciBrZXkgZm9yIHJlbGVhc2VkIGRhdGE=",
+    "SSECustomerKeyMD5": "wSISDNT/of3zYCOn7uxtmA==",
+}
+CUSTOMER_HEADERS = {
+    "x-amz-server-side-encryption-customer-algorithm": CUSTOMER_KEY["SSECustomerAlgorithm"],
+    "x-amz-server-side-encryption-customer-key": CUSTOMER_KEY["SSECustomerKey"],
+    "x-amz-server-side-encryption-customer-key-md5": CUSTOMER_KEY["SSECustomerKeyMD5"],
+}
+
+
+def customer_key(key):
+    return CUSTOMER_KEY if "sse-c/" in key else {}
+
 
 def everything(s3):
     values = []
@@ -53,7 +69,7 @@ def versions(s3, bucket):
             version = {"Bucket": bucket, "Key": listed["Key"], "VersionId": listed["VersionId"]}
             headers, sha256 = read(s3, **version)
             tags = s3.get_object_tagging(**version)["TagSet"]
-            attributes = s3.get_object_attributes(**version, ObjectAttributes=["Checksum", "ObjectParts"])
+            attributes = s3.get_object_attributes(**version, **customer_key(listed["Key"]), ObjectAttributes=["Checksum", "ObjectParts"])
             checksum = attributes.get("Checksum", {})
             parts = attributes.get("ObjectParts", {}).get("Parts", [])
             objects.append({
@@ -73,9 +89,10 @@ def versions(s3, bucket):
 
 def read(s3, **version):
     """The headers of a GET, as they travel, and the SHA-256 of its body."""
-    url = urllib.parse.urlsplit(s3.generate_presigned_url("get_object", Params=version))
+    secret = customer_key(version["Key"])
+    url = urllib.parse.urlsplit(s3.generate_presigned_url("get_object", Params=version | secret))
     connection = http.client.HTTPConnection(url.netloc)
-    connection.request("GET", f"{url.path}?{url.query}")
+    connection.request("GET", f"{url.path}?{url.query}", headers=CUSTOMER_HEADERS if secret else {})
     answer = connection.getresponse()
     if answer.status != 200:
         raise RuntimeError(f"{version}: {answer.status} {answer.read()}")

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use aws_sdk_s3::Client;
+use aws_sdk_s3::operation::get_object::builders::GetObjectFluentBuilder;
 use aws_sdk_s3::presigning::PresigningConfig;
 use aws_sdk_s3::primitives::DateTime;
 use aws_sdk_s3::types::{
@@ -25,6 +26,11 @@ const RESPONSE_HEADERS: [&str; 5] =
 
 /// Headers that depend on when the object was written.
 const WRITE_TIME_HEADERS: [&str; 3] = ["last-modified", "x-amz-version-id", "x-vaultaire-version"];
+
+/// Objects in folders of this name are encrypted with the client's key below (SSE-C).
+const CUSTOMER_FOLDER: &str = "sse-c/";
+const CUSTOMER_KEY: &str = "YSBjdXN0b21lciBrZXkgZm9yIHJlbGVhc2VkIGRhdGE=";
+const CUSTOMER_KEY_MD5: &str = "wSISDNT/of3zYCOn7uxtmA==";
 
 /// Returns a value for each bucket, version, delete marker and open upload.
 pub async fn everything(client: &Client) -> Vec<Value> {
@@ -71,6 +77,18 @@ pub async fn complete_uploads(client: &Client) -> Vec<Value> {
         }
     }
     shown
+}
+
+/// A GET, with the client's key if the object needs it.
+pub fn get_object(client: &Client, bucket: &str, key: &str) -> GetObjectFluentBuilder {
+    let get = client.get_object().bucket(bucket).key(key);
+    if !key.contains(CUSTOMER_FOLDER) {
+        return get;
+    }
+
+    get.sse_customer_algorithm("AES256")
+        .sse_customer_key(CUSTOMER_KEY)
+        .sse_customer_key_md5(CUSTOMER_KEY_MD5)
 }
 
 async fn buckets(client: &Client) -> Vec<(String, Option<i64>)> {
@@ -137,8 +155,7 @@ async fn read(
     version: Option<&str>,
 ) -> (BTreeMap<String, String>, String) {
     let valid = PresigningConfig::expires_in(SIGNED_FOR).expect("a short time");
-    let get =
-        client.get_object().bucket(bucket).key(key).set_version_id(version.map(str::to_owned));
+    let get = get_object(client, bucket, key).set_version_id(version.map(str::to_owned));
     let signed = get.presigned(valid).await.expect("a URL");
     let mut request = Request::get(signed.uri());
     for (name, value) in signed.headers() {
@@ -171,7 +188,14 @@ async fn tags(client: &Client, bucket: &str, key: &str, version: &str) -> Vec<(S
 
 /// The checksum with its type, and the numbers and sizes of the parts, if there are any.
 async fn attributes(client: &Client, bucket: &str, key: &str, version: &str) -> (Value, Value) {
-    let asked = client.get_object_attributes().bucket(bucket).key(key).version_id(version);
+    let mut asked = client.get_object_attributes().bucket(bucket).key(key).version_id(version);
+    if key.contains(CUSTOMER_FOLDER) {
+        asked = asked
+            .sse_customer_algorithm("AES256")
+            .sse_customer_key(CUSTOMER_KEY)
+            .sse_customer_key_md5(CUSTOMER_KEY_MD5);
+    }
+
     let asked = asked.object_attributes(ObjectAttributes::Checksum);
     let found = asked.object_attributes(ObjectAttributes::ObjectParts).send().await;
     let found = found.expect("the attributes of a version");

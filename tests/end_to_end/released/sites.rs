@@ -1,0 +1,125 @@
+//! Starts the sites that `released/sites.py` recorded: clusters of one node each, named `main` and
+//! `other`, whose rows have each other's S3 address.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use aws_sdk_s3::Client;
+use serde_json::Value;
+use tempfile::TempDir;
+use vaultaire_tests::client::{Endpoint, connect};
+use vaultaire_tests::process::Process;
+
+use super::recording::{confirm_time, releases, unpack};
+use crate::console::{CommandResult, run, vaultaire};
+
+const ACCESS_KEY: &str = "VTCLUSTERTEST";
+const SECRET_KEY: &str = "a-secret-for-tests-of-clusters";
+
+/// These releases have only the recordings `node` and `cluster`.
+const WITHOUT_SITES: [&str; 2] = ["b3a744d", "3eb1cf6"];
+
+const LOCK_TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub const FORMATS: Kind = Kind { name: "formats", lock: "127.87.4.1:19310" };
+pub const REGIONS: Kind = Kind { name: "regions", lock: "127.87.4.2:19310" };
+pub const ADOPTION: Kind = Kind { name: "adoption", lock: "127.87.4.3:19310" };
+
+pub struct Kind {
+    name: &'static str,
+    /// The addresses of the sites are fixed, so a test listens here while it uses them.
+    lock: &'static str,
+}
+
+/// An unpacked recording.
+pub struct Sites {
+    /// The file with everything that S3 showed.
+    pub record: PathBuf,
+    unpacked: TempDir,
+    _lock: TcpListener,
+}
+
+/// A running site.
+pub struct Site {
+    pub client: Client,
+    data_dir: PathBuf,
+    process: Process,
+}
+
+impl Kind {
+    /// The recording of each release. Each must be dropped before the next one is taken.
+    pub fn recordings(self) -> impl Iterator<Item = Sites> {
+        let has_sites = |release: &PathBuf| !WITHOUT_SITES.iter().any(|old| release.ends_with(old));
+        let releases: Vec<PathBuf> = releases().filter(has_sites).collect();
+        assert!(!releases.is_empty(), "no release has recorded {}", self.name);
+
+        releases.into_iter().map(move |release| self.open(&release))
+    }
+
+    fn open(&self, release: &Path) -> Sites {
+        Sites {
+            record: release.join(format!("{}.jsonl", self.name)),
+            unpacked: unpack(&release.join(format!("{}.tar.gz", self.name))),
+            _lock: self.lock(),
+        }
+    }
+
+    fn lock(&self) -> TcpListener {
+        let deadline = Instant::now() + LOCK_TIMEOUT;
+        loop {
+            match TcpListener::bind(self.lock) {
+                Ok(lock) => return lock,
+                Err(error) => assert!(Instant::now() < deadline, "{}: {error}", self.lock),
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+impl Sites {
+    pub fn path(&self, relative: &str) -> PathBuf {
+        self.unpacked.path().join(relative)
+    }
+
+    pub fn start(&self, name: &str) -> Site {
+        let folder = self.path(name);
+        let mut command = vaultaire(&["--json", "server", "--config"]);
+        command.arg(folder.join("node.toml"));
+        let process = Process::start(command, &folder.join("node.log"));
+
+        let data_dir = folder.join("data");
+        confirm_time(&data_dir);
+
+        let endpoint = Endpoint::without_tls(process.ready("s3_url"), ACCESS_KEY, SECRET_KEY);
+        Site { client: connect(&endpoint), data_dir, process }
+    }
+}
+
+impl Site {
+    pub fn s3_url(&self) -> &str {
+        self.process.ready("s3_url")
+    }
+
+    pub fn try_run_cli(&self, line: &[&str]) -> CommandResult {
+        let mut command = vaultaire(line);
+        command.args(["--json", "--data-dir"]).arg(&self.data_dir);
+        run(command)
+    }
+
+    pub fn run_cli(&self, line: &[&str]) -> Value {
+        self.try_run_cli(line).done().json()
+    }
+
+    pub fn move_to(&self, bucket: &str, prefix: &str, tier: &str) {
+        let url = format!("s3://{bucket}/{prefix}");
+        self.run_cli(&["tier", "move", &url, "--prefix", "--to", tier, "--wait"]);
+    }
+
+    pub async fn keys(&self, bucket: &str) -> Vec<String> {
+        let listed = self.client.list_objects_v2().bucket(bucket).send().await;
+        let objects = listed.expect("a list of keys").contents.unwrap_or_default();
+        objects.into_iter().filter_map(|object| object.key).collect()
+    }
+}
