@@ -1,5 +1,5 @@
 //! Starts the sites that `released/sites.py` recorded: clusters of one node each, named `main` and
-//! `other`, whose rows have each other's S3 address.
+//! `other`, which reach each other through S3.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -9,6 +9,7 @@ use aws_sdk_s3::Client;
 use serde_json::Value;
 use tempfile::TempDir;
 use vaultaire_tests::client::{Endpoint, connect};
+use vaultaire_tests::cluster::free_address;
 use vaultaire_tests::process::Process;
 
 use super::recording::{confirm_time, releases, unpack};
@@ -23,14 +24,17 @@ const WITHOUT_SITES: [&str; 2] = ["b3a744d", "3eb1cf6"];
 const LOCK_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub const FORMATS: Kind = Kind { name: "formats", lock: "127.87.4.1:19310" };
-pub const REGIONS: Kind = Kind { name: "regions", lock: "127.87.4.2:19310" };
-pub const ADOPTION: Kind = Kind { name: "adoption", lock: "127.87.4.3:19310" };
+/// Only the configuration files of `formats` have these addresses, so they can change.
+const CONFIGURED_ADDRESSES: [&str; 2] = ["127.87.4.1:19311", "127.87.4.1:19312"];
+
+pub const FORMATS: Kind = Kind { name: "formats", lock: None };
+pub const REGIONS: Kind = Kind { name: "regions", lock: Some("127.87.4.2:19310") };
+pub const ADOPTION: Kind = Kind { name: "adoption", lock: Some("127.87.4.3:19310") };
 
 pub struct Kind {
     name: &'static str,
-    /// The addresses of the sites are fixed, so a test listens here while it uses them.
-    lock: &'static str,
+    /// If rows have the addresses of the sites, a test listens here while it uses them.
+    lock: Option<&'static str>,
 }
 
 /// An unpacked recording.
@@ -38,7 +42,7 @@ pub struct Sites {
     /// The file with everything that S3 showed.
     pub record: PathBuf,
     unpacked: TempDir,
-    _lock: TcpListener,
+    _lock: Option<TcpListener>,
 }
 
 /// A running site.
@@ -59,19 +63,24 @@ impl Kind {
     }
 
     fn open(&self, release: &Path) -> Sites {
-        Sites {
+        let sites = Sites {
             record: release.join(format!("{}.jsonl", self.name)),
             unpacked: unpack(&release.join(format!("{}.tar.gz", self.name))),
-            _lock: self.lock(),
+            _lock: self.lock.map(Self::lock),
+        };
+
+        if self.lock.is_none() {
+            sites.use_free_addresses();
         }
+        sites
     }
 
-    fn lock(&self) -> TcpListener {
+    fn lock(address: &str) -> TcpListener {
         let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
-            match TcpListener::bind(self.lock) {
+            match TcpListener::bind(address) {
                 Ok(lock) => return lock,
-                Err(error) => assert!(Instant::now() < deadline, "{}: {error}", self.lock),
+                Err(error) => assert!(Instant::now() < deadline, "{address}: {error}"),
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -83,6 +92,17 @@ impl Sites {
         self.unpacked.path().join(relative)
     }
 
+    fn use_free_addresses(&self) {
+        for recorded in CONFIGURED_ADDRESSES {
+            let free = free_address();
+            for file in [self.path("main/node.toml"), self.path("other/node.toml")] {
+                let config = std::fs::read_to_string(&file).expect("a configuration");
+                std::fs::write(file, config.replace(recorded, &free)).expect("it is writable");
+            }
+        }
+    }
+
+    /// Without NTP, this takes 30 seconds once the recording is a week old.
     pub fn start(&self, name: &str) -> Site {
         let folder = self.path(name);
         let mut command = vaultaire(&["--json", "server", "--config"]);
