@@ -119,8 +119,8 @@ enum Command {
     Info(Target),
     /// Show how the node and its groups are doing.
     Status(Target),
-    /// Show the background work of the node.
-    Workers(Target),
+    /// Show the background workers of the node, or run one now.
+    Workers(workers::Args),
     /// Create, list and delete buckets.
     Bucket(bucket::Args),
     /// Serve a bucket that is at another store, under its own keys and without copying it.
@@ -249,7 +249,7 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Costs(args) => run_command(costs::run(args, output)),
         Command::Info(target) => run_command(info::run(target, output)),
         Command::Status(target) => run_command(status::run(target, output)),
-        Command::Workers(target) => run_command(workers::run(target, output)),
+        Command::Workers(args) => run_command(workers::run(args, output)),
         Command::Bucket(args) => run_command(bucket::run(args, output)),
         Command::Adopt(args) => run_command(adopt::run(*args, output)),
         Command::Unadopt(args) => run_command(adopt::unadopt(args, output)),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -106,12 +107,26 @@ pub struct WorkerStatus {
     pub busy_since: Option<Instant>,
 }
 
+impl WorkerStatus {
+    /// The number of the first step that has not started yet.
+    pub fn next_step(&self) -> u64 {
+        self.steps + u64::from(self.busy_since.is_some()) + 1
+    }
+}
+
+/// The state that a worker's task shares with the admin API.
+#[derive(Debug)]
+struct WorkerHandle {
+    status: Mutex<WorkerStatus>,
+    wake: Notify,
+}
+
 /// Owns all background tasks of a node.
 #[derive(Debug, Default)]
 pub struct Workers {
     stop: CancellationToken,
     tasks: TaskTracker,
-    statuses: Mutex<Vec<Arc<Mutex<WorkerStatus>>>>,
+    handles: Mutex<Vec<Arc<WorkerHandle>>>,
 }
 
 impl Workers {
@@ -122,14 +137,25 @@ impl Workers {
     }
 
     fn spawn_steps(&self, status: WorkerStatus, worker: Box<dyn Step>) {
-        let (stop, status) = (self.stop.clone(), Arc::new(Mutex::new(status)));
-        self.statuses.lock().push(Arc::clone(&status));
-        self.tasks.spawn(stop.run_until_cancelled_owned(repeat(worker, status)));
+        let handle = Arc::new(WorkerHandle { status: Mutex::new(status), wake: Notify::new() });
+        self.handles.lock().push(Arc::clone(&handle));
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(repeat(worker, handle)));
+    }
+
+    /// Ends a worker's current pause, or skips the pause after its running step. Requests do not
+    /// accumulate. Returns the status before the request, or `None` for an unknown name.
+    pub fn wake(&self, name: &str) -> Option<WorkerStatus> {
+        let handles = self.handles.lock();
+        let handle = handles.iter().find(|handle| handle.status.lock().name == name)?;
+
+        let before = *handle.status.lock();
+        handle.wake.notify_one();
+        Some(before)
     }
 
     /// How every worker is doing, by name.
     pub fn statuses(&self) -> Vec<WorkerStatus> {
-        let mut all: Vec<_> = self.statuses.lock().iter().map(|status| *status.lock()).collect();
+        let mut all: Vec<_> = self.handles.lock().iter().map(|one| *one.status.lock()).collect();
         all.sort_by_key(|status| status.name);
         all
     }
@@ -157,7 +183,8 @@ impl<S: Send> Step for Worker<S> {
 }
 
 /// A step that panics is logged, and does not end the worker.
-async fn repeat(mut worker: Box<dyn Step>, status: Arc<Mutex<WorkerStatus>>) {
+async fn repeat(mut worker: Box<dyn Step>, handle: Arc<WorkerHandle>) {
+    let WorkerHandle { status, wake } = &*handle;
     loop {
         let began = Instant::now();
         status.lock().busy_since = Some(began);
@@ -175,13 +202,44 @@ async fn repeat(mut worker: Box<dyn Step>, status: Arc<Mutex<WorkerStatus>>) {
                 "a worker's step panicked, which is a bug; it is tried again"
             );
         }
-        moments::pause(pause).await;
+
+        tokio::select! {
+            biased;
+            () = wake.notified() => {}
+            () = moments::pause(pause) => {}
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_woken_worker_runs_one_step_that_starts_after_the_request() {
+        const STEP: Duration = Duration::from_secs(10);
+        let workers = Workers::default();
+        workers.spawn(Worker {
+            name: "hourly",
+            pause: Duration::from_secs(3600),
+            state: (),
+            step: |()| Box::pin(tokio::time::sleep(STEP)),
+        });
+
+        // The running step may have missed the change that the caller wants processed.
+        tokio::time::sleep(STEP / 2).await;
+        for _ in 0..3 {
+            assert_eq!(workers.wake("hourly").unwrap().next_step(), 2);
+        }
+        tokio::time::sleep(10 * STEP).await;
+        assert_eq!(workers.statuses()[0].steps, 2);
+
+        assert_eq!(workers.wake("hourly").unwrap().next_step(), 3);
+        tokio::time::sleep(10 * STEP).await;
+        assert_eq!(workers.statuses()[0].steps, 3);
+
+        assert!(workers.wake("daily").is_none());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn workers_outlive_their_panics_tell_how_they_are_and_stop_together() {

@@ -13,7 +13,7 @@ use vaultaire_proto::{BucketName, Consistency, UserId};
 
 use crate::encryption::{self, KeyRing};
 use crate::grpc::context::AdminContext;
-use crate::grpc::handler::reads;
+use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
 use crate::{admin, backends, handlers};
 
@@ -23,6 +23,7 @@ const PAGES_MAX: usize = 100;
 handlers! {
     GetStatusRequest => status, reads;
     ListWorkersRequest => workers, reads;
+    RunWorkerRequest => run_worker, |request| Effect::on(&request.name);
 }
 
 async fn status(
@@ -74,6 +75,24 @@ async fn workers(
     });
     let node = format!("{}{}", names::NODES, ctx.node);
     Ok(admin::ListWorkersResponse { node, workers: workers.collect() })
+}
+
+async fn run_worker(
+    ctx: &AdminContext,
+    request: admin::RunWorkerRequest,
+) -> Result<admin::RunWorkerResponse, Error> {
+    let Some(before) = ctx.workers.wake(&request.name) else {
+        return Err(Error::Usage(format!(
+            "this node has no worker named {:?}; `vaultaire workers` lists the names",
+            request.name
+        )));
+    };
+
+    Ok(admin::RunWorkerResponse {
+        node: format!("{}{}", names::NODES, ctx.node),
+        step: before.next_step(),
+        panics: before.panics,
+    })
 }
 
 /// What waits for all webhooks together.
