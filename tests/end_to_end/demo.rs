@@ -10,6 +10,10 @@ use crate::surfaces::get;
 
 const WITHIN: Duration = Duration::from_secs(180);
 
+/// The provider bills whole days, and the ledger counts from the hour in which the node sees a
+/// transition. So the ledger may lack about one day of the saving, and must not overstate it.
+const LEDGER_TO_BILL: std::ops::Range<f64> = 0.95..1.005;
+
 /// Whether the body is what the demonstration writes: a line with the key, repeated.
 fn is_whole(key: &str, body: &[u8]) -> bool {
     let line = format!("{key}\n").into_bytes();
@@ -87,10 +91,11 @@ fn an_adopted_bucket_saves_what_its_provider_bills_less() {
     let amounts = last.split('$').skip(1).map(|rest| rest.split(' ').next().unwrap_or_default());
     let amounts: Vec<f64> =
         amounts.filter_map(|text| text.trim_end_matches('.').parse().ok()).collect();
-    // A busy machine plans later, so the two are only asked to be savings of some hundred dollars.
-    assert!(
-        amounts.len() == 2 && amounts.iter().all(|amount| (100.0..700.0).contains(amount)),
-        "{last}"
-    );
+    let [billed, ledger] = amounts[..] else { panic!("two amounts were expected: {last}") };
+
+    // A busy machine plans later and saves less, but both sides must agree on the amount.
+    assert!((100.0..700.0).contains(&billed), "{last}");
+    assert!(LEDGER_TO_BILL.contains(&(ledger / billed)), "{last}");
+    eprintln!("{last}");
     assert_eq!(ask(&server, &["adopt", "status"]), Some(serde_json::json!({ "buckets": [] })));
 }

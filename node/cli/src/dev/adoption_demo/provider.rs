@@ -1,11 +1,11 @@
 //! The simulated provider of a demonstration, with one company's bucket. Objects have sizes but no bytes. It
-//! keeps an access log, carries out lifecycle rules by tag each night, and bills by arithmetic of its own.
+//! keeps an access log, carries out lifecycle rules by tag, and bills by arithmetic of its own.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use chrono::DateTime;
+use chrono::{DateTime, Datelike};
 use serde_json::Value;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::prices::{Book, Tier, books};
@@ -15,7 +15,6 @@ pub const LOGS: &str = "company-logs";
 pub const CLASSES: [&str; 3] = ["STANDARD", "STANDARD_IA", "GLACIER_IR"];
 
 const GIGABYTE: u64 = 1 << 30;
-const MONTH_DAYS: f64 = 365.25 / 12.0;
 const TAG_MONTH_NANO_USD: f64 = 1_000.0;
 
 /// The log is older than the demonstration, and the objects are older still.
@@ -61,6 +60,8 @@ pub struct Provider {
     book: Book,
     /// The day since 1970 that ends next.
     day: u64,
+    /// The day on which the rules were last applied.
+    rules_day: u64,
     pub objects: BTreeMap<String, Object>,
     pub logs: BTreeMap<String, Object>,
     /// The key and value of a tag, and the class that it leads to.
@@ -78,8 +79,16 @@ impl Provider {
         });
         let (bill, logs, rules) = (Bill::default(), BTreeMap::new(), Vec::new());
         let (book, day) = (books::builtin(), since_s / DAY_S);
-        let mut provider =
-            Self { book, day, objects: objects.collect(), logs, rules, bill, untouched: bill };
+        let mut provider = Self {
+            book,
+            day,
+            rules_day: day,
+            objects: objects.collect(),
+            logs,
+            rules,
+            bill,
+            untouched: bill,
+        };
         (day - LOGGED_DAYS..day).for_each(|past| provider.deliver_log(past, (past + 1) * DAY_S));
         provider
     }
@@ -107,7 +116,24 @@ impl Provider {
         (self.bill, self.untouched) =
             (self.with_day(self.bill, None), self.with_day(self.untouched, Some(CLASSES[0])));
         let tagged = self.objects.values().filter(|object| object.tagging.is_some()).count();
-        self.bill.requests += tagged as f64 * TAG_MONTH_NANO_USD / MONTH_DAYS;
+        self.bill.requests += tagged as f64 * TAG_MONTH_NANO_USD / month_days(self.day);
+        self.deliver_log(
+            self.day,
+            SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
+        );
+        self.day += 1;
+    }
+
+    /// Applies the lifecycle rules, at most once a day, when the bucket is listed.
+    ///
+    /// The ledger counts a transition from the first listing that shows it. In real time a node lists
+    /// every night. Here a busy machine can miss many nights, which would understate the saving.
+    pub fn apply_rules(&mut self) {
+        if self.rules_day == self.day {
+            return;
+        }
+        self.rules_day = self.day;
+
         for [key, value, class] in self.rules.clone() {
             let (tag, fee) = (
                 format!("<Key>{key}</Key><Value>{value}</Value>"),
@@ -120,11 +146,6 @@ impl Provider {
                 }
             }
         }
-        self.deliver_log(
-            self.day,
-            SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
-        );
-        self.day += 1;
     }
 
     /// Adds a day's storage and reads, in the classes of the objects or all in one.
@@ -136,7 +157,7 @@ impl Provider {
             )
         };
         for (prices, gigabytes) in self.objects.values().map(priced) {
-            bill.storage += prices.storage.0 as f64 * gigabytes / MONTH_DAYS;
+            bill.storage += prices.storage.0 as f64 * gigabytes / month_days(self.day);
         }
         for (prices, gigabytes) in
             read_on(self.day).filter_map(|(key, _)| self.objects.get(&key)).map(priced)
@@ -162,6 +183,12 @@ impl Provider {
             object(text.len() as u64, delivered_s, text),
         );
     }
+}
+
+/// AWS prices storage by the calendar month, so a day in February costs more than one in March.
+fn month_days(day: u64) -> f64 {
+    let date = DateTime::from_timestamp((day * DAY_S).cast_signed(), 0).unwrap_or_default();
+    f64::from(date.num_days_in_month())
 }
 
 fn object(size_bytes: u64, modified_s: u64, text: String) -> Object {

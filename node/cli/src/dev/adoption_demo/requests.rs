@@ -44,6 +44,11 @@ async fn answer(
         _ if parameters.contains_key("list-type") => prices.list.0,
         _ => prices.get.0,
     } as f64;
+
+    if bucket == BUCKET && parameters.contains_key("list-type") {
+        provider.apply_rules();
+    }
+
     let found = match (bucket, key) {
         (BUCKET | LOGS, "") => {
             of_bucket(provider, bucket, &parameters).map(IntoResponse::into_response)
