@@ -32,11 +32,12 @@ use crate::history::{CoverageGoal, Line, Recorder};
 use crate::html;
 use crate::operation::Call;
 use crate::plant::{self, Damage};
-use crate::process::{self, Program, Ready};
+use crate::process::{Program, Ready};
 use crate::regions;
 use crate::revocation::Users;
 use crate::s3::S3;
 use crate::sandbox;
+use crate::server_logs;
 use crate::simulate::{coverage_goal, selected_workloads};
 use crate::verified::{self, SelfCheck};
 use crate::workload::run::{self, Acknowledged, ClientContext};
@@ -99,7 +100,7 @@ pub struct Args {
     /// How many operations the regions must acknowledge. If need be, they go on after `--time`.
     #[arg(long, default_value_t = 0, requires = "clusters")]
     operations: u32,
-    /// The server to test [default: the one of this workspace, built first].
+    /// The server to test. `tests/run --exec vaultaire-jepsen` builds one and names it.
     #[arg(long, env = "VAULTAIRE_BINARY")]
     binary: Option<PathBuf>,
     /// A mistake to plant in the server (`VAULTAIRE_PLANT`), which must be built with planted
@@ -138,11 +139,11 @@ impl Args {
     }
 }
 
-/// Builds the server unless `--binary` names one, and answers its path. Where the machine allows
-/// namespaces, this re-executes the program inside new ones.
-pub fn build_and_enter_sandbox(args: &Args) -> Result<PathBuf, Error> {
-    let binary =
-        args.binary.clone().map_or_else(|| process::build(args.mistake().is_some()), Ok)?;
+/// Returns the path of the server. Where the machine allows namespaces, this re-executes the program
+/// inside new ones.
+pub fn enter_sandbox(args: &Args) -> Result<PathBuf, Error> {
+    let advice = "name it with --binary, or use `tests/run --exec vaultaire-jepsen`";
+    let binary = args.binary.clone().ok_or_else(|| Error::command("finding the server", advice))?;
     let binary = std::path::absolute(&binary).map_err(Error::file("find", &binary))?;
     // Regions need none: their links are proxies on the loopback interface.
     if !sandbox::is_inside() && args.clusters.is_none() {
@@ -379,6 +380,10 @@ async fn finish(
             violations.push(Violation::new(ViolationKind::Server, "", detail));
         }
     }
+    for failure in server_logs::failures(dir)? {
+        violations.push(Violation::new(ViolationKind::Server, "", failure));
+    }
+
     let mut judgement = check::judge(dir, CONFIGURATIONS_MAX)?;
     judgement.verified = verified;
     if !violations.is_empty() {

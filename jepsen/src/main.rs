@@ -21,6 +21,7 @@ mod regions;
 mod revocation;
 mod s3;
 mod sandbox;
+mod server_logs;
 mod sessions;
 mod simulate;
 mod stored;
@@ -72,7 +73,7 @@ fn main() -> ExitCode {
     let command = command.unwrap_or(Command::Run(run));
     // Runs before the runtime starts threads, since it may re-execute this program.
     let binary = match &command {
-        Command::Run(args) => cluster_run::build_and_enter_sandbox(args),
+        Command::Run(args) => cluster_run::enter_sandbox(args),
         Command::Simulate(_) | Command::Check(_) => Ok(PathBuf::new()),
     };
     // Virtual time needs a single thread.

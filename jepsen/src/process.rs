@@ -1,5 +1,7 @@
 //! Starts, awaits and ends the server as a process. `cluster` and `faults` decide when.
 
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -48,30 +50,6 @@ pub struct Server {
 pub struct Program {
     pub binary: PathBuf,
     pub planted: Option<String>,
-}
-
-/// Builds the server of this workspace, with planted mistakes if asked. `cargo run` builds only the
-/// harness, so the server beside it could be outdated.
-pub fn build(with_planted: bool) -> Result<PathBuf, Error> {
-    let own = std::env::current_exe().map_err(Error::file("find", Path::new("this program")))?;
-    let profile_dir = own.parent().unwrap_or(Path::new("."));
-    let target_dir = profile_dir.parent().unwrap_or(Path::new("."));
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = std::process::Command::new(cargo);
-    command.args(["build", "--locked", "--bin", "vaultaire", "--target-dir"]).arg(target_dir);
-    if profile_dir.ends_with("release") {
-        command.arg("--release");
-    }
-    if with_planted {
-        command.args(["--features", "vaultaire-proto/planted"]);
-    }
-    eprintln!("building the server; --binary names one that is built already");
-    let built =
-        command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["--package", "vaultaire"]).status();
-    match built {
-        Ok(status) if status.success() => Ok(profile_dir.join("vaultaire")),
-        ended => Err(Error::command("cargo build --bin vaultaire", status(ended))),
-    }
 }
 
 /// Spawns a server process that appends its log to a file.
@@ -201,12 +179,16 @@ pub fn last_line(text: &str) -> &str {
     text.trim().lines().last().unwrap_or_default()
 }
 
-/// A free port below the range for outgoing connections, so that no client takes it while the
-/// server is down.
-pub fn free_port(first: u16) -> Option<u16> {
-    const PORTS: u16 = 8_000;
-    const LOWEST: u16 = 20_000;
-    (0..PORTS)
-        .map(|step| LOWEST + first.wrapping_add(step) % PORTS)
-        .find(|port| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok())
+/// A port that stays reserved until this process exits, so that no client and no concurrent test
+/// takes it while the server is down. `tests/src/cluster.rs` describes the reservation.
+pub fn reserve_port() -> Option<u16> {
+    let reserve = |port: u16| -> std::io::Result<()> {
+        let name = SocketAddr::from_abstract_name(format!("vaultaire-test-port-{port}"))?;
+        let reservation = UnixDatagram::bind_addr(&name)?;
+        std::net::TcpListener::bind(("127.0.0.1", port))?;
+
+        std::mem::forget(reservation);
+        Ok(())
+    };
+    (12_000..19_000).find(|port| reserve(*port).is_ok())
 }

@@ -27,6 +27,7 @@ use self::region::{Node, Region};
 use crate::error::Error;
 use crate::faults::Nemesis;
 use crate::process::Program;
+use crate::server_logs;
 
 /// How long a run may go on after its time until it has done enough, and how much longer for each
 /// operation that it was asked for.
@@ -108,6 +109,10 @@ async fn run_to_end(settings: &Settings) -> Result<Report, Error> {
         stop: AtomicBool::new(false),
     });
     let worked = work(settings, &world, &mut nodes, &links, &asked).await;
+    for failure in server_logs::failures(dir)? {
+        world.history.record(Event::Trouble(failure));
+    }
+
     let events = world.history.save(dir)?;
     worked.map(|()| judge::judge(&events))
 }

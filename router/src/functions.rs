@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use http::StatusCode;
 use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, ETAG, EXPIRES, IF_MODIFIED_SINCE};
 use tokio::sync::OwnedSemaphorePermit;
-use vaultaire_functions::call::{DATA_BYTES_MAX, Failure};
+use vaultaire_functions_client::call::{DATA_BYTES_MAX, Failure};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::Bucket;

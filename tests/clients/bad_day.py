@@ -19,6 +19,7 @@ import time
 
 sys.dont_write_bytecode = True
 
+import server_logs
 from cluster import Place, form
 from load import Load, balanced, connect
 from tools import OWN_NAMESPACES
@@ -114,6 +115,7 @@ def main():
     with contextlib.ExitStack() as stack:
         run("mount", "-t", "tmpfs", "tmpfs", "/run")
         folder = stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))
+        stack.enter_context(server_logs.checked(folder))
         hosts = three_hosts(folder)
         for host in hosts:
             stack.callback(run, "umount", "--lazy", host.disk)

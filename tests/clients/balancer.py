@@ -19,6 +19,7 @@ import time
 
 sys.dont_write_bytecode = True
 
+import server_logs
 from cluster import form
 from load import Load, at_work, balanced, connect
 from moves import FORMS_WITHIN_S, LASTS_S, TIERS, Moves
@@ -51,6 +52,7 @@ def main():
     args = arguments.parse_args()
     with contextlib.ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory())
+        stack.enter_context(server_logs.checked(folder))
         since = time.time() + FORMS_WITHIN_S
         hasty = [f"--demo-since={int(since * 1000)}"]
         members = form(os.path.abspath(args.bin), folder, 3, fixed_ports=True, learners=1, tiers=list(TIERS), arguments=hasty)

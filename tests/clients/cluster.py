@@ -3,12 +3,13 @@
 import contextlib
 import json
 import os
-import random
 import signal
 import socket
 import subprocess
 import time
 import typing
+
+import server_logs
 
 # The same values as in `src/cluster.rs`, which opens clusters that were formed here.
 ACCESS_KEY, SECRET_KEY, BUCKET, REGION = "VTCLUSTERTEST", "a-secret-for-tests-of-clusters", "data", "us-east-1"
@@ -21,19 +22,15 @@ COMMAND_MAX_S = 120
 LOG_SHOWN = 4000
 
 
-GIVEN_PORTS = set()
-
-
 def free_port():
-    """A free port that the system does not assign by itself, so that it is still free after a
-    restart. No port is returned twice, because nodes start to listen later."""
-    for port in random.sample(range(20_000, 32_000), 1000):
-        with socket.socket() as probe:
+    """A port that stays reserved until this process exits. `src/cluster.rs` describes the reservation."""
+    for port in range(12_000, 19_000):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as reservation, socket.socket() as probe:
             with contextlib.suppress(OSError):
+                reservation.bind(f"\0vaultaire-test-port-{port}")
                 probe.bind(("127.0.0.1", port))
-                if port not in GIVEN_PORTS:
-                    GIVEN_PORTS.add(port)
-                    return port
+                reservation.detach()
+                return port
     raise RuntimeError("no port is free")
 
 
@@ -85,6 +82,7 @@ class Node:
 
     def start(self):
         with open(self.data_dir + ".log", "a") as log:
+            server_logs.watch(log.name)
             line = [*self.program, "server", "--config", self.config, *self.arguments]
             self.process = subprocess.Popen(line, stdout=subprocess.PIPE, stderr=log, text=True)
         line = self.process.stdout.readline()

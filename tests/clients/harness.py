@@ -21,12 +21,16 @@ import traceback
 import urllib.error
 import urllib.request
 
+import server_logs
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 READY_TIMEOUT_S = 30
 STOP_TIMEOUT_S = 20
 COMMAND_TIMEOUT_S = 180
 REGION = "us-east-1"
 MIB = 1024 * 1024
+# For boto3. A retry would hide a failed request.
+NO_RETRIES = {"retries": {"total_max_attempts": 1}}
 
 # The columns of the works-with table, in its order.
 COLUMNS = ["put", "get", "range", "list", "odd keys", "multipart", "copy", "delete many", "presign", "conditional", "own job"]
@@ -130,6 +134,7 @@ class Server:
         if tls:
             command.append("--tls")
         self.log = open(self.log_path, "wb")
+        server_logs.watch(self.log_path)
         self.process = subprocess.Popen(
             command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=self.log, text=True
         )
@@ -197,6 +202,9 @@ class Lane:
             AWS_DEFAULT_REGION=REGION,
             AWS_REGION=REGION,
             AWS_EC2_METADATA_DISABLED="true",
+            AWS_MAX_ATTEMPTS="1",
+            RCLONE_RETRIES="1",
+            RCLONE_LOW_LEVEL_RETRIES="1",
             AWS_PAGER="",
             PYTHONWARNINGS="ignore",
         )
@@ -217,7 +225,7 @@ class Lane:
         return boto3.client(
             "s3", endpoint_url=self.endpoint.url, region_name=REGION, verify=self.endpoint.ca_file or None,
             aws_access_key_id=self.endpoint.access_key, aws_secret_access_key=self.endpoint.secret_key,
-            config=botocore.client.Config(**config),
+            config=botocore.client.Config(**NO_RETRIES | config),
         )
 
     def path(self, name):

@@ -15,6 +15,7 @@ import signal
 import sys
 
 import harness
+import server_logs
 
 LANES = [
     "boto3", "awscli", "aws_sdk_rust", "aws_sdk_js", "rclone", "s3cmd", "restic", "pyarrow", "duckdb", "deltalake", "browser",
@@ -42,7 +43,7 @@ def main():
     args = arguments()
     # SIGTERM raises an exception, so that the server is stopped on the way out.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    with harness.folder() as work_dir:
+    with harness.folder() as work_dir, server_logs.checked(work_dir):
         server = None
         try:
             if args.bin:

@@ -10,7 +10,7 @@ import boto3.s3.transfer
 import botocore.client
 import botocore.exceptions
 
-from harness import MIB, ODD_KEYS, REGION, check, payload, same
+from harness import MIB, NO_RETRIES, ODD_KEYS, REGION, check, payload, same
 
 
 def run(lane):
@@ -39,7 +39,7 @@ def client(lane, secret_key=None, **config):
         aws_access_key_id=lane.endpoint.access_key,
         aws_secret_access_key=secret_key or lane.endpoint.secret_key,
         verify=lane.endpoint.ca_file or None,
-        config=botocore.client.Config(**config) if config else None,
+        config=botocore.client.Config(**NO_RETRIES | config),
     )
 
 

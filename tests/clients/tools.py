@@ -69,26 +69,15 @@ class Tools:
         self.browser = None
         self.missing = {}
 
-    def install(self):
+    def install(self, only=None):
         with locked(self.folder):
             for name, install in (("python", self._python), ("node", self._node), ("restic", self._restic), ("browser", self._browser), ("debian", self._debian)):
+                if only not in (None, name):
+                    continue
                 try:
                     install()
                 except (OSError, subprocess.SubprocessError, RuntimeError) as error:
                     self.missing[name] = str(error)
-
-    def reason(self, lane):
-        """Why this lane cannot run, or None."""
-        needs = {"aws_sdk_js": "node", "restic": "restic", "browser": "browser", "s3fs": "debian", "boto3_debian": "debian", "awscli_debian": "debian"}
-        return self.missing.get("python") or self.missing.get(needs.get(lane, "python"))
-
-    def environment(self):
-        return {
-            "VAULTAIRE_NODE_MODULES": self.node_modules,
-            "VAULTAIRE_RESTIC": self.restic or "",
-            "VAULTAIRE_CHROMIUM": self.browser or "",
-            "PYTHONDONTWRITEBYTECODE": "1",
-        }
 
     def _once(self, name, path, install):
         install_once(self.folder, name, path, install)
@@ -120,10 +109,6 @@ class Tools:
             self.restic = shutil.which("restic")
         else:
             self.restic = self._unpacked("restic")
-
-    def interpreter(self, lane):
-        """The Python that a lane runs in. Debian's clients are installed for its own."""
-        return "/usr/bin/python3" if lane.endswith("_debian") else self.python
 
     def _debian(self):
         if os.path.exists("/usr/lib/python3/dist-packages/boto3") and os.path.exists("/usr/bin/aws") and shutil.which("s3fs"):

@@ -19,6 +19,7 @@ import time
 
 sys.dont_write_bytecode = True
 
+import server_logs
 from cluster import STOP_MAX_S, form, wait_until
 from load import Load, balanced, connect
 
@@ -72,10 +73,12 @@ def main():
     arguments.add_argument("--former", required=True)
     arguments.add_argument("--bin", required=True)
     arguments.add_argument("--haproxy", default="haproxy")
+    arguments.add_argument("--same-level", action="store_true", help="both have the same command level, so the former release must accept the data")
     args = arguments.parse_args()
     former = os.path.abspath(args.former)
     with contextlib.ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory())
+        stack.enter_context(server_logs.checked(folder))
         nodes = form(former, folder, 3, fixed_ports=True)
         stack.callback(lambda: [node.kill() for node in nodes])
         url = stack.enter_context(balanced(args.haproxy, folder, nodes))
@@ -88,7 +91,7 @@ def main():
         is_refused = is_refused_by(former, nodes[-1])
     print(f"{len(load.written)} objects put and read, {len(load.failures)} operations failed")
     load.show()
-    return 1 if load.failures or len(load.written) < OBJECTS_MIN or not is_refused else 0
+    return 1 if load.failures or len(load.written) < OBJECTS_MIN or is_refused == args.same_level else 0
 
 
 if __name__ == "__main__":

@@ -60,7 +60,7 @@ async fn archived_objects_are_restored_once_for_all_who_ask() {
     let secret = cluster.node(1).config.with_file_name("deep.secret");
     std::fs::write(&secret, &endpoint.secret_key).expect("a file can be written");
     add_backend(&mut cluster, &[1], |_| section(&endpoint));
-    cluster.wait_until("every node knows the archive", |cluster| {
+    cluster.run_worker_until("backends", "every node knows the archive", |cluster| {
         (1..=3).all(|node| tier(cluster, node, "deep")["storage_class"] == "DEEP_ARCHIVE")
     });
     let (one, three) = (cluster.client(1), cluster.client(3));

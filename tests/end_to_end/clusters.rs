@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Output;
 
-use aws_sdk_s3::config::retry::RetryConfig;
 use aws_sdk_s3::primitives::ByteStream;
 use serde_json::Value;
 use vaultaire_tests::client::{Endpoint, connect};
 use vaultaire_tests::cluster::{BUCKET, Cluster, Role};
-use vaultaire_tests::process::{KilledOnDrop, Process};
+use vaultaire_tests::process::{Background, Process};
 use vaultaire_tests::server::FREE_PORTS;
 
 use crate::console::{refused, vaultaire};
@@ -83,10 +82,7 @@ async fn a_minority_refuses_writes_and_loses_nothing() {
     put(&cluster, 1, "before", b"kept").await;
     cluster.kill(2);
     cluster.kill(3);
-    let config = cluster.client(1).config().to_builder();
-    // The SDK would retry for minutes.
-    let client =
-        aws_sdk_s3::Client::from_conf(config.retry_config(RetryConfig::disabled()).build());
+    let client = cluster.client(1);
     let body = ByteStream::from_static(b"lost?");
     let put_alone = client.put_object().bucket(BUCKET).key("alone").body(body).send().await;
     let error = put_alone.expect_err("no majority is there");
@@ -264,8 +260,7 @@ fn machines_of_one_template_join_by_themselves_with_one_token() {
         });
         number
     });
-    let first = cluster.command(waiting[0]).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-    let first = KilledOnDrop(first.expect("the binary can be started"));
+    let first = Background::start(&mut cluster.command(waiting[0]));
     cluster.wait_until("a waiting node is alive", |cluster| {
         try_get(&cluster.node(waiting[0]).http, "/livez").is_ok_and(|(status, _)| status == 200)
     });

@@ -1,8 +1,9 @@
 //! Configuration files: errors are reported with their line, and a valid file starts a node.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
+use vaultaire_tests::process::Background;
 
 use crate::console::{run, vaultaire};
 
@@ -185,13 +186,14 @@ fn a_sound_file_starts_a_node_that_tells_its_service_manager() {
     manager.set_read_timeout(Some(READY_MAX)).expect("a timeout");
     let mut server = server(&path);
     server.env("NOTIFY_SOCKET", folder.path().join("notify"));
-    let mut server = server.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
+    let mut background = Background::start(&mut server);
+    let server = &mut background.child.0;
     let mut buffer = [0; 64];
     let told = manager.recv(&mut buffer);
     let mut status = vaultaire(&["status", "--json", "--data-dir"]);
     status.arg(folder.path().join("data"));
     let status = run(status);
-    let pid = rustix::process::Pid::from_child(&server);
+    let pid = rustix::process::Pid::from_child(server);
     rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it can be signalled");
     let deadline = Instant::now() + READY_MAX;
     let ended = loop {

@@ -170,8 +170,9 @@ async fn nothing_is_encrypted_or_locked_before_every_node_can_read_it() {
         assert_eq!(refusal.code(), Some("SlowDown"));
     }
     cluster.upgrade(3);
-    cluster
-        .wait_until("there is a key", |cluster| cluster.run_cli(3, &["status"])["ring_key"] == 1);
+    cluster.run_worker_until("encryption", "there is a key", |cluster| {
+        cluster.run_cli(3, &["status"])["ring_key"] == 1
+    });
     let client = cluster.client(3);
     let ask = client.put_object().bucket(BUCKET).key("sealed").body(plan().into());
     ask.server_side_encryption(ServerSideEncryption::Aes256).send().await.expect("a put");

@@ -25,7 +25,7 @@ async fn expire(cluster: &Cluster, node: usize, prefix: &str) {
 }
 
 fn wait_for_objects(cluster: &Cluster, node: usize, count: u64) {
-    cluster.wait_until("objects expire", |cluster| {
+    cluster.run_worker_until("lifecycle", "objects expire", |cluster| {
         cluster.run_cli(node, &["bucket", "info", BUCKET])["objects"] == count
     });
 }
@@ -38,7 +38,10 @@ async fn what_rules_let_go_goes_and_much_at_once_needs_a_confirmation() {
     }
     put(&cluster, 1, "first/a", "x").await;
     expire(&cluster, 1, "first/").await;
-    wait_for_objects(&cluster, 1, 6);
+    // The first expiration is left to the worker's own timer.
+    cluster.wait_until("an object expires", |cluster| {
+        cluster.run_cli(1, &["bucket", "info", BUCKET])["objects"] == 6
+    });
 
     cluster.kill(1);
     put(&cluster, 2, "second/a", "x").await;
@@ -47,7 +50,9 @@ async fn what_rules_let_go_goes_and_much_at_once_needs_a_confirmation() {
 
     expire(&cluster, 3, "").await;
     let preview = ["lifecycle", "preview", BUCKET];
-    cluster.wait_until("the rules wait", |cluster| cluster.run_cli(2, &preview)["state"] == "held");
+    cluster.run_worker_until("lifecycle", "the rules wait", |cluster| {
+        cluster.run_cli(2, &preview)["state"] == "held"
+    });
     assert_eq!(cluster.run_cli(3, &preview)["removed"]["versions"], 6);
     wait_for_objects(&cluster, 2, 6);
     cluster.run_cli(2, &["lifecycle", "confirm", BUCKET]);

@@ -1,6 +1,5 @@
 //! A disk that is not mounted when its node starts.
 
-use aws_sdk_s3::config::retry::RetryConfig;
 use vaultaire_tests::server::{Options, Server};
 
 use crate::console::on;
@@ -22,9 +21,8 @@ async fn a_node_runs_without_a_disk_that_is_not_mounted() {
     let client = server.client();
     let head = client.head_object().bucket(&bucket).key("kept").send().await.expect("HEAD");
     assert_eq!(head.content_length(), Some(10_000));
-    let once = aws_sdk_s3::config::Builder::default().retry_config(RetryConfig::disabled());
     let get = client.get_object().bucket(&bucket).key("kept");
-    let refused = get.customize().config_override(once).send().await.expect_err("no bytes");
+    let refused = get.send().await.expect_err("no bytes");
     let status = refused.raw_response().map(|response| response.status().as_u16());
     let said = format!("{:?}", refused.into_service_error());
     assert!(status == Some(503) && said.contains("cannot be reached"), "{status:?} {said}");
@@ -37,6 +35,7 @@ async fn a_node_runs_without_a_disk_that_is_not_mounted() {
     std::fs::remove_dir(&hot).expect("it is still empty");
     std::fs::rename(&aside, &hot).expect("a folder can be moved");
     wait_until("taking up the disk again", || {
+        on(&server, &["workers", "run", "missing-backends", "--wait"]).done();
         let list = on(&server, &["backend", "list", "--json"]).done().json();
         list["backends"][0]["configured"] == true
     });

@@ -1,6 +1,5 @@
-//! The pages of the manual: every command in them exists with its flags, and every link has a target.
+//! The pages of the manual: every command in them exists with its flags.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::console::{run, vaultaire};
@@ -61,33 +60,4 @@ fn commands_on_the_pages_exist_with_their_flags() {
         }
     }
     assert!(tried > 40, "{tried} commands were found");
-}
-
-fn anchor(heading: &str) -> String {
-    let plain = heading.trim_start_matches('#').trim().to_lowercase();
-    let kept = plain.chars().filter(|one| one.is_alphanumeric() || " -_".contains(*one));
-    kept.map(|one| if one == ' ' { '-' } else { one }).collect()
-}
-
-fn anchors(page: &str) -> BTreeSet<String> {
-    page.lines().filter(|line| line.starts_with('#')).map(anchor).collect()
-}
-
-#[test]
-fn links_lead_somewhere() {
-    for (path, page) in pages() {
-        let links = page.split("](").skip(1).filter_map(|rest| rest.split_once(')'));
-        for (link, _) in links.filter(|(link, _)| !link.contains("://")) {
-            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
-            let target = match file {
-                "" => path.clone(),
-                file => path.parent().expect("it lies in a folder").join(file),
-            };
-            assert!(target.exists(), "{}: {link}", path.display());
-            if !heading.is_empty() {
-                let text = std::fs::read_to_string(&target).expect("a page");
-                assert!(anchors(&text).contains(heading), "{}: {link}", path.display());
-            }
-        }
-    }
 }

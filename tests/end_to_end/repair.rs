@@ -73,7 +73,7 @@ fn copies(cluster: &Cluster) -> u64 {
 
 /// Waits until a node has found the disks of all others, which takes a moment.
 fn wait_until_all_found(cluster: &Cluster, asked: usize) {
-    cluster.wait_until("every disk is found", |cluster| {
+    cluster.run_worker_until("backends", "every disk is found", |cluster| {
         backends(cluster, asked).iter().all(|row| row["configured"] == true)
     });
 }

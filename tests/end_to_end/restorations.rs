@@ -41,7 +41,7 @@ fn name(path: &Path) -> Option<String> {
 /// Waits until the cluster has stored what changed until now.
 fn wait_for_changes(cluster: &Cluster) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time").as_millis();
-    cluster.wait_until("the changes are stored", |cluster| {
+    cluster.run_worker_until("backups", "the changes are stored", |cluster| {
         stored(cluster, "l").iter().any(|name| name.parse::<u128>().is_ok_and(|at| at > now))
     });
 }
@@ -118,7 +118,9 @@ async fn a_restore_applies_what_the_cluster_has_stored_since_the_backup() {
             "{text}[backup]\nto = [\"hot\"]\npassphrase_file = \"passphrase\"\nchanges_every = \"1s\"\n"
         )
     });
-    cluster.wait_until("a backup is stored", |cluster| !stored(cluster, "b").is_empty());
+    cluster.run_worker_until("backups", "a backup is stored", |cluster| {
+        !stored(cluster, "b").is_empty()
+    });
     put(&cluster, 1, "written", b"since").await;
     let deleted = cluster.client(1).delete_object().bucket(BUCKET).key("deleted").send().await;
     deleted.expect("DELETE");
@@ -143,5 +145,7 @@ async fn a_restore_applies_what_the_cluster_has_stored_since_the_backup() {
     let deleted = cluster.client(1).get_object().bucket(BUCKET).key("deleted").send().await;
     assert!(deleted.is_err(), "a deletion holds too");
     // The restored cluster is of another generation, and begins with a backup of its own.
-    cluster.wait_until("a new backup is stored", |cluster| stored(cluster, "b").len() > 1);
+    cluster.run_worker_until("backups", "a new backup is stored", |cluster| {
+        stored(cluster, "b").len() > 1
+    });
 }

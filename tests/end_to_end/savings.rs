@@ -38,7 +38,9 @@ async fn all_commands_agree_on_what_two_copies_cost_and_where_they_are() {
             "[backends.cold]\nkind = \"disk\"\npath = \"cold-{node}\"\n[access_log]\nevery = \"1s\"\n"
         )
     });
-    cluster.wait_until("the tier is known", |cluster| tier(cluster, 1, "cold")["backends"] == 2);
+    cluster.run_worker_until("backends", "the tier is known", |cluster| {
+        tier(cluster, 1, "cold")["backends"] == 2
+    });
     let ask = |line: &[&str]| cluster.run_cli(1, line);
     ask(&["tier", "prices", "aws-us-east-1", "hot=STANDARD", "cold=GLACIER_IR"]);
     for key in ["moved", "back", "stays"] {

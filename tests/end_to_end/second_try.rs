@@ -2,11 +2,11 @@
 
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use vaultaire_tests::client::{Endpoint, connect};
-use vaultaire_tests::process::{KilledOnDrop, Process};
+use vaultaire_tests::process::{Background, Process};
 use vaultaire_tests::server::FREE_PORTS;
 
 use crate::console::{run, try_dev, vaultaire};
@@ -22,8 +22,7 @@ fn dev(folder: &Path, extra: &[&str]) -> Command {
 
 /// Kills the first start as soon as it has written a file.
 fn kill_at(folder: &Path, file: &str, extra: &[&str]) {
-    let started = dev(folder, extra).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-    let _killed = KilledOnDrop(started.expect("the binary that was found can be started"));
+    let _killed = Background::start(&mut dev(folder, extra));
     let deadline = Instant::now() + STEP_MAX;
     while !folder.join("data").join(file).exists() {
         assert!(Instant::now() < deadline, "{file} was never written");

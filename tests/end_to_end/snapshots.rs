@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 use aws_sdk_s3::primitives::ByteStream;
@@ -10,7 +9,7 @@ use futures::{StreamExt, stream};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use vaultaire_tests::cluster::{BUCKET, Cluster};
-use vaultaire_tests::process::KilledOnDrop;
+use vaultaire_tests::process::Background;
 
 /// With rows of 2 KiB, a snapshot of a shard has several chunks.
 const OBJECTS: usize = 3000;
@@ -48,14 +47,12 @@ fn leads_are_spread(cluster: &Cluster) -> bool {
 }
 
 /// Starts a node without waiting until it serves, which takes until it has caught up.
-fn begin(cluster: &Cluster, number: usize) -> KilledOnDrop {
-    let mut command = cluster.command(number);
-    command.stdout(Stdio::null()).stderr(Stdio::null());
-    KilledOnDrop(command.spawn().expect("the binary that was built can be started"))
+fn begin(cluster: &Cluster, number: usize) -> Background {
+    Background::start(&mut cluster.command(number))
 }
 
-fn signal(server: &KilledOnDrop, signal: Signal) {
-    kill_process(Pid::from_child(&server.0), signal).expect("a signal can be sent");
+fn signal(server: &Background, signal: Signal) {
+    kill_process(Pid::from_child(&server.child.0), signal).expect("a signal can be sent");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,10 +3,10 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use aws_sdk_s3::presigning::PresigningConfig;
+use vaultaire_tests::process::Background;
 use vaultaire_tests::server::{FREE_PORTS, Options, Server};
 
 use crate::console::{on, vaultaire};
@@ -158,11 +158,9 @@ fn a_first_start_that_is_cut_short_can_be_repeated() {
         let folder = tempfile::tempdir().expect("a temporary directory can be made");
         let data_dir = folder.path().join("data");
         let mut command = vaultaire(&["dev", "--json", "--data-dir"]);
-        command.arg(&data_dir).args(FREE_PORTS).stdout(Stdio::null()).stderr(Stdio::null());
-        let mut child = command.spawn().expect("it starts");
+        let first = Background::start(command.arg(&data_dir).args(FREE_PORTS));
         std::thread::sleep(Duration::from_millis(delay_ms));
-        child.kill().expect("a child of ours can be killed");
-        child.wait().expect("a killed child can be waited for");
+        drop(first);
         let server = Server::start(Options { data_dir: Some(data_dir), ..Options::default() });
         on(&server, &["verify", "--json"]).done();
     }

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::Output;
 use std::time::{Duration, Instant};
 
 use aws_sdk_s3::Client;
@@ -10,7 +10,7 @@ use aws_sdk_s3::types::{BucketVersioningStatus, VersioningConfiguration};
 use serde_json::Value;
 use tokio_util::task::AbortOnDropHandle;
 use vaultaire_tests::cluster::{BUCKET, Cluster, Role};
-use vaultaire_tests::process::KilledOnDrop;
+use vaultaire_tests::process::Background;
 use vaultaire_tests::server::{Options, Server};
 use vaultaire_tests::shown;
 
@@ -44,16 +44,10 @@ pub fn text(path: &Path) -> &str {
 /// How long nodes may take to hear that the cluster has gone on without them.
 const ENDS_MAX: Duration = Duration::from_secs(60);
 
-/// A process that nobody waits for.
-fn spawned(command: &mut Command) -> KilledOnDrop {
-    let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-    KilledOnDrop(child.expect("the binary can be started"))
-}
-
-async fn assert_all_end(former: &mut [KilledOnDrop]) {
+async fn assert_all_end(former: &mut [Background]) {
     let deadline = Instant::now() + ENDS_MAX;
-    for KilledOnDrop(node) in former {
-        while node.try_wait().expect("a child").is_none() {
+    for node in former {
+        while node.child.0.try_wait().expect("a child").is_none() {
             assert!(Instant::now() < deadline, "a former node goes on");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -125,7 +119,7 @@ async fn one_survivor_goes_on_and_those_that_come_back_serve_nothing() {
     );
     // Together they are a majority of the former cluster, until they hear of the new one.
     cluster.stop(1);
-    let mut former = [2, 3].map(|number| spawned(&mut cluster.command(number)));
+    let mut former = [2, 3].map(|number| Background::start(&mut cluster.command(number)));
     cluster.wait_until("the former majority serves", |cluster| answers(cluster, 2, "/readyz"));
     cluster.start_node(1);
     assert_all_end(&mut former).await;
@@ -156,7 +150,7 @@ async fn a_recovery_is_not_begun_while_the_nodes_that_were_given_up_serve_again(
         cluster.kill(number);
     }
     // In a container, the command runs beside a process that keeps it alive.
-    let maintained = spawned(cluster.command(1).arg("--maintenance"));
+    let maintained = Background::start(cluster.command(1).arg("--maintenance"));
     cluster.wait_until("the container is alive", |cluster| answers(cluster, 1, "/livez"));
     assert!(!answers(&cluster, 1, "/readyz"));
     cluster.run_cli(1, &[&recover[..], &["--give-up", "2,3"]].concat());
@@ -199,8 +193,8 @@ async fn a_shared_store_ends_former_nodes_that_do_not_reach_the_survivor() {
     cluster.start_node(1);
     cluster.stop(1);
     // Alone, it never has a majority.
-    assert_all_end(&mut [spawned(&mut cluster.command(3))]).await;
-    let mut former = [2, 3].map(|number| spawned(&mut cluster.command(number)));
+    assert_all_end(&mut [Background::start(&mut cluster.command(3))]).await;
+    let mut former = [2, 3].map(|number| Background::start(&mut cluster.command(number)));
     assert_all_end(&mut former).await;
     cluster.start_node(1);
     assert_readable(&cluster, 1).await;
@@ -316,6 +310,7 @@ async fn the_cluster_stores_backups_by_itself_and_keeps_what_they_refer_to() {
         format!("{text}[backup]\nto = [\"hot\"]\npassphrase_file = \"passphrase\"\nkeep = \"2d\"\n")
     });
     let list = |cluster: &Cluster| cluster.run_cli(1, &["backup", "list"]);
+    // The other tests of backups run the worker. This one relies on the worker's timer.
     cluster.wait_until("a backup is stored", |cluster| list(cluster)["backups"][0].is_object());
     let deleted = cluster.client(1).delete_object().bucket(BUCKET).key("kept").send().await;
     deleted.expect("DELETE");

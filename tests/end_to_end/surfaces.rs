@@ -2,11 +2,10 @@
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use vaultaire_tests::cluster::Cluster;
-use vaultaire_tests::process::KilledOnDrop;
+use vaultaire_tests::process::Background;
 use vaultaire_tests::server::{Options, Server};
 
 /// How long it may take until a node reports what it waits for.
@@ -33,8 +32,7 @@ async fn a_node_that_waits_for_a_quorum_says_so() {
     let mut cluster = Cluster::start(2);
     cluster.kill(1);
     cluster.kill(2);
-    let command = cluster.command(1).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-    let _alone = KilledOnDrop(command.expect("the binary that was found can be started"));
+    let _alone = Background::start(&mut cluster.command(1));
     let http = cluster.node(1).http.clone();
     let answers = |path: &str, status: u16, told: &str| {
         let deadline = Instant::now() + TOLD_MAX;

@@ -84,7 +84,7 @@ async fn objects_move_from_disk_to_disk_and_nobody_who_reads_them_notices() {
     let away = ["transition", &prefix, "--prefix", "--to", "tape"];
     refused(&cluster.try_run_cli(1, &away), "there is no tier tape: tiers are names of backends");
     add_backend(&mut cluster, &[3], cold);
-    cluster.wait_until("every node knows the tier", |cluster| {
+    cluster.run_worker_until("backends", "every node knows the tier", |cluster| {
         (1..=3).all(|node| tier(cluster, node, "cold")["backends"] == 3)
     });
     fill(&cluster.client(1)).await;
@@ -148,7 +148,7 @@ async fn a_store_that_one_node_has_is_a_tier_of_all() {
     let section = |class: &str| format!("{cloud}{class}");
     let class = "storage_class = \"GLACIER_IR\"\n";
     add_backend(&mut cluster, &[1], |_| section(class));
-    cluster.wait_until("every node knows the tier", |cluster| {
+    cluster.run_worker_until("backends", "every node knows the tier", |cluster| {
         (1..=3).all(|node| tier(cluster, node, "cloud")["storage_class"] == "GLACIER_IR")
     });
     fill(&cluster.client(3)).await;

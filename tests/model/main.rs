@@ -36,9 +36,9 @@
 //! gigabytes:
 //!
 //! ```text
-//! cargo run --release -p vaultaire-tests --bin vaultaire-model -- check           all full sizes
-//! cargo run --release -p vaultaire-tests --bin vaultaire-model -- check workers   one size
-//! cargo run --release -p vaultaire-tests --bin vaultaire-model -- mutants --steps how each mutant is found
+//! tests/run --exec vaultaire-model check           all full sizes
+//! tests/run --exec vaultaire-model check workers   one size
+//! tests/run --exec vaultaire-model mutants --steps how each mutant is found
 //! ```
 //!
 //! Not modelled: several versions of a key, multipart uploads, PUTs of several copies, lost

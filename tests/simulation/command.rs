@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use vaultaire_proto::planted::PlantedFault;
 use vaultaire_proto::steps::CrashPoint;
-use vaultaire_tests::simulation::disaster::Disaster;
-use vaultaire_tests::simulation::run::{Outcome, Plan, StepCounts, run};
-use vaultaire_tests::simulation::trace::TraceMode;
+use vaultaire_simulation::disaster::Disaster;
+use vaultaire_simulation::run::{Outcome, Plan, StepCounts, run};
+use vaultaire_simulation::trace::TraceMode;
 
 #[derive(Parser)]
 struct Arguments {

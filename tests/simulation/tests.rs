@@ -14,18 +14,19 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use vaultaire_cases::count;
 use vaultaire_proto::planted::PlantedFault;
 use vaultaire_proto::steps;
 use vaultaire_proto::{
     Catalog, Clock, Command, Consistency, GroupId, NodeId, Operation, Query, Response, state,
 };
-use vaultaire_tests::simulation::bootstrap;
-use vaultaire_tests::simulation::disaster::Disaster;
-use vaultaire_tests::simulation::node::{Node, NodeData, Nodes, ProcessEnd};
-use vaultaire_tests::simulation::run::{Crash, Outcome, Plan, run};
-use vaultaire_tests::simulation::trace::TraceMode;
-use vaultaire_tests::simulation::world::{Backends, World};
-use vaultaire_tests::simulation::{self, audit};
+use vaultaire_simulation::bootstrap;
+use vaultaire_simulation::disaster::Disaster;
+use vaultaire_simulation::node::{Node, NodeData, Nodes, ProcessEnd};
+use vaultaire_simulation::run::{Crash, Outcome, Plan, run};
+use vaultaire_simulation::trace::TraceMode;
+use vaultaire_simulation::world::{Backends, World};
+use vaultaire_simulation::{self as simulation, audit};
 
 #[test]
 fn a_founding_repeats_bit_by_bit() {
@@ -89,8 +90,8 @@ fn first_failure(seeds: std::ops::Range<u64>, plan: Plan) -> Option<Outcome> {
 #[test]
 fn clusters_survive_chaos() {
     let plan = Plan { chaos: CHAOS, ..Plan::default() };
-    let failed = first_failure(1..1 + SEEDS, plan);
-    let again = "cargo run -p vaultaire-tests --bin vaultaire-simulate -- --seconds 6 --seed";
+    let failed = first_failure(1..1 + count(SEEDS), plan);
+    let again = "tests/run --exec vaultaire-simulate --seconds 6 --seed";
     if let Some(Outcome { seed, failures, .. }) = failed {
         panic!("{}\nagain with: {again} {seed} --trace FILE", failures.join("\n"));
     }
@@ -319,8 +320,8 @@ const REGION_SEEDS: u64 = 12;
 #[test]
 fn two_regions_agree_and_their_marks_are_true() {
     let plan = Plan { regions: true, ..Plan::default() };
-    let again = "cargo run -p vaultaire-tests --bin vaultaire-simulate -- --regions --seed";
-    if let Some(Outcome { seed, failures, .. }) = first_failure(1..1 + REGION_SEEDS, plan) {
+    let again = "tests/run --exec vaultaire-simulate --regions --seed";
+    if let Some(Outcome { seed, failures, .. }) = first_failure(1..1 + count(REGION_SEEDS), plan) {
         panic!("{}\nagain with: {again} {seed} --trace FILE", failures.join("\n"));
     }
     assert_eq!(run(1, plan).sum, run(1, plan).sum, "a second run took another course");
@@ -347,9 +348,8 @@ fn custody_plan() -> Plan {
 #[test]
 fn an_owned_bucket_loses_no_write_of_either_side() {
     let plan = custody_plan();
-    let again =
-        "cargo run -p vaultaire-tests --bin vaultaire-simulate -- --custody --seconds 10 --seed";
-    if let Some(Outcome { seed, failures, .. }) = first_failure(1..1 + CUSTODY_SEEDS, plan) {
+    let again = "tests/run --exec vaultaire-simulate --custody --seconds 10 --seed";
+    if let Some(Outcome { seed, failures, .. }) = first_failure(1..1 + count(CUSTODY_SEEDS), plan) {
         panic!("{}\nagain with: {again} {seed} --trace FILE", failures.join("\n"));
     }
     assert_eq!(run(1, plan).sum, run(1, plan).sum, "a second run took another course");

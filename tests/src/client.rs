@@ -1,7 +1,8 @@
-//! The AWS SDK for Rust, pointed at one endpoint. It adds no behaviour to the SDK.
+//! The AWS SDK for Rust, pointed at one endpoint.
 
 use aws_credential_types::Credentials;
 use aws_sdk_s3::Client;
+use aws_sdk_s3::config::retry::RetryConfig;
 use aws_sdk_s3::config::{BehaviorVersion, Region, SharedHttpClient};
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
 use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
@@ -25,7 +26,7 @@ impl Endpoint {
     }
 }
 
-/// Creates a client like an application would: path style, SDK defaults for the rest.
+/// Creates a client with path-style addresses and without retries, which would hide failures.
 pub fn connect(endpoint: &Endpoint) -> Client {
     let credentials = Credentials::new(
         endpoint.access_key.as_str(),
@@ -41,8 +42,14 @@ pub fn connect(endpoint: &Endpoint) -> Client {
         .credentials_provider(credentials)
         .http_client(http_client(endpoint))
         .force_path_style(true)
+        .retry_config(RetryConfig::disabled())
         .build();
     Client::from_conf(config)
+}
+
+/// The same client with the SDK's standard retries, for requests that meet a deliberate fault.
+pub fn with_retries(client: &Client) -> Client {
+    Client::from_conf(client.config().to_builder().retry_config(RetryConfig::standard()).build())
 }
 
 fn http_client(endpoint: &Endpoint) -> SharedHttpClient {

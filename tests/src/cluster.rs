@@ -3,9 +3,10 @@
 //! added. The processes are controlled only through command line, configuration files and signals.
 
 use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -14,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::client::{self, Endpoint};
 use crate::process::Process;
-use crate::server::{binary, binary_with_faults, clean_command};
+use crate::server::{binary, clean_command};
 
 const ACCESS_KEY: &str = "VTCLUSTERTEST";
 const SECRET_KEY: &str = "a-secret-for-tests-of-clusters";
@@ -25,9 +26,8 @@ pub const OLDER_RELEASE: (&str, &str) = ("VAULTAIRE_OLD_RELEASE", "1");
 /// The bucket that the first node creates.
 pub const BUCKET: &str = "data";
 
-/// Below the ports that Linux assigns by itself (32768 and up), and above those of common services.
-const FIRST_FREE_PORT: u16 = 20_000;
-const FREE_PORTS: u32 = 12_000;
+/// Below the ports that `vaultaire dev` (20000 and up) and Linux (32768 and up) choose by themselves.
+const TEST_PORTS: std::ops::Range<u16> = 12_000..19_000;
 
 /// The addresses in the recorded clusters of former releases, which `clients/cluster.py` assigned:
 /// each node has its own loopback address. Only one such cluster can run at a time, so a listener
@@ -299,6 +299,11 @@ impl Cluster {
         self.nodes[number - 1].process = None;
     }
 
+    /// Accepts failures whose log line contains this text, until the process ends.
+    pub fn expect_failure(&mut self, number: usize, text: &str) {
+        self.running(number).expect_failure(text);
+    }
+
     pub fn log(&self, number: usize) -> String {
         std::fs::read_to_string(&self.node(number).log).expect("a log")
     }
@@ -354,6 +359,21 @@ impl Cluster {
         }
     }
 
+    /// Runs one step of a worker on every running node, since any of them may lead a shard.
+    pub fn run_worker(&self, name: &str) {
+        for (number, _) in (1..).zip(&self.nodes).filter(|(_, node)| node.process.is_some()) {
+            self.run_cli(number, &["workers", "run", name, "--wait", "--timeout", "60s"]);
+        }
+    }
+
+    /// Like [`Self::wait_until`], without waiting for the pauses of the worker that does the work.
+    pub fn run_worker_until(&self, name: &str, what: &str, holds: impl Fn(&Self) -> bool) {
+        self.wait_until(what, |cluster| {
+            cluster.run_worker(name);
+            holds(cluster)
+        });
+    }
+
     /// The last lines of all logs.
     pub fn logs(&self) -> String {
         let logs = self.nodes.iter().filter_map(|node| node.process.as_ref());
@@ -382,7 +402,7 @@ fn vaultaire(args: &[&str]) -> Command {
 }
 
 fn with_fault((name, value): (&str, &str)) -> Command {
-    let mut command = clean_command(binary_with_faults());
+    let mut command = clean_command(binary());
     command.env(name, value);
     command
 }
@@ -407,17 +427,21 @@ fn lock_kept_addresses() -> TcpListener {
     }
 }
 
-/// A free port. Peers must know it before the node listens, and it must still be free after a
-/// restart, so it is none that the system assigns. Each test process starts its search elsewhere.
+/// A port that stays reserved until this process exits, also while its node is down.
+///
+/// The reservation is an abstract socket named after the port. The Python fixtures and the fault
+/// harness use the same names, so concurrent tests never share a port.
 pub fn free_address() -> String {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    for _ in 0..FREE_PORTS {
-        let place =
-            std::process::id().wrapping_mul(97).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
-        let port = FIRST_FREE_PORT + u16::try_from(place % FREE_PORTS).expect("few ports");
+    for port in TEST_PORTS {
+        let name = SocketAddr::from_abstract_name(format!("vaultaire-test-port-{port}"));
+        let Ok(reservation) = UnixDatagram::bind_addr(&name.expect("the name is short")) else {
+            continue;
+        };
+
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+            std::mem::forget(reservation);
             return format!("127.0.0.1:{port}");
         }
     }
-    panic!("no port is free");
+    panic!("no port in {TEST_PORTS:?} is free");
 }

@@ -1,7 +1,6 @@
 //! A `vaultaire` server process: started, ready when it prints its line of JSON, then killed or
 //! stopped. Its command line is up to the caller.
 
-use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -9,6 +8,8 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+
+use crate::server_log::ServerLog;
 
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const STOP_TIMEOUT: Duration = Duration::from_secs(45);
@@ -26,10 +27,29 @@ impl Drop for KilledOnDrop {
     }
 }
 
-/// A running process, killed when this is dropped.
+/// A server that may never become ready. Dropping it kills the process and checks its log.
+#[derive(Debug)]
+pub struct Background {
+    pub child: KilledOnDrop,
+    _log: ServerLog,
+}
+
+impl Background {
+    pub fn start(command: &mut Command) -> Self {
+        let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
+        let (log, stderr) = ServerLog::open(file.path());
+        let child = command.stdout(Stdio::null()).stderr(stderr).spawn();
+
+        Self { child: KilledOnDrop(child.expect("the binary can be started")), _log: log }
+    }
+}
+
+/// A server that is ready. Dropping it kills the process and checks its log.
 #[derive(Debug)]
 pub struct Process {
     child: KilledOnDrop,
+    // Declared after the child, so that the process has ended when its log is checked.
+    log: ServerLog,
     ready: Value,
     log_path: PathBuf,
 }
@@ -37,16 +57,21 @@ pub struct Process {
 impl Process {
     /// Starts a command and waits for its ready line. Panics with the end of the log if none comes.
     pub fn start(mut command: Command, log_path: &Path) -> Self {
-        let log = File::options().create(true).append(true).open(log_path).expect("the log opens");
-        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log).spawn();
+        let (log, stderr) = ServerLog::open(log_path);
+        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(stderr).spawn();
         let mut child = KilledOnDrop(child.expect("the binary that was found can be started"));
         match wait_until_ready(&mut child.0) {
-            Ok(ready) => Self { child, ready, log_path: log_path.to_owned() },
+            Ok(ready) => Self { child, log, ready, log_path: log_path.to_owned() },
             Err(problem) => {
                 drop(child);
                 panic!("vaultaire did not become ready: {problem}\n{}", tail(log_path));
             }
         }
+    }
+
+    /// Accepts failures whose log line contains this text, until the process ends.
+    pub fn expect_failure(&mut self, text: &str) {
+        self.log.expect_failure(text);
     }
 
     pub fn ready_line(&self) -> &Value {

@@ -92,6 +92,11 @@ impl Server {
         client::connect(&self.endpoint())
     }
 
+    /// Accepts failures whose log line contains this text, until the process ends.
+    pub fn expect_failure(&mut self, text: &str) {
+        self.process.expect_failure(text);
+    }
+
     pub fn kill(&mut self) {
         self.process.kill();
     }
@@ -101,12 +106,10 @@ impl Server {
     }
 
     /// Kills the process if it runs, and starts a new one on the same data directory and new ports.
-    pub fn restart(mut self) -> Self {
-        if self.process.is_running() {
-            self.kill();
-        }
-        let owned_dir = self.owned_dir.take();
-        Self::start_on(self.data_dir.clone(), owned_dir, self.options.clone())
+    pub fn restart(self) -> Self {
+        let Self { process, options, data_dir, owned_dir } = self;
+        drop(process);
+        Self::start_on(data_dir, owned_dir, options)
     }
 
     pub fn log_tail(&self) -> String {
@@ -143,48 +146,11 @@ pub fn clean_command(binary: &Path) -> Command {
     command
 }
 
-/// The binary under test: `VAULTAIRE_BIN`, or the one of this build, brought up to date.
+/// The binary under test. There is no default, because a binary beside the test may be outdated.
 pub fn binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
-    BINARY.get_or_init(|| match std::env::var_os("VAULTAIRE_BIN") {
-        Some(path) => PathBuf::from(path),
-        None => build(),
+    BINARY.get_or_init(|| {
+        let advice = "VAULTAIRE_BIN names the server; `tests/run end-to-end [FILTER]` builds it";
+        std::env::var_os("VAULTAIRE_BIN").expect(advice).into()
     })
-}
-
-/// The binary of this build. Faults can be planted in it, but not in the release under test.
-pub fn binary_with_faults() -> &'static Path {
-    static BINARY: OnceLock<PathBuf> = OnceLock::new();
-    BINARY.get_or_init(build)
-}
-
-/// Builds the binary, because cargo does not do that for tests of another crate. `--tests` keeps
-/// the features of `cargo test`, without which half of the libraries would be built again.
-fn build() -> PathBuf {
-    let test = std::env::current_exe().expect("a running test knows its own path");
-    let profile_dir =
-        test.parent().and_then(Path::parent).expect("tests lie in <target>/<profile>/deps");
-    let target_dir = profile_dir.parent().expect("a profile folder lies in the target folder");
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(cargo);
-    command
-        .args(["build", "--locked", "--workspace", "--features", "vaultaire/graphql"])
-        .args(["--bins", "--tests", "--quiet", "--target-dir"])
-        .arg(target_dir);
-    if profile_dir.ends_with("release") {
-        command.arg("--release");
-    }
-    // Cargo sets other values for build scripts than for tests. With the wrong ones, a build script
-    // would run again, and everything that depends on it would be rebuilt.
-    for (name, _) in std::env::vars_os() {
-        let told = name.to_string_lossy();
-        if told.starts_with("CARGO_PKG_") || told.starts_with("CARGO_MANIFEST_") {
-            command.env_remove(name);
-        }
-    }
-    let manifest_dir =
-        std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
-    let status = command.current_dir(manifest_dir).status().expect("cargo runs");
-    assert!(status.success(), "cargo could not build the binary: build it and set VAULTAIRE_BIN");
-    profile_dir.join("vaultaire")
 }

@@ -3,12 +3,15 @@
 //!
 //! The map is in `.github/ARCHITECTURE.md`. Change it there before adding a dependency here.
 
+use toml::{Table, Value};
+
 use crate::files::Finding;
 
 const PROTO: &str = "vaultaire-proto";
 const STORAGE: &str = "vaultaire-storage";
 const LEARNER: &str = "vaultaire-learner";
 const FUNCTIONS: &str = "vaultaire-functions";
+const FUNCTIONS_CLIENT: &str = "vaultaire-functions-client";
 const ROUTER: &str = "vaultaire-router";
 const CLUSTER: &str = "vaultaire-cluster";
 const SERVER: &str = "vaultaire-server";
@@ -16,21 +19,32 @@ const CONSOLE: &str = "vaultaire-console";
 const CLI: &str = "vaultaire";
 const TESTS: &str = "vaultaire-tests";
 const BENCHES: &str = "vaultaire-benches";
+const CASES: &str = "vaultaire-cases";
+const FEATURES: &str = "vaultaire-features";
+const MODEL: &str = "vaultaire-model";
+const SIMULATION: &str = "vaultaire-simulation";
+const TIDY: &str = "vaultaire-tidy";
 const JEPSEN: &str = "vaultaire-jepsen";
 
 /// For each crate of the workspace, those that it may depend on.
-pub const EDGES: [(&str, &[&str]); 12] = [
-    (PROTO, &[]),
-    (STORAGE, &[PROTO]),
-    (LEARNER, &[PROTO]),
-    (FUNCTIONS, &[]),
-    (ROUTER, &[PROTO, STORAGE, FUNCTIONS]),
-    (CLUSTER, &[PROTO, STORAGE]),
-    (SERVER, &[PROTO, STORAGE, LEARNER, FUNCTIONS, ROUTER, CLUSTER]),
+pub const EDGES: [(&str, &[&str]); 18] = [
+    (PROTO, &[CASES]),
+    (STORAGE, &[PROTO, CASES]),
+    (LEARNER, &[PROTO, CASES]),
+    (FUNCTIONS, &[FUNCTIONS_CLIENT]),
+    (FUNCTIONS_CLIENT, &[]),
+    (ROUTER, &[PROTO, STORAGE, FUNCTIONS_CLIENT]),
+    (CLUSTER, &[PROTO, STORAGE, CASES]),
+    (SERVER, &[PROTO, STORAGE, LEARNER, FUNCTIONS_CLIENT, ROUTER, CLUSTER]),
     (CONSOLE, &[PROTO, LEARNER, ROUTER, CLUSTER, SERVER]),
-    (CLI, &[PROTO, STORAGE, LEARNER, FUNCTIONS, ROUTER, CLUSTER, SERVER, CONSOLE]),
-    (TESTS, &[PROTO, STORAGE, LEARNER, ROUTER, CLUSTER, SERVER, BENCHES]),
-    (BENCHES, &[]),
+    (CLI, &[PROTO, STORAGE, LEARNER, FUNCTIONS_CLIENT, ROUTER, CLUSTER, SERVER, CONSOLE]),
+    (TESTS, &[PROTO, STORAGE, CLUSTER, SERVER]),
+    (SIMULATION, &[PROTO, STORAGE, ROUTER, CLUSTER, SERVER, CASES]),
+    (MODEL, &[PROTO]),
+    (BENCHES, &[PROTO, LEARNER, CLUSTER]),
+    (CASES, &[]),
+    (TIDY, &[]),
+    (FEATURES, &[PROTO, CLI, TESTS, SIMULATION, BENCHES, CASES]),
     (JEPSEN, &[PROTO]),
 ];
 
@@ -41,7 +55,7 @@ pub const OWNERS: [(&str, &[&str]); 16] = [
     ("object_store", &[STORAGE]),
     ("aws-sigv4", &[STORAGE, JEPSEN]),
     ("candle-*", &[LEARNER]),
-    ("wasmtime", &[FUNCTIONS]),
+    ("wasmtime", &[FUNCTIONS, FEATURES]),
     ("sled", &[CONSOLE]),
     ("apollo-compiler", &[CONSOLE]),
     ("tokio-postgres*", &[SERVER]),
@@ -64,26 +78,44 @@ pub struct Dependency {
 
 /// Every dependency that a crate of this workspace declares, for all kinds and targets.
 pub fn declared() -> Vec<Dependency> {
-    let metadata = cargo_metadata::MetadataCommand::new()
-        .manifest_path(crate::files::root().join("Cargo.toml"))
-        .no_deps()
-        .exec()
-        .expect("cargo metadata reads the workspace");
+    let root = read_manifest(".");
+    let workspace = &root["workspace"];
+
     let mut found = Vec::new();
-    for package in &metadata.packages {
-        for dependency in &package.dependencies {
+    for member in workspace["members"].as_array().unwrap() {
+        let manifest = read_manifest(member.as_str().unwrap());
+        let package = manifest["package"]["name"].as_str().unwrap();
+        let targets = manifest.get("target").and_then(Value::as_table);
+
+        for section in targets.into_iter().flat_map(Table::values).chain([&manifest]) {
+            found.extend(declared_in(section, package, &workspace["dependencies"]));
+        }
+    }
+
+    assert!(!found.is_empty(), "no manifest names a dependency: the check would pass for nothing");
+    found
+}
+
+fn read_manifest(folder: &str) -> Value {
+    let path = crate::files::root().join(folder).join("Cargo.toml");
+    toml::from_str(&std::fs::read_to_string(path).unwrap()).unwrap()
+}
+
+fn declared_in(section: &Value, package: &str, inherited: &Value) -> Vec<Dependency> {
+    let mut found = Vec::new();
+    for kind in ["dependencies", "dev-dependencies", "build-dependencies"] {
+        for (name, entry) in section.get(kind).and_then(Value::as_table).into_iter().flatten() {
+            // A renamed dependency counts under its real name.
+            let renamed = entry.get("package").or_else(|| inherited.get(name)?.get("package"));
+
             found.push(Dependency {
-                from: package.name.to_string(),
-                to: dependency.name.clone(),
-                optional: dependency.optional,
-                is_build: dependency.kind == cargo_metadata::DependencyKind::Build,
+                from: package.to_owned(),
+                to: renamed.and_then(Value::as_str).unwrap_or(name).to_owned(),
+                optional: entry.get("optional").and_then(Value::as_bool).unwrap_or(false),
+                is_build: kind == "build-dependencies",
             });
         }
     }
-    assert!(
-        !found.is_empty(),
-        "cargo metadata named no dependency: the check would pass for nothing"
-    );
     found
 }
 
@@ -136,8 +168,9 @@ fn matches(pattern: &str, name: &str) -> bool {
 fn manifest(name: &str) -> String {
     let folder = name.strip_prefix("vaultaire-").unwrap_or("cli");
     let parent = match name {
+        FUNCTIONS_CLIENT => return "node/functions/client/Cargo.toml".to_owned(),
         CLUSTER | SERVER | CONSOLE | CLI | FUNCTIONS => "node/",
-        BENCHES => "tests/",
+        BENCHES | CASES | FEATURES | MODEL | SIMULATION | TIDY => "tests/",
         _ => "",
     };
     format!("{parent}{folder}/Cargo.toml")

@@ -64,8 +64,8 @@ pub fn assert_clean(findings: &[Finding]) {
 pub fn root() -> PathBuf {
     let manifest_dir = std::env::var("CARGO_MANIFEST_DIR")
         .unwrap_or_else(|_| env!("CARGO_MANIFEST_DIR").to_owned());
-    let root = Path::new(&manifest_dir).parent();
-    root.expect("the tests crate lies inside the repository").to_owned()
+    let root = Path::new(&manifest_dir).ancestors().nth(2);
+    root.expect("this crate lies inside the repository").to_owned()
 }
 
 /// All paths that git tracks or would track. Without git, all files outside build folders.

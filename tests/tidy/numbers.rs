@@ -1,8 +1,8 @@
 //! Numbers that are stored or sent and so must never be reused: protobuf tags, and the
 //! discriminants of stored rows.
 //!
-//! `numbers.txt` records every number that was ever used. `VAULTAIRE_TIDY_RECORD=1 cargo test -p
-//! vaultaire-tests --test tidy` adds new ones, and nothing removes any.
+//! `numbers.txt` records every number that was ever used. `VAULTAIRE_TIDY_RECORD=1 tests/run tidy`
+//! adds new ones, and nothing removes any.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,7 +1,6 @@
 //! The slots in which nodes live, and the commands sent to them. All parts of a run share it.
 
 use std::ffi::OsString;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
@@ -443,11 +442,8 @@ fn answer_max(args: &[&str]) -> Duration {
 
 /// A free address on which the node can listen again after a restart.
 fn free_address() -> Result<String, Error> {
-    let fail = |why: &str| Error::command("looking for a free port", why);
-    // The kernel's port is only a random start. Clients' connections use ports of its range.
-    let scattered = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-    let first = scattered.map_err(|error| fail(&error.to_string()))?.port();
-    let port = process::free_port(first).ok_or_else(|| fail("all of them are taken"))?;
+    let port = process::reserve_port()
+        .ok_or_else(|| Error::command("looking for a free port", "all of them are taken"))?;
     Ok(format!("127.0.0.1:{port}"))
 }
 

@@ -13,7 +13,7 @@ use crate::bill::pricing::{Mover, Total, charge_moves};
 const MIDNIGHTS_MAX: [u64; 7] = [0, 0, 11, 7, 5, 4, 4];
 
 /// The number of random cases over all sets of tiers. `VAULTAIRE_OPTIMUM_CASES` overrides it.
-const CASES: u32 = 10_000;
+const CASES: u64 = 10_000;
 
 /// Every set of tiers besides the hot one.
 fn tier_sets() -> Vec<Vec<usize>> {
@@ -153,7 +153,8 @@ fn life(midnights: u64) -> impl Strategy<Value = Life> {
 fn the_optimum_is_the_least_of_all_sequences() {
     let cases = std::env::var("VAULTAIRE_OPTIMUM_CASES").ok().and_then(|cases| cases.parse().ok());
     let sets = tier_sets();
-    let cases = cases.unwrap_or(CASES).div_ceil(u32::try_from(sets.len()).unwrap());
+    let scaled = u32::try_from(vaultaire_cases::count(CASES)).unwrap();
+    let cases = cases.unwrap_or(scaled).div_ceil(u32::try_from(sets.len()).unwrap());
     for set in sets {
         in_random_worlds(&set, cases);
     }

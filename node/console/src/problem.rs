@@ -35,7 +35,9 @@ impl Problem {
     }
 
     pub fn internal(error: impl ToString) -> Self {
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+        let error = error.to_string();
+        tracing::error!(error, status = 500, "a console request failed");
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, error)
     }
 
     pub fn title(&self) -> &'static str {

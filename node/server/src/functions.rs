@@ -5,7 +5,7 @@ pub mod calls;
 
 use bytes::Bytes;
 use vaultaire_cluster::error::Error;
-use vaultaire_functions::call::{self, Limits, MODULE_BYTES_MAX};
+use vaultaire_functions_client::call::{self, Limits, MODULE_BYTES_MAX};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::row::Bucket;

@@ -112,6 +112,7 @@ fn run_seeds(sequences: u64, run: fn(u64)) {
         run(seed.parse().unwrap());
         return;
     }
+    let sequences = vaultaire_cases::count(sequences);
     let sequences =
         std::env::var("VAULTAIRE_SEQUENCES").map_or(sequences, |count| count.parse().unwrap());
     let next = AtomicU64::new(0);

@@ -147,6 +147,7 @@ def stored_backup(case):
     before, here = portraits(store.s3, THERE), own(estate.front(case, store.endpoint))
     sealed = here.file("passphrase", "correct horse battery staple")
     here.configure("", f'[backup]\nto = ["hot"]\npassphrase_file = "{sealed}"\n')
+    here.run_worker("backups")
     eventually(lambda: here.cli("backup", "list")["backups"], "a backup")
     backup = max(filter(os.path.isfile, glob.glob(f"{here.folder}/disk-1/blobs/b/**", recursive=True)))
     here.cli(*move_line())

@@ -157,6 +157,12 @@ class Cluster(Region):
             self.file(node.config, text.replace("[s3]\n", f"[s3]\n{s3_lines}\n") + more)
         self.start()
 
+    def run_worker(self, name):
+        """Runs one step of a worker on every running node, instead of waiting for the worker's timer."""
+        for node in self.nodes:
+            if node.process.poll() is None:
+                node.run_cli("workers", "run", name, "--wait")
+
     def upgrade(self, binary):
         self.stop()
         self.binary = binary

@@ -8,6 +8,7 @@ import tempfile
 import time
 import traceback
 
+import server_logs
 from case import Case
 from harness import HERE as CLIENTS
 
@@ -46,7 +47,8 @@ def passes(name, action, args):
     began, report = time.monotonic(), ""
     with tempfile.TemporaryDirectory(prefix=f"vaultaire-{name}-") as folder, Case(folder, args) as case:
         try:
-            action(case)
+            with server_logs.checked(folder) as case.expected_failures:
+                action(case)
         except Exception as raised:  # noqa: BLE001: a client library raises whatever it likes, and the other cases go on
             ours = [frame for frame in traceback.extract_tb(raised.__traceback__)[1:] if frame.filename.startswith(CLIENTS)]
             report = f"\n{''.join(traceback.format_list(ours))}{type(raised).__name__}: {raised}\n{evidence(case)}"

@@ -14,9 +14,9 @@ use vaultaire_router::service::S3Service;
 
 use super::World;
 use super::line::LATE_MAX;
-use crate::simulation::dice::Dice;
-use crate::simulation::front::{self, ask};
-use crate::simulation::s3::element;
+use crate::dice::Dice;
+use crate::front::{self, ask};
+use crate::s3::element;
 
 /// Keys that are written through the cluster, each with the longest pause between two requests, and with how many of
 /// 1,000 of these are writes.

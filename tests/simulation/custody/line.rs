@@ -17,7 +17,7 @@ use vaultaire_storage::origin::connector::{RequestBody, Transport};
 use vaultaire_storage::origin::refusal::OriginError;
 
 use super::{World, clients};
-use crate::simulation::dice::Dice;
+use crate::dice::Dice;
 
 pub const HOST: &str = "localhost";
 

@@ -13,9 +13,9 @@ use vaultaire_server::custody::Estate;
 
 use super::clients::{self, DIRECT};
 use super::{SHARDS, World};
-use crate::simulation::dice::Dice;
-use crate::simulation::front::{self, TIER};
-use crate::simulation::s3::element;
+use crate::dice::Dice;
+use crate::front::{self, TIER};
+use crate::s3::element;
 
 pub async fn run(world: &World, dice: Dice, until: Instant) {
     while Instant::now() < until && !world.has_failed() {

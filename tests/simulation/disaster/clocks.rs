@@ -18,11 +18,11 @@ use vaultaire_proto::{
 };
 
 use super::Site;
-use crate::simulation::bootstrap::{SHARDS, origin};
-use crate::simulation::history::Value;
-use crate::simulation::members::Members;
-use crate::simulation::node::ProcessEnd;
-use crate::simulation::{audit, content};
+use crate::bootstrap::{SHARDS, origin};
+use crate::history::Value;
+use crate::members::Members;
+use crate::node::ProcessEnd;
+use crate::{audit, content};
 
 const KEPT_DAYS: u32 = 365;
 

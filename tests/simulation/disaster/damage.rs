@@ -14,13 +14,13 @@ use vaultaire_server::verify::{Options, Verifier};
 use super::Site;
 use super::load::Load;
 use super::succession::proposer;
-use crate::simulation::audit;
-use crate::simulation::bootstrap::{BACKENDS, COLD, SHARDS};
-use crate::simulation::client::Clients;
-use crate::simulation::history::History;
-use crate::simulation::members::Members;
-use crate::simulation::node::{Node, Nodes};
-use crate::simulation::world::World;
+use crate::audit;
+use crate::bootstrap::{BACKENDS, COLD, SHARDS};
+use crate::client::Clients;
+use crate::history::History;
+use crate::members::Members;
+use crate::node::{Node, Nodes};
+use crate::world::World;
 
 /// The pause between two checks of all bytes.
 const VERIFIED_EVERY: Duration = Duration::from_secs(20);

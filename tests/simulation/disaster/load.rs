@@ -7,9 +7,9 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::Site;
-use crate::simulation::client::Clients;
-use crate::simulation::history::History;
-use crate::simulation::operator;
+use crate::client::Clients;
+use crate::history::History;
+use crate::operator;
 
 /// More generations of keys than clients use.
 const GENERATIONS_MAX: u64 = 1_000_000;

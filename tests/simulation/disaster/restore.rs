@@ -14,13 +14,13 @@ use vaultaire_storage::pack;
 use super::Site;
 use super::load::Load;
 use super::succession::{go_on, reconcile};
-use crate::simulation::audit;
-use crate::simulation::backup::Backup;
-use crate::simulation::content;
-use crate::simulation::history::{History, Value};
-use crate::simulation::node::{ProcessEnd, RunningNode};
-use crate::simulation::run::Plan;
-use crate::simulation::world::World;
+use crate::audit;
+use crate::backup::Backup;
+use crate::content;
+use crate::history::{History, Value};
+use crate::node::{ProcessEnd, RunningNode};
+use crate::run::Plan;
+use crate::world::World;
 
 /// Long enough for moves, and for the former copies to be deleted.
 const MOVED_IN: Duration = Duration::from_secs(15);

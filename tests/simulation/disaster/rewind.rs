@@ -12,9 +12,9 @@ use vaultaire_server::recovery::marks;
 
 use super::Site;
 use super::load::Load;
-use crate::simulation::audit::{self, Place};
-use crate::simulation::bootstrap::SHARDS;
-use crate::simulation::history::History;
+use crate::audit::{self, Place};
+use crate::bootstrap::SHARDS;
+use crate::history::History;
 
 /// How long clients go on after the copies at most.
 const FORGOTTEN_MS_MAX: u64 = 6000;

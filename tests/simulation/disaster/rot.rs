@@ -9,8 +9,8 @@ use vaultaire_storage::backends::memory::faults::flip_a_bit;
 use vaultaire_storage::error::Error;
 use vaultaire_storage::registry::Registry;
 
-use crate::simulation::bootstrap::CLUSTER;
-use crate::simulation::dice::Dice;
+use crate::bootstrap::CLUSTER;
+use crate::dice::Dice;
 
 /// How many of 1,000 new blobs are hit while disks rot.
 const HIT_PERMILLE: u64 = 500;

@@ -14,12 +14,12 @@ use vaultaire_proto::{GroupId, NodeId, ObjectKey, Operation};
 
 use super::Site;
 use super::load::Load;
-use crate::simulation::audit;
-use crate::simulation::dice::Dice;
-use crate::simulation::history::{Action, Event, History, Outcome, Value};
-use crate::simulation::linear::{self, Verdict};
-use crate::simulation::members::Members;
-use crate::simulation::node::NodeData;
+use crate::audit;
+use crate::dice::Dice;
+use crate::history::{Action, Event, History, Outcome, Value};
+use crate::linear::{self, Verdict};
+use crate::members::Members;
+use crate::node::NodeData;
 
 /// The longest pause between two copies, and between the last one and the disaster.
 const APART_MS_MAX: u64 = 3000;

@@ -11,9 +11,9 @@ use vaultaire_cluster::raft::startup::Origin;
 use vaultaire_proto::{GroupId, Operation};
 use vaultaire_server::verify::{Options, Verifier};
 
-use crate::simulation::audit::{self, Place};
-use crate::simulation::bootstrap::CLUSTER;
-use crate::simulation::node::{Node, RunningNode};
+use crate::audit::{self, Place};
+use crate::bootstrap::CLUSTER;
+use crate::node::{Node, RunningNode};
 
 /// The generation of a node that goes on. The others are of the first one.
 pub const GENERATION: u32 = 2;

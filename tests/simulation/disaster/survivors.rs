@@ -12,9 +12,9 @@ use vaultaire_proto::NodeId;
 use super::Site;
 use super::load::Load;
 use super::succession::{go_on, let_unknown_go, wanted};
-use crate::simulation::audit;
-use crate::simulation::history::History;
-use crate::simulation::node::{Node, Nodes, ProcessEnd, RunningNode};
+use crate::audit;
+use crate::history::History;
+use crate::node::{Node, Nodes, ProcessEnd, RunningNode};
 
 /// How long it may take to read all objects.
 const READ_MAX: Duration = Duration::from_secs(60);

@@ -7,8 +7,8 @@ use tokio::time::sleep;
 
 use super::site::Life;
 use super::{NAMES, World};
-use crate::simulation::dice::Dice;
-use crate::simulation::{front, s3};
+use crate::dice::Dice;
+use crate::{front, s3};
 
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 

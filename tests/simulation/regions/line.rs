@@ -15,8 +15,8 @@ use vaultaire_storage::region::{Payload, Region, RegionError};
 
 use super::site::{self, SENDER};
 use super::{NAMES, World};
-use crate::simulation::dice::Dice;
-use crate::simulation::s3::{self, Call};
+use crate::dice::Dice;
+use crate::s3::{self, Call};
 
 #[derive(Debug)]
 pub struct Line {

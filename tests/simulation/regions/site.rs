@@ -34,9 +34,9 @@ use vaultaire_storage::registry::Registry;
 use super::client::Written;
 use super::line::Far;
 use super::{NAMES, World};
-use crate::simulation::dice::Dice;
-use crate::simulation::front::{self, BUCKET, control, user};
-use crate::simulation::machine::WallClock;
+use crate::dice::Dice;
+use crate::front::{self, BUCKET, control, user};
+use crate::machine::WallClock;
 
 pub const SHARDS: u16 = 2;
 /// The access key of the other region.

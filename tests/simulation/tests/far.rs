@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 use vaultaire_proto::{Catalog, Consistency, GroupId, NodeId, Operation, Query, Response};
-use vaultaire_tests::simulation::members::{Members, address};
-use vaultaire_tests::simulation::node::{Node, ProcessEnd};
-use vaultaire_tests::simulation::{self, audit, bootstrap};
+use vaultaire_simulation::members::{Members, address};
+use vaultaire_simulation::node::{Node, ProcessEnd};
+use vaultaire_simulation::{self as simulation, audit, bootstrap};
 
 use super::{calm, leads, open_epoch};
 

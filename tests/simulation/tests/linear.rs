@@ -1,7 +1,7 @@
 //! Tests the search in `simulation::linear` with correct and wrong histories.
 
-use vaultaire_tests::simulation::history::{Action, Event, Outcome, Value};
-use vaultaire_tests::simulation::linear::{Verdict, check};
+use vaultaire_simulation::history::{Action, Event, Outcome, Value};
+use vaultaire_simulation::linear::{Verdict, check};
 
 fn event(action: Action, outcome: Outcome, began: u64, ended: u64) -> Event {
     let ended = (outcome != Outcome::Unknown).then_some(ended);

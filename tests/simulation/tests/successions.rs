@@ -10,14 +10,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use vaultaire_proto::NodeId;
-use vaultaire_tests::simulation::audit::{self, Place};
-use vaultaire_tests::simulation::backup::Backup;
-use vaultaire_tests::simulation::bootstrap::NODES;
-use vaultaire_tests::simulation::client::Clients;
-use vaultaire_tests::simulation::disaster::succession;
-use vaultaire_tests::simulation::node::{Node, NodeData, Nodes, ProcessEnd, RunningNode};
-use vaultaire_tests::simulation::operator;
-use vaultaire_tests::simulation::world::World;
+use vaultaire_simulation::audit::{self, Place};
+use vaultaire_simulation::backup::Backup;
+use vaultaire_simulation::bootstrap::NODES;
+use vaultaire_simulation::client::Clients;
+use vaultaire_simulation::disaster::succession;
+use vaultaire_simulation::node::{Node, NodeData, Nodes, ProcessEnd, RunningNode};
+use vaultaire_simulation::operator;
+use vaultaire_simulation::world::World;
 
 use super::{calm, on_all_cores, simulation};
 

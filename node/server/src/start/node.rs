@@ -16,7 +16,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::startup;
-use vaultaire_functions::client::Runner;
+use vaultaire_functions_client::client::Runner;
 use vaultaire_proto::catalog::WAIT_MAX;
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::Epochs;

@@ -272,12 +272,17 @@ fn run_seeds(seeds: std::ops::Range<u64>) -> FaultCounts {
 
 #[test]
 fn what_was_acknowledged_survives_power_failures() {
-    let half = SEEDS / 2;
+    let half = vaultaire_cases::count(SEEDS / 2);
     let halves = std::thread::scope(|scope| {
         let first = scope.spawn(move || run_seeds(0..half));
-        let second = scope.spawn(move || run_seeds(half..SEEDS));
+        let second = scope.spawn(move || run_seeds(half..2 * half));
         [first.join().unwrap(), second.join().unwrap()]
     });
+
+    // A few seeds need not reach every kind of fault.
+    if !vaultaire_cases::is_full() {
+        return;
+    }
     for seen in halves {
         assert!(seen.acknowledged > 10 * half, "{} calls were acknowledged", seen.acknowledged);
         assert!(seen.cuts > half / 10, "{} tails were cut", seen.cuts);

@@ -5,19 +5,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "tidy/edges.rs"]
 mod edges;
-#[path = "tidy/files.rs"]
 mod files;
-#[path = "tidy/layout.rs"]
 mod layout;
-#[path = "tidy/mask.rs"]
 mod mask;
-#[path = "tidy/numbers.rs"]
 mod numbers;
-#[path = "tidy/samples.rs"]
+mod pages;
 mod samples;
-#[path = "tidy/text.rs"]
 mod text;
 
 use files::{Finding, assert_clean};

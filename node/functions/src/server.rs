@@ -5,7 +5,9 @@ use std::time::Duration;
 use std::{io, thread};
 
 use parking_lot::{Condvar, Mutex};
-use vaultaire_functions::call::{Call, Failure, read_frame, read_json, write_frame, write_json};
+use vaultaire_functions_client::call::{
+    Call, Failure, read_frame, read_json, write_frame, write_json,
+};
 
 use crate::sandbox::Sandbox;
 

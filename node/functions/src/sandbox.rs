@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quick_cache::sync::Cache;
 use rustix::time::{ClockId, clock_gettime};
-use vaultaire_functions::call::{self, Call, Failure, Limits};
+use vaultaire_functions_client::call::{self, Call, Failure, Limits};
 use wasmtime::{
     Config, Engine, Error, InstancePre, Module, ResourceLimiter, Store, UpdateDeadline,
 };

@@ -5,7 +5,7 @@
 use std::io::{Cursor, Read};
 use std::time::{Instant, UNIX_EPOCH};
 
-use vaultaire_functions::call::{DATA_BYTES_MAX, Failure};
+use vaultaire_functions_client::call::{DATA_BYTES_MAX, Failure};
 use wasmtime::{Caller, Error, Extern, Linker, Module, Trap, Val};
 
 use crate::sandbox::MemoryLimit;

@@ -17,7 +17,7 @@ use std::process::ExitCode;
 use std::{fs, thread};
 
 use clap::Parser;
-use vaultaire_functions::client::READY;
+use vaultaire_functions_client::client::READY;
 
 use crate::sandbox::Sandbox;
 

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use vaultaire_functions::call::{Call, Failure, Limits, sha256};
+use vaultaire_functions_client::call::{Call, Failure, Limits, sha256};
 
 use crate::sandbox::Sandbox;
 

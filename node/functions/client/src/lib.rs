@@ -1,6 +1,6 @@
 //! Functions: programs in WebAssembly that read standard input and write standard output.
 //!
-//! They run in a program of their own, `vaultaire-functions` in `runner/`, so that the process that has the
+//! They run in a program of their own, `vaultaire-functions`, so that the process that has the
 //! keys and the data never makes memory executable. A `client` sends it a `call` over a Unix socket. Nothing
 //! here knows of buckets or tiers.
 

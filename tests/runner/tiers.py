@@ -1,0 +1,166 @@
+"""The steps of each tier. Cheap checks come first, and their failure ends the run."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from runner import cargo, checks, installs, releases, rust, suites
+from runner.cargo import DEV, OPTIMISED, Variant
+from runner.rust import Queue
+from runner.session import CORES, Session
+
+SERVER = ["vaultaire", "vaultaire-functions"]
+DRIVERS = ["vaultaire-jepsen", "lane-aws-sdk-rust"]
+TIDY = ["--workspace", "--test=tidy"]
+END_TO_END = ["--workspace", "--test=end_to_end"]
+
+# The tests of these packages only compute, so they run optimised and need no prompt scheduling.
+COMPUTE = ["vaultaire-proto", "vaultaire-learner", "vaultaire-simulation", "vaultaire-model"]
+
+# The default tier leaves these packages to `--all`, because they add minutes to a first build.
+COSTLY_TO_BUILD = ["vaultaire-functions", "vaultaire-jepsen", "vaultaire-benches", "vaultaire-model"]
+
+# Too slow without optimisation at any case count. Only `--all` runs them.
+SLOW_UNOPTIMISED: list[str] = []
+
+# The end-to-end tests of the default tier. They need no root and no third-party store.
+FIRST_END_TO_END = [
+    "clusters::any_node_serves_everything_and_a_dead_leader_is_replaced",
+    "start::a_restart_keeps_credentials_bucket_and_objects",
+    "commands::",
+    "fixtures::",
+    "page_tables::",
+    "pages::",
+    "workers::",
+]
+
+
+def crate(session: Session, package: str, only: Sequence[str], variant: Variant, show_output: bool) -> None:
+    selection = [*cargo.packages([package]), "--tests"]
+    queue = Queue("unit", selection, variant, only, show_output=show_output)
+
+    if session.step("build", lambda: cargo.build(session, variant, selection)):
+        session.step("tests", lambda: rust.test(session, queue))
+
+
+def end_to_end(session: Session, only: Sequence[str], server: Variant, show_output: bool) -> None:
+    installing = session.start("install stores", lambda: installs.install(session, rust.STORES))
+    queue = Queue("end-to-end", END_TO_END, only=only, server=server, show_output=show_output)
+
+    if _build_server(session, server, ["--test=end_to_end"]) and installing.result():
+        session.step("end-to-end tests", lambda: rust.test(session, queue))
+
+
+def suite(session: Session, keywords: Sequence[str], server: Variant) -> None:
+    _run_suites(session, server, list(installs.INSTALLERS), ["tests/suites", *_matching(keywords)])
+
+
+def lanes(session: Session, names: Sequence[str], server: Variant) -> None:
+    tools = ["runner-python", "clients-python", *(tool for name, tool in installs.LANE_TOOLS.items() if name in names)]
+    tests = [f"tests/suites/test_lanes.py::test_lane[{name}-{scheme}]" for name in names for scheme in ("http", "tls")]
+    _run_suites(session, server, tools, tests)
+
+
+def fast(session: Session, without: Sequence[str] = ()) -> bool:
+    """Returns whether the build succeeded."""
+    if not (_cheap_checks(session) and _lint_and_build(session, without)):
+        return False
+
+    queue = Queue("unit", _tests_except([*without, "vaultaire-model"]), skip=SLOW_UNOPTIMISED)
+    session.step("unit tests", lambda: rust.test(session, queue))
+    return True
+
+
+def default(session: Session) -> None:
+    if not fast(session, without=COSTLY_TO_BUILD):
+        return
+
+    queue = Queue("end-to-end", END_TO_END, only=FIRST_END_TO_END, server=DEV)
+    session.step("end-to-end tests", lambda: rust.test(session, queue))
+
+    tests = ["tests/suites/test_tooling.py", "tests/suites/test_three_nodes.py"]
+    session.step("three nodes serve boto3", lambda: suites.test(session, DEV, tests, workers=1))
+
+
+def everything(session: Session) -> None:
+    if not _cheap_checks(session):
+        return
+
+    installing = session.start("install tools", lambda: installs.install(session, installs.INSTALLERS))
+    if not _lint_and_build(session):
+        return
+
+    session.start("lints without test features", checks.without_test_features)
+    session.step("unit tests", lambda: rust.test(session, Queue("unit", _tests_except(COMPUTE))))
+
+    if not (_build_server(session, OPTIMISED, []) and installing.result()):
+        return
+
+    selection = [*cargo.packages(COMPUTE), "--tests"]
+    if not session.step("build optimised tests", lambda: cargo.build(session, OPTIMISED, selection)):
+        return
+
+    # Tests of real processes mostly wait. The tests that compute use the idle time.
+    compute = Queue("compute", selection, OPTIMISED, threads=CORES, low_priority=True)
+    processes = Queue("end-to-end", END_TO_END, server=OPTIMISED, threads=CORES)
+    session.start("end-to-end tests", lambda: rust.test(session, processes))
+    session.start("simulations and properties", lambda: rust.test(session, compute))
+    session.step("clients and faults", lambda: suites.test(session, OPTIMISED, ["tests/suites"]))
+
+
+def soak(session: Session, keywords: Sequence[str]) -> None:
+    for release in releases.UPGRADED_FROM:
+        if not keywords or any(word in f"test_upgrade[{release}]" for word in keywords):
+            session.step(f"build release {release}", partial(releases.build, release))
+
+    programs = cargo.programs("vaultaire-simulate", "vaultaire-model")
+    if session.step("build simulators", lambda: cargo.build(session, OPTIMISED, programs)):
+        tests = ["tests/suites/soak.py", *_matching(keywords)]
+        _run_suites(session, OPTIMISED, list(installs.INSTALLERS), tests, workers=1)
+
+
+def _cheap_checks(session: Session) -> bool:
+    results = [
+        session.step("Rust format", checks.rust_format),
+        session.step("install the runner's tools", lambda: installs.install(session, ["runner-python"])),
+        session.step("Python lints and types", lambda: checks.python(session)),
+        session.step("shared features", checks.shared_features),
+        session.step("purity of the state machine", checks.pure_core),
+        session.step("build house rules", lambda: cargo.build(session, DEV, TIDY))
+        and session.step("house rules and links", lambda: rust.test(session, Queue("tidy", TIDY))),
+    ]
+    return all(results)
+
+
+def _lint_and_build(session: Session, without: Sequence[str] = ()) -> bool:
+    selection = ["--workspace", "--bins", "--tests", *(f"--exclude={name}" for name in without)]
+    return session.step("lints and build", lambda: cargo.build(session, DEV, selection, deny_warnings=True))
+
+
+def _build_server(session: Session, server: Variant, drivers: Sequence[str]) -> bool:
+    """Builds the server, and the targets that drive it. The drivers are never optimised."""
+    programs = cargo.programs(*SERVER)
+    if server == DEV:
+        return session.step("build", lambda: cargo.build(session, DEV, [*programs, *drivers]))
+
+    if drivers and not session.step("build", lambda: cargo.build(session, DEV, ["--workspace", *drivers])):
+        return False
+    return session.step("build optimised server", lambda: cargo.build(session, server, programs))
+
+
+def _run_suites(
+    session: Session, server: Variant, tools: Sequence[str], tests: Sequence[str], workers: int = suites.WORKERS
+) -> None:
+    installing = session.start("install tools", lambda: installs.install(session, tools))
+
+    if _build_server(session, server, [f"--bin={name}" for name in DRIVERS]) and installing.result():
+        session.step("clients and faults", lambda: suites.test(session, server, tests, workers))
+
+
+def _tests_except(packages: Sequence[str]) -> list[str]:
+    """Selects by exclusion, so that the tests of a new package run without a change here."""
+    excluded = [*packages, "vaultaire-tidy", "vaultaire-tests"]
+    return ["--workspace", "--tests", *(f"--exclude={name}" for name in excluded)]
+
+
+def _matching(keywords: Sequence[str]) -> list[str]:
+    return ["-k", " or ".join(keywords)] if keywords else []

@@ -1,0 +1,63 @@
+"""The checks before a release, which take hours. Only `tests/run --soak` collects this file."""
+
+import os
+import sys
+
+import pytest
+
+from runner import releases
+
+TIMEOUT_S = 4 * 3600
+
+CAMPAIGNS = {
+    "all-faults": "--all",
+    "five-nodes": "--nodes 5",
+    "adopted": "--adopted",
+    "three-regions": "--clusters 3",
+    "200-kills": "--nodes 1 --gateways 0 --workload durable --nemesis kill --nemesis kill-starting --restarts 200",
+}
+
+DISASTERS = ["snapshots", "rewind", "damage", "clocks", "survivors", "restore"]
+SIMULATIONS = {
+    "chaos": "--seeds 10000 --seconds 10",
+    "regions": "--regions --seeds 24",
+    "custody": "--custody --seeds 32 --seconds 10",
+    **{name: f"--disaster {name} --seeds 50 --seconds 10" for name in DISASTERS},
+}
+
+
+@pytest.mark.parametrize("release", releases.UPGRADED_FROM)
+def test_upgrade(job, release):
+    options = ["--same-level"] if releases.has_current_command_level(release) else []
+    job.behind_haproxy("upgrade.py", "--former", releases.binary(release), *options)
+
+
+def test_s3_tests(job):
+    checkout = os.environ.get("VAULTAIRE_S3_TESTS")
+    if not checkout:
+        job.cannot_run("set VAULTAIRE_S3_TESTS to a checkout of ceph/s3-tests at commit 8f0ae7b4")
+
+    job.run(sys.executable, "tests/s3-tests/run", checkout, "--binary", job.server, timeout_s=TIMEOUT_S)
+
+
+@pytest.mark.parametrize("name", CAMPAIGNS)
+def test_campaign(job, name):
+    job.name = name
+    job.faults(CAMPAIGNS[name], durations_s=[240, 480], timeout_s=TIMEOUT_S)
+
+
+@pytest.mark.parametrize("name", SIMULATIONS)
+def test_simulation(job, name):
+    job.run(job.server.with_name("vaultaire-simulate"), *SIMULATIONS[name].split(), timeout_s=TIMEOUT_S)
+
+
+def test_model(job):
+    job.run(job.server.with_name("vaultaire-model"), "check", timeout_s=TIMEOUT_S)
+
+
+def test_lost_changes(job):
+    for tool in ("postgres", "opentofu"):
+        job.tool(tool)
+
+    script = [job.tool("questions-python"), "tests/clients/questions/run"]
+    job.run(*script, "--bin", job.server, "--only", "lost-changes", timeout_s=TIMEOUT_S)

@@ -1,0 +1,27 @@
+"""Clusters under load and faults. Each campaign keeps the processors busy, so only one runs at a time."""
+
+import pytest
+
+pytestmark = pytest.mark.xdist_group("campaigns")
+
+
+def test_load_balancer(job):
+    job.behind_haproxy("balancer.py")
+
+
+def test_faults_on_a_cluster(job):
+    job.faults("", durations_s=[90, 180])
+
+
+def test_bad_day(job):
+    job.tool("namespaces")
+    job.behind_haproxy("bad_day.py")
+
+
+def test_faults_on_regions(job):
+    job.faults("--clusters 2", durations_s=[12, 60])
+
+
+def test_kill_under_load(job):
+    load = "--nodes 1 --gateways 0 --workload durable"
+    job.faults(f"{load} --nemesis kill --nemesis kill-starting --restarts 20", durations_s=[15])

@@ -1,0 +1,63 @@
+"""One test for each case of the scripts `tests/clients/*/run`."""
+
+import ast
+
+import pytest
+
+from runner.processes import ROOT
+
+# These cases change a node's clock with libfaketime.
+NEED_FAKETIME = {"two-months", "copy-up", "overdue", "wrong-clock"}
+
+
+def cases(subject, without=()):
+    """Reads a script's `CASES` from its source, because its imports need another environment."""
+    tree = ast.parse((ROOT / "tests/clients" / subject / "run").read_text())
+    assignments = [node for node in tree.body if ast.unparse(node).startswith("CASES")]
+    assert len(assignments) == 1, f"{subject}/run must list all cases in one `CASES = runner.by_name(...)`"
+
+    names = [function.attr.replace("_", "-") for function in assignments[0].value.args]
+    return pytest.mark.parametrize("case", [name for name in names if name not in without])
+
+
+def run_case(job, python, subject, case, *options):
+    if case in NEED_FAKETIME:
+        job.tool("fault-tools")
+
+    result = job.run(job.tool(python), f"tests/clients/{subject}/run", "--bin", job.server, "--only", case, *options)
+    assert "1 of 1 cases passed" in result.output
+
+
+@cases("adoption")
+def test_adoption(job, case):
+    job.tool("node-modules")
+    run_case(job, "clients-python", "adoption", case, "--seed", job.seed)
+
+
+@cases("regions")
+def test_regions(job, case):
+    if case == "terraform":
+        job.tool("opentofu")
+    run_case(job, "clients-python", "regions", case, "--haproxy", job.tool("haproxy"))
+
+
+# `lost-changes` is in the soak tier.
+@cases("questions", without=["lost-changes"])
+def test_questions(job, case):
+    for tool in ("postgres", "opentofu", "fault-tools"):
+        job.tool(tool)
+    run_case(job, "questions-python", "questions", case, "--seed", job.seed)
+
+
+# `module` needs a checkout that no package registry has.
+@cases("applications", without=["module"])
+def test_applications(job, case):
+    for tool in ("vault", "c-compiler", "chromium", "fault-tools"):
+        job.tool(tool)
+    run_case(job, "clients-python", "applications", case)
+
+
+@cases("console")
+def test_console(job, case):
+    job.tool("chromium")
+    run_case(job, "console-python", "console", case)
