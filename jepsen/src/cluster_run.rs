@@ -251,7 +251,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         // Nodes may be down for good, so that nothing more can be asked.
         violations.extend(struck);
         shared.recorder.flush()?;
-        return finish(&mut cluster, &dir, violations, None).await;
+        return finish(args, &mut cluster, &dir, violations, None).await;
     }
     eprintln!("faults are over; reading everything once more");
     let unanswered = run::read_all_again(&shared, &scripts, None, 0).await?;
@@ -263,7 +263,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         violations.extend(read_without_each_disk(&mut cluster, &shared, &scripts).await?);
     }
     shared.recorder.flush()?;
-    finish(&mut cluster, &dir, violations, Some(verified)).await
+    finish(args, &mut cluster, &dir, violations, Some(verified)).await
 }
 
 /// Reads everything while one node after the other is down, with its disk. What is whole has another
@@ -366,6 +366,7 @@ fn nemeses(args: &Args) -> Vec<Nemesis> {
 
 /// Stops all nodes cleanly, and judges the history.
 async fn finish(
+    args: &Args,
     cluster: &mut Cluster,
     dir: &Path,
     mut violations: Vec<Violation>,
@@ -380,8 +381,12 @@ async fn finish(
             violations.push(Violation::new(ViolationKind::Server, "", detail));
         }
     }
-    for failure in server_logs::failures(dir)? {
-        violations.push(Violation::new(ViolationKind::Server, "", failure));
+
+    // A planted mistake must be found by the checker, not by a line in a log.
+    if args.planted.is_none() {
+        for failure in server_logs::failures(dir)? {
+            violations.push(Violation::new(ViolationKind::Server, "", failure));
+        }
     }
 
     let mut judgement = check::judge(dir, CONFIGURATIONS_MAX)?;

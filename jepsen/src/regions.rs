@@ -109,8 +109,12 @@ async fn run_to_end(settings: &Settings) -> Result<Report, Error> {
         stop: AtomicBool::new(false),
     });
     let worked = work(settings, &world, &mut nodes, &links, &asked).await;
-    for failure in server_logs::failures(dir)? {
-        world.history.record(Event::Trouble(failure));
+
+    // A planted mistake must be found by the checker, not by a line in a log.
+    if settings.program.planted.is_none() {
+        for failure in server_logs::failures(dir)? {
+            world.history.record(Event::Trouble(failure));
+        }
     }
 
     let events = world.history.save(dir)?;

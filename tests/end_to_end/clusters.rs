@@ -82,7 +82,7 @@ async fn a_minority_refuses_writes_and_loses_nothing() {
     put(&cluster, 1, "before", b"kept").await;
     cluster.kill(2);
     cluster.kill(3);
-    let client = cluster.client(1);
+    let client = vaultaire_tests::client::connect(&cluster.endpoint(1));
     let body = ByteStream::from_static(b"lost?");
     let put_alone = client.put_object().bucket(BUCKET).key("alone").body(body).send().await;
     let error = put_alone.expect_err("no majority is there");

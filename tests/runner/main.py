@@ -148,6 +148,8 @@ def _arguments() -> argparse.Namespace:
         parser.error("--optimised needs CRATE or --lane")
     if args.update_readme and _tier(args) not in ("all", "lane"):
         parser.error("--update-readme needs the client lanes: use it alone, with --all or with --lane")
+    if args.cases is not None and args.soak is not None:
+        parser.error("--soak has fixed case counts; select fewer tests with a FILTER")
     if args.cases is not None and args.cases < 1:
         parser.error("--cases must be at least 1")
     if args.seed is not None and not 0 <= args.seed < 2**64:

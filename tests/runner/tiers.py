@@ -17,10 +17,20 @@ END_TO_END = ["--workspace", "--test=end_to_end"]
 COMPUTE = ["vaultaire-proto", "vaultaire-learner", "vaultaire-simulation", "vaultaire-model"]
 
 # The default tier leaves these packages to `--all`, because they add minutes to a first build.
-COSTLY_TO_BUILD = ["vaultaire-functions", "vaultaire-jepsen", "vaultaire-benches", "vaultaire-model"]
+COSTLY_TO_BUILD = ["vaultaire-functions", "vaultaire-jepsen", "vaultaire-benches"]
 
 # Too slow without optimisation at any case count. Only `--all` runs them.
-SLOW_UNOPTIMISED: list[str] = []
+SLOW_PACKAGES = ["vaultaire-learner", "vaultaire-model"]
+SLOW_TESTS = [
+    "journal::tests::damage::",
+    "journal::tests::killed::",
+    "journal::tests::rotation::",
+    "a_crash_at_any_step_costs_nothing",
+    "a_seed_repeats_bit_by_bit",
+    "disasters_cost_nothing",
+    "nobody_deletes_what",
+    "what_is_planted",
+]
 
 # The end-to-end tests of the default tier. They need no root and no third-party store.
 FIRST_END_TO_END = [
@@ -65,13 +75,13 @@ def fast(session: Session, without: Sequence[str] = ()) -> bool:
     if not (_cheap_checks(session) and _lint_and_build(session, without)):
         return False
 
-    queue = Queue("unit", _tests_except([*without, "vaultaire-model"]), skip=SLOW_UNOPTIMISED)
+    queue = Queue("unit", _tests_except([*without, *SLOW_PACKAGES]), skip=SLOW_TESTS)
     session.step("unit tests", lambda: rust.test(session, queue))
     return True
 
 
 def default(session: Session) -> None:
-    if not fast(session, without=COSTLY_TO_BUILD):
+    if not fast(session, without=[*COSTLY_TO_BUILD, *SLOW_PACKAGES]):
         return
 
     queue = Queue("end-to-end", END_TO_END, only=FIRST_END_TO_END, server=DEV)

@@ -69,6 +69,8 @@ pub struct Node {
     pub http: String,
     log: PathBuf,
     process: Option<Process>,
+    /// Whether the test has ever killed or stopped this node.
+    was_down: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -283,6 +285,7 @@ impl Cluster {
     pub fn kill(&mut self, number: usize) {
         self.running(number).kill();
         self.nodes[number - 1].process = None;
+        self.nodes[number - 1].was_down = true;
     }
 
     /// Sends a signal, such as one that stops a node for a while.
@@ -297,6 +300,7 @@ impl Cluster {
         let status = self.running(number).stop();
         assert!(status.success(), "node {number} ended with {status}");
         self.nodes[number - 1].process = None;
+        self.nodes[number - 1].was_down = true;
     }
 
     /// Accepts failures whose log line contains this text, until the process ends.
@@ -321,8 +325,12 @@ impl Cluster {
         Endpoint::without_tls(process.ready("s3_url"), ACCESS_KEY, SECRET_KEY)
     }
 
+    /// The client retries only after the test has caused a failover, during which a 503 is correct.
     pub fn client(&self, number: usize) -> aws_sdk_s3::Client {
-        client::connect(&self.endpoint(number))
+        let client = client::connect(&self.endpoint(number));
+        let had_failover = self.nodes.len() > 1 && self.nodes.iter().any(|node| node.was_down);
+
+        if had_failover { client::with_retries(&client) } else { client }
     }
 
     /// Runs a `vaultaire` command against a node and returns its JSON output.
@@ -385,7 +393,7 @@ impl Node {
     fn new(folder: &Path, number: usize, peer: String, http: String) -> Self {
         let at = |name: &str| folder.join(format!("node-{number}{name}"));
         let (config, data_dir, log) = (at(".toml"), at(""), at(".log"));
-        Self { config, data_dir, peer, http, log, process: None }
+        Self { config, data_dir, peer, http, log, process: None, was_down: false }
     }
 
     fn start(&mut self, mut command: Command) {

@@ -50,6 +50,7 @@ pub struct Process {
     child: KilledOnDrop,
     // Declared after the child, so that the process has ended when its log is checked.
     log: ServerLog,
+    _node_logs: Vec<ServerLog>,
     ready: Value,
     log_path: PathBuf,
 }
@@ -61,7 +62,13 @@ impl Process {
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(stderr).spawn();
         let mut child = KilledOnDrop(child.expect("the binary that was found can be started"));
         match wait_until_ready(&mut child.0) {
-            Ok(ready) => Self { child, log, ready, log_path: log_path.to_owned() },
+            Ok(ready) => Self {
+                child,
+                log,
+                _node_logs: node_logs(&ready),
+                ready,
+                log_path: log_path.to_owned(),
+            },
             Err(problem) => {
                 drop(child);
                 panic!("vaultaire did not become ready: {problem}\n{}", tail(log_path));
@@ -120,6 +127,13 @@ impl Process {
     pub fn log_tail(&self) -> String {
         tail(&self.log_path)
     }
+}
+
+/// The nodes of `dev --nodes` and `dev --regions` have logs of their own, named in the ready line.
+fn node_logs(ready: &Value) -> Vec<ServerLog> {
+    let lists = ["nodes", "regions"].into_iter().filter_map(|name| ready[name].as_array());
+    let paths = lists.flatten().map(|node| node["log"].as_str().expect("the path of a log"));
+    paths.map(ServerLog::of_supervised_node).collect()
 }
 
 /// Reads the ready line in a thread, so that the wait can time out.

@@ -26,6 +26,11 @@ impl ServerLog {
         (Self { reader, expected: Vec::new() }, writer)
     }
 
+    /// Checks the whole log of a node that another process has started.
+    pub fn of_supervised_node(path: &str) -> Self {
+        Self { reader: File::open(path).expect("the node's log opens"), expected: Vec::new() }
+    }
+
     /// Accepts failures whose log line contains this text, because the test provokes them.
     pub fn expect_failure(&mut self, text: &str) {
         self.expected.push(text.to_owned());

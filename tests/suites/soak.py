@@ -48,7 +48,8 @@ def test_campaign(job, name):
 
 @pytest.mark.parametrize("name", SIMULATIONS)
 def test_simulation(job, name):
-    job.run(job.server.with_name("vaultaire-simulate"), *SIMULATIONS[name].split(), timeout_s=TIMEOUT_S)
+    program = job.server.with_name("vaultaire-simulate")
+    job.run(program, "--seed", job.seed, *SIMULATIONS[name].split(), timeout_s=TIMEOUT_S)
 
 
 def test_model(job):

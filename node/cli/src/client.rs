@@ -201,8 +201,13 @@ pub fn refused(status: Status) -> Error {
         ),
         Code::Internal | Code::DataLoss | Code::Unknown => {
             let id = status.metadata().get("x-request-id").and_then(|id| id.to_str().ok());
-            let id = id.unwrap_or("unknown");
-            Error::Admin(format!("{}; the node's log has more under id={id}", status.message()))
+            let why = status.message();
+            Error::Admin(match id {
+                Some(id) => format!("{why}; the node's log has more under id={id}"),
+                None => format!(
+                    "{why}; the outcome is unknown, so check the node with `vaultaire status`"
+                ),
+            })
         }
         _ => Error::Admin(status.message().to_owned()),
     }

@@ -28,6 +28,7 @@ enum Command {
     ///
     /// A step does only work that is due and that this node is responsible for. Schedules, grace
     /// periods and paused deletions still apply. Errors in the step are written to the node's log.
+    /// To check stored data now, use `vaultaire verify`.
     Run(RunArgs),
 }
 
@@ -53,23 +54,26 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
 
 async fn run_step(client: &Client, args: RunArgs, output: Output) -> Result<(), Error> {
     let RunArgs { name, wait, timeout } = args;
-    let requested = client.call(admin::RunWorkerRequest { name: name.clone() }).await?;
 
-    if wait {
-        let waited = tokio::time::timeout(timeout, wait_for_step(client, &name, &requested)).await;
-        waited.map_err(|_| {
-            Error::Unmet(format!(
-                "the step of worker {name} did not end within {}; `vaultaire workers` shows how long the worker has been busy",
-                humantime::format_duration(timeout)
-            ))
-        })??;
-    }
+    let request_and_wait = async {
+        let requested = client.call(admin::RunWorkerRequest { name: name.clone() }).await?;
+        if wait {
+            wait_for_step(client, &name, &requested).await?;
+        }
+        Ok::<_, Error>(requested)
+    };
+    let requested = tokio::time::timeout(timeout, request_and_wait).await.map_err(|_| {
+        Error::Unmet(format!(
+            "timed out after {} waiting for worker {name}; `vaultaire workers` shows how long the worker has been busy",
+            humantime::format_duration(timeout)
+        ))
+    })??;
 
     let node = bare(&requested.node);
     let step = requested.step;
     output.print(&json!({ "node": node, "name": name, "step": step, "ended": wait }), || {
         let state = if wait { "has ended" } else { "was requested" };
-        format!("Step {step} of worker {name} on node {node} {state}.")
+        format!("Step {step} of worker {name} on node {node} {state}. A step may do part of the work, or nothing if none is due.")
     })
 }
 

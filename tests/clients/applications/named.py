@@ -94,7 +94,11 @@ class Vault:
     """A server for development, with a transit engine and its key `pay`."""
 
     def __init__(self, case, region):
-        address = f"127.0.0.1:{free_port()}"
+        # Vault also listens on the next port, so both must be reserved.
+        port = free_port()
+        while (following := free_port()) != port + 1:
+            port = following
+        address = f"127.0.0.1:{port}"
         self.url, self.fetch = f"http://{address}/v1", region.endpoint.fetch
         line = ["server", "-dev", "-dev-no-store-token", f"-dev-root-token-id={ROOT_TOKEN}", f"-dev-listen-address={address}"]
         with open(os.path.join(case.folder, "vault.log"), "wb") as log:

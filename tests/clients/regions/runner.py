@@ -49,6 +49,8 @@ def passes(name, action, args):
         try:
             with server_logs.checked(folder) as case.expected_failures:
                 action(case)
+                # Ends the servers first, so that their logs are complete.
+                case.close()
         except Exception as raised:  # noqa: BLE001: a client library raises whatever it likes, and the other cases go on
             ours = [frame for frame in traceback.extract_tb(raised.__traceback__)[1:] if frame.filename.startswith(CLIENTS)]
             report = f"\n{''.join(traceback.format_list(ours))}{type(raised).__name__}: {raised}\n{evidence(case)}"

@@ -4,6 +4,7 @@ use std::cell::{Cell, OnceCell};
 use std::time::Instant;
 
 use apollo_compiler::resolvers::{FieldError, ObjectValue, ResolveInfo, ResolvedValue};
+use axum::http::StatusCode;
 use serde_json::Value;
 use tokio::runtime::Handle;
 use vaultaire_learner::live::savings::Savings;
@@ -56,10 +57,9 @@ impl<'a> QueryContext<'a> {
             .admin
             .stop
             .run_until_cancelled(async { tokio::time::timeout(left, work).await });
-        let ended = self
-            .runtime
-            .block_on(limited)
-            .ok_or_else(|| Problem::internal("The node is stopping."))?;
+        let ended = self.runtime.block_on(limited).ok_or_else(|| {
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "The node is stopping.")
+        })?;
         ended.map_err(|_| late())?.map_err(Into::into)
     }
 
