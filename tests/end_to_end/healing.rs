@@ -160,7 +160,8 @@ fn findings(cluster: &Cluster) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_last_copy_is_replaced_on_either_side_of_a_rule() {
-    let (eu, us) = (region().await, region().await);
+    let mut eu = region().await;
+    let mut us = region().await;
     us.client(1).create_bucket().bucket("spare").send().await.expect("a bucket");
     keep_versions(&us, "spare").await;
     set_remote((&eu, "eu"), (&us, "us"));
@@ -184,6 +185,9 @@ async fn a_damaged_last_copy_is_replaced_on_either_side_of_a_rule() {
     assert_eq!(read(&us.client(1), "spare", "object-1").await, body(1));
     assert_verified(&eu, 1);
 
+    // A region answers 500 when the other one asks for an object whose only copy is damaged.
+    eu.expect_failure(1, r#""operation":"Replicate""#);
+    us.expect_failure(1, r#""operation":"Replicate""#);
     damage(&disk(&eu), &body(2));
     damage(&disk(&us), &body(2));
     assert!(findings(&eu).contains("checksum_mismatch"));

@@ -10,7 +10,10 @@ use vaultaire_tests::server::binary;
 fn a_package_has_all_its_files_and_its_program_serves() {
     let folder = tempfile::tempdir().expect("a temporary directory can be made");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/package");
-    let packed = Command::new(script).args([folder.path(), binary()]).output().expect("bash");
+    let mut package = Command::new(script);
+    // Compressing a test build with xz takes minutes.
+    package.env("DPKG_DEB_COMPRESSOR_TYPE", "none");
+    let packed = package.args([folder.path(), binary()]).output().expect("bash");
     assert!(packed.status.success(), "{}", String::from_utf8_lossy(&packed.stderr));
     let entries = std::fs::read_dir(folder.path()).expect("a folder");
     let archive = entries

@@ -109,11 +109,12 @@ def everything(session: Session) -> None:
     if not session.step("build optimised tests", lambda: cargo.build(session, OPTIMISED, selection)):
         return
 
-    # Tests of real processes mostly wait. The tests that compute use the idle time.
+    # The tests that compute use the time in which real processes wait.
     compute = Queue("compute", selection, OPTIMISED, threads=CORES, low_priority=True)
-    processes = Queue("end-to-end", END_TO_END, server=OPTIMISED, threads=CORES)
-    session.start("end-to-end tests", lambda: rust.test(session, processes))
     session.start("simulations and properties", lambda: rust.test(session, compute))
+
+    # The suites keep two cores busy, and would slow the end-to-end tests towards their timeouts.
+    session.step("end-to-end tests", lambda: rust.test(session, Queue("end-to-end", END_TO_END, server=OPTIMISED)))
     session.step("clients and faults", lambda: suites.test(session, OPTIMISED, ["tests/suites"]))
 
 
