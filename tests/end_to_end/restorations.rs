@@ -86,6 +86,7 @@ async fn what_moved_after_a_backup_is_put_back_and_what_came_later_on_request() 
     });
 
     restore(&mut cluster, &backup, &sealed);
+    cluster.expect_failure(1, r#""path":"/data/moved/plain""#);
     let lost = cluster.client(1).get_object().bucket(BUCKET).key("moved/plain").send().await;
     assert!(lost.is_err(), "its bytes are elsewhere");
     let found = cluster.run_cli(1, &["catalog", "reconcile"]);
