@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use http::{Method, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::deed::Deed;
 use super::documents::texts;
@@ -22,7 +22,7 @@ pub struct Survey {
     pub versioning: Option<String>,
     pub encryption: Option<String>,
     pub lifecycle_rules: Option<usize>,
-    /// Whether one of them deletes current objects.
+    /// Whether one of them deletes current objects. Also `None` if one has an unknown form.
     pub has_expiry: Option<bool>,
     pub has_policy: Option<bool>,
     pub requester_pays: Option<bool>,
@@ -52,8 +52,8 @@ pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
         may_read: None,
         versioning: versioning.map(|texts| texts.concat()),
         encryption: encryption.map(|texts| texts.concat()),
-        lifecycle_rules: rules.as_ref().map(Vec::len),
-        has_expiry: rules.map(|rules| rules.iter().any(expires)),
+        lifecycle_rules: rules.as_ref().map(|all| lifecycle::rules(all).len()),
+        has_expiry: rules.as_ref().and_then(lifecycle::has_expiry),
         has_policy: policy.map(|policy| !policy.is_empty()),
         requester_pays: payer.map(|texts| texts == ["Requester"]),
         tag_listeners: tag_listeners(client).await,
@@ -84,16 +84,11 @@ async fn setting(client: &OriginClient, name: &str, path: &[&str]) -> Option<Vec
     if document.is_empty() { Some(Vec::new()) } else { texts(&document, path).ok() }
 }
 
-async fn lifecycle_rules(client: &OriginClient) -> Option<Vec<Value>> {
+async fn lifecycle_rules(client: &OriginClient) -> Option<Value> {
     match lifecycle::configuration(client).await {
-        Ok(configuration) => Some(configuration["Rules"].as_array().cloned().unwrap_or_default()),
-        Err(error) => error.has_status(StatusCode::NOT_IMPLEMENTED).then(Vec::new),
+        Ok(configuration) => Some(configuration),
+        Err(error) => error.has_status(StatusCode::NOT_IMPLEMENTED).then(|| json!({})),
     }
-}
-
-fn expires(rule: &Value) -> bool {
-    rule["Status"] == "Enabled"
-        && ["Days", "Date"].iter().any(|name| !rule["Expiration"][name].is_null())
 }
 
 async fn tag_listeners(client: &OriginClient) -> Vec<&'static str> {

@@ -4,6 +4,7 @@
 
 mod google;
 
+use bytes::Bytes;
 use http::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -13,6 +14,7 @@ use super::client::generic;
 use super::observe::watch;
 use crate::backend::BackendKind;
 use crate::error::Error;
+use crate::origin::lifecycle;
 
 /// Classes whose objects cannot be read at once.
 const ARCHIVES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
@@ -115,7 +117,7 @@ impl Rule {
         let expires = self.expiration.as_ref();
         let is_archive = |to: &Transition| ARCHIVES.contains(&to.storage_class.as_str());
         match () {
-            () if self.status != "Enabled" => None,
+            () if self.status == "Disabled" => None,
             () if expires.is_some_and(|when| when.days.is_some() || when.date.is_some()) => {
                 Some("deletes blobs")
             }
@@ -130,40 +132,73 @@ pub async fn harmful(cloud: &Cloud) -> Result<Vec<String>, Error> {
     let prefix = cloud.full_key("");
     match cloud.kind {
         BackendKind::S3 => {
-            let rules: Rules = configuration(cloud, "lifecycle").await?;
+            let (rules, document): (Rules, _) = configuration(cloud, "lifecycle").await?;
             let mut harmful = told(&rules, &prefix);
+            harmful.extend(unknown_rules(&document, |index| {
+                rules.rules.get(index).is_none_or(|rule| rule.covers(&prefix))
+            }));
+
             let covering = |rule: &&Rule| rule.covers(&prefix);
             if cloud.storage_class.as_deref() == Some(TIERING)
                 || rules.rules.iter().filter(covering).any(Rule::leads_to_tiering)
             {
-                let tierings = configuration(cloud, "intelligent-tiering").await?;
+                let (tierings, _) = configuration(cloud, "intelligent-tiering").await?;
                 harmful.extend(told_tierings(&tierings, &prefix));
             }
             Ok(harmful)
         }
         BackendKind::Google => {
-            let rules: google::Rules = configuration(cloud, "lifecycle").await?;
-            Ok(rules.told(&prefix))
+            let (rules, document): (google::Rules, _) = configuration(cloud, "lifecycle").await?;
+            let mut harmful = rules.told(&prefix);
+            harmful.extend(unknown_rules(&document, |index| rules.covers(index, &prefix)));
+            Ok(harmful)
         }
         BackendKind::Azure | BackendKind::Disk | BackendKind::Memory => Ok(Vec::new()),
     }
 }
 
-/// Reads a part of the bucket's configuration.
+/// Reads a part of the bucket's configuration, and returns it with its document.
 async fn configuration<T: DeserializeOwned + Default>(
     cloud: &Cloud,
     part: &str,
-) -> Result<T, Error> {
+) -> Result<(T, Bytes), Error> {
     let read = async {
         let document = cloud.clients.raw.request(Method::GET, "", &[(part, "")]).await?;
-        quick_xml::de::from_reader(document.as_ref()).map_err(generic)
+        let parsed = quick_xml::de::from_reader(document.as_ref()).map_err(generic);
+        parsed.map(|parsed| (parsed, document))
     };
     match watch(read).await {
         Ok(configuration) => Ok(configuration),
         // There is none, the endpoint does not know it, or the credentials may not see it.
-        Err(failure) if matches!(failure.seen.status, Some(400..=499 | 501)) => Ok(T::default()),
+        Err(failure) if matches!(failure.seen.status, Some(400..=499 | 501)) => {
+            Ok((T::default(), Bytes::new()))
+        }
         Err(failure) => Err(cloud.bucket_subject("read the rules of").classify(failure)),
     }
+}
+
+/// The typed readers skip elements that they do not know, and any of those may delete blobs.
+fn unknown_rules(document: &[u8], covers_blobs: impl Fn(usize) -> bool) -> Vec<String> {
+    if document.is_empty() {
+        return Vec::new();
+    }
+    let Some(configuration) = lifecycle::parse(document) else {
+        return vec![
+            "the lifecycle rules of the bucket are malformed, and may delete blobs".to_owned(),
+        ];
+    };
+
+    let rules = lifecycle::rules(&configuration).iter().enumerate();
+    let unknown =
+        rules.filter(|(index, rule)| lifecycle::expires(rule).is_none() && covers_blobs(*index));
+    unknown
+        .map(|(index, _)| {
+            format!(
+                "lifecycle rule {} of the bucket has an unknown form, and may delete blobs: remove it, or limit it to other prefixes",
+                index + 1
+            )
+        })
+        .collect()
 }
 
 fn told_tierings(tierings: &Tierings, prefix: &str) -> Vec<String> {
@@ -203,6 +238,14 @@ mod tests {
             "<LifecycleConfiguration><Rule><ID>r</ID>{rule}</Rule></LifecycleConfiguration>"
         );
         told(&quick_xml::de::from_str(&text).unwrap(), prefix)
+    }
+
+    #[test]
+    fn an_unknown_rule_is_reported_if_it_covers_blobs() {
+        let document = b"<L><Rule><ID>known</ID></Rule><Rule><Purge/></Rule></L>";
+        let reported = unknown_rules(document, |_| true);
+        assert!(matches!(&reported[..], [only] if only.contains("rule 2")), "{reported:?}");
+        assert!(unknown_rules(document, |index| index == 0).is_empty());
     }
 
     #[test]

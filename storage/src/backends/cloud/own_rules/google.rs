@@ -69,6 +69,11 @@ impl Condition {
 }
 
 impl Rules {
+    /// Whether the rule with this index may apply to blobs under a prefix.
+    pub fn covers(&self, index: usize, prefix: &str) -> bool {
+        self.rules.get(index).is_none_or(|rule| rule.condition.covers(prefix))
+    }
+
     /// The rules that delete blobs under a prefix, as sentences. They have no names.
     pub fn told(&self, prefix: &str) -> Vec<String> {
         let deletes = |rule: &Rule| rule.action.delete.is_some() && rule.condition.covers(prefix);
