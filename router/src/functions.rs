@@ -1,15 +1,19 @@
 //! GETs and HEADs with `x-function`: the answer is what a function of the bucket makes of the object. Who may
-//! read the object may ask. Nothing is stored, so the result has an ETag of its own for caches, and no ranges.
+//! read the object may ask. Nothing is stored, so the result has an ETag of its own for caches, and each
+//! range runs the function again.
 
 use std::fmt::Debug;
+use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::TryStreamExt;
 use futures::future::BoxFuture;
+use futures::{TryFutureExt, TryStreamExt};
 use http::StatusCode;
-use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, ETAG, EXPIRES, IF_MODIFIED_SINCE};
+use http::header::{
+    CACHE_CONTROL, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, EXPIRES, IF_MODIFIED_SINCE,
+};
 use tokio::sync::OwnedSemaphorePermit;
 use vaultaire_functions_client::call::{DATA_BYTES_MAX, Failure};
 use vaultaire_proto::catalog::queries;
@@ -30,7 +34,7 @@ use crate::operation::Operation;
 use crate::ops::get_object;
 use crate::reply::{self, Reply};
 use crate::request_id::FieldHasher;
-use crate::{archive, encryption, headers};
+use crate::{archive, encryption, headers, http_date, range};
 
 pub const FUNCTION: &str = "x-function";
 const ARGUMENT: &str = "x-arg";
@@ -57,7 +61,11 @@ pub async fn answer(ctx: &Arc<Context>, call: &mut Call, bucket: &Bucket) -> Res
     let etag = etag(&function, &arguments, &version);
     // The object's date says nothing of a function that was replaced.
     call.headers.remove(IF_MODIFIED_SINCE);
-    condition::check_read(&call.headers, Validators { etag, modified: version.modified })?;
+    if call.header("if-range").is_some_and(|text| http_date::parse(text).is_some()) {
+        call.headers.remove("range");
+    }
+    let validators = Validators { etag, modified: version.modified };
+    condition::check_read(&call.headers, validators)?;
     let mut answer = describe(call, bucket, &function, &version);
     answer.headers_mut().insert(ETAG, headers::etag(etag));
 
@@ -85,15 +93,52 @@ pub async fn answer(ctx: &Arc<Context>, call: &mut Call, bucket: &Bucket) -> Res
 
     let functions =
         ctx.settings.functions.as_ref().ok_or_else(|| Error::new(Code::NotImplemented))?;
-    let output = functions
-        .run(&function, arguments, input)
-        .await
-        .map_err(|failure| refusal(&function.name, &failure))?;
+    let run = || {
+        let running = functions.run(&function, arguments.clone(), input.clone());
+        running.map_err(|failure| refusal(&function.name, &failure))
+    };
+    let mut output = run().await?;
+
+    let output_bytes = output.len() as u64;
+    if let Some(range) = range::requested(call, validators, output_bytes)? {
+        // Clients join the ranges of separate runs, and a function may use the clock or randomness.
+        if range != (0..output_bytes) {
+            let first = digest(&output);
+            drop(output);
+            output = run().await?;
+            if digest(&output) != first {
+                return Err(not_repeatable(&function.name));
+            }
+        }
+
+        *answer.status_mut() = StatusCode::PARTIAL_CONTENT;
+        let text = format!("bytes {}-{}/{output_bytes}", range.start, range.end - 1);
+        reply::set_header(&mut answer, CONTENT_RANGE, text);
+
+        // In place, so that the result never takes more memory than was reserved.
+        output.truncate(range.end as usize);
+        output.drain(..range.start as usize);
+        output.shrink_to_fit();
+    }
+
     answer.headers_mut().insert(CONTENT_LENGTH, output.len().into());
     if call.operation == Operation::GetObject {
         *answer.body_mut() = budgeted(output.into(), &mut room).into();
     }
     Ok(answer)
+}
+
+fn digest(output: &[u8]) -> (usize, u64) {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(output);
+    (output.len(), hasher.finish())
+}
+
+fn not_repeatable(name: &str) -> Error {
+    Error::with(
+        Code::InvalidRequest,
+        format!("Function {name} gives another result on each run; read it without a range."),
+    )
 }
 
 /// The function that the request names, and its arguments.

@@ -3,6 +3,8 @@
 
 use std::ops::Range;
 
+use crate::call::Call;
+use crate::condition::{self, Validators};
 use crate::error::Error;
 use crate::error::code::Code;
 
@@ -14,6 +16,22 @@ pub enum RangeSpec {
     From(u64),
     /// This many bytes at the end.
     Last(u64),
+}
+
+/// The bytes that a GET or HEAD asks for by `Range` and `If-Range`. `None`: all of them, with status 200.
+pub fn requested(
+    call: &Call,
+    validators: Validators,
+    size_bytes: u64,
+) -> Result<Option<Range<u64>>, Error> {
+    let header =
+        call.header("range").filter(|_| condition::range_applies(&call.headers, validators));
+    match header.and_then(parse) {
+        // The end of an empty object is the whole of it.
+        Some(RangeSpec::Last(1..)) if size_bytes == 0 => Ok(None),
+        Some(asked) => asked.resolve(size_bytes).map(Some),
+        None => Ok(None),
+    }
 }
 
 /// Parses a `Range` header. Returns `None` if it is to be ignored.

@@ -21,11 +21,10 @@ use crate::error::map::unexpected;
 use crate::lookup::{self, FoundEntry, Manifest};
 use crate::operation::Operation;
 use crate::query::Query;
-use crate::range::{self, RangeSpec};
 use crate::reply::{self, Reply};
 use crate::{
     access, archive, checksum, encryption, functions, headers, lifecycle, limits, object_lock,
-    query, regions,
+    query, range, regions,
 };
 
 /// The bytes to send, and how the response describes them.
@@ -176,12 +175,8 @@ fn plan(call: &Call, version: &Version, part: Option<u16>) -> Result<ReadPlan, E
         return plan_part(version, number);
     }
     let validators = Validators { etag: version.etag, modified: version.modified };
-    let range =
-        call.header("range").filter(|_| condition::range_applies(&call.headers, validators));
-    match range.and_then(range::parse) {
-        // The end of an empty object is the whole of it.
-        Some(RangeSpec::Last(1..)) if size == 0 => Ok(ReadPlan::of(0..0, StatusCode::OK)),
-        Some(asked) => Ok(ReadPlan::of(asked.resolve(size)?, StatusCode::PARTIAL_CONTENT)),
+    match range::requested(call, validators, size)? {
+        Some(range) => Ok(ReadPlan::of(range, StatusCode::PARTIAL_CONTENT)),
         None => Ok(ReadPlan::of(0..size, StatusCode::OK)),
     }
 }

@@ -21,6 +21,7 @@ from harness import Failure, check
 EXAMPLES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../deploy/functions")
 WASM = ("-target", "wasm32-wasi", "-msimd128")
 COMPILE_MAX_S = 400
+NOISE = "#include <unistd.h>\nchar bytes[16]; int main(void) { getentropy(bytes, 16); write(1, bytes, 16); }"
 
 
 def compiled(folder, source, target=WASM):
@@ -71,9 +72,19 @@ def on_reading(case):
     equal([ask(path, **cached)[0] for path in (small, small + "0", "a.png")], [304, 200, 200], "what a cache is told")
 
     redacted = "card?x-function=redact"
-    status, text, headers = ask(redacted, node=1, Range="bytes=5-")
+    status, text, headers = ask(redacted, node=1)
     equal((status, text, "x-amz-meta-pin" in headers), (200, b"card ****", False), "a result of the other node")
     equal(subprocess.check_output([here.binary, "function", "test", redact], input=b"card 4111"), text, "the result without a cluster")
+    status, piece, headers = ask(redacted, Range="bytes=3-6")
+    equal((status, piece, headers.get("content-range")), (206, b"d **", "bytes 3-6/9"), "a range of a result")
+    equal(ask(redacted, Range="bytes=9-")[0], 416, "a range after its end")
+    for etag, expected in ((headers["etag"], b"****"), (cached["If-None-Match"], text)):
+        equal(ask(redacted, Range="bytes=-4", **{"If-Range": etag})[1], expected, "a conditional range")
+
+    give("noise", compiled(case.folder, here.file("noise.c", NOISE)))
+    equal([ask("card?x-function=noise", Range=f"bytes={first}-")[0] for first in (0, 1)], [206, 400], "ranges of a random result")
+    here.cli("function", "delete", "noise", "--bucket", BUCKET)
+
     url = presigned(here.endpoint, f"{here.endpoint.url}/{BUCKET}/{redacted}")
     equal(here.endpoint.fetch(url.replace("x-function=redact&", ""))[0], 403, "a presigned URL without its function")
 
