@@ -92,18 +92,40 @@ async function inParallel(items, work) {
   if (errors.length) throw errors[0];
 }
 
+// A 64-bit checksum. Browsers offer crypto.subtle only over TLS, and the console also works without.
+async function checksum(slice) {
+  const bytes = new Uint8Array(await slice.arrayBuffer());
+  let low = 1;
+  let high = 2;
+  for (let index = 0; index < bytes.length; index++) {
+    low = Math.imul(low ^ (low >>> 15) ^ bytes[index], 0x9e3779b1);
+    high = Math.imul(high ^ (high >>> 13) ^ low, 0x85ebca77);
+  }
+  return `${low}:${high}`;
+}
+
 // The slices that have arrived are remembered, so that the same file goes on where it stopped.
+// Another file may have the same name, size and time, so a slice is skipped only if its checksum matches.
 async function sendInSlices(file, fields, counter) {
   const name = JSON.stringify([fields.bucket, fields.key, file.size, file.lastModified]);
   const former = JSON.parse(localStorage.getItem(name));
-  const { upload, etags } = former ?? { upload: await send("POST", "/upload/begin", fields), etags: [] };
+  const { upload, etags, sums = [] } = former ?? { upload: await send("POST", "/upload/begin", fields), etags: [] };
+  const save = () => localStorage.setItem(name, JSON.stringify({ upload, etags, sums }));
   const bytes = Math.max(SLICE_BYTES_MIN, Math.ceil(file.size / SLICES_MAX / MIB) * MIB);
   try {
     await inParallel([...Array(Math.ceil(file.size / bytes)).keys()], async (place) => {
       const [slice, sent] = [file.slice(place * bytes, (place + 1) * bytes), counter()];
-      etags[place] ??= await send("PUT", "/upload", { ...fields, upload, part: place + 1 }, slice, sent);
+      const sum = await checksum(slice);
+      if (sums[place] !== sum) {
+        // The server may replace the part even if this page never sees the answer.
+        sums[place] = null;
+        save();
+
+        etags[place] = await send("PUT", "/upload", { ...fields, upload, part: place + 1 }, slice, sent);
+        sums[place] = sum;
+        save();
+      }
       sent(slice.size);
-      localStorage.setItem(name, JSON.stringify({ upload, etags }));
     });
     await send("POST", "/upload/complete", { ...fields, upload }, new URLSearchParams(etags.map((etag) => ["etag", etag])));
     localStorage.removeItem(name);

@@ -2,6 +2,7 @@
 
 pub mod xml;
 pub mod lists;
+pub mod copy;
 pub mod history;
 
 use axum::http::{Method, Request, StatusCode};
@@ -46,17 +47,6 @@ impl S3 {
             target(bucket, key, part)
         };
         self.request(method, target)
-    }
-
-    /// Copies a version, or the current object if `version` is empty.
-    pub fn copy(
-        &self,
-        (bucket, key, version): (&str, &str, &str),
-        to_bucket: &str,
-        to_key: &str,
-    ) -> S3Request<'_> {
-        let source = link(&format!("/{bucket}/{}", url_encode(key)), &[("versionId", version)]);
-        self.object(Method::PUT, to_bucket, to_key, "").header("x-amz-copy-source", &source)
     }
 
     /// `Enabled`, `Suspended`, or empty.

@@ -1,6 +1,7 @@
 """Odd names, many objects, and what goes wrong in the middle of an upload."""
 
 import concurrent.futures
+import datetime
 import os
 import pathlib
 import zipfile
@@ -55,27 +56,70 @@ def uploads(case):
 
 
 def dropping(case):
-    """A folder that is dropped on a page is uploaded. After a reload, only the missing slice is sent."""
+    """A folder that is dropped on a page is uploaded. After a reload, only missing and changed slices are sent."""
     region = case.region("eu")
     person, sent = Person(case, region).as_operator().click(BUCKET), []
     file, page = pathlib.Path(region.folder, "trip", "day 1", "film"), person.page
     file.parent.mkdir(parents=True)
-    file.write_bytes(os.urandom(9 << 20))
+    file.write_bytes(os.urandom(17 << 20))
 
     def drop():
         browser, data = person.context.new_cdp_session(page), {"items": [], "files": [str(file.parents[1])], "dragOperationsMask": 1}
         for kind in ("dragEnter", "dragOver", "drop"):
             browser.send("Input.dispatchDragEvent", {"type": kind, "x": 300, "y": 200, "data": data})
 
-    page.route("**/upload?*part=2*", lambda route: route.fulfill(status=413))
+    page.route("**/upload?*part=3*", lambda route: route.fulfill(status=413))
     drop()
     person.sees("A proxy refuses", "These were not")
     page.unroute_all()
     page.reload()
+
+    # Another file with the same name, size and time.
+    before = file.stat()
+    file.write_bytes(b"changed" + file.read_bytes()[7:])
+    os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
+
     page.on("request", lambda request: request.method == "PUT" and sent.append(request.url))
     with page.expect_navigation():
         drop()
-    check(len(sent) == 1 and read(region, "trip/day 1/film") == file.read_bytes(), f"it differs, or is sent again: {sent}")
+    check(len(sent) == 2 and read(region, "trip/day 1/film") == file.read_bytes(), f"it differs, or is sent again: {sent}")
+
+
+def kept_settings(case):
+    """A renamed object and a restored one keep their key, class, redirect and locks."""
+    region = case.region("eu")
+    region.cli("encryption", "key", "create", "payroll")
+    region.make_versioned()
+    region.s3.put_object_lock_configuration(Bucket=BUCKET, ObjectLockConfiguration={"ObjectLockEnabled": "Enabled"})
+    settings = {
+        "ServerSideEncryption": "aws:kms",
+        "SSEKMSKeyId": "payroll",
+        "StorageClass": "STANDARD_IA",
+        "WebsiteRedirectLocation": "/elsewhere",
+        "ObjectLockMode": "GOVERNANCE",
+        "ObjectLockRetainUntilDate": datetime.datetime(2099, 1, 1, tzinfo=datetime.UTC),
+        "ObjectLockLegalHoldStatus": "ON",
+    }
+    region.s3.put_object(Bucket=BUCKET, Key="old.bin", Body=b"secret", **settings)
+
+    # An unnamed key must not override the bucket's named one.
+    region.s3.put_object(Bucket=BUCKET, Key="unnamed", Body=b"secret", ServerSideEncryption="AES256")
+    region.s3.delete_object(Bucket=BUCKET, Key="unnamed")
+    region.cli("encryption", "key", "create", "general")
+    default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "general"}}
+    region.s3.put_bucket_encryption(Bucket=BUCKET, ServerSideEncryptionConfiguration={"Rules": [default]})
+
+    person = Person(case, region).as_operator().click(BUCKET).click("old.bin")
+    person.click("Copy or move…").fill({"New name": "new.bin"}).page.get_by_label("Move:").check()
+    person.click("Begin").sees("Moved 1 object.")
+    person.open("/folder", bucket=BUCKET)
+    person.click("Deleted and earlier").click("Bring back this folder…").find("Bring back").click()
+    person.sees("Brought back 2 objects.")
+
+    for key in ("new.bin", "old.bin"):
+        head = region.s3.head_object(Bucket=BUCKET, Key=key)
+        same({name: head.get(name) for name in settings}, settings, key)
+    same(region.s3.head_object(Bucket=BUCKET, Key="unnamed").get("SSEKMSKeyId"), "general", "the default key")
 
 
 def many_objects(case):

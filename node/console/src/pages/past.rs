@@ -60,7 +60,10 @@ pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
         if let Some((object, fate)) = history.object()
             && (fate == Fate::Deleted || fate == Fate::Replaced && visit.has("replaced"))
         {
-            jobs.push((&object.key, Box::pin(visit.s3.bring_back(visit.bucket(), history))));
+            jobs.push((
+                &object.key,
+                Box::pin(visit.s3.bring_back(visit.bucket(), history, visit.now_ms())),
+            ));
         }
     }
     batch::run(visit, jobs).await?.answer(

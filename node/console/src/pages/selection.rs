@@ -10,6 +10,7 @@ use crate::html::words::folder_of;
 use crate::pages::batch::{self, COUNTED_MAX, Job};
 use crate::problem::{Outcome, Problem, optional};
 use crate::s3::S3;
+use crate::s3::copy::CopyPurpose;
 use crate::s3::lists::{ListScope, Listed, PAGE_MAX, SHOWN_MAX};
 use crate::visit::Visit;
 
@@ -169,7 +170,14 @@ pub async fn copy(visit: &Visit<'_>) -> Outcome {
 }
 
 async fn copy_one(visit: &Visit<'_>, object: &Listed, to_key: String) -> Outcome<()> {
-    let copy = visit.s3.copy((visit.bucket(), &object.key, ""), visit.field("to_bucket"), &to_key);
+    let purpose = if visit.has("moves") {
+        CopyPurpose::Replace { now_ms: visit.now_ms() }
+    } else {
+        CopyPurpose::Duplicate
+    };
+
+    let source = (visit.bucket(), object.key.as_str(), "");
+    let copy = visit.s3.copy(source, (visit.field("to_bucket"), &to_key), purpose).await?;
     copy.header("x-amz-copy-source-if-match", &object.etag)
         .header("if-none-match", "*")
         .xml()

@@ -4,6 +4,7 @@ use axum::http::Method;
 
 use crate::problem::{Outcome, Problem};
 use crate::s3::S3;
+use crate::s3::copy::CopyPurpose;
 use crate::s3::lists::{ListScope, Listed, Listing, PAGE_MAX};
 
 /// How many more pages are read for one key with very many versions.
@@ -95,19 +96,27 @@ impl S3 {
 
     /// Makes a copy of the old version the current one, unless the key was written meanwhile. Other regions
     /// get that like any write. What cannot be copied comes back by removing the delete markers above it.
-    pub async fn bring_back(&self, bucket: &str, history: &KeyHistory) -> Outcome<()> {
+    pub async fn bring_back(&self, bucket: &str, history: &KeyHistory, now_ms: u64) -> Outcome<()> {
         let Some((then, now)) = history.then.as_ref().zip(history.since.first()) else {
             return Ok(());
         };
-        let copy = self.copy((bucket, &then.key, &then.version), bucket, &then.key);
-        let copy = if now.is_marker {
-            copy.header("if-none-match", "*")
-        } else {
-            copy.header("if-match", &now.etag)
+
+        let copied = async {
+            let source = (bucket, then.key.as_str(), then.version.as_str());
+            let copy =
+                self.copy(source, (bucket, &then.key), CopyPurpose::Replace { now_ms }).await?;
+            let copy = if now.is_marker {
+                copy.header("if-none-match", "*")
+            } else {
+                copy.header("if-match", &now.etag)
+            };
+            copy.xml().await
         };
-        let Err(problem) = copy.xml().await else { return Ok(()) };
+        let Err(problem) = copied.await else { return Ok(()) };
+
         let is_impossible =
-            problem.code == "InvalidObjectState" || then.size_bytes > COPY_BYTES_MAX;
+            matches!(problem.code.as_str(), "InvalidObjectState" | "KMS.NotFoundException")
+                || then.size_bytes > COPY_BYTES_MAX;
         if !is_impossible || !history.since.iter().all(|later| later.is_marker) {
             return Err(problem);
         }

@@ -70,7 +70,10 @@ pub async fn bring_back(visit: &Visit<'_>) -> Outcome {
         .into_iter()
         .take_while(|later| later.version != then.version)
         .collect();
-    visit.s3.bring_back(visit.bucket(), &KeyHistory { since, then: Some(then) }).await?;
+    visit
+        .s3
+        .bring_back(visit.bucket(), &KeyHistory { since, then: Some(then) }, visit.now_ms())
+        .await?;
     visit.done(
         &object_link(visit.bucket(), visit.field("key")),
         "That version is the current one again.",

@@ -1,0 +1,72 @@
+//! Copies that keep the settings of their source. CopyObject inherits only metadata and tags, so the
+//! rest is sent as headers. Policies then judge them, and S3 refuses a copy that cannot have them.
+
+use axum::http::{Method, StatusCode};
+use vaultaire_router::attributes::url_encode;
+use vaultaire_router::encryption::{ALGORITHM, KMS_KEY};
+use vaultaire_router::http_date;
+use vaultaire_router::object_lock::{HOLD, MODE, UNTIL};
+
+use crate::html::parts::link;
+use crate::problem::Outcome;
+use crate::s3::{S3, S3Request};
+
+const KMS: &str = "aws:kms";
+
+#[derive(Clone, Copy, Debug)]
+pub enum CopyPurpose {
+    /// A second object. It gets the default retention of its bucket.
+    Duplicate,
+    /// A move or a restore. The copy replaces its source, and keeps the locks that hold at this time.
+    Replace { now_ms: u64 },
+}
+
+impl S3 {
+    /// Prepares the copy of a version, or of the current object if `version` is empty.
+    pub async fn copy(
+        &self,
+        (bucket, key, version): (&str, &str, &str),
+        (to_bucket, to_key): (&str, &str),
+        purpose: CopyPurpose,
+    ) -> Outcome<S3Request<'_>> {
+        let head = self.object(Method::HEAD, bucket, key, "").version(version).send().await?;
+        let headers = head.into_parts().0.headers;
+        let value = |name: &str| {
+            headers
+                .get(name)
+                .map(|value| String::from_utf8_lossy(value.as_bytes()))
+                .unwrap_or_default()
+        };
+
+        let mut inherited = vec!["x-amz-storage-class", "x-amz-website-redirect-location"];
+        // Asking for AES256 would override the named key that the destination has as its default.
+        if value(ALGORITHM) != "AES256" || !self.defaults_to_kms(to_bucket).await? {
+            inherited.extend([ALGORITHM, KMS_KEY]);
+        }
+        if let CopyPurpose::Replace { now_ms } = purpose {
+            if http_date::parse_any(&value(UNTIL)).is_some_and(|until| until.0 > now_ms) {
+                inherited.extend([MODE, UNTIL]);
+            }
+            if value(HOLD) == "ON" {
+                inherited.push(HOLD);
+            }
+        }
+
+        let source = link(&format!("/{bucket}/{}", url_encode(key)), &[("versionId", version)]);
+        let copy =
+            self.object(Method::PUT, to_bucket, to_key, "").header("x-amz-copy-source", &source);
+        Ok(inherited.into_iter().fold(copy, |copy, name| copy.header(name, &value(name))))
+    }
+
+    /// False also for a user who may not read the default. The copy then keeps its source's encryption.
+    async fn defaults_to_kms(&self, bucket: &str) -> Outcome<bool> {
+        let unknown = [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN, StatusCode::NOT_IMPLEMENTED];
+        match self.bucket(Method::GET, bucket, "encryption").xml().await {
+            Ok(rules) => {
+                Ok(rules.text("Rule/ApplyServerSideEncryptionByDefault/SSEAlgorithm") == KMS)
+            }
+            Err(problem) if unknown.contains(&problem.status) => Ok(false),
+            Err(problem) => Err(problem),
+        }
+    }
+}
