@@ -143,6 +143,11 @@ impl Cluster {
         self.servers[index(number)].as_mut().is_some_and(Server::is_running)
     }
 
+    /// `None`: the node was stopped.
+    pub fn server(&mut self, number: u32) -> Option<&mut Server> {
+        self.servers[index(number)].as_mut()
+    }
+
     /// Kills a node with SIGKILL. Fails if it had already ended by itself.
     pub async fn kill(&mut self, number: u32) -> Result<(), String> {
         self.take(number)?.kill().await

@@ -2,6 +2,7 @@
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -12,6 +13,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 
 use crate::error::Error;
+use crate::server_logs;
 
 /// How long a start may take. A node of a cluster waits for the others, which may be down.
 const READY_MAX: Duration = Duration::from_secs(150);
@@ -43,6 +45,8 @@ pub struct Starting {
 pub struct Server {
     child: Child,
     log: PathBuf,
+    /// The length of the log when the disk of this process was first filled.
+    full_disk_from: Option<u64>,
 }
 
 /// The server's binary, and the mistake to plant in it.
@@ -101,12 +105,12 @@ impl Starting {
                 rest.clear();
             }
         });
-        Ok(Server { child: self.child, log: self.log })
+        Ok(Server { child: self.child, log: self.log, full_disk_from: None })
     }
 
     /// Kills the process during its start. Fails if it had already ended by itself.
-    pub async fn kill(self) -> Result<(), String> {
-        kill(self.child, &self.log).await
+    pub async fn kill(mut self) -> Result<(), String> {
+        kill(&mut self.child, &self.log).await
     }
 }
 
@@ -122,9 +126,45 @@ async fn first_object(lines: &mut BufReader<ChildStdout>) -> Option<String> {
 }
 
 impl Server {
+    /// From now on the process may abort for lack of space. That lasts beyond the fault, since any time may
+    /// pass between a failed write and the exit.
+    pub fn expect_full_disk(&mut self) -> Result<(), Error> {
+        let log = std::fs::metadata(&self.log).map_err(Error::file("look at", &self.log))?;
+        self.full_disk_from.get_or_insert(log.len());
+        Ok(())
+    }
+
+    /// Whether the process aborted because of its full disk. If it has announced that, this waits for the exit.
+    pub async fn has_aborted_for_space(&mut self) -> bool {
+        let Some(from) = self.full_disk_from else { return false };
+        // A log that cannot be read excuses no crash.
+        let Ok(log) = std::fs::read(&self.log) else { return false };
+        let since = log.get(from as usize..).unwrap_or_default();
+        if !server_logs::stops_for_space(&String::from_utf8_lossy(since)) {
+            return false;
+        }
+
+        self.wait_for_exit()
+            .await
+            .is_some_and(|ended| ended.signal() == Some(Signal::ABORT.as_raw()))
+    }
+
+    /// An abort can take seconds, for example while a core is dumped. `None`: no exit was seen.
+    pub async fn wait_for_exit(&mut self) -> Option<ExitStatus> {
+        tokio::time::timeout(DRAIN_MAX, self.child.wait()).await.ok()?.ok()
+    }
+
     /// Sends SIGKILL. Fails if the server had already ended by itself.
-    pub async fn kill(self) -> Result<(), String> {
-        kill(self.child, &self.log).await
+    pub async fn kill(mut self) -> Result<(), String> {
+        let killed = kill(&mut self.child, &self.log).await;
+        self.unless_for_space(killed).await
+    }
+
+    async fn unless_for_space(&mut self, ended: Result<(), String>) -> Result<(), String> {
+        if ended.is_err() && self.has_aborted_for_space().await {
+            return Ok(());
+        }
+        ended
     }
 
     pub fn signal(&self, signal: Signal) -> Result<(), String> {
@@ -140,6 +180,11 @@ impl Server {
 
     /// Sends SIGTERM and waits for a clean exit.
     pub async fn stop(mut self) -> Result<(), String> {
+        let stopped = self.terminate().await;
+        self.unless_for_space(stopped).await
+    }
+
+    async fn terminate(&mut self) -> Result<(), String> {
         if self.child.id().is_none() {
             let ended = status(self.child.wait().await);
             return Err(format!("it had ended by itself: {ended}{}", tail(&self.log)));
@@ -156,7 +201,7 @@ impl Server {
     }
 }
 
-async fn kill(mut child: Child, log: &Path) -> Result<(), String> {
+async fn kill(child: &mut Child, log: &Path) -> Result<(), String> {
     match child.try_wait() {
         Ok(None) => {}
         Ok(Some(ended)) => return Err(format!("it had ended by itself: {ended}{}", tail(log))),
@@ -191,4 +236,44 @@ pub fn reserve_port() -> Option<u16> {
         Ok(())
     };
     (12_000..19_000).find(|port| reserve(*port).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NO_SPACE: &str = "this process stops: No space left on device";
+
+    /// A process that answers SIGTERM by logging a line and dying of a signal.
+    async fn dying(log: &Path, line: &str, signal: &str) -> Server {
+        let script = format!(
+            r#"ulimit -c 0; trap 'echo {line} >&2; kill -{signal} $$' TERM
+            printf '{{"s3_url":"","pid":%d}}\n' $$
+            for _ in $(seq 2000); do sleep 0.05; done"#
+        );
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", &script]);
+        spawn(command, Path::new("/bin/sh"), log).unwrap().ready().await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn only_an_abort_for_space_after_a_full_disk_is_accepted() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("node.log");
+
+        for (was_full, line, signal, is_accepted) in [
+            (true, NO_SPACE, "ABRT", true),
+            (false, NO_SPACE, "ABRT", false),
+            (true, NO_SPACE, "SEGV", false),
+            (true, "this process stops: corrupt", "ABRT", false),
+            (true, "a PUT failed: No space left on device", "ABRT", false),
+        ] {
+            let mut server = dying(&log, line, signal).await;
+            if was_full {
+                server.expect_full_disk().unwrap();
+            }
+
+            assert_eq!(server.stop().await.is_ok(), is_accepted, "{was_full} {line} {signal}");
+        }
+    }
 }

@@ -33,6 +33,19 @@ fn failures_below(dir: &Path, depth: u8) -> Result<Vec<String>, Error> {
     Ok(found)
 }
 
+/// Whether the first reason for which a server stops is that its journal or tables had no space.
+pub fn stops_for_space(log: &str) -> bool {
+    const NO_SPACE: &str = "No space left on device";
+    let Some(stop) = log.lines().find(|line| line.contains("this process stops")) else {
+        return false;
+    };
+
+    // After a write fails in one thread, the tables tell all others only that they are poisoned.
+    let were_tables_full =
+        log.lines().any(|line| line.contains("fjall") && line.contains(NO_SPACE));
+    stop.contains(NO_SPACE) || (stop.contains("Poisoned") && were_tables_full)
+}
+
 fn is_failure(line: &str) -> bool {
     let mut signs = FAILURE_SIGNS.lines().filter(|sign| !sign.is_empty() && !sign.starts_with('#'));
     signs.any(|sign| line.contains(sign))

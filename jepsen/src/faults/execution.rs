@@ -58,6 +58,15 @@ pub async fn run(
     let mut violations = processes.violations;
     violations.extend(objects.violations);
     let mut healed = vec![done.0, done.1, done.2, done.3, links.restore().await];
+
+    // A node that ended by itself must not pass for one that a fault has stopped.
+    for node in (0..site.storage_nodes).chain(site.gateways()) {
+        if cluster.server(node).is_some_and(|server| !server.is_running()) {
+            let ended = cluster.kill(node).await;
+            healed.push(ended.map_err(|why| Error::command(format!("node {node}"), why)));
+        }
+    }
+
     for node in 0..site.storage_nodes {
         if !cluster.is_running(node) {
             healed.push(cluster.start_node(node, None).await);

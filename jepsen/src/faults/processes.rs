@@ -81,6 +81,20 @@ impl<'a> ProcessFaults<'a> {
         self.recorder.write(&Line::Start { at_ns, node, ready_ns })
     }
 
+    /// Starts nodes that aborted because their disk was full, as they must. Any other exit is a violation
+    /// when the node is next stopped.
+    async fn restart_aborted(&mut self) -> Result<(), Error> {
+        for node in 0..self.cluster.site.storage_nodes {
+            if let Some(server) = self.cluster.server(node)
+                && server.has_aborted_for_space().await
+            {
+                eprintln!("DiskFull: node {node} had ended");
+                self.start(node, None).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Starts a node a few times, and kills it each time before or right after it is ready.
     async fn kill_starting(&mut self, node: u32, rng: &mut StdRng) -> Result<(), Error> {
         for _ in 0..rng.random_range(1..=BURST_MAX) {
@@ -145,6 +159,8 @@ impl<'a> ProcessFaults<'a> {
 
 impl FaultInjector for ProcessFaults<'_> {
     async fn inject(&mut self, fault: &Fault, ctx: &RunContext<'_>) -> Result<bool, Error> {
+        self.restart_aborted().await?;
+
         let Fault { nemesis, node, seed, .. } = *fault;
         let mut rng = StdRng::seed_from_u64(seed);
         if matches!(nemesis, Nemesis::FlippedJournal | Nemesis::CutJournal) {
@@ -164,6 +180,9 @@ impl FaultInjector for ProcessFaults<'_> {
             }
             Nemesis::KillGateway => self.kill(gateway(fault, self.cluster)).await,
             Nemesis::DiskFull => {
+                if let Some(server) = self.cluster.server(node) {
+                    server.expect_full_disk()?;
+                }
                 let free = FREE_BYTES[rng.random_range(0..FREE_BYTES.len())];
                 self.cluster.site.set_free_space(node, Some(free)).await?;
             }
@@ -197,11 +216,7 @@ impl FaultInjector for ProcessFaults<'_> {
             }
             Nemesis::DiskFull => {
                 self.cluster.site.set_free_space(node, None).await?;
-                // A node that cannot write its journal has to stop.
-                if !self.cluster.is_running(node) {
-                    eprintln!("DiskFull: node {node} had ended");
-                    self.start(node, None).await?;
-                }
+                self.restart_aborted().await?;
             }
             Nemesis::FlippedJournal | Nemesis::CutJournal => {
                 if std::mem::take(&mut self.is_broken) {

@@ -48,7 +48,12 @@ pub async fn put_back(Scene { cluster, bucket, .. }: Scene<'_>) -> Result<Vec<Vi
         Err(Error::Start { .. }) => {}
         Err(error) => return Err(error),
     }
-    if cluster.is_running(newest) || site.count_logged(newest, AHEAD_MESSAGE)? == said_before {
+
+    let has_said_so = site.count_logged(newest, AHEAD_MESSAGE)? > said_before;
+    if has_said_so && let Some(server) = cluster.server(newest) {
+        server.wait_for_exit().await;
+    }
+    if cluster.is_running(newest) || !has_said_so {
         let detail = format!("node {newest} is ahead of the others, and did not end and say so");
         return Ok(vec![Violation::new(ViolationKind::Server, "", detail)]);
     }
