@@ -216,9 +216,13 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         false => {
             let users = Users::create(&cluster.site, &ready, &connections).await?;
             let (shared, site) = (shared.clone(), Arc::clone(&cluster.site));
+            // Exporting keys encrypts all later objects, and ranges of plain ones are verified differently.
+            let stays_plain = nemeses == [Nemesis::CorruptRange];
             Some(tokio::spawn(async move {
                 let stop = &shared.stop;
-                let rotation = keys::rotate(&site, &users.owners, stop);
+                let rotation = async {
+                    if stays_plain { 0 } else { keys::rotate(&site, &users.owners, stop).await }
+                };
                 tokio::join!(users.work(stop), sessions::work(&site, stop), rotation)
             }))
         }

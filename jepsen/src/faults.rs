@@ -112,6 +112,10 @@ pub enum Nemesis {
     HangingDisk,
     /// After the load, a part of an object cannot be read for a moment while it moves to an archive.
     UnreadablePart,
+    /// After the load, the members of packs in a tier are deleted one by one, and the packs are compacted.
+    Compaction,
+    /// After the load, a large object is read in ranges while one of its copies has a flipped bit.
+    CorruptRange,
 }
 
 /// What a fault breaks. Faults of one group never overlap.
@@ -185,6 +189,8 @@ impl Nemesis {
             Nemesis::Restore => ("restore", Disaster),
             Nemesis::HangingDisk => ("hanging disk", Disaster),
             Nemesis::UnreadablePart => ("unreadable part", Disaster),
+            Nemesis::Compaction => ("compaction", Disaster),
+            Nemesis::CorruptRange => ("corrupt range", Disaster),
         }
     }
 
@@ -205,7 +211,10 @@ impl Nemesis {
 
     /// Whether nodes need more than one tier for it.
     pub fn needs_tiers(self) -> bool {
-        matches!(self, Nemesis::Evacuate | Nemesis::Restore | Nemesis::UnreadablePart)
+        matches!(
+            self,
+            Nemesis::Evacuate | Nemesis::Restore | Nemesis::UnreadablePart | Nemesis::Compaction
+        )
     }
 
     /// Whether a cluster of this size can have this fault.

@@ -17,6 +17,13 @@ CAMPAIGNS = {
     "200-kills": "--nodes 1 --gateways 0 --workload durable --nemesis kill --nemesis kill-starting --restarts 200",
 }
 
+# These come after the load, so a short load is enough.
+BLOB_FAULTS = {
+    "plain-ranges": "--nemesis corrupt-range",
+    "pack-collected-early": "--nemesis compaction --planted pack-collected-early",
+    "member-off-by-one": "--nemesis compaction --planted member-off-by-one",
+}
+
 DISASTERS = ["snapshots", "rewind", "damage", "clocks", "survivors", "restore"]
 SIMULATIONS = {
     "chaos": "--seeds 10000 --seconds 10",
@@ -44,6 +51,12 @@ def test_s3_tests(job):
 def test_campaign(job, name):
     job.name = name
     job.faults(CAMPAIGNS[name], durations_s=[240, 480], timeout_s=TIMEOUT_S)
+
+
+@pytest.mark.parametrize("name", BLOB_FAULTS)
+def test_blob_fault(job, name):
+    job.name = name
+    job.faults(f"--workload set {BLOB_FAULTS[name]}", durations_s=[10, 60], timeout_s=TIMEOUT_S)
 
 
 @pytest.mark.parametrize("name", SIMULATIONS)

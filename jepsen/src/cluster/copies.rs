@@ -48,7 +48,7 @@ impl Site {
 
     /// A leader that found nothing to do looks at the copies again only minutes later, and a new one
     /// at once. So all leaders change.
-    async fn begin_census(&self) {
+    pub async fn begin_census(&self) {
         for node in 0..self.storage_nodes {
             // A node that is down leads nothing.
             let _ = self.run_cli(node, &["cluster", "transfer-leader"]).await;

@@ -4,6 +4,8 @@
 mod archive;
 mod clocks;
 pub mod hanging;
+mod packs;
+mod ranges;
 mod snapshots;
 mod successions;
 
@@ -82,6 +84,8 @@ async fn strike(
         Nemesis::Restore => successions::restore(scene).await,
         Nemesis::HangingDisk => hanging::freeze_disk(scene).await,
         Nemesis::UnreadablePart => archive::interrupt_move(scene).await,
+        Nemesis::Compaction => packs::compact(scene).await,
+        Nemesis::CorruptRange => ranges::read_corrupt(scene).await,
         other => Err(Error::command(other.name(), "it is no disaster")),
     }
 }
