@@ -8,6 +8,7 @@ pub mod members;
 pub mod packs;
 pub mod profile;
 pub mod replication;
+pub mod tiers;
 
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::changes::{BucketChange, SetGuard, UserRulesChange};
@@ -15,6 +16,7 @@ use crate::command::custody::{CustodyChange, OriginalChange};
 use crate::command::members::MemberChange;
 use crate::command::packs::PackBlobs;
 use crate::command::replication::{BeginReplica, LinkChange, PutReplica, ReplicasSent};
+use crate::command::tiers::{FailedMove, RelinkCopy};
 use crate::etag::ETag;
 use crate::id::{
     BackendId, BucketId, ClusterId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId, UserId,
@@ -428,6 +430,11 @@ pub enum Operation {
     DropCopy {
         copy: Location,
     },
+    /// Adds block checksums to the blob that has this copy. The proposer has verified its bytes.
+    SetBlockChecksums {
+        copy: Location,
+        block_checksums: Vec<u8>,
+    },
     /// Starts the move of a version to a tier, for an operator, a plan or a lifecycle `rule`.
     SendToTier {
         send: SendToTier,
@@ -447,6 +454,16 @@ pub enum Operation {
     EndRestore(FinishRestore),
     /// Like `PutCopy`, with bytes that were found on their backend and that no row knew.
     AdoptCopy(PutCopy),
+    RelinkCopy(RelinkCopy),
+    /// Counts failed moves, parks them or resumes them.
+    SetMoveFailures {
+        moves: Vec<FailedMove>,
+    },
+    /// Takes a number of a link that no unsent row will get.
+    ReserveLinkNumber {
+        bucket: BucketId,
+        link: LinkId,
+    },
     PackBlobs(PackBlobs),
     /// The shard's part of a bucket's budget for moves.
     ConfigureTiering(ConfigureTiering),

@@ -66,6 +66,10 @@ pub enum Response {
     Noted {
         receipt: Receipt,
     },
+    /// `ReserveLinkNumber`.
+    NumberReserved {
+        number: u64,
+    },
 }
 
 /// A version became current.

@@ -338,6 +338,19 @@ pub struct Transition {
     pub null: bool,
     pub tier: String,
     pub size_bytes: u64,
+    pub failures: MoveFailures,
+}
+
+/// The failed attempts of a move since it began or was resumed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MoveFailures {
+    pub attempts: u32,
+    /// Those in which a store was paid for a transfer.
+    pub paid_attempts: u32,
+    /// It is not tried again until an operator resumes it.
+    pub is_parked: bool,
+    /// Why the last attempt failed.
+    pub reason: String,
 }
 
 /// A version that is restored from an archive.
@@ -359,6 +372,8 @@ pub struct RestoreRow {
 pub struct TransitionTotals {
     pub objects: u64,
     pub size_bytes: u64,
+    /// How many of the objects are parked.
+    pub parked: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -40,6 +40,7 @@ pub mod original;
 pub mod deviation;
 pub mod pack;
 pub mod pass;
+pub mod placement;
 pub mod query;
 pub mod quota;
 pub mod remote;
@@ -304,6 +305,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             pack::drop_empty(context, *copy)
         }
         Operation::DropCopy { copy } => copy::drop_copy(context, *copy),
+        Operation::SetBlockChecksums { copy, block_checksums } => {
+            copy::set_block_checksums(context, *copy, block_checksums)
+        }
         Operation::SendToTier { send, rule: None } => transition::send(context, send),
         Operation::SendToTier { send, rule: Some(rule) } => expiry::send(context, send, rule),
         Operation::MoveBlobs { moved, archive } => {
@@ -313,6 +317,8 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::FinishRestore(finish) => restore::finish(context, finish),
         Operation::EndRestore(expired) => restore::end(context, expired),
         Operation::AdoptCopy(found) => copy::adopt(context, found),
+        Operation::RelinkCopy(relink) => placement::relink(context, relink),
+        Operation::SetMoveFailures { moves } => Ok(underway::set_failures(context, moves)),
         Operation::PackBlobs(packed) => pack::fill(context, packed),
         Operation::ConfigureTiering(configure) => Ok(tiering::configure(context, configure)),
         Operation::CreateUpload(create) => upload::create(context, create),
@@ -332,6 +338,9 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             original::change(context, (*bucket, *owner), key, change)
         }
         Operation::PurgeOrigin { bucket } => original::purge(context, *bucket),
+        Operation::ReserveLinkNumber { bucket, link } => {
+            link::reserve_number(context, *bucket, *link)
+        }
         Operation::ChangeLink { bucket, link, change } => {
             Ok(link::change(context, *bucket, *link, *change))
         }

@@ -5,7 +5,7 @@ use crate::planted;
 /// The newest kinds of commands that this release can apply. Each release that adds commands raises
 /// it. They are proposed only once every node can apply them, since a replica that cannot apply an
 /// entry must stop.
-pub const COMMAND_LEVEL: u32 = 20;
+pub const COMMAND_LEVEL: u32 = 21;
 
 /// From this level on, commands name the level that they need in the log. So a new field of a command
 /// only needs a level of its own in `profile.rs`, not a new kind of command.
@@ -28,6 +28,9 @@ pub const INVENTORY_LEVEL: u32 = 18;
 
 /// From this level on, disks write packs.
 pub const PACKS_LEVEL: u32 = 19;
+
+/// From this level on, blobs have envelopes and block checksums.
+pub const ENVELOPE_LEVEL: u32 = 21;
 
 /// The kinds that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;

@@ -5,7 +5,7 @@ use self::CommandScope::{Control, Everywhere, ShardOf, Shards};
 use self::RepeatRule::{ByDigest, Harmless, Remembered};
 use super::archives::RequestRestore;
 use super::changes::{BucketChange, SetGuard, UserRulesChange};
-use super::custody::OriginalChange;
+use super::custody::{OriginalChange, REVERT_LEVEL};
 use super::members::MemberChange;
 use super::replication::{BeginReplica, LinkNews, PutReplica, ReplicaBytes};
 use super::{
@@ -206,6 +206,8 @@ impl Operation {
             Self::PutCopy(copy)            => row(1, Shards, Harmless).with_blob(&copy.blob),
             // A repeat finds no such copy, and is rejected.
             Self::DropCopy { .. }          => row(1, Shards, Harmless),
+            Self::SetBlockChecksums { block_checksums, .. } => row(21, Shards, Harmless)
+                .with_bytes(block_checksums.len()),
             // A repeat is answered with the transition that the first command began.
             Self::SendToTier { send, rule: None } => row(5, ShardOf(&send.target), Harmless)
                 .with_bytes(send.target.key.as_str().len()),
@@ -220,6 +222,11 @@ impl Operation {
             Self::FinishRestore(_)         => row(9, Shards, Harmless),
             Self::EndRestore(_)            => row(9, Shards, Harmless),
             Self::AdoptCopy(copy)          => row(level_of_found(&copy.blob), Shards, Harmless).with_blob(&copy.blob),
+            Self::RelinkCopy(relink)       => row(21, Shards, Harmless)
+                .with_blob(&relink.found.blob).with_bytes(relink.tiers.len() * LISTED_PART_BYTES),
+            // A late repeat must not park what was resumed.
+            Self::SetMoveFailures { moves } => row(21, Shards, Remembered)
+                .with_bytes(moves.iter().map(|one| one.failures.reason.len() + LISTED_PART_BYTES).sum()),
             Self::PackBlobs(packed)        => row(20, Shards, Harmless)
                 .with_blob(&packed.pack).with_bytes(packed.members.len() * MOVED_BLOB_BYTES),
 
@@ -238,6 +245,7 @@ impl Operation {
             // Numbers of rows are never used again, so a repeat finds none.
             Self::ReplicasSent(sent)       => row(13, Shards, Harmless)
                 .with_bytes(sent.links.iter().map(news_bytes).sum()),
+            Self::ReserveLinkNumber { .. } => row(21, Shards, Remembered),
             Self::ChangeLink { .. }        => row(13, Shards, Harmless),
             // The audit after it finds a row that a late repeat has brought back.
             Self::AddOriginals { rows, .. } => row(16, Shards, Harmless)
@@ -309,6 +317,7 @@ fn row<'a>(level: u32, scope: CommandScope<'a>, repeat: RepeatRule<'a>) -> Comma
 impl<'a> CommandProfile<'a> {
     fn with_blob(self, blob: &'a Blob) -> Self {
         let level = if blob.compression.is_some() { self.level.max(19) } else { self.level };
+        let level = if blob.block_checksums.is_empty() { level } else { level.max(21) };
         Self { level, new_blob: Some(blob), ..self }
     }
 
@@ -341,6 +350,9 @@ fn profile_of_original<'a>(key: &ObjectKey, change: &'a OriginalChange) -> Comma
             new_blob: whole.as_ref().map(|part| &part.blob),
             ..profile.with_bytes(key.as_str().len() + attributes_bytes(attributes))
         },
+        OriginalChange::Revert { .. } => {
+            row(REVERT_LEVEL, Shards, Harmless).with_bytes(key.as_str().len())
+        }
         _ => profile.with_bytes(key.as_str().len()),
     }
 }

@@ -9,6 +9,7 @@ use super::twins;
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::level::{COMMAND_LEVEL, NAMED_LEVEL};
 use crate::command::members::MemberChange;
+use crate::command::tiers::{BackendTier, FailedMove, RelinkCopy};
 use crate::command::{
     BucketShare, Command, CompleteUpload, ConfigureBucket, ConfigureTiering, CreateUpload,
     DeleteMode, DeleteVersion, ETagCondition, Entry, Expire, Expiring, InitCluster, ListedPart,
@@ -33,7 +34,7 @@ choice!(
         PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
         Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy, PutRemote, NoteMarks,
         PutReplica, BeginReplica, ReplicasSent, PutNamedKey, NoteChange, PutShare, PutInventory,
-        PackBlobs,
+        PackBlobs, RelinkCopy,
     ],
     records {
         ChangeBucket { bucket, change },
@@ -88,6 +89,7 @@ choice!(
         PruneEpoch { generation, node, epoch, limit },
         Collected { blobs },
         DropCopy { copy },
+        SetBlockChecksums { copy, block_checksums },
         SetTags { target, version, tags },
         AbortUpload { target, upload },
         RaiseKinds { kinds },
@@ -98,6 +100,8 @@ choice!(
         PauseRemote { name, paused },
         ConfigureReplication { bucket, replication },
         ChangeLink { bucket, link, change },
+        ReserveLinkNumber { bucket, link },
+        SetMoveFailures { moves },
     },
     renamed { ConfirmTime in ConfirmTime { since: since_ms, now: now_ms } },
     envelopes [Leveled],
@@ -206,6 +210,9 @@ embedded!(Expiring);
 record!(Expire, "expiry", { target, owner, what, tags }, renamed { due: due_ms });
 record!(CreateUpload, "start of an upload", { target, owner, attributes, checksum });
 record!(PutPart, "put of a part", { target, upload, number, md5, checksum, blob, digest });
+record!(RelinkCopy, "relinking of a copy", { found, tiers });
+record!(BackendTier, "tier of a backend", { backend, tier, archive });
+record!(FailedMove, "failed move", { transition, failures });
 record!(PutCopy, "put of a copy", { blob, beside, replaces });
 record!(SendToTier, "sending to a tier", { target, version, tier, after, risk_nano_usd });
 record!(SetTiering, "tiering of a bucket", { bucket, live, tiers, budget_nano_usd });

@@ -25,6 +25,7 @@ choice!(
         Sharing { round, user, buckets },
         Replicated { index, is_newest },
         Noted { receipt },
+        NumberReserved { number },
     },
     renamed { PartPut in PartPut { modified: modified_ms } },
 );

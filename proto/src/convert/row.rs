@@ -6,9 +6,9 @@ use crate::row::function::Function;
 use crate::row::time_gap::TimeGap;
 use crate::row::{
     AccessKey, BackendRow, BlobOwner, BlobRow, BlobState, Bucket, BucketExtras, ClusterRow,
-    ClusterStatus, CopyPolicy, CorsRule, Epoch, EpochState, JoinToken, NodeRow, PublicAccessBlock,
-    RestoreRow, ShardBackend, ShardBucket, ShardTiering, Sweep, Tier, Tiering, Transition,
-    TransitionTotals, Upload, UploadPart, User,
+    ClusterStatus, CopyPolicy, CorsRule, Epoch, EpochState, JoinToken, MoveFailures, NodeRow,
+    PublicAccessBlock, RestoreRow, ShardBackend, ShardBucket, ShardTiering, Sweep, Tier, Tiering,
+    Transition, TransitionTotals, Upload, UploadPart, User,
 };
 use crate::wire::v1 as wire;
 use crate::wire::v1::blob_owner::Owner as OwnerOneof;
@@ -75,12 +75,18 @@ record!(
     ShardTiering, "tiering of a shard",
     { generation, live, tiers, allowed_nano_usd, risked_nano_usd }
 );
-record!(Transition, "transition", { bucket, key, version, null, tier, size_bytes });
+record!(Transition, "transition", { bucket, key, version, null, tier, size_bytes, failures });
+record!(
+    MoveFailures, "failures of a move", { attempts, paid_attempts, is_parked, reason },
+    absent Some(Self::default())
+);
 record!(
     RestoreRow, "restore row", { number, bucket, key, version, null },
     renamed { requested: requested_ms, until: until_ms }
 );
-record!(TransitionTotals => wire::Underway, "transitions under way", { objects, size_bytes });
+record!(
+    TransitionTotals => wire::Underway, "transitions under way", { objects, size_bytes, parked }
+);
 
 record!(Sweep, "sweep", { backend, done, finished });
 record!(

@@ -5,9 +5,11 @@
 
 mod golden;
 mod inventory;
+mod blocks;
 mod compression;
 mod origins;
 mod packs;
+mod tiers;
 mod people;
 mod refusals;
 mod regions;

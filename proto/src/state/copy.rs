@@ -22,7 +22,7 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutCopy) -> Outcome {
 }
 
 /// Puts bytes that no row knew in the place of a copy that is missing. The proposer has proved that they
-/// are the same.
+/// are the same. For bytes in another tier or in an archive, see `placement::relink`.
 pub(crate) fn adopt(context: &mut Context<'_>, found: &PutCopy) -> Outcome {
     let [copy] = found.blob.copies.as_slice() else {
         return Err(Rejection::Malformed);
@@ -32,12 +32,12 @@ pub(crate) fn adopt(context: &mut Context<'_>, found: &PutCopy) -> Outcome {
     Ok(Response::Done)
 }
 
-/// Changes nothing if it fails.
+/// Returns the owner of the blob. Changes nothing if it fails.
 pub(super) fn add_copy(
     context: &mut Context<'_>,
     put: &PutCopy,
     new: Location,
-) -> Result<(), Rejection> {
+) -> Result<BlobOwner, Rejection> {
     let row: BlobRow =
         rows::get(context.tables, &key::blob(put.beside)).ok_or(Rejection::Superseded)?;
     let known = (row.size_bytes, row.crc64nvme);
@@ -50,7 +50,7 @@ pub(super) fn add_copy(
     if put.replaces {
         blob::release(context, &Blob { copies: vec![put.beside], ..put.blob.clone() });
     }
-    Ok(())
+    Ok(owner)
 }
 
 /// Drops one of several copies. The last one that can be read stays until its version releases it.
@@ -67,6 +67,24 @@ pub(crate) fn drop_copy(context: &mut Context<'_>, copy: Location) -> Outcome {
     };
     edit_copies(context, copy, &without)?;
     blob::release(context, &Blob { copies: vec![copy], ..blob });
+    Ok(Response::Done)
+}
+
+/// A key is written once, so the copy still has the bytes that the proposer read.
+pub(crate) fn set_block_checksums(
+    context: &mut Context<'_>,
+    copy: Location,
+    block_checksums: &[u8],
+) -> Outcome {
+    let set = |blob: &mut Blob| {
+        if !blob.block_checksums.is_empty() {
+            return Err(Rejection::Superseded);
+        }
+        blob.block_checksums = block_checksums.to_vec();
+        Ok(())
+    };
+
+    edit_copies(context, copy, &set)?;
     Ok(Response::Done)
 }
 

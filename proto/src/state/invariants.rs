@@ -343,6 +343,7 @@ pub fn transitions_are_of_versions(reader: &dyn Reader) -> Result<(), Violation>
             return Err(format!("transition {number} of {} is of no version", row.key));
         }
         held.objects = held.objects.saturating_add(1);
+        held.parked = held.parked.saturating_add(row.failures.is_parked.into());
         held.size_bytes = held.size_bytes.saturating_add(row.size_bytes);
     }
     match underway::totals(reader) {

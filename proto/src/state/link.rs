@@ -4,6 +4,7 @@ use crate::command::VersionSelector;
 use crate::command::replication::{Delivery, LinkChange, ReplicasSent};
 use crate::id::{BucketId, LinkId};
 use crate::object::replication::ReplicationStatus;
+use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::{
     Backlog, Contact, LANES, Lane, Link, LinkProgress, Links, MarkerBrake, Taken, Unsent,
@@ -11,7 +12,7 @@ use crate::row::link::{
 };
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::{BucketPhase, ShardBucket};
-use crate::state::context::Context;
+use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
 use crate::state::{dedupe, order, pass, rows, shard, unsent, version};
@@ -133,6 +134,13 @@ fn is_forgotten(reader: &dyn Reader, link: &Link, taken: &Taken) -> bool {
     };
     taken.number >= link.next
         || LANES.into_iter().find_map(row).is_some_and(|row| row.version != taken.version)
+}
+
+/// A version that changes while it waits keeps its row, whose number cannot tell [`is_forgotten`] that
+/// the change was lost. So it is sent under a number that was reserved after the change.
+pub(crate) fn reserve_number(context: &mut Context<'_>, bucket: BucketId, id: LinkId) -> Outcome {
+    let number = unsent::with_link(context, bucket, id, |_, link| unsent::next_number(link));
+    Ok(Response::NumberReserved { number: number.ok_or(Rejection::Superseded)? })
 }
 
 /// Only a contact tells the configured share. An hour that began before the first one has had the least.

@@ -70,7 +70,7 @@ fn seat(
             )
         }
         (None, &[beside], &[new]) => {
-            copy::add_copy(context, &PutCopy { blob, beside, replaces: true }, new)
+            copy::add_copy(context, &PutCopy { blob, beside, replaces: true }, new).map(drop)
         }
         (None, ..) => Err(Rejection::Malformed),
     }

@@ -6,17 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::command::{MoveBlobs, MovedBlob, SendToTier, Target};
-use crate::object::archived::Archived;
 use crate::object::{Blob, Body, Location, Manifest, TierAssignment, Version};
 use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::{BlobOwner, Transition};
+use crate::row::{BlobOwner, MoveFailures, Transition};
 use crate::state::context::{Context, Outcome};
 use crate::state::guard::{self, Intent};
-use crate::state::{
-    blob, key, manifest, original, restore, rows, tiering, underway, unsent, version,
-};
+use crate::state::placement::{self, Placement};
+use crate::state::{blob, key, manifest, original, rows, tiering, underway, unsent, version};
 
 /// Starts a transition, unless another one of the version began since the proposer read it.
 pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> Outcome {
@@ -54,6 +52,7 @@ pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> Outcome {
         null: version.null,
         tier,
         size_bytes: version.size_bytes,
+        failures: MoveFailures::default(),
     };
     underway::begin(context, transition, &row);
     Ok(Response::SentToTier { transition })
@@ -72,6 +71,7 @@ pub(crate) fn move_blobs(
         copies: moved.blobs.iter().flat_map(MovedBlob::new_copies).collect(),
         sealing: None,
         compression: None,
+        block_checksums: Vec::new(),
     };
     // Step 5a, as for other new bytes: if any copy has a row, this command was applied before.
     if blob::is_known(context.tables, &new) {
@@ -107,8 +107,8 @@ pub(super) fn apply_moves(
     }
     replace_copies(context, &mut version, &moved.blobs)?;
     version.place_epoch = version.place_epoch.saturating_add(1);
-    note_archive(context, &mut version, moved, archive);
-    version::update(context, row.bucket, &row.key, &version);
+    let placement = placement_after(&version, moved, &row.tier, archive);
+    placement::store(context, row.bucket, &row.key, &mut version, placement);
     let owner =
         BlobOwner::Version { bucket: row.bucket, key: row.key.clone(), version: row.version };
     for one in &moved.blobs {
@@ -124,27 +124,22 @@ pub(super) fn apply_moves(
     Ok(())
 }
 
-/// Notes that the version needs a restore from its first blob in an archive on, until the last one
-/// has left.
-fn note_archive(
-    context: &mut Context<'_>,
-    version: &mut Version,
+/// The version needs a restore from its first blob in an archive on, until the last one has left.
+fn placement_after<'a>(
+    version: &Version,
     moved: &MoveBlobs,
+    tier: &'a str,
     archive: Option<&str>,
-) {
-    // What was restored are the former copies.
-    let is_over = moved.finished && (archive.is_none() || !moved.blobs.is_empty());
-    if is_over {
-        restore::forget(context, version);
+) -> Placement<'a> {
+    let former = version.archived.as_ref().filter(|_| !moved.finished);
+    let former = former.map(|archived| archived.storage_class.as_str());
+
+    Placement {
+        tier: Some(tier),
+        archive: archive.or(former).map(str::to_owned),
+        // What was restored are the former copies.
+        keeps_restore: !moved.finished || moved.blobs.is_empty(),
     }
-    let former = version.archived.take();
-    version.archived = match archive {
-        Some(class) => {
-            let restore = former.and_then(|archived| archived.restore).filter(|_| !is_over);
-            Some(Archived { storage_class: class.to_owned(), restore })
-        }
-        None => former.filter(|_| !moved.finished),
-    };
 }
 
 /// Writes the new lists of copies to the version and its manifest rows: all of them, or none.

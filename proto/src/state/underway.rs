@@ -1,6 +1,8 @@
 //! The rows of versions that are moving to another tier, and their totals.
 
+use crate::command::tiers::FailedMove;
 use crate::object::Version;
+use crate::response::Response;
 use crate::row::{Transition, TransitionTotals};
 use crate::state::context::Context;
 use crate::state::{key, rows};
@@ -42,8 +44,24 @@ pub(crate) fn end(context: &mut Context<'_>, version: &Version) {
         update_totals(context, |all| {
             all.objects = all.objects.saturating_sub(1);
             all.size_bytes = all.size_bytes.saturating_sub(row.size_bytes);
+            all.parked = all.parked.saturating_sub(row.failures.is_parked.into());
         });
     }
+}
+
+/// Skips transitions that have ended.
+pub(crate) fn set_failures(context: &mut Context<'_>, moves: &[FailedMove]) -> Response {
+    for FailedMove { transition, failures } in moves {
+        let row_key = key::transition(*transition);
+        let Some(row) = rows::get::<Transition>(context.tables, &row_key) else { continue };
+
+        update_totals(context, |all| {
+            let others = all.parked.saturating_sub(row.failures.is_parked.into());
+            all.parked = others.saturating_add(failures.is_parked.into());
+        });
+        rows::put(context.tables, row_key, &Transition { failures: failures.clone(), ..row });
+    }
+    Response::Done
 }
 
 fn update_totals(context: &mut Context<'_>, change: impl FnOnce(&mut TransitionTotals)) {

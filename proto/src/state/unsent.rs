@@ -168,7 +168,7 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
     insert(context.tables, link, lane, &row);
 }
 
-fn next_number(link: &mut Link) -> u64 {
+pub(super) fn next_number(link: &mut Link) -> u64 {
     link.next = link.next.saturating_add(1);
     link.next.saturating_sub(1)
 }

@@ -26,9 +26,9 @@ use crate::row::rules::{BucketRules, UserGroup, UserRules};
 use crate::row::time_gap::TimeGap;
 use crate::row::{
     AccessKey, BackendRow, BackendState, BlobOwner, BlobRow, BlobState, Bucket, BucketExtras,
-    BucketPhase, ClusterRow, ClusterStatus, CopyPolicy, Epoch, EpochState, JoinToken, NodePhase,
-    NodeRole, NodeRow, RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering, Spread, Sweep,
-    Tiering, Transition, TransitionTotals, Upload, UploadPart, User, Versioning,
+    BucketPhase, ClusterRow, ClusterStatus, CopyPolicy, Epoch, EpochState, JoinToken, MoveFailures,
+    NodePhase, NodeRole, NodeRow, RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering,
+    Spread, Sweep, Tiering, Transition, TransitionTotals, Upload, UploadPart, User, Versioning,
 };
 use crate::time::TimeMs;
 
@@ -75,6 +75,7 @@ fn stored_bytes_never_change() {
     super::people::check(&mut golden);
     super::inventory::check(&mut golden);
     super::compression::check(&mut golden);
+    super::blocks::check(&mut golden);
     super::packs::check(&mut golden);
     super::origins::check(&mut golden, bucket());
 
@@ -367,8 +368,10 @@ fn shard_rows(golden: &mut Golden) {
         null: true,
         tier: "cold".to_owned(),
         size_bytes: 1_048_576,
+        failures: MoveFailures::default(),
     };
     golden.check("transition", &transition);
+    super::tiers::check(golden, transition);
     let restore = RestoreRow {
         number: 8192,
         requested: NOW,
@@ -407,7 +410,7 @@ fn shard_rows(golden: &mut Golden) {
     };
     golden.check("tiering", &tiering);
     golden.check("shard_tiering", &shard_tiering);
-    golden.check("underway", &TransitionTotals { objects: 2, size_bytes: 2_097_152 });
+    golden.check("underway", &TransitionTotals { objects: 2, size_bytes: 2_097_152, parked: 0 });
 
     let of_version = BlobOwner::Version { bucket: BUCKET, key: key(), version: version_id() };
     let of_part =

@@ -4,15 +4,16 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use crate::command::archives::{FinishRestore, RequestRestore};
+use crate::command::tiers::{BackendTier, RelinkCopy};
 use crate::command::{MoveBlobs, MovedBlob, Operation, SendToTier};
 use crate::id::BackendId;
 use crate::object::archived::{Restore, RestoreSpeed};
-use crate::object::{Blob, Location};
+use crate::object::{Blob, INLINE_PARTS_MAX, Location};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{BackendState, Versioning};
-use crate::state::tests::shard::{BACKEND, Shard};
-use crate::state::{invariants, restore, version};
+use crate::state::tests::shard::{BACKEND, NODE, Shard};
+use crate::state::{invariants, restore, underway, version};
 use crate::time::TimeMs;
 
 const ARCHIVE: BackendId = BackendId(2);
@@ -37,6 +38,24 @@ impl Shard {
         let blobs = vec![MovedBlob { blob: Blob { copies, ..blob }, from, place: 0 }];
         let moved = MoveBlobs { transition, blobs, finished: true };
         self.done(Operation::MoveBlobs { moved, archive: class.map(str::to_owned) });
+    }
+
+    /// The commands that relink each blob of an object to a copy that was found on a backend.
+    fn find_on(&mut self, name: &str, backend: BackendId) -> Vec<Operation> {
+        let archive = Some("GLACIER".to_owned());
+        let tiers = vec![
+            BackendTier { backend: BACKEND, tier: "hot".to_owned(), archive: None },
+            BackendTier { backend: ARCHIVE, tier: "GLACIER".to_owned(), archive },
+        ];
+
+        let mut commands = Vec::new();
+        for blob in version::blobs(&self.tables, &self.head(name)) {
+            let found = self.copy_of(blob.copies[0], backend, true);
+            commands.push(Operation::RelinkCopy(RelinkCopy { found, tiers: tiers.clone() }));
+        }
+
+        self.apply(Operation::CloseEpoch { generation: 1, node: NODE, epoch: self.epoch });
+        commands
     }
 
     fn restore(&mut self, name: &str, days: u32, renews: bool) -> Response {
@@ -168,5 +187,54 @@ proptest! {
             }
             prop_assert_eq!(invariants::check(&shard.tables), Vec::<String>::new());
         }
+    }
+}
+
+#[test]
+fn a_relinked_version_is_archived_while_any_part_is() {
+    for parts in [1, 3, INLINE_PARTS_MAX as u16 + 1] {
+        let mut shard = shard();
+        let upload = shard.upload("k", parts);
+        shard.complete("k", upload, parts);
+
+        for relink in shard.find_on("k", ARCHIVE) {
+            shard.done(relink);
+            assert_eq!(shard.head("k").tiered.unwrap().tier, "GLACIER");
+            assert_eq!(shard.restored("k"), None, "no restore has covered this part");
+            assert_eq!(shard.restore("k", 1, false), REQUESTED);
+        }
+
+        shard.backend(ARCHIVE, BackendState::Lost);
+        for relink in shard.find_on("k", BACKEND) {
+            assert!(shard.restored("k").is_some());
+            shard.done(relink);
+        }
+
+        assert_eq!(shard.head("k").archived, None);
+        assert_eq!(shard.head("k").tiered.unwrap().tier, "hot");
+        assert_eq!(invariants::check(&shard.tables), Vec::<String>::new());
+    }
+}
+
+#[test]
+fn a_relink_ends_a_move_only_if_the_version_went_elsewhere() {
+    for (tier, backend, left) in
+        [("cold", BACKEND, 1), ("GLACIER", ARCHIVE, 1), ("cold", ARCHIVE, 0)]
+    {
+        let mut shard = shard();
+        let send = SendToTier {
+            target: shard.target("k"),
+            version: shard.head("k").id,
+            tier: tier.to_owned(),
+            after: None,
+            risk_nano_usd: None,
+        };
+        shard.apply(Operation::SendToTier { send, rule: None });
+
+        let relink = shard.find_on("k", backend).remove(0);
+        shard.done(relink);
+
+        assert_eq!(underway::totals(&shard.tables).objects, left, "{tier} {backend}");
+        assert_eq!(invariants::check(&shard.tables), Vec::<String>::new());
     }
 }

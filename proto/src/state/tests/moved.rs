@@ -21,7 +21,7 @@ const THIRD: BackendId = BackendId(3);
 
 impl Shard {
     /// A copy of the bytes at `beside`, as a worker proposes it.
-    fn copy_of(&mut self, beside: Location, backend: BackendId, replaces: bool) -> PutCopy {
+    pub fn copy_of(&mut self, beside: Location, backend: BackendId, replaces: bool) -> PutCopy {
         let row = scans::blobs(&self.tables, None, usize::MAX)
             .into_iter()
             .find_map(|(location, row)| (location == beside).then_some(row))

@@ -420,6 +420,37 @@ fn a_region_that_has_only_sent_since_its_copy_gets_its_own_versions_back() {
     }
 }
 
+#[test]
+fn a_lost_change_of_a_waiting_version_comes_back() {
+    for later_writes in 0..3 {
+        let (mut eu, mut us) = eu_and_us();
+        us.put(K);
+        let copy = us.clone();
+        us.tag(K, None, "lost");
+
+        let mut parcel = us.parcels("eu", Lane::New).remove(0);
+        let reserve = Operation::ReserveLinkNumber { bucket: BUCKET, link: us.link("eu").id };
+        let Response::NumberReserved { number } = us.shard.apply(reserve) else {
+            panic!("no number")
+        };
+        parcel.row.number = number;
+        eu.accept(&parcel);
+
+        let mut intact = us.clone();
+        intact.put("later");
+        intact.make_contact(&mut eu);
+        assert_eq!(link::progress(&intact.shard.tables, None).contacts[0].lost_at, TimeMs(0));
+
+        us.put_back(&copy);
+        us.wait_ms(MINUTE_MS);
+        (0..later_writes).for_each(|_| _ = us.put("later"));
+        us.send_all(&mut eu);
+        eu.send_all(&mut us);
+
+        assert_eq!(us.versions(K)[0].tags(), parcel.entry.tags(), "{later_writes}");
+    }
+}
+
 /// A refill would bring back what was removed.
 #[test]
 fn a_region_that_was_only_cut_off_is_not_refilled() {

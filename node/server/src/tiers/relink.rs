@@ -1,0 +1,33 @@
+//! Builds the command that replaces a missing copy by one that was found, perhaps in another tier.
+//! The caller proves that the bytes are the same.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::PutCopy;
+use vaultaire_proto::command::tiers::{BackendTier, RelinkCopy};
+use vaultaire_proto::object::Location;
+use vaultaire_proto::row::Tier;
+use vaultaire_proto::{Catalog, Consistency, Operation};
+
+/// The caller checks the level of the command before proposing it.
+pub async fn command(catalog: &dyn Catalog, found: PutCopy) -> Result<Operation, Error> {
+    let (_, configured) = queries::tiers(catalog, Consistency::Linearizable).await?;
+
+    let mut tiers = Vec::new();
+    for backend in queries::backends(catalog, Consistency::Linearizable).await? {
+        let tier = configured.iter().find(|tier| tier.name == backend.name);
+        let archive = tier.and_then(Tier::archive_class).map(str::to_owned);
+        tiers.push(BackendTier { backend: backend.id, tier: backend.name, archive });
+    }
+
+    // Within an instant tier only the location changes, which older releases can apply too.
+    let tier_of = |copy: &Location| tiers.iter().find(|tier| tier.backend == copy.backend);
+    if let Some(from) = tier_of(&found.beside)
+        && let Some(to) = found.blob.copies.first().and_then(tier_of)
+        && from.tier == to.tier
+        && to.archive.is_none()
+    {
+        return Ok(Operation::AdoptCopy(found));
+    }
+    Ok(Operation::RelinkCopy(RelinkCopy { found, tiers }))
+}
