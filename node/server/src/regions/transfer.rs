@@ -2,6 +2,7 @@
 //! destination knows a version by its id, and which of its parts have arrived.
 
 pub mod foreign;
+mod number;
 
 use std::sync::Arc;
 
@@ -285,16 +286,16 @@ impl Transfer {
         Ok(Some(named.filter(|id| !id.is_empty()).unwrap_or_else(|| id.clone())))
     }
 
-    async fn replica(
-        &self,
-        Parcel { lane, row }: &Parcel,
-        entry: VersionEntry,
-    ) -> Result<Replica, CatalogError> {
+    async fn replica(&self, parcel: &Parcel, entry: VersionEntry) -> Result<Replica, CatalogError> {
+        let Parcel { lane, row } = parcel;
+        let number =
+            number::of(&self.proposer, (self.bucket, self.order.link), parcel, &entry).await?;
+
         Ok(Replica {
             key_id: self.key_id(&row.key, &entry).await?,
             key: row.key.clone(),
             entry: region::portable(entry),
-            number: row.number,
+            number,
             storage_class: row.storage_class.clone(),
             is_new: *lane == Lane::New,
             source: self.source,
