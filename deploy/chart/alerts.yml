@@ -127,6 +127,20 @@ groups:
         annotations:
           summary: "{{ $value }} versions of bucket {{ $labels.bucket }} do not go to region {{ $labels.remote }}"
           action: "`vaultaire replication status` says why. `vaultaire replication retry` sends refused versions again; if so much was meant to be deleted, `vaultaire replication release` lets held delete markers go."
+      - alert: VaultaireMovesParked
+        expr: sum by (cluster, job, namespace, service) (vaultaire_tier_moves_parked) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} moves between tiers are parked after repeated failures"
+          action: "The objects stay where they are. `vaultaire info` names the nodes whose logs give the cause. Fix it, then run `vaultaire tier resume`."
+      - alert: VaultaireErasureOverdue
+        expr: sum by (cluster, job, namespace, service) (vaultaire_pack_erasures_overdue) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} packs keep deleted bytes for longer than their buckets allow"
+          action: "`vaultaire info` names the nodes whose logs give the cause. Resume moves and deletions, repair the backend, or move the remaining objects to another tier."
       - alert: VaultaireQuotaNearlyUsed
         expr: vaultaire_quotas_nearly_used > 0
         labels: { severity: info }

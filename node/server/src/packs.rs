@@ -5,6 +5,8 @@
 pub mod writer;
 pub mod gathering;
 pub mod compaction;
+mod damaged;
+mod spill;
 
 #[cfg(test)]
 mod tests;

@@ -3,6 +3,8 @@
 
 pub mod transfer;
 pub mod mover;
+pub mod parking;
+pub mod relink;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -236,13 +238,17 @@ async fn price_book(
     Ok(admin::GetPriceBookResponse { text })
 }
 
-/// Once a pause is committed, no further object begins to move.
+/// Once a pause is committed, no further object begins to move. A resume also applies to parked moves.
 async fn pause(
     ctx: &AdminContext,
     request: admin::PauseTransitionsRequest,
 ) -> Result<admin::PauseTransitionsResponse, Error> {
     let operation = Operation::PauseTransitions { paused: request.paused };
     ctx.propose("moves between tiers", operation).await?;
+    if !request.paused {
+        parking::resume(&ctx.proposer).await?;
+    }
+
     let status = queries::cluster_status(ctx.proposer.catalog(), FRESH).await?;
     Ok(admin::PauseTransitionsResponse { since_ms: status.transitions_paused_at.map(|at| at.0) })
 }

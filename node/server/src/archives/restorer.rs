@@ -22,6 +22,7 @@ use vaultaire_storage::backend::{RestoreOrder, RestoreStatus};
 use vaultaire_storage::error::Error as StorageError;
 
 use crate::tiers::mover::version_move::blobs_of;
+use crate::tiers::parking::is_store;
 use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
@@ -234,8 +235,13 @@ async fn restore_blob(
     order: RestoreOrder,
 ) -> Result<RestoreStatus, StorageError> {
     let cluster = context.proposer.catalog().cluster().cluster;
+
+    // A relinked blob may still list a missing copy on a disk, which would report that it needs no restore.
+    let mut copies = Vec::from_iter(context.targets.read_order(&context.registry, blob));
+    copies.sort_by_key(|copy| !is_store(context, copy.backend));
+
     let mut failed = None;
-    for copy in context.targets.read_order(&context.registry, blob) {
+    for copy in copies {
         let key = copy.key.backend_key(cluster);
         let asked = async { context.registry.get(copy.backend)?.restore(&key, order).await };
         match asked.await {

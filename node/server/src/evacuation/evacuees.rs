@@ -10,7 +10,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ScanPosition, queries};
-use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::command::{VersionSelector, shard_of};
 use vaultaire_proto::convert::Stored;
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::object::{Blob, Version, VersionEntry};
@@ -25,6 +25,7 @@ use crate::archives::requests::{self, RestorePrices};
 use crate::grpc::context::AdminContext;
 use crate::learning::gather;
 use crate::tiers::mover::version_move::blobs_of;
+use crate::tiers::parking;
 use crate::tiers::transfer::{TierTransfer, selector};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -258,6 +259,7 @@ impl Evacuation {
             let Some(version) = named.current(catalog).await? else {
                 return Ok(MoveResult::Gone);
             };
+            let transition = version.tiered.as_ref().map(|sent| sent.transition);
             let key = named.key.clone();
             if there.holds_all(&blobs_of(version.clone())) {
                 return Ok(MoveResult::Arrived(Box::new(Evacuee { bucket, key, version })));
@@ -281,11 +283,24 @@ impl Evacuation {
                 )));
             }
             if Instant::now() + pause > until {
-                return Ok(MoveResult::Waits(None));
+                return Ok(MoveResult::Waits(self.why_parked(named, transition).await?));
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LOOK_MAX);
         }
+    }
+
+    async fn why_parked(
+        &self,
+        named: &NamedVersion,
+        transition: Option<u64>,
+    ) -> Result<Option<String>, Error> {
+        let Some(transition) = transition else { return Ok(None) };
+        let catalog = self.ctx.proposer.catalog();
+        let shard = shard_of(named.bucket, &named.key, catalog.cluster().shards);
+
+        let row = parking::find(catalog, shard, transition).await?;
+        Ok(row.and_then(|row| parking::ensure_not_parked(&row).err()).map(|why| why.to_string()))
     }
 }
 

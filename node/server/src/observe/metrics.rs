@@ -57,6 +57,28 @@ pub struct LinkGauges {
     pub held: u64,
 }
 
+/// One shard's part of a gauge. Dropping it withdraws the part, so a former leader reports nothing.
+#[derive(Debug)]
+pub struct GaugeShare {
+    gauge: Number,
+    value: u64,
+}
+
+impl GaugeShare {
+    /// Returns the former value.
+    pub fn replace(&mut self, value: u64) -> u64 {
+        self.gauge.inc_by(value.saturating_sub(self.value));
+        self.gauge.dec_by(self.value.saturating_sub(value));
+        std::mem::replace(&mut self.value, value)
+    }
+}
+
+impl Drop for GaugeShare {
+    fn drop(&mut self) {
+        self.gauge.dec_by(self.value);
+    }
+}
+
 type Number = Gauge<u64, AtomicU64>;
 type GroupNumbers = Family<GroupLabel, Number>;
 type GroupCounts = Family<GroupLabel, Counter>;
@@ -147,6 +169,10 @@ metrics! {
     tiered_bytes: Counter = "tiered_bytes", "Bytes of the copies made in other tiers";
     tier_transitions: GroupNumbers = "tier_transitions",
         "Objects on their way to another tier, where this node leads the group";
+    parked_moves: Number = "tier_moves_parked",
+        "Moves that failed too often and wait for an operator, in shards that this node leads";
+    overdue_packs: Number = "pack_erasures_overdue",
+        "Packs that keep deleted bytes for longer than their bucket allows, in shards that this node leads";
     logged_accesses: Counter = "logged_accesses",
         "Requests in the access log, as this node has stored it";
     unlogged_accesses: Counter = "unlogged_accesses",
@@ -330,6 +356,26 @@ impl Metrics {
     /// How many objects of a shard are moving to another tier.
     pub fn transitions_left(&self, shard: GroupId, objects: u64) {
         self.tier_transitions.get_or_create(&GroupLabel { group: shard.0 }).set(objects);
+    }
+
+    pub fn parked_moves(&self) -> GaugeShare {
+        GaugeShare { gauge: self.parked_moves.clone(), value: 0 }
+    }
+
+    pub fn overdue_packs(&self) -> GaugeShare {
+        GaugeShare { gauge: self.overdue_packs.clone(), value: 0 }
+    }
+
+    /// Parked moves and overdue erasures as sentences, with what to do.
+    pub fn tier_problems(&self) -> Vec<String> {
+        let mut problems = Vec::new();
+        if let moves @ 1.. = self.parked_moves.get() {
+            problems.push(format!("{moves} move(s) between tiers are parked after repeated failures: fix the cause that this node's log gives with \"is parked\", then run `vaultaire tier resume`"));
+        }
+        if let packs @ 1.. = self.overdue_packs.get() {
+            problems.push(format!("{packs} pack(s) keep deleted bytes for longer than their buckets allow: this node's log says why with \"erasure is overdue\""));
+        }
+        problems
     }
 
     pub fn backend_opened(&self, name: &str) {

@@ -268,6 +268,7 @@ impl SelfDiagnosis for NodeReadiness {
         problems
             .extend(absent.all().into_iter().map(|(name, why)| format!("backend {name}: {why}")));
         problems.extend(metrics.missing_copies());
+        problems.extend(metrics.tier_problems());
         problems.extend(self.origins.get().into_iter().flat_map(|origins| origins.problems()));
         problems
     }

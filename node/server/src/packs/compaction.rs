@@ -13,11 +13,15 @@ use vaultaire_proto::prices::{Book, Tier};
 use vaultaire_proto::row::pack::{ERASE_WITHIN_MS, PackUsage};
 use vaultaire_proto::row::{BackendState, BlobRow, BlobState};
 use vaultaire_proto::steps::{self, CrashPoint};
-use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId, Operation};
+use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId, Operation, TimeMs};
 use vaultaire_storage::backend::BlobAttributes;
+use vaultaire_storage::error::Error as StorageError;
 
+use super::spill;
 use super::writer::{NewMember, PackWriter, fits};
 use crate::backends::blob_copy;
+use crate::observe::metrics::GaugeShare;
+use crate::tiers::parking::{AttemptError, is_store};
 use crate::workers::WorkerContext;
 
 /// Every change is a compare-and-set, so old rows do no harm.
@@ -27,9 +31,31 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// Within so many months, a compaction must have paid for itself.
 const PAYBACK_MONTHS: i128 = 3;
 
+/// The census needs time to reach a pack, so erasure is overdue only this long after it was due.
+pub(super) const ERASURE_GRACE_MS: u64 = 60 * 60 * 1000;
+
+/// A store charges for every attempt, so the pause after a failure doubles between these bounds.
+const RETRY_MIN_MS: u64 = 60 * 1000;
+const RETRY_MAX_MS: u64 = 30 * DAY_MS;
+
 /// The packs of one shard that are due, and wait for others to be merged with.
 #[derive(Debug, Default)]
-pub struct Compactor(BTreeMap<(BackendId, BucketId), Merger>);
+pub struct Compactor {
+    mergers: BTreeMap<(BackendId, BucketId), Merger>,
+    /// The packs that this pass could not compact, and those of the last pass that it has not reached.
+    failed: BTreeMap<Location, Failure>,
+    failed_before: BTreeMap<Location, Failure>,
+    /// Why each pack of this pass is overdue.
+    overdue: BTreeMap<Location, &'static str>,
+    overdue_gauge: Option<GaugeShare>,
+}
+
+#[derive(Debug)]
+struct Failure {
+    at: TimeMs,
+    pause_ms: u64,
+    reason: String,
+}
 
 #[derive(Debug, Default)]
 struct Merger {
@@ -40,7 +66,8 @@ struct Merger {
 
 /// What the backend of a pack means for compaction.
 enum Home {
-    /// An archive, or one that is being emptied or is not open here.
+    Archive,
+    /// It is being emptied, or is not open here.
     Untouched,
     Disk,
     /// With its tier in the book, if it has a price.
@@ -57,25 +84,78 @@ impl Compactor {
     ) {
         let mut ready = Vec::new();
         if page.is_empty() {
-            ready.extend(std::mem::take(&mut self.0));
+            ready.extend(std::mem::take(&mut self.mergers));
         }
-        match due_packs(context, page).await {
+
+        let now = context.proposer.clock().now();
+        match due_packs(context, page, &mut self.overdue).await {
             Ok(due) => {
-                ready.extend(due.into_iter().filter_map(|(pack, usage)| self.add(pack, usage)))
+                for (pack, usage) in due {
+                    self.failed.extend(self.failed_before.remove_entry(&pack));
+                    let failure = self.failed.get(&pack);
+                    if failure.is_none_or(|last| now.since_ms(last.at) >= last.pause_ms) {
+                        ready.extend(self.add(pack, usage));
+                    }
+                }
             }
             Err(error) => tracing::warn!(%error, "packs are left for the next look"),
         }
+
         for (place, merger) in ready {
-            if let Err(error) = merger.run(context, throttle, place).await {
-                tracing::warn!(backend = %place.0, %error, "packs are compacted at the next look");
+            let reason = match merger.run(context, throttle, place).await {
+                Ok(false) => continue,
+                Ok(true) => "a member cannot be read: `vaultaire verify` names it".to_owned(),
+                Err(AttemptError { error, .. }) => {
+                    tracing::warn!(backend = %place.0, %error, "packs are compacted later");
+                    error.to_string()
+                }
+            };
+            for pack in merger.packs {
+                self.note_attempt(context, pack, &reason).await;
             }
         }
+
+        if page.is_empty() {
+            self.end_pass(context);
+        }
+    }
+
+    /// Records a failure for `reason`, unless the pack is known to be out of use now.
+    async fn note_attempt(&mut self, context: &WorkerContext, pack: Location, reason: &str) {
+        let former = self.failed.remove(&pack);
+        let row = queries::blob_row(context.proposer.catalog(), STALE, pack).await;
+        if row.is_ok_and(|row| row.is_none_or(|row| !matches!(row.state, BlobState::Pack(_)))) {
+            self.overdue.remove(&pack);
+            return;
+        }
+
+        let pause_ms = if is_store(context, pack.backend) {
+            former.map_or(0, |last| last.pause_ms * 2).clamp(RETRY_MIN_MS, RETRY_MAX_MS)
+        } else {
+            0
+        };
+        let at = context.proposer.clock().now();
+        self.failed.insert(pack, Failure { at, pause_ms, reason: reason.to_owned() });
+    }
+
+    fn end_pass(&mut self, context: &WorkerContext) {
+        let overdue = std::mem::take(&mut self.overdue);
+        let gauge = self.overdue_gauge.get_or_insert_with(|| context.metrics.overdue_packs());
+        gauge.replace(overdue.len() as u64);
+
+        if let Some((pack, obstacle)) = overdue.first_key_value() {
+            let why = self.failed.get(pack).map_or(*obstacle, |failure| failure.reason.as_str());
+            let first = pack.key.backend_key(context.proposer.catalog().cluster().cluster);
+            tracing::warn!(packs = overdue.len(), backend = %pack.backend, %first, why, "erasure is overdue");
+        }
+
+        self.failed_before = std::mem::take(&mut self.failed);
     }
 
     /// Returns the merger that has no room for this pack.
     fn add(&mut self, pack: Location, usage: PackUsage) -> Option<((BackendId, BucketId), Merger)> {
         let (place, members) = ((pack.backend, usage.bucket), usage.live_members as usize);
-        let merger = self.0.entry(place).or_default();
+        let merger = self.mergers.entry(place).or_default();
         let is_full = !fits(merger.members + members, merger.live_bytes + usage.live_bytes);
         let full = is_full.then(|| (place, std::mem::take(merger)));
         merger.packs.push(pack);
@@ -86,22 +166,23 @@ impl Compactor {
 }
 
 impl Merger {
+    /// Returns false if compaction is paused.
     async fn run(
-        self,
+        &self,
         context: &WorkerContext,
         throttle: &Throttle,
         (backend, bucket): (BackendId, BucketId),
-    ) -> Result<(), Error> {
+    ) -> Result<bool, AttemptError> {
         let catalog = context.proposer.catalog();
         let status = queries::cluster_status(catalog, Consistency::Linearizable).await?;
         // While unknown bytes are kept, a pack may have members that no row knows yet.
         let may_run =
             status.transitions_paused_at.is_none() && status.deletions_wait_since().is_none();
         let Some(shard) = self.packs.first().map(|pack| pack.key.shard).filter(|_| may_run) else {
-            return Ok(());
+            return Ok(false);
         };
         let mut members = Vec::new();
-        for pack in self.packs {
+        for &pack in &self.packs {
             let left = members_of(context, shard, pack, bucket).await?;
             if left.is_empty() {
                 context.proposer.commit(shard, Operation::DropCopy { copy: pack }).await?;
@@ -117,12 +198,19 @@ impl Merger {
             archive: None,
             reads_back: false,
         };
-        let members = writer.write(members).await?.len();
+        let arrived = match writer.write(members.clone()).await {
+            Err(AttemptError { error: Error::Storage(StorageError::Full { .. }), .. }) => {
+                spill::write(writer, backend, members).await?
+            }
+            written => written?,
+        };
+
+        let members = arrived.len();
         if members > 0 {
             steps::reach(CrashPoint::PackCompacted);
             tracing::info!(%shard, %backend, members, "packs were compacted");
         }
-        Ok(())
+        Ok(true)
     }
 }
 
@@ -148,9 +236,11 @@ async fn members_of(
     Ok(members)
 }
 
+/// Also adds the packs whose erasure is overdue to `overdue`.
 async fn due_packs(
     context: &WorkerContext,
     page: &[(Location, BlobRow)],
+    overdue: &mut BTreeMap<Location, &'static str>,
 ) -> Result<Vec<(Location, PackUsage)>, Error> {
     let (catalog, now) = (context.proposer.catalog(), context.proposer.clock().now());
     let (mut homes, mut due) = (BTreeMap::new(), Vec::new());
@@ -170,9 +260,23 @@ async fn due_packs(
             .await?
             .map(|row| row.rules.packing)
             .unwrap_or_default();
+
+        let erase_within_ms = packing.erase_within_ms.unwrap_or(ERASE_WITHIN_MS);
+        let obstacle = match home {
+            // The default time does not apply to archives.
+            Home::Archive => {
+                packing.erase_within_ms.map(|_| "it is in an archive: move its objects out")
+            }
+            Home::Untouched => Some("its backend is being emptied, or cannot be reached"),
+            Home::Disk | Home::Store(_) => Some("moves or deletions are paused"),
+        };
+        if now.since_ms(shrunk) >= erase_within_ms.saturating_add(ERASURE_GRACE_MS) {
+            overdue.extend(obstacle.map(|why| (*pack, why)));
+        }
+
         let is_due = match home {
-            Home::Untouched => false,
-            _ if now.since_ms(shrunk) >= packing.erase_within_ms.unwrap_or(ERASE_WITHIN_MS) => true,
+            Home::Archive | Home::Untouched => false,
+            _ if now.since_ms(shrunk) >= erase_within_ms => true,
             Home::Disk => usage.needed_bytes() <= row.size_bytes / 2,
             Home::Store(prices) => prices.as_ref().is_some_and(|(book, tier)| {
                 pays(
@@ -203,9 +307,8 @@ impl Home {
             book.tier(&tier?.price).map(|tier| (book, tier))
         };
         Ok(match context.registry.get(id) {
-            _ if is_emptied || tier.is_some_and(|tier| tier.archive_class().is_some()) => {
-                Self::Untouched
-            }
+            _ if tier.is_some_and(|tier| tier.archive_class().is_some()) => Self::Archive,
+            _ if is_emptied => Self::Untouched,
             Err(_) => Self::Untouched,
             Ok(open) if open.kind().is_of_node() => Self::Disk,
             Ok(_) => Self::Store(prices()),

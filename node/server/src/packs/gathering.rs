@@ -10,6 +10,7 @@ use vaultaire_proto::{BackendId, BucketId, GroupId};
 
 use super::writer::{NewMember, PackWriter, fits};
 use crate::tiers::mover::MoveLimits;
+use crate::tiers::parking::AttemptError;
 use crate::workers::WorkerContext;
 
 /// How long a pack waits for members that trickle in.
@@ -85,13 +86,17 @@ impl Gathering {
 }
 
 impl PlannedPack {
+    pub fn transitions(&self) -> Vec<u64> {
+        self.members.keys().copied().collect()
+    }
+
     /// Fails unless all members have arrived.
     pub async fn send(
         self,
         context: &WorkerContext,
         limits: &MoveLimits,
         shard: GroupId,
-    ) -> Result<(), Error> {
+    ) -> Result<(), AttemptError> {
         let (Destination { bucket, tier, backends, archive, reads_back }, count) =
             (self.destination, self.members.len());
         limits.commands.take(1).await;
@@ -120,7 +125,8 @@ impl PlannedPack {
             0 => Ok(()),
             left => Err(Error::Found(format!(
                 "{left} members of a pack cannot be read, or were changed meanwhile"
-            ))),
+            ))
+            .into()),
         }
     }
 }

@@ -13,14 +13,21 @@ use vaultaire_proto::object::Location;
 use vaultaire_proto::prices::books;
 use vaultaire_proto::row::pack::{ERASE_WITHIN_MS, Packing};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{GroupId, Operation, Response};
-use vaultaire_storage::backend::Backend;
-use vaultaire_storage::pack::read_table;
+use vaultaire_proto::{BackendKey, GroupId, Operation, Response};
+use vaultaire_storage::backend::{
+    Backend, BlobAttributes, ByteStream, StoredBlob, collect, one_chunk_stream,
+};
+use vaultaire_storage::backends::memory::Memory;
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pack::index::PackIndex;
 
-use super::compaction::pays;
+use super::compaction::{ERASURE_GRACE_MS, pays};
+use crate::backends::blob_copy::open_copy;
+use crate::garbage::tests::swap;
 use crate::repair::Repairer;
 use crate::tiers::mover::PACK_QUIET;
 use crate::tiers::mover::tests::{BYTES, Tiers};
+use crate::tiers::mover::version_move::blobs_of;
 use crate::world::START;
 
 async fn packing() -> Tiers {
@@ -60,11 +67,13 @@ async fn packs(tiers: &Tiers, numbers: Range<usize>) -> BTreeSet<Location> {
     packs
 }
 
-async fn census(tiers: &Tiers) {
+/// What it has found is reported for as long as the repairer lives.
+async fn census(tiers: &Tiers) -> Repairer {
     let mut repairer = Repairer::new(Arc::new(Throttle::new(1 << 30)));
     for _page_and_end in 0..2 {
         repairer.step(&tiers.world.context).await;
     }
+    repairer
 }
 
 #[tokio::test(start_paused = true)]
@@ -91,7 +100,7 @@ async fn what_is_overwritten_or_unreadable_stays_behind() {
     assert_eq!((packs(&tiers, 1..3).await.len(), tiers.left().await), (1, 1));
     assert_eq!(tiers.place("0").await, tiers.world.backend_id());
     let stored = tiers.cold.list("", None, 1).await.unwrap().remove(0).key;
-    assert_eq!(read_table(&*tiers.cold, &stored).await.unwrap().len(), 2);
+    assert_eq!(PackIndex::read(&*tiers.cold, &stored).await.unwrap().entries.len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -135,4 +144,101 @@ fn in_a_store_a_pack_is_rewritten_only_after_its_stay_and_if_that_pays() {
             "{tier} {live_mib} {days}"
         );
     }
+}
+
+/// A backend that refuses every write.
+#[derive(Debug)]
+struct Full(Arc<Memory>);
+
+#[async_trait::async_trait]
+impl vaultaire_storage::layer::Layer for Full {
+    fn inner(&self) -> &dyn Backend {
+        &*self.0
+    }
+
+    async fn put(
+        &self,
+        _key: &BackendKey,
+        _attributes: &BlobAttributes,
+        _size: Option<u64>,
+        _body: ByteStream,
+    ) -> Result<StoredBlob, StorageError> {
+        let source = std::io::ErrorKind::StorageFull.into();
+        Err(StorageError::Full { backend: self.0.id(), operation: "put", source })
+    }
+}
+
+/// A pack with the objects 0 and 1, and with a deleted one whose erasure is overdue.
+async fn overdue_pack() -> (Tiers, Location) {
+    let mut tiers = packing().await;
+    send(&mut tiers, 0..3).await;
+    rest(&mut tiers).await;
+    tiers.world.delete("2").await;
+    tiers.world.clock.advance_ms(ERASE_WITHIN_MS + ERASURE_GRACE_MS);
+
+    let pack = tiers.version("0").await.pack().unwrap();
+    (tiers, pack)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_member_is_carried_over_and_stays_damaged() {
+    let (tiers, pack) = overdue_pack().await;
+    let cluster = tiers.world.context.proposer.catalog().cluster().cluster;
+    let key = pack.key.backend_key(cluster);
+    let (_, extent) = blobs_of(tiers.version("0").await)[0].copies[0].in_pack().unwrap();
+
+    let mut bytes =
+        collect(tiers.cold.get(&key, None).await.unwrap().stream).await.unwrap().to_vec();
+    bytes[extent.offset as usize] ^= 1;
+    let damaged = Arc::new(Memory::new(tiers.cold.id(), "cold"));
+    damaged
+        .put(&key, &BlobAttributes::default(), None, one_chunk_stream(bytes::Bytes::from(bytes)))
+        .await
+        .unwrap();
+    swap(&tiers.world, damaged);
+
+    let _repairer = census(&tiers).await;
+
+    let version = tiers.version("0").await;
+    assert_ne!(version.pack(), Some(pack));
+    assert_eq!(packs(&tiers, 1..2).await.pop_first(), version.pack());
+    assert_eq!(tiers.problems(), "");
+
+    let blob = blobs_of(version).remove(0);
+    let read = open_copy(&tiers.world.context.registry, cluster, &blob, blob.copies[0]).await;
+    assert!(matches!(collect(read.unwrap()).await, Err(StorageError::Corrupt { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_leave_a_full_disk_and_return_when_it_has_room() {
+    let (mut tiers, pack) = overdue_pack().await;
+    let hot = tiers.world.backend.name().to_owned();
+    tiers.world.context.targets.name_pools(vec![hot, "cold".to_owned()]);
+    swap(&tiers.world, Arc::new(Full(tiers.cold.clone())));
+
+    census(&tiers).await;
+    assert_eq!((tiers.place("0").await, tiers.left().await), (tiers.world.backend_id(), 2));
+
+    swap(&tiers.world, tiers.cold.clone());
+    tokio::time::advance(std::time::Duration::from_secs(3600)).await;
+    tiers.step().await;
+    rest(&mut tiers).await;
+    assert!(!packs(&tiers, 0..2).await.contains(&pack));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_overdue_erasure_is_reported_until_it_is_done() {
+    let (tiers, _) = overdue_pack().await;
+    tiers.world.context.targets.suspect(tiers.world.backend_id(), "it takes no members either");
+    swap(&tiers.world, Arc::new(Full(tiers.cold.clone())));
+
+    let mut repairer = census(&tiers).await;
+    assert!(tiers.problems().starts_with("1 pack(s)"), "{}", tiers.problems());
+
+    swap(&tiers.world, tiers.cold.clone());
+    tokio::time::advance(std::time::Duration::from_secs(3600)).await;
+    for _page_and_end in 0..2 {
+        repairer.step(&tiers.world.context).await;
+    }
+    assert_eq!(tiers.problems(), "");
 }

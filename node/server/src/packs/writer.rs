@@ -19,10 +19,13 @@ use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{
     BackendId, BlobKey, BucketId, ClusterId, Consistency, GroupId, Operation, Rejection, Response,
 };
-use vaultaire_storage::backend::{AttributesKept, BlobAttributes, one_chunk_stream};
+use vaultaire_storage::backend::{BlobAttributes, one_chunk_stream};
 use vaultaire_storage::pack::{self, TableEntry};
 
+use super::damaged;
 use crate::backends::blob_copy::{self, CopyError, CopySource};
+use crate::backends::blob_label;
+use crate::tiers::parking::{self, AttemptError};
 use crate::workers::WorkerContext;
 
 const READS_IN_FLIGHT: usize = 16;
@@ -59,10 +62,10 @@ pub fn fits(members: usize, size_bytes: u64) -> bool {
 
 impl PackWriter<'_> {
     /// Returns the members that are in the pack now. The others could not be read, or have changed.
-    pub async fn write(&self, members: Vec<NewMember>) -> Result<Vec<NewMember>, Error> {
+    pub async fn write(&self, members: Vec<NewMember>) -> Result<Vec<NewMember>, AttemptError> {
         let mut members = self.still_live(members).await?;
         members.sort_by(|one, other| one.attributes.key.cmp(&other.attributes.key));
-        let contents = self.read_all(&members).await;
+        let contents = self.read_all(&members).await?;
         let read = members
             .into_iter()
             .zip(contents)
@@ -75,10 +78,17 @@ impl PackWriter<'_> {
         let lease = blob_copy::reserve_key(&self.context.epochs, self.shard).await?;
         let pack = self.store(BlobKey { form: BlobForm::Pack, ..lease.key }, bytes).await?;
         steps::reach(CrashPoint::PackWritten);
-        let seated = self.commit(pack, members.iter().zip(&table).map(record).collect()).await?;
+        let seated = self.commit(pack, members.iter().zip(&table).map(record).collect()).await;
+        let seated = seated.map_err(|error| self.discarded(error))?;
         let arrived =
             members.into_iter().zip(table).filter(|(_, entry)| seated.contains(&entry.extent));
         Ok(arrived.map(|(member, _)| member).collect())
+    }
+
+    /// A failure after a copy of the pack was stored.
+    fn discarded(&self, error: Error) -> AttemptError {
+        let is_store = self.to.iter().any(|id| parking::is_store(self.context, *id));
+        AttemptError { error, is_paid: is_store || self.archive.is_some() }
     }
 
     /// What was deleted while it waited is still readable, and would stay for as long as the pack.
@@ -96,24 +106,29 @@ impl PackWriter<'_> {
     }
 
     /// K1: the bytes and the names of each member.
-    async fn read_all(&self, members: &[NewMember]) -> Vec<Option<(Bytes, BlobAttributes)>> {
+    async fn read_all(
+        &self,
+        members: &[NewMember],
+    ) -> Result<Vec<Option<(Bytes, BlobAttributes)>>, Error> {
+        let mut has_names = true;
+        for id in self.to {
+            has_names &= self.context.registry.get(*id)?.stores_names().await?;
+        }
+
         let together = &self.read_neighbours(members).await;
-        let has_names = self.to.iter().all(|id| {
-            let backend = self.context.registry.get(*id);
-            backend.is_ok_and(|to| {
-                to.kind().is_of_node() || to.capabilities().attributes == AttributesKept::Yes
-            })
-        });
         let reads = members.iter().map(|member| async move {
             let source = self.source(&member.blob, &member.attributes);
             let (bytes, attributes) =
                 match member.blob.copies.iter().find_map(|copy| together.get(copy)) {
                     Some(content) => content.clone(),
-                    None => source.read().await?,
+                    None => match source.read().await {
+                        Some(content) => content,
+                        None => damaged::read(self.context, member).await?,
+                    },
                 };
-            Some((bytes, if has_names { attributes } else { BlobAttributes::default() }))
+            Some((bytes, if has_names { attributes } else { attributes.without_plain_names() }))
         });
-        stream::iter(reads.collect::<Vec<_>>()).buffered(READS_IN_FLIGHT).collect().await
+        Ok(stream::iter(reads.collect::<Vec<_>>()).buffered(READS_IN_FLIGHT).collect().await)
     }
 
     /// Reads members that come from the same pack with one request. What fails is left to single reads.
@@ -148,10 +163,11 @@ impl PackWriter<'_> {
                 };
                 let sealed_name =
                     blob.sealing.as_ref().map(|_| label.sealed_name.unwrap_or_default());
-                read.insert(
-                    pack.with_form(BlobForm::Member(extent)),
-                    (bytes, BlobAttributes { sealed_name, ..attributes.clone() }),
-                );
+                let names = BlobAttributes { sealed_name, ..attributes.clone() };
+                let copy = pack.with_form(BlobForm::Member(extent));
+                if let Ok(label) = blob_label::complete(self.context, (blob, copy), names).await {
+                    read.insert(copy, (bytes, label));
+                }
             }
         }
         read
@@ -174,7 +190,7 @@ impl PackWriter<'_> {
     }
 
     /// K2.
-    async fn store(&self, key: BlobKey, bytes: Bytes) -> Result<Blob, Error> {
+    async fn store(&self, key: BlobKey, bytes: Bytes) -> Result<Blob, AttemptError> {
         let copies = self.to.iter().map(|backend| Location { backend: *backend, key }).collect();
         let pack = Blob {
             size_bytes: bytes.len() as u64,
@@ -183,17 +199,25 @@ impl PackWriter<'_> {
             ..Blob::default()
         };
         let (key, nameless) = (key.backend_key(self.cluster()), BlobAttributes::default());
-        for copy in &pack.copies {
+        for (written, copy) in pack.copies.iter().enumerate() {
             let (target, body) =
                 (self.context.registry.get(copy.backend)?, one_chunk_stream(bytes.clone()));
             match blob_copy::store(&*target, &key, &nameless, pack.size_bytes, body).await {
-                Ok(()) if self.reads_back => self.source(&pack, &nameless).verify(*copy).await?,
+                Ok(()) if self.reads_back => self
+                    .source(&pack, &nameless)
+                    .verify(*copy)
+                    .await
+                    .map_err(|error| self.discarded(error.into()))?,
                 Ok(()) => {}
                 Err(CopyError::Source(error) | CopyError::Other(Error::Storage(error))) => {
                     self.context.targets.note(copy.backend, &error);
-                    return Err(error.into());
+
+                    let error = Error::from(error);
+                    let was_stored =
+                        written > 0 || parking::was_stored(self.context, *copy, &error).await;
+                    return Err(if was_stored { self.discarded(error) } else { error.into() });
                 }
-                Err(CopyError::Other(error)) => return Err(error),
+                Err(CopyError::Other(error)) => return Err(error.into()),
             }
         }
         Ok(pack)
@@ -217,7 +241,10 @@ impl PackWriter<'_> {
             Response::Done => steps::reach(CrashPoint::PackFilled),
             // `Unknown`: a retry after a lost answer. The rows tell what the command did.
             Response::Rejected(Rejection::Superseded | Rejection::Unknown) => {}
-            Response::Rejected(Rejection::EpochClosed) => epochs.forget(&first.key),
+            Response::Rejected(Rejection::EpochClosed) => {
+                epochs.forget(&first.key);
+                return Err(Error::Found("a write epoch was closed meanwhile".to_owned()));
+            }
             other => {
                 return Err(unexpected(&format!("the pack at {first:?}"), "pack blobs", other));
             }
@@ -247,7 +274,8 @@ impl PackWriter<'_> {
 }
 
 fn record((member, entry): (&NewMember, &TableEntry)) -> PackMember {
-    let TableEntry { mut extent, crc64nvme } = *entry;
+    let crc64nvme = member.blob.crc64nvme;
+    let mut extent = entry.extent;
     extent.offset += u32::from(planted::is(PlantedFault::MemberOffByOne));
     PackMember { extent, crc64nvme, from: member.from.clone(), transition: member.transition }
 }

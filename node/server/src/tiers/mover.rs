@@ -28,9 +28,11 @@ use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_router::custody::Custodian;
 
 use crate::config::settings::TieringSettings;
+use crate::observe::metrics::GaugeShare;
 use crate::packs::PackTiers;
 use crate::packs::gathering::{Gathering, PlannedPack};
 use crate::tiers::mover::version_move::{MoveOutcome, ObjectMove};
+use crate::tiers::parking::{self, AttemptError};
 use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
@@ -87,16 +89,18 @@ struct ShardProgress {
     retry_at: Option<Instant>,
     retry_pause: Duration,
     gathering: Gathering,
+    parked: GaugeShare,
 }
 
-impl Default for ShardProgress {
-    fn default() -> Self {
+impl ShardProgress {
+    fn new(context: &WorkerContext) -> Self {
         Self {
             after: 0,
             blocked: None,
             retry_at: None,
             retry_pause: REST_MIN,
             gathering: Gathering::default(),
+            parked: context.metrics.parked_moves(),
         }
     }
 }
@@ -114,7 +118,7 @@ impl Mover {
     pub async fn step(&mut self, context: &WorkerContext) {
         self.shards.retain(|shard, _| (context.leads)(*shard));
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
-            self.shards.entry(shard).or_default();
+            self.shards.entry(shard).or_insert_with(|| ShardProgress::new(context));
         }
         let until = Instant::now() + STEP_MAX;
         let (limits, custodian) = (&self.limits, self.custodian.as_ref());
@@ -141,6 +145,12 @@ impl ShardProgress {
             let status = queries::cluster_status(catalog, stale).await?;
             let page = queries::transitions(catalog, stale, shard, self.after, PAGE).await?;
             context.metrics.transitions_left(shard, page.underway.objects);
+
+            // Moves that were resumed do not wait for the rest of a pause.
+            if self.parked.replace(page.underway.parked) > page.underway.parked {
+                self.retry_at = Some(Instant::now());
+            }
+
             if status.transitions_paused_at.is_some() {
                 return Ok(());
             }
@@ -184,15 +194,21 @@ impl ShardProgress {
             let moves: Vec<_> = moves.collect();
             let mut outcomes = stream::iter(moves).buffer_unordered(OBJECTS_IN_FLIGHT);
             let mut packs = self.gathering.take_overdue();
+            let mut failed = Vec::new();
             while let Some((transition, outcome)) = outcomes.next().await {
                 match outcome {
                     MoveOutcome::Finished => {}
                     MoveOutcome::Retry(why) => self.blocked = Some(why),
+                    MoveOutcome::Failed(failure) => failed.push((transition, failure)),
                     MoveOutcome::Joins(member, to) => {
                         packs.extend(self.gathering.add(transition, *member, to))
                     }
                 }
             }
+
+            let failed: Vec<_> =
+                failed.iter().map(|(number, failure)| (*number, failure)).collect();
+            self.record_failures(context, shard, &failed).await;
             self.send_packs(context, limits, shard, packs).await;
             self.after = last;
         }
@@ -207,9 +223,28 @@ impl ShardProgress {
         packs: Vec<PlannedPack>,
     ) {
         for pack in packs {
-            if let Err(error) = pack.send(context, limits, shard).await {
-                self.blocked = Some(error.to_string());
+            let transitions = pack.transitions();
+            if let Err(failure) = pack.send(context, limits, shard).await {
+                // Members that have arrived have no row left to count in.
+                let failed: Vec<_> =
+                    transitions.into_iter().map(|number| (number, &failure)).collect();
+                self.record_failures(context, shard, &failed).await;
             }
+        }
+    }
+
+    async fn record_failures(
+        &mut self,
+        context: &WorkerContext,
+        shard: GroupId,
+        failed: &[(u64, &AttemptError)],
+    ) {
+        let Some((_, last)) = failed.last() else { return };
+        self.blocked = Some(last.error.to_string());
+
+        // Returning the error would repeat the page at the next step, without a pause.
+        if let Err(error) = parking::record(&context.proposer, shard, failed).await {
+            tracing::warn!(%shard, %error, "failed moves were not counted");
         }
     }
 

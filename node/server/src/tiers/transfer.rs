@@ -23,6 +23,7 @@ use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
+use crate::tiers::parking;
 use crate::{admin, custody, handlers};
 
 /// How many messages wait for a slow caller.
@@ -331,7 +332,10 @@ impl TierTransfer {
             for (shard, (first, last)) in &tally.ranges {
                 let after = first.saturating_sub(1);
                 let found = queries::transitions(catalog, FRESH, *shard, after, PAGE).await?;
-                let ours = found.rows.iter().filter(|(number, _)| number <= last).count();
+                let ours = found.rows.iter().filter(|(number, _)| number <= last);
+                ours.clone().try_for_each(|(_, row)| parking::ensure_not_parked(row))?;
+
+                let ours = ours.count();
                 left = left.saturating_add(match ours == PAGE {
                     true => found.underway.objects,
                     false => u64::try_from(ours).unwrap_or(u64::MAX),

@@ -27,6 +27,7 @@ use crate::custody;
 use crate::packs::PackTiers;
 use crate::packs::gathering::Destination;
 use crate::packs::writer::NewMember;
+use crate::tiers::parking::{self, AttemptError};
 use crate::workers::WorkerContext;
 
 /// Blobs of one object that are copied concurrently.
@@ -52,12 +53,14 @@ pub struct ObjectMove<'step> {
     pub pack_tiers: &'step PackTiers,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub enum MoveOutcome {
     /// The object has arrived, or was overwritten, deleted or sent elsewhere.
     Finished,
-    /// The reason why the move has to be tried again.
+    /// What the move waits for. Nothing was copied.
     Retry(String),
+    /// It counts towards parking the move.
+    Failed(AttemptError),
     /// It is to move together with others.
     Joins(Box<NewMember>, Destination),
 }
@@ -78,7 +81,10 @@ struct CopiedBlob {
 
 impl ObjectMove<'_> {
     pub async fn run(self) -> MoveOutcome {
-        self.attempt().await.unwrap_or_else(|error| MoveOutcome::Retry(error.to_string()))
+        if let Err(parked) = parking::ensure_not_parked(&self.row) {
+            return MoveOutcome::Retry(parked.to_string());
+        }
+        self.attempt().await.unwrap_or_else(|error| MoveOutcome::Failed(error.into()))
     }
 
     async fn attempt(&self) -> Result<MoveOutcome, Error> {
@@ -114,15 +120,23 @@ impl ObjectMove<'_> {
                 Err(why) => return Ok(MoveOutcome::Retry(why)),
             }
         }
+
+        // Decided before anything is restored or written, since both are paid for.
+        if self.archive.is_some() && moves.iter().any(|one| self.reads_back(&one.blob)) {
+            return Err(Error::Unmet(
+                "its tier is being evacuated, and a copy in an archive cannot be read back: finish `vaultaire evacuate` first".to_owned(),
+            ));
+        }
+
         // Parts that have arrived in an archive make the version an archived one. They need no restore:
         // only what is still to leave one does.
         let is_archived = |one: &BlobMove| {
-            one.blob.copies.iter().all(|copy| self.archives.contains(&copy.backend))
+            one.blob.copies.iter().any(|copy| self.archives.contains(&copy.backend))
         };
         let leaves_archive = moves.iter().any(is_archived);
         let mut batches = batches(moves).into_iter().peekable();
         if batches.peek().is_none() {
-            return self.commit(Vec::new(), true).await;
+            return self.commit(Vec::new(), true).await.map(|()| MoveOutcome::Finished);
         }
         let now = self.context.proposer.clock().now();
         if leaves_archive && archived.is_some_and(|archived| !archived.is_readable(now)) {
@@ -143,21 +157,31 @@ impl ObjectMove<'_> {
             let finished = batches.peek().is_none();
             let outcome = match planted::is(PlantedFault::MovedEarly) {
                 true => self.move_early(batch, &attributes).await?,
-                false => self.move_batch(batch, &attributes, finished).await?,
+                false => self.move_batch(batch, &attributes, finished).await,
             };
             // The learner's ledger prices moves.
             if finished
-                && outcome == MoveOutcome::Finished
+                && matches!(outcome, MoveOutcome::Finished)
                 && let Some(notes) = &self.context.notes
             {
                 let now = self.context.proposer.clock().now();
                 notes.moved(now, &attributes.bucket, self.row.key.as_str(), &self.row.tier);
             }
-            if finished || matches!(outcome, MoveOutcome::Retry(_)) {
+            if finished || !matches!(outcome, MoveOutcome::Finished) {
                 return Ok(outcome);
             }
         }
         Ok(MoveOutcome::Finished)
+    }
+
+    fn reads_back(&self, blob: &Blob) -> bool {
+        blob.copies.iter().any(|copy| self.emptied.contains(&copy.backend))
+    }
+
+    /// Whether a provider charges for copying this blob.
+    fn is_billed(&self, BlobMove { blob, to, .. }: &BlobMove) -> bool {
+        let mut backends = blob.copies.iter().map(|copy| &copy.backend).chain(to);
+        backends.any(|id| self.archives.contains(id) || parking::is_store(self.context, *id))
     }
 
     fn is_packed(&self, version: &Version, bucket: Option<&Bucket>) -> bool {
@@ -179,7 +203,7 @@ impl ObjectMove<'_> {
             tier: self.row.tier.clone(),
             backends: to.clone(),
             archive: self.archive.map(str::to_owned),
-            reads_back: held().any(|backend| self.emptied.contains(backend)),
+            reads_back: self.reads_back(blob),
         };
         let member = NewMember {
             blob: blob.clone(),
@@ -271,24 +295,30 @@ impl ObjectMove<'_> {
         batch: Vec<BlobMove>,
         attributes: &BlobAttributes,
         finished: bool,
-    ) -> Result<MoveOutcome, Error> {
+    ) -> MoveOutcome {
+        let is_billed = batch.iter().any(|blob_move| self.is_billed(blob_move));
         let copies = batch.into_iter().map(|blob_move| self.copy_blob(blob_move, attributes));
         let copies: Vec<_> = copies.collect();
         let mut copies = stream::iter(copies).buffer_unordered(BLOBS_IN_FLIGHT);
-        let (mut copied, mut failed) = (Vec::new(), None);
+        let mut copied = Vec::new();
+        let mut failures = Vec::new();
         while let Some(outcome) = copies.next().await {
             match outcome {
                 Ok(blob) => copied.push(blob),
-                Err(error) => failed = failed.or(Some(error)),
+                Err(failure) => failures.push(failure),
             }
         }
         steps::reach(CrashPoint::CopyMade);
-        let Some(error) = failed else { return self.commit(copied, finished).await };
+
         // Commit the successful copies, so that they need not be made again.
-        if !copied.is_empty() {
-            self.commit(copied, false).await?;
+        if !copied.is_empty()
+            && let Err(error) = self.commit(copied, finished && failures.is_empty()).await
+        {
+            failures.push(AttemptError { error, is_paid: is_billed });
         }
-        Err(error)
+
+        let costliest = failures.into_iter().max_by_key(|failure| failure.is_paid);
+        costliest.map_or(MoveOutcome::Finished, MoveOutcome::Failed)
     }
 
     /// Returns the version with all its parts, if this transition still applies to it.
@@ -334,7 +364,11 @@ impl ObjectMove<'_> {
         &self,
         blob_move: BlobMove,
         attributes: &BlobAttributes,
-    ) -> Result<CopiedBlob, Error> {
+    ) -> Result<CopiedBlob, AttemptError> {
+        let is_billed = self.is_billed(&blob_move);
+        let failed =
+            |error, has_transferred| AttemptError { error, is_paid: is_billed && has_transferred };
+
         let BlobMove { place, blob, to } = blob_move;
         let source = self.copy_source(&blob, attributes);
         let (mut copies, mut leases) = (Vec::new(), Vec::new());
@@ -343,10 +377,25 @@ impl ObjectMove<'_> {
                 copies.push(*kept);
                 continue;
             }
-            let lease = source.copy(backend).await?.ok_or_else(unreadable_error)?;
+
+            let lease = blob_copy::reserve_key(&self.context.epochs, self.shard).await?;
+            let attempted = Location { backend, key: lease.key };
+            let lease = match source.copy_to_key(backend, lease).await {
+                Ok(Some(lease)) => lease,
+                Ok(None) => {
+                    let was_read = is_billed && self.is_reachable(&blob).await;
+                    return Err(failed(unreadable_error(), was_read || !leases.is_empty()));
+                }
+                Err(error) => {
+                    let was_stored =
+                        is_billed && parking::was_stored(self.context, attempted, &error).await;
+                    return Err(failed(error, was_stored || !leases.is_empty()));
+                }
+            };
+
             let copy = Location { backend, key: lease.key };
-            if blob.copies.iter().any(|from| self.emptied.contains(&from.backend)) {
-                source.verify(copy).await?;
+            if self.reads_back(&blob) {
+                source.verify(copy).await.map_err(|error| failed(error.into(), true))?;
             }
             copies.push(copy);
             leases.push(lease);
@@ -367,8 +416,21 @@ impl ObjectMove<'_> {
         Ok(CopiedBlob { moved: MovedBlob { blob: Blob { copies, ..blob }, from, place }, leases })
     }
 
+    /// Tells an outage from a read that failed after bytes were transferred, as that of a corrupt copy does.
+    async fn is_reachable(&self, blob: &Blob) -> bool {
+        let cluster = self.context.proposer.catalog().cluster().cluster;
+        for copy in &blob.copies {
+            if let Ok(backend) = self.context.registry.get(copy.backend)
+                && backend.get(&copy.key.backend_key(cluster), Some(0..1)).await.is_ok()
+            {
+                return true;
+            }
+        }
+        false
+    }
+
     /// M2: gives the blobs their new copies.
-    async fn commit(&self, copied: Vec<CopiedBlob>, finished: bool) -> Result<MoveOutcome, Error> {
+    async fn commit(&self, copied: Vec<CopiedBlob>, finished: bool) -> Result<(), Error> {
         let context = self.context;
         self.limits.commands.take(1).await;
         let (mut blobs, mut leases, mut bytes) = (Vec::new(), Vec::new(), 0_u64);
@@ -385,15 +447,15 @@ impl ObjectMove<'_> {
             Response::Done => {
                 steps::reach(CrashPoint::CopyAdded);
                 context.metrics.copies_sent(count, bytes);
-                Ok(MoveOutcome::Finished)
+                Ok(())
             }
             // The row is gone, or tells the next step what to do.
             Response::Rejected(Rejection::Superseded | Rejection::Unknown) => {
-                Ok(MoveOutcome::Retry("it was changed meanwhile".to_owned()))
+                Err(Error::Found("it was changed meanwhile".to_owned()))
             }
             Response::Rejected(Rejection::EpochClosed) => {
                 leases.iter().for_each(|lease| context.epochs.forget(&lease.key));
-                Ok(MoveOutcome::Retry("a write epoch was closed meanwhile".to_owned()))
+                Err(Error::Found("a write epoch was closed meanwhile".to_owned()))
             }
             other => Err(unexpected(&format!("the move of {}", self.row.key), "move blobs", other)),
         }

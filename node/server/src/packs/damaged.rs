@@ -1,0 +1,31 @@
+//! Members without a good copy. Compaction carries their bytes over as they are, so that deleted neighbours
+//! are erased all the same. Row and envelope keep the checksum of the good bytes, so reads still fail.
+
+use bytes::Bytes;
+use vaultaire_storage::backend::BlobAttributes;
+use vaultaire_storage::envelope::Envelope;
+use vaultaire_storage::pack;
+
+use super::writer::NewMember;
+use crate::workers::WorkerContext;
+
+/// The unchecked bytes of a member that is compacted. `None`: it has to stay in its pack.
+pub async fn read(context: &WorkerContext, member: &NewMember) -> Option<(Bytes, BlobAttributes)> {
+    // A move gives up all copies, of which one may be good and out of reach.
+    let (None, [copy]) = (member.transition, member.from.as_slice()) else { return None };
+    let backend = context.registry.get(copy.backend).ok()?;
+    let key = copy.key.backend_key(context.proposer.catalog().cluster().cluster);
+    let size_bytes = member.blob.size_bytes;
+    let read = || async { backend.get(&key, None).await.ok()?.collect(size_bytes).await.ok() };
+
+    let bytes = read().await?;
+    let is_damaged =
+        bytes.len() as u64 == size_bytes && pack::crc64nvme(&bytes) != member.blob.crc64nvme;
+
+    // A bit that flipped on the way here must not replace good bytes.
+    let is_confirmed = is_damaged && read().await? == bytes;
+
+    // Without a name, it is never salvaged as an object.
+    let envelope = Some(Envelope::of(&member.blob, context.proposer.clock().now()));
+    is_confirmed.then(|| (bytes, BlobAttributes { envelope, ..BlobAttributes::default() }))
+}
