@@ -101,7 +101,8 @@ fn user_metadata(headers: &HeaderMap) -> Result<Vec<(String, String)>, Error> {
     Ok(pairs)
 }
 
-fn storage_class(headers: &HeaderMap) -> Result<String, Error> {
+/// The class that a request asks for. Empty: `STANDARD`.
+pub fn storage_class(headers: &HeaderMap) -> Result<String, Error> {
     match text(headers, "x-amz-storage-class")? {
         None => Ok(String::new()),
         Some(class) if class == "STANDARD" => Ok(String::new()),

@@ -8,6 +8,8 @@ pub mod ring;
 
 use http::HeaderMap;
 use http::header::HeaderValue;
+use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::row::{Bucket, Upload, named_key};
@@ -80,10 +82,30 @@ pub async fn of_bucket(ctx: &Context, bucket: &Bucket) -> Result<Option<NewEncry
     {
         return with_named(ctx, id).await.map(Some);
     }
-    match bucket.rules.encrypts || ctx.keys.is_default().await? {
-        true => with_ring(ctx).await.map(Some),
-        false => Ok(None),
+
+    if bucket.rules.encrypts || ctx.keys.is_default().await? {
+        return with_ring(ctx).await.map(Some);
     }
+
+    // An encrypted bucket may be owned right after an export, which the cached ring shows seconds later.
+    if bucket.rules.adoption.is_some()
+        && queries::cluster_status(&*ctx.catalog, Consistency::Stale).await?.exported_ring_key != 0
+    {
+        return with_ring(ctx).await.map(Some);
+    }
+
+    Ok(None)
+}
+
+/// Encryption with the key that a blob's header names.
+pub async fn with_number(ctx: &Context, number: u32) -> Result<NewEncryption, Error> {
+    let key = ctx.keys.get(number).await?;
+    if number < named_key::NUMBER_MIN {
+        return Ok(NewEncryption { key, kind: Encryption::Cluster });
+    }
+
+    let id = ctx.keys.named.row(number).await?.name;
+    Ok(NewEncryption { key, kind: Encryption::Named { id, number } })
 }
 
 /// Encryption with the key that an id means.

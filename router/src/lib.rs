@@ -44,6 +44,7 @@ pub mod local;
 pub mod lookup;
 pub mod markup;
 pub mod metrics;
+pub mod new_version;
 pub mod object_lock;
 pub mod operation;
 pub mod ops;

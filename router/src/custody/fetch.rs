@@ -5,26 +5,22 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use http::header::{CONTENT_LENGTH, IF_MATCH};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
-use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::{Occasion, OriginalChange, upload_of_move};
 use vaultaire_proto::command::{PutPart, Target};
 use vaultaire_proto::object::guards::Encryption;
-use vaultaire_proto::object::{
-    Attributes, Checksum, ChecksumAlgorithm, ChecksumScope, Part, Version,
-};
+use vaultaire_proto::object::{Checksum, ChecksumAlgorithm, ChecksumScope, Part, Version};
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::state::upload::etag_of;
 use vaultaire_proto::{ETag, ObjectKey, Operation};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::origin::{AnswerBody, OriginRequest};
-use vaultaire_storage::pipeline::seal::MasterKey;
 
-use super::{FRESH, OwnedBucket, etag_in, failure};
-use crate::body::store::{self, BlobSource, UncommittedBlob};
-use crate::encryption::{self, ALGORITHM, KMS_KEY};
+use super::{OwnedBucket, etag_in, failure};
+use crate::body::store::{BlobSource, UncommittedBlob};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::ops::put_object::{describe_copy, forget_closed};
+use crate::new_version::{NewVersion, Source};
+use crate::ops::put_object::forget_closed;
 use crate::{attributes, checksum, headers, limits, lookup};
 
 /// Waits until so many bytes may be carried. False: moves are paused.
@@ -43,10 +39,9 @@ pub struct Fetch<'a> {
 }
 
 /// What the origin tells of an object beside its bytes.
-struct Description {
-    attributes: Attributes,
+struct Description<'a> {
+    version: NewVersion<'a>,
     checksum: Option<Checksum>,
-    sealing_key: Option<MasterKey>,
 }
 
 impl<'a> Fetch<'a> {
@@ -115,37 +110,20 @@ impl<'a> Fetch<'a> {
         }
     }
 
-    async fn describe(&self, headers: &HeaderMap) -> Result<Description, Error> {
+    async fn describe(&self, headers: &HeaderMap) -> Result<Description<'a>, Error> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         let mut attributes = attributes::of_any_class(headers)?;
-        attributes.storage_class.clone_from(&self.original.attributes.storage_class);
         // The header that counts tags is left out for a key that may not read them.
         attributes.tags = match self.bucket.original(self.key)?.tags().await {
             Err(error) if error.has_status(StatusCode::NOT_IMPLEMENTED) => Vec::new(),
             tags => tags.map_err(failure)?.ok_or_else(|| Error::new(Code::NoSuchKey))?,
         };
-        let own = encryption::of_bucket(&self.bucket.ctx, &self.bucket.row).await?;
-        let (sealing_key, kind) = own.map(|own| (own.key, own.kind)).unzip();
-        attributes.guards.encryption = match (
-            text(ALGORITHM).is_some_and(|name| name.starts_with("aws:kms")),
-            kind,
-        ) {
-            (false, kind) => kind,
-            (true, Some(_)) => Some(Encryption::Named {
-                id: text(KMS_KEY).unwrap_or_default().to_owned(),
-                number: 0,
-            }),
-            (true, None) if queries::key_ring(&*self.bucket.ctx.catalog, FRESH).await?.1 > 0 => {
-                return Err(Error::slow_down(
-                    "this node has yet to learn that the cluster encrypts",
-                ));
-            }
-            (true, None) => {
-                return Err(stays(
-                    "KMS encrypts it, and the cluster encrypts nothing before `vaultaire encryption export`",
-                ));
-            }
-        };
+
+        let OwnedBucket { ctx, row, .. } = self.bucket;
+        let storage_class = &self.original.attributes.storage_class;
+        let source = Source::Migration { headers, storage_class };
+        let version = NewVersion::decide(ctx, (row, self.key), attributes, source).await?;
+
         let checksum = checksum::ALL.into_iter().find_map(|algorithm| {
             let value = text(checksum::header(algorithm))?;
             let scope = if value.contains('-') {
@@ -156,19 +134,19 @@ impl<'a> Fetch<'a> {
             let value = checksum::decode(algorithm, value.split('-').next()?).ok()?;
             Some(Checksum { algorithm, scope, value })
         });
-        Ok(Description { attributes, checksum, sealing_key })
+        Ok(Description { version: version.in_tier(Some(self.tier)), checksum })
     }
 
     /// Goes on after the parts of an earlier attempt.
-    async fn fetch_parts(&self, description: &Description) -> Result<Vec<Part>, Error> {
+    async fn fetch_parts(&self, description: &Description<'_>) -> Result<Vec<Part>, Error> {
         let (OwnedBucket { ctx, row, .. }, Version { etag, size_bytes, .. }) =
             (self.bucket, self.original);
-        let (transition, attributes) = (self.transition, description.attributes.clone());
+        let (transition, attributes) = (self.transition, description.version.attributes().clone());
         self.bucket.change(self.key, OriginalChange::BeginMove { transition, attributes }).await?;
         let upload = upload_of_move(ctx.shard(row, self.key), row.id, self.key, transition);
         let stored = lookup::parts(ctx, row, self.key, upload, (0, etag.parts.into())).await?;
         let (begun, stored) = stored.ok_or_else(overtaken)?;
-        if begun.attributes.guards != description.attributes.guards {
+        if begun.attributes.guards != description.version.attributes().guards {
             return Err(stays("the cluster has begun to encrypt during its move; send it again"));
         }
         let mut parts: Vec<Part> = stored.into_iter().map(|row| row.part).collect();
@@ -208,20 +186,20 @@ impl<'a> Fetch<'a> {
 
     async fn store(
         &self,
-        description: &Description,
+        description: &Description<'_>,
         number: u16,
         body: AnswerBody,
         size_bytes: u64,
     ) -> Result<(Part, UncommittedBlob), Error> {
-        let OwnedBucket { ctx, row, .. } = self.bucket;
+        let ctx = &self.bucket.ctx;
         let bytes = body.map_err(|error| StorageError::Body { source: error.into() }).boxed();
         let source = BlobSource::of_stored(bytes, size_bytes, description.kind().0);
-        let mut copy = describe_copy(row, self.key, &description.attributes, Some(size_bytes));
-        if self.original.etag.parts > 0 {
-            copy.version = format!("part {number} of move {}", self.transition);
-        }
-        let source = source.sealed_with(description.sealing_key.clone());
-        let written = store::write_in(ctx, (row, self.key), Some(self.tier), &copy, source).await;
+        let written = if self.original.etag.parts > 0 {
+            let label = format!("part {number} of move {}", self.transition);
+            description.version.write_part(ctx, label, source).await
+        } else {
+            description.version.write(ctx, source).await
+        };
         // A body that breaks off is no client's fault here.
         let written = written.map_err(|error| Error::slow_down(error.message().to_owned()))?;
         let checksum = Some(written.checksum.value.clone());
@@ -230,14 +208,16 @@ impl<'a> Fetch<'a> {
 
     async fn commit(
         &self,
-        description: Description,
+        description: Description<'_>,
         parts: &[Part],
         whole: Option<Part>,
     ) -> Result<(), Error> {
         let etag = whole.as_ref().map_or_else(|| etag_of(parts), |part| ETag::whole(part.md5));
         // What KMS encrypts has no MD5 for an ETag.
-        let has_md5 =
-            !matches!(description.attributes.guards.encryption, Some(Encryption::Named { .. }));
+        let has_md5 = !matches!(
+            description.version.attributes().guards.encryption,
+            Some(Encryption::Named { .. })
+        );
         let size_bytes: u64 = parts.iter().map(|part| part.blob.content_bytes()).sum();
         if has_md5 && etag != self.original.etag || size_bytes != self.original.size_bytes {
             return Err(unproven("its bytes do not match its ETag"));
@@ -249,7 +229,7 @@ impl<'a> Fetch<'a> {
         let (transition, archive) = (self.transition, self.archive.map(str::to_owned));
         let change = OriginalChange::Move {
             transition,
-            attributes: description.attributes,
+            attributes: description.version.into_attributes(),
             checksum,
             whole,
             archive,
@@ -258,7 +238,7 @@ impl<'a> Fetch<'a> {
     }
 }
 
-impl Description {
+impl Description<'_> {
     fn kind(&self) -> (ChecksumAlgorithm, ChecksumScope) {
         let default = (ChecksumAlgorithm::Crc64Nvme, ChecksumScope::FullObject);
         self.checksum.as_ref().map_or(default, |sum| (sum.algorithm, sum.scope))

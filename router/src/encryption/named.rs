@@ -57,10 +57,14 @@ impl NamedKeys {
         outcome
     }
 
-    async fn open(&self, number: u32) -> Result<MasterKey, Error> {
+    pub(super) async fn row(&self, number: u32) -> Result<NamedKey, Error> {
         let row = self.rows(None).await?.into_iter().find(|row| row.number == number);
         let why = "`vaultaire encryption import` brings it back from an export";
-        let row = row.ok_or_else(|| not_found(&format!("{number}; {why}")))?;
+        row.ok_or_else(|| not_found(&format!("{number}; {why}")))
+    }
+
+    async fn open(&self, number: u32) -> Result<MasterKey, Error> {
+        let row = self.row(number).await?;
         Ok(MasterKey::new(number, self.secrets.open_named_key(&row).await?))
     }
 

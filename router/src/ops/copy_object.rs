@@ -5,8 +5,6 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use s3s::dto;
-use vaultaire_proto::ETag;
-use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{
     Attributes, Blob, Body, Checksum, ChecksumAlgorithm, ChecksumScope, Version,
 };
@@ -14,7 +12,6 @@ use vaultaire_proto::response::PutOutcome;
 use vaultaire_proto::row::{Bucket, named_key};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::pipeline::compress::CONTENT_BYTES_MIN;
-use vaultaire_storage::pipeline::seal::MasterKey;
 
 use crate::acl::NewOwner;
 use crate::body::store::{self, BlobSource, UncommittedBlob};
@@ -23,9 +20,10 @@ use crate::checksum::ChecksumFields;
 use crate::copy::{self, CopySource};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::ops::put_object::{self, NewVersion, describe_copy, describe_version};
+use crate::new_version::{NewVersion, Source};
+use crate::ops::put_object::{self, WrittenVersion, describe_version};
 use crate::reply::Reply;
-use crate::{access, acl, attributes, checksum, condition, encryption, http_date, object_lock};
+use crate::{access, acl, attributes, checksum, condition, encryption, http_date};
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -35,22 +33,16 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     copy::check_size(source.version.size_bytes)?;
     let mut attributes = new_attributes(&call, &source.version)?;
     refuse_no_change(&call, &bucket, &source)?;
-    let wanted = encryption::of_new(ctx, &call, &bucket).await?;
-    attributes.guards.encryption = wanted.as_ref().map(|new| new.kind.clone());
-    let sealing_key = wanted.map(|new| new.key);
     let NewOwner { owner, acl } = acl::of_new(ctx, &call, &bucket).await?;
     attributes.guards.acl = acl;
-    object_lock::lock_new(ctx, &call, &bucket, &mut attributes.guards)?;
-    let written = write(ctx, &call, &bucket, &source, &attributes, sealing_key).await?;
-    if written.blob.sealing.is_some() && attributes.guards.encryption.is_none() {
-        // A backend has copied bytes that are encrypted.
-        attributes.guards.encryption = Some(Encryption::Cluster);
-    }
-    let encryption = attributes.guards.encryption.clone();
-    let etag = ETag::whole(written.md5);
-    let new_version =
-        NewVersion { bucket: &bucket, key: &key, owner, etag, written, attributes, condition };
-    let put = put_object::commit_version(ctx, &call, new_version).await?;
+    let mut version =
+        NewVersion::decide(ctx, (&bucket, &key), attributes, Source::Request(&call)).await?;
+
+    let written = write(ctx, &call, &source, &mut version).await?;
+    let encryption = version.attributes().guards.encryption.clone();
+    let written = WrittenVersion { version, owner, written, condition };
+    let put = put_object::commit_version(ctx, &call, written).await?;
+
     let mut answer =
         checksum::named_in_xml(&describe(&put), put.checksum.as_ref().map(|sum| sum.algorithm))?;
     describe_version(&mut answer, &put);
@@ -110,10 +102,8 @@ fn refuse_no_change(call: &Call, bucket: &Bucket, source: &CopySource) -> Result
 async fn write(
     ctx: &Arc<Context>,
     call: &Call,
-    bucket: &Bucket,
     source: &CopySource,
-    attributes: &Attributes,
-    sealing_key: Option<MasterKey>,
+    version: &mut NewVersion<'_>,
 ) -> Result<UncommittedBlob, Error> {
     let algorithm = match checksum::wanted(&call.headers)? {
         Some(algorithm) => algorithm,
@@ -123,28 +113,27 @@ async fn write(
             .as_ref()
             .map_or(ChecksumAlgorithm::Crc64Nvme, |sum| sum.algorithm),
     };
-    if can_stay_sealed(&source.version, sealing_key.as_ref())
-        && let Some(written) = inside_backend(ctx, call, bucket, source, algorithm).await?
+    if can_stay_sealed(&source.version, version.key_number())
+        && let Some(written) =
+            inside_backend(ctx, call, version.bucket(), source, algorithm).await?
     {
+        version.note_copy(&written);
         return Ok(written);
     }
     let size = source.version.size_bytes;
-    let bytes = BlobSource::of_stored(source.stream(ctx, 0..size)?, size, algorithm)
-        .sealed_with(sealing_key);
-    let key = call.object_key()?;
-    let copy = describe_copy(bucket, key, attributes, Some(size));
-    store::write(ctx, (bucket, key), &copy, bytes).await
+    let bytes = BlobSource::of_stored(source.stream(ctx, 0..size)?, size, algorithm);
+    version.write(ctx, bytes).await
 }
 
 /// Whether the stored bytes can be copied as they are. Their encryption does not depend on the
 /// object's name. Any key of the ring is as good as another, and a named one only as itself.
-fn can_stay_sealed(source: &Version, wanted: Option<&MasterKey>) -> bool {
+fn can_stay_sealed(source: &Version, wanted: Option<u32>) -> bool {
     let Body::Whole(blob) = &source.body else { return false };
     match (&blob.sealing, wanted) {
         (None, None) => true,
         (None, Some(_)) => false,
         (Some(sealing), wanted) => {
-            let (of_ring, wanted) = (1..named_key::NUMBER_MIN, wanted.map(|key| key.number));
+            let of_ring = 1..named_key::NUMBER_MIN;
             match of_ring.contains(&sealing.ring_key) {
                 true => wanted.is_none_or(|wanted| of_ring.contains(&wanted)),
                 false => sealing.ring_key != 0 && wanted == Some(sealing.ring_key),
@@ -180,9 +169,10 @@ async fn inside_backend(
     let lease = ctx.epochs.allocate(ctx.shard(bucket, call.object_key()?)).await?;
     let cluster = ctx.catalog.cluster().cluster;
     let to = lease.key.backend_key(cluster);
+    let attributes = &store::describe_clone(ctx, (bucket, call.object_key()?), blob).await?;
     let made = sources.iter().map(|(backend, from)| {
         let (from, to) = (from.key.backend_key(cluster), &to);
-        async move { backend.copy(&from, to).await }
+        async move { backend.copy(&from, to, attributes).await }
     });
     match try_join_all(made).await {
         Ok(stored) if stored.iter().all(|stored| stored.size_bytes == blob.size_bytes) => {}

@@ -11,19 +11,22 @@ use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::error::map::unexpected;
+use crate::new_version::{NewVersion, Source};
 use crate::reply::{self, Reply};
-use crate::{access, attributes, checksum, encryption, object_lock};
+use crate::{access, attributes, checksum, encryption};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
-    let mut attributes = attributes::of(&call.headers)?;
-    attributes.guards.encryption =
-        encryption::of_new(ctx, &call, &bucket).await?.map(|new| new.kind);
+    let mut attributes = attributes::of_any_class(&call.headers)?;
     let NewOwner { owner, acl } = acl::of_new(ctx, &call, &bucket).await?;
     attributes.guards.acl = acl;
-    object_lock::lock_new(ctx, &call, &bucket, &mut attributes.guards)?;
-    let sum = wanted(&call)?;
+
     let key = call.object_key()?;
+    let version =
+        NewVersion::decide(ctx, (&bucket, key), attributes, Source::Request(&call)).await?;
+    let attributes = version.attributes();
+
+    let sum = wanted(&call)?;
     let command = ObjectCommand::of(&call, &bucket, key);
     let response = commit::on_object(ctx, command, |target| {
         let create = CreateUpload { target, owner, attributes: attributes.clone(), checksum: sum };

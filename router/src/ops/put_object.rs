@@ -12,14 +12,15 @@ use vaultaire_proto::{ETag, ObjectKey, Operation, Preconditions, Response, UserI
 use vaultaire_storage::backend::BlobAttributes as CopyAttributes;
 
 use crate::acl::{self, NewOwner};
-use crate::body::store::{self, BlobSource, UncommittedBlob};
+use crate::body::store::{BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::map::unexpected;
+use crate::new_version::{NewVersion, Source};
 use crate::reply::{self, Reply};
 use crate::request_id::FieldHasher;
-use crate::{access, attributes, checksum, condition, encryption, headers, object_lock};
+use crate::{access, attributes, checksum, condition, encryption, headers};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
@@ -48,33 +49,27 @@ impl StoredObject {
 pub async fn put(ctx: &Context, call: &mut Call, bucket: &Bucket) -> Result<StoredObject, Error> {
     let key = call.object_key()?.clone();
     let condition = condition::parse_write(&call.headers)?;
-    let mut attributes = attributes::of(&call.headers)?;
-    let (sealing_key, encryption) = match encryption::of_new(ctx, call, bucket).await? {
-        Some(new) => (Some(new.key), Some(new.kind)),
-        None => (None, None),
-    };
-    attributes.guards.encryption.clone_from(&encryption);
+    let mut attributes = attributes::of_any_class(&call.headers)?;
     let NewOwner { owner, acl } = acl::of_new(ctx, call, bucket).await?;
     attributes.guards.acl = acl;
-    object_lock::lock_new(ctx, call, bucket, &mut attributes.guards)?;
-    let source = BlobSource::of_call(call, ChecksumAlgorithm::Crc64Nvme)?.sealed_with(sealing_key);
-    let copy = describe_copy(bucket, &key, &attributes, source.size_bytes);
-    let written = store::write(ctx, (bucket, &key), &copy, source).await?;
-    let etag = ETag::whole(written.md5);
-    let new_version = NewVersion { bucket, key: &key, owner, etag, written, attributes, condition };
-    let put = commit_version(ctx, call, new_version).await?;
+    let version =
+        NewVersion::decide(ctx, (bucket, &key), attributes, Source::Request(call)).await?;
+    let encryption = version.attributes().guards.encryption.clone();
+
+    let bytes = BlobSource::of_call(call, ChecksumAlgorithm::Crc64Nvme)?;
+    let written = version.write(ctx, bytes).await?;
+
+    let put =
+        commit_version(ctx, call, WrittenVersion { version, owner, written, condition }).await?;
     Ok(StoredObject { put, encryption })
 }
 
 /// A stored blob that is to become a version.
 #[derive(Debug)]
-pub struct NewVersion<'a> {
-    pub bucket: &'a Bucket,
-    pub key: &'a ObjectKey,
+pub struct WrittenVersion<'a> {
+    pub version: NewVersion<'a>,
     pub owner: UserId,
-    pub etag: ETag,
     pub written: UncommittedBlob,
-    pub attributes: Attributes,
     pub condition: Preconditions,
 }
 
@@ -82,15 +77,19 @@ pub struct NewVersion<'a> {
 pub async fn commit_version(
     ctx: &Context,
     call: &Call,
-    new_version: NewVersion<'_>,
+    WrittenVersion { version, owner, written, condition }: WrittenVersion<'_>,
 ) -> Result<PutOutcome, Error> {
-    let NewVersion { bucket, key, owner, etag, written, attributes, condition } = new_version;
+    let bucket = version.bucket();
+    let key = version.key();
+    let attributes = version.attributes();
+    let etag = ETag::whole(written.md5);
+
     access::confirm(ctx, call, bucket, written.lease.began).await?;
     let mut fields = FieldHasher::default();
     fields.text(&etag.to_string());
     fields.number(written.blob.content_bytes());
     fields.checksum(Some(&written.checksum));
-    fields.attributes(&attributes);
+    fields.attributes(attributes);
     fields.condition(&condition);
     let digest = fields.digest();
     let command = ObjectCommand::of(call, bucket, key).adding(written.blob.content_bytes());
@@ -138,6 +137,7 @@ pub fn describe_copy(
         size_bytes,
         content_type: attributes.headers.content_type.clone(),
         sealed_name: None,
+        envelope: None,
     }
 }
 

@@ -7,14 +7,15 @@ use vaultaire_proto::object::ChecksumAlgorithm;
 use vaultaire_proto::row::{Bucket, Upload};
 use vaultaire_proto::{ETag, ObjectKey, Operation, Response, TimeMs, UploadId};
 
-use crate::body::store::{self, BlobSource, UncommittedBlob};
+use crate::body::store::{BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
 use crate::checksum::{self, AnnouncedChecksum};
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::map::unexpected;
+use crate::new_version::NewVersion;
 use crate::ops::get_object::parse_part_number;
-use crate::ops::put_object::{describe_copy, forget_closed};
+use crate::ops::put_object::forget_closed;
 use crate::reply::{self, Reply};
 use crate::request_id::FieldHasher;
 use crate::{access, encryption, headers, lookup};
@@ -26,12 +27,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let number = parse_part_number(call.query.get("partNumber").unwrap_or_default())?;
     // Checked before the body is read: an upload that is gone takes no parts.
     let upload = lookup::upload(ctx, &bucket, &key, id).await?;
-    let sealing_key = encryption::of_part(ctx, &call, &upload).await?;
-    let source = BlobSource::of_call(&mut call, algorithm(&upload))?.sealed_with(sealing_key);
+    let version = NewVersion::of_upload(ctx, &call, (&bucket, &key), &upload).await?;
+    let source = BlobSource::of_call(&mut call, algorithm(&upload))?;
     check_algorithm(&upload, &source.announced)?;
-    let mut copy = describe_copy(&bucket, &key, &upload.attributes, source.size_bytes);
-    copy.version = format!("part {number} of upload {id}");
-    let written = store::write(ctx, (&bucket, &key), &copy, source).await?;
+    let written = version.write_part(ctx, format!("part {number} of upload {id}"), source).await?;
     let part = NewPart { bucket: &bucket, key: &key, id, number, upload: &upload, written };
     let shown = (part.written.md5, part.written.checksum.clone());
     commit_part(ctx, &call, part).await?;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use s3s::dto;
 use vaultaire_proto::ETag;
 
-use crate::body::store::{self, BlobSource};
+use crate::body::store::BlobSource;
 use crate::call::{Call, Context};
 use crate::checksum::{self, ChecksumFields};
 use crate::error::Error;
+use crate::new_version::NewVersion;
 use crate::ops::get_object::parse_part_number;
-use crate::ops::put_object::describe_copy;
 use crate::ops::upload_part::{self, NewPart};
 use crate::reply::Reply;
 use crate::{access, copy, encryption, http_date, lookup};
@@ -21,16 +21,13 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     let id = lookup::upload_id(&call)?;
     let number = parse_part_number(call.query.get("partNumber").unwrap_or_default())?;
     let upload = lookup::upload(ctx, &bucket, &key, id).await?;
-    let sealing_key = encryption::of_part(ctx, &call, &upload).await?;
+    let version = NewVersion::of_upload(ctx, &call, (&bucket, &key), &upload).await?;
     let source = copy::find(ctx, &call, &bucket).await?;
     let range = copy::part_range(&call, source.version.size_bytes)?;
     let size = range.end - range.start;
     let bytes =
-        BlobSource::of_stored(source.stream(ctx, range)?, size, upload_part::algorithm(&upload))
-            .sealed_with(sealing_key);
-    let mut copy = describe_copy(&bucket, &key, &upload.attributes, Some(size));
-    copy.version = format!("part {number} of upload {id}");
-    let written = store::write(ctx, (&bucket, &key), &copy, bytes).await?;
+        BlobSource::of_stored(source.stream(ctx, range)?, size, upload_part::algorithm(&upload));
+    let written = version.write_part(ctx, format!("part {number} of upload {id}"), bytes).await?;
     let (md5, sum) = (written.md5, written.checksum.clone());
     let part = NewPart { bucket: &bucket, key: &key, id, number, upload: &upload, written };
     let modified = upload_part::commit_part(ctx, &call, part).await?;

@@ -7,15 +7,13 @@ use std::sync::Arc;
 
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::object::guards::Encryption;
-use vaultaire_proto::region::{FarBucket, Replica, TierPrice};
+use vaultaire_proto::region::{FarBucket, TierPrice};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::{Consistency, ObjectKey};
 
 use super::tiers;
 use crate::access::{self, Wanted, rules};
 use crate::call::{Call, Context};
-use crate::encryption::{self, NewEncryption};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::limits;
@@ -113,33 +111,6 @@ impl<'a> Destination<'a> {
             )));
         }
         Ok(Some(tier).filter(|tier| ctx.settings.targets.hot_tier().as_ref() != Some(tier)))
-    }
-
-    /// What was encrypted there is encrypted here too: by the key that its sender names, or as the bucket says.
-    pub async fn encryption(&self, replica: &Replica) -> Result<Option<NewEncryption>, Error> {
-        let sent = match &replica.entry {
-            VersionEntry::Object(version) => version.attributes.guards.encryption.as_ref(),
-            VersionEntry::DeleteMarker(_) => None,
-        };
-        match (sent, &replica.key_id) {
-            (Some(Encryption::Customer(_)), _) => Err(Error::with(
-                Code::InvalidArgument,
-                "It is encrypted with a key that only its client has.",
-            )),
-            (_, Some(id)) => {
-                let named =
-                    encryption::with_named(self.ctx, encryption::key_id(id.as_bytes())?).await;
-                // Only this version waits for the key, and not all that follow it.
-                named.map(Some).map_err(|error| match error.status().is_client_error() {
-                    true => Error::with(Code::InvalidArgument, error.message().to_owned()),
-                    false => error,
-                })
-            }
-            (_, None) => match encryption::of_bucket(self.ctx, &self.bucket).await? {
-                None if sent.is_some() => encryption::with_ring(self.ctx).await.map(Some),
-                of_bucket => Ok(of_bucket),
-            },
-        }
     }
 
     /// A version as this bucket's owner has it.

@@ -7,28 +7,26 @@ use vaultaire_proto::command::replication::{
 };
 use vaultaire_proto::command::{CreateUpload, PutPart};
 use vaultaire_proto::convert::Stored;
-use vaultaire_proto::object::{
-    Attributes, Blob, Body, ChecksumAlgorithm, Part, Version, VersionEntry,
-};
+use vaultaire_proto::object::{Blob, Body, ChecksumAlgorithm, Part, Version, VersionEntry};
 use vaultaire_proto::region::{OFFERED_MAX, RegionAnswer, Replica, Verdict};
 use vaultaire_proto::row::link::Taken;
 use vaultaire_proto::{
     Consistency, ObjectKey, Operation, RequestId, Response, UploadId, VersionId, catalog::queries,
 };
 use vaultaire_storage::backend::ByteStream;
-use vaultaire_storage::pipeline::seal::MasterKey;
 
 use super::destination::Destination;
 use super::tiers;
 use crate::accesses::{AccessKind, Arrival};
-use crate::body::store::{self, BlobSource, UncommittedBlob};
+use crate::body::store::{BlobSource, UncommittedBlob};
 use crate::checksum::AnnouncedChecksum;
 use crate::commit::{self, ObjectCommand};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::ops::put_object::{describe_copy, forget_closed};
+use crate::new_version::{NewVersion, Source};
+use crate::ops::put_object::forget_closed;
 use crate::request_id::{self, FieldHasher};
-use crate::{access, attributes, encryption, limits, lookup, object_lock};
+use crate::{access, limits, lookup};
 
 const OBJECT: &[&str] = &["s3:ReplicateObject"];
 const MARKER: &[&str] = &["s3:ReplicateDelete"];
@@ -87,13 +85,11 @@ pub async fn put(
     replica: Replica,
     payload: ByteStream,
 ) -> Result<RegionAnswer, Error> {
-    let mut version = new_version(to, &replica).await?;
+    let (mut version, decided) = new_version(to, &replica).await?;
     let Body::Whole(described) = &version.body else { return Err(malformed()) };
-    let encryption = to.encryption(&replica).await?;
-    let (sealing_key, kind) = encryption.map(|new| (new.key, new.kind)).unzip();
-    let (object, class) = ((&replica.key, &version.attributes), &replica.storage_class);
-    let written = store(to, object, class, described, payload, sealing_key).await?;
-    version.attributes.guards.encryption = kind;
+    let decided = decided.created_at(version.modified);
+    let written =
+        store(to, decided, String::new(), &replica.storage_class, described, payload).await?;
     version.spared_bytes = written.blob.spared_bytes();
     let committed = commit(
         to,
@@ -110,9 +106,7 @@ pub async fn begin(to: &Destination<'_>, replica: Replica) -> Result<RegionAnswe
     if take_without_bytes(to, &replica).await? {
         return Ok(RegionAnswer::Done);
     }
-    let Version { id, owner, mut attributes, body, .. } = new_version(to, &replica).await?;
-    let encryption = to.encryption(&replica).await?;
-    attributes.guards.encryption = encryption.map(|new| new.kind);
+    let (Version { id, owner, mut attributes, body, .. }, _) = new_version(to, &replica).await?;
     // The upload tells its parts where to go, so its class must mean a tier.
     to.tier(&replica.storage_class).await?;
     attributes.storage_class.clone_from(&replica.storage_class);
@@ -135,9 +129,10 @@ pub async fn put_part(
     to.allow(OBJECT, key).await?;
     let (ctx, id) = (to.ctx, upload_id(to, key, version));
     let upload = lookup::upload(ctx, &to.bucket, key, id).await?;
-    let sealing_key = encryption::of_part(ctx, to.call, &upload).await?;
-    let (object, class) = ((key, &upload.attributes), &upload.attributes.storage_class);
-    let written = store(to, object, class, &part.blob, payload, sealing_key).await?;
+    let decided = NewVersion::of_upload(ctx, to.call, (&to.bucket, key), &upload).await?;
+    let label = format!("part {} of upload {id}", part.number);
+    let written =
+        store(to, decided, label, &upload.attributes.storage_class, &part.blob, payload).await?;
     let command = command(to, key, OBJECT, request_id::fresh()).adding(part.blob.size_bytes);
     let committed = commit::on_object(ctx, command, |target| {
         let Part { number, md5, checksum, .. } = part.clone();
@@ -156,7 +151,7 @@ pub async fn complete(to: &Destination<'_>, mut replica: Replica) -> Result<Regi
     if !class.is_empty() {
         replica.storage_class = class;
     }
-    let mut version = new_version(to, &replica).await?;
+    let (mut version, _) = new_version(to, &replica).await?;
     let Body::Parts(described) = &version.body else { return Err(malformed()) };
     let parts = u16::try_from(described.len()).map_err(|_| malformed())?;
     let stored = arrived(to, (&replica.key, version.id), &version.body).await?;
@@ -181,17 +176,22 @@ fn actions(entry: &VersionEntry) -> &'static [&'static str] {
 }
 
 /// An object that brings its bytes. Without a retention of its own it gets the bucket's, as at AWS.
-async fn new_version(to: &Destination<'_>, replica: &Replica) -> Result<Version, Error> {
+async fn new_version<'a>(
+    to: &'a Destination<'_>,
+    replica: &'a Replica,
+) -> Result<(Version, NewVersion<'a>), Error> {
     to.allow(actions(&replica.entry), &replica.key).await?;
     let mut version = to.adopt(replica.entry.clone())?.object().ok_or_else(malformed)?;
-    if let Some(class) = attributes::known_class(&replica.storage_class) {
-        class.clone_into(&mut version.attributes.storage_class);
-    }
-    let default = to.bucket.rules.lock.and_then(|lock| lock.retention);
-    let retention = &mut version.attributes.guards.retention;
-    *retention =
-        retention.or(default.map(|default| object_lock::from_now(default, to.ctx.clock.now())));
-    Ok(version)
+
+    let source = Source::Replica {
+        key_id: replica.key_id.as_deref(),
+        storage_class: &replica.storage_class,
+    };
+    let decided =
+        NewVersion::decide(to.ctx, (&to.bucket, &replica.key), version.attributes, source).await?;
+    version.attributes = decided.attributes().clone();
+
+    Ok((version, decided))
 }
 
 fn upload_id(to: &Destination<'_>, key: &ObjectKey, version: VersionId) -> UploadId {
@@ -220,18 +220,17 @@ async fn arrived(
 /// Writes bytes straight to the tier of a class, so that the move which `apply` begins has nothing to copy.
 async fn store(
     to: &Destination<'_>,
-    (key, attributes): (&ObjectKey, &Attributes),
+    version: NewVersion<'_>,
+    part_label: String,
     class: &str,
     described: &Blob,
     payload: ByteStream,
-    sealing_key: Option<MasterKey>,
 ) -> Result<UncommittedBlob, Error> {
     let (size_bytes, algorithm) = (described.size_bytes, ChecksumAlgorithm::Crc64Nvme);
     let announced = AnnouncedChecksum::Value(algorithm, described.crc64nvme.to_be_bytes().to_vec());
     let source = BlobSource { announced, ..BlobSource::of_stored(payload, size_bytes, algorithm) };
-    let copy = describe_copy(&to.bucket, key, attributes, Some(size_bytes));
-    let (tier, source) = (to.tier(class).await?, source.sealed_with(sealing_key));
-    store::write_in(to.ctx, (&to.bucket, key), tier.as_deref(), &copy, source).await
+    let tier = to.tier(class).await?;
+    version.in_tier(tier.as_deref()).write_part(to.ctx, part_label, source).await
 }
 
 fn command<'a>(

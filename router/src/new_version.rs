@@ -1,0 +1,265 @@
+//! Decides the encryption, retention and storage class of a new version, and stores its bytes.
+//!
+//! Every write path names its [`Source`] and gets a [`NewVersion`]. Each decision matches on all
+//! sources, so a new path does not compile until it has answered all three. The encryption key stays
+//! private to this module, so the metadata and the stored bytes cannot disagree. Callers commit.
+
+use http::HeaderMap;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::Attributes;
+use vaultaire_proto::object::guards::{Encryption, Guards};
+use vaultaire_proto::row::{Bucket, Upload};
+use vaultaire_proto::{Consistency, ObjectKey, TimeMs};
+use vaultaire_storage::envelope::Envelope;
+use vaultaire_storage::pipeline::seal::MasterKey;
+
+use crate::body::store::{self, BlobSource, UncommittedBlob};
+use crate::call::{Call, Context};
+use crate::encryption::{self, ALGORITHM, KMS_KEY, NewEncryption};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::ops::put_object::describe_copy;
+use crate::{attributes, object_lock};
+
+/// Where a new version comes from.
+#[derive(Clone, Copy, Debug)]
+pub enum Source<'a> {
+    /// A PUT, POST, copy or multipart upload. As at AWS, only its own headers override the defaults.
+    Request(&'a Call),
+    /// Another region, with the key and the class that its replication rule names.
+    Replica { key_id: Option<&'a str>, storage_class: &'a str },
+    /// An object of an adopted bucket, with the headers and the class that its store reports.
+    Migration { headers: &'a HeaderMap, storage_class: &'a str },
+    /// A blob without metadata, with the key that its header names if it is encrypted.
+    Salvage { key_number: Option<u32> },
+}
+
+/// A version whose settings are decided, and which is not committed yet.
+#[derive(Debug)]
+pub struct NewVersion<'a> {
+    bucket: &'a Bucket,
+    key: &'a ObjectKey,
+    attributes: Attributes,
+    sealing_key: Option<MasterKey>,
+    tier: Option<&'a str>,
+    created: Option<TimeMs>,
+}
+
+impl<'a> NewVersion<'a> {
+    /// Completes `attributes`. Each setting is the source's, else the bucket's, else the cluster's.
+    pub async fn decide(
+        ctx: &Context,
+        (bucket, key): (&'a Bucket, &'a ObjectKey),
+        mut attributes: Attributes,
+        source: Source<'_>,
+    ) -> Result<Self, Error> {
+        attributes.storage_class = source.storage_class(&attributes)?;
+
+        let encryption = source.encryption(ctx, bucket, &attributes.guards).await?;
+        let (sealing_key, kind) = encryption.map(|new| (new.key, new.kind)).unzip();
+        attributes.guards.encryption = kind;
+
+        source.lock(ctx, bucket, &mut attributes.guards)?;
+
+        Ok(Self { bucket, key, attributes, sealing_key, tier: None, created: None })
+    }
+
+    /// The version that was decided when a multipart upload began.
+    pub async fn of_upload(
+        ctx: &Context,
+        call: &Call,
+        (bucket, key): (&'a Bucket, &'a ObjectKey),
+        upload: &Upload,
+    ) -> Result<Self, Error> {
+        let sealing_key = encryption::of_part(ctx, call, upload).await?;
+        let attributes = upload.attributes.clone();
+
+        Ok(Self { bucket, key, attributes, sealing_key, tier: None, created: None })
+    }
+
+    /// Sends the bytes straight to a tier. `None`: where new objects go.
+    pub fn in_tier(self, tier: Option<&'a str>) -> Self {
+        Self { tier, ..self }
+    }
+
+    /// Replicas arrive in any order, so recovery needs the time of the original.
+    pub fn created_at(self, created: TimeMs) -> Self {
+        Self { created: Some(created), ..self }
+    }
+
+    pub fn bucket(&self) -> &'a Bucket {
+        self.bucket
+    }
+
+    pub fn key(&self) -> &'a ObjectKey {
+        self.key
+    }
+
+    pub fn attributes(&self) -> &Attributes {
+        &self.attributes
+    }
+
+    pub fn into_attributes(self) -> Attributes {
+        self.attributes
+    }
+
+    /// The number of the key that encrypts the bytes, if any does.
+    pub fn key_number(&self) -> Option<u32> {
+        self.sealing_key.as_ref().map(|key| key.number)
+    }
+
+    /// Records a copy that a backend made by itself, which stays encrypted even if nobody asked for it.
+    pub fn note_copy(&mut self, copied: &UncommittedBlob) {
+        if copied.blob.sealing.is_some() {
+            self.attributes.guards.encryption.get_or_insert(Encryption::Cluster);
+        }
+    }
+
+    /// Stores the whole content.
+    pub fn write(
+        &self,
+        ctx: &Context,
+        bytes: BlobSource,
+    ) -> impl Future<Output = Result<UncommittedBlob, Error>> {
+        self.write_part(ctx, String::new(), bytes)
+    }
+
+    /// Stores one part. `label` tells recovery which part of which upload the blob is.
+    pub async fn write_part(
+        &self,
+        ctx: &Context,
+        label: String,
+        bytes: BlobSource,
+    ) -> Result<UncommittedBlob, Error> {
+        let mut copy = describe_copy(self.bucket, self.key, &self.attributes, bytes.size_bytes);
+        copy.version = label;
+        copy.envelope = self.created.map(Envelope::new);
+
+        let bytes = bytes.sealed_with(self.sealing_key.clone());
+        store::write_in(ctx, (self.bucket, self.key), self.tier, &copy, bytes).await
+    }
+}
+
+impl Source<'_> {
+    fn storage_class(self, inherited: &Attributes) -> Result<String, Error> {
+        let class = match self {
+            Self::Request(call) => return attributes::storage_class(&call.headers),
+            // A rule may name a tier instead of a class.
+            Self::Replica { storage_class, .. } => attributes::known_class(storage_class),
+            Self::Migration { storage_class, .. } => Some(storage_class),
+            Self::Salvage { .. } => None,
+        };
+
+        Ok(class.unwrap_or(&inherited.storage_class).to_owned())
+    }
+
+    /// The rare branches are boxed, so that a PUT does not carry their size.
+    async fn encryption(
+        self,
+        ctx: &Context,
+        bucket: &Bucket,
+        inherited: &Guards,
+    ) -> Result<Option<NewEncryption>, Error> {
+        match self {
+            Self::Request(call) => encryption::of_new(ctx, call, bucket).await,
+            Self::Replica { key_id, .. } => {
+                Box::pin(encrypt_replica(ctx, bucket, inherited, key_id)).await
+            }
+            Self::Migration { headers, .. } => {
+                Box::pin(encrypt_migrated(ctx, bucket, headers)).await
+            }
+            Self::Salvage { key_number } => {
+                Box::pin(encrypt_salvaged(ctx, bucket, key_number)).await
+            }
+        }
+    }
+
+    fn lock(self, ctx: &Context, bucket: &Bucket, guards: &mut Guards) -> Result<(), Error> {
+        match self {
+            Self::Request(call) => object_lock::lock_new(ctx, call, bucket, guards),
+            Self::Replica { .. } | Self::Migration { .. } | Self::Salvage { .. } => {
+                let rule = bucket.rules.lock.and_then(|lock| lock.retention);
+                let default = rule.map(|rule| object_lock::from_now(rule, ctx.clock.now()));
+                guards.retention = guards.retention.or(default);
+                Ok(())
+            }
+        }
+    }
+}
+
+async fn encrypt_replica(
+    ctx: &Context,
+    bucket: &Bucket,
+    inherited: &Guards,
+    key_id: Option<&str>,
+) -> Result<Option<NewEncryption>, Error> {
+    match (&inherited.encryption, key_id) {
+        (Some(Encryption::Customer(_)), _) => Err(customer_key_needed()),
+        (_, Some(id)) => {
+            match encryption::with_named(ctx, encryption::key_id(id.as_bytes())?).await {
+                // With this code only this version waits for the key, and not all that follow it.
+                Err(error) if error.status().is_client_error() => {
+                    Err(Error::with(Code::InvalidArgument, error.message().to_owned()))
+                }
+                named => named.map(Some),
+            }
+        }
+        (Some(Encryption::Cluster | Encryption::Named { .. }), None) => {
+            keep_encrypted(ctx, bucket).await.map(Some)
+        }
+        (None, None) => encryption::of_bucket(ctx, bucket).await,
+    }
+}
+
+async fn encrypt_migrated(
+    ctx: &Context,
+    bucket: &Bucket,
+    headers: &HeaderMap,
+) -> Result<Option<NewEncryption>, Error> {
+    let Some(algorithm) = headers.get(ALGORITHM) else {
+        return encryption::of_bucket(ctx, bucket).await;
+    };
+    if !algorithm.as_bytes().starts_with(b"aws:kms") {
+        return keep_encrypted(ctx, bucket).await.map(Some);
+    }
+
+    let (_, exported) = queries::key_ring(&*ctx.catalog, Consistency::Linearizable).await?;
+    if exported == 0 {
+        return Err(Error::with(
+            Code::InvalidRequest,
+            "KMS encrypts it, and the cluster encrypts nothing before `vaultaire encryption export`",
+        ));
+    }
+
+    // The store's key id is kept for clients and for a rollback. The cluster's own key encrypts.
+    let id = headers.get(KMS_KEY).and_then(|id| id.to_str().ok()).unwrap_or_default();
+    let kind = Encryption::Named { id: id.to_owned(), number: 0 };
+    Ok(Some(NewEncryption { kind, ..encryption::with_ring(ctx).await? }))
+}
+
+async fn encrypt_salvaged(
+    ctx: &Context,
+    bucket: &Bucket,
+    key_number: Option<u32>,
+) -> Result<Option<NewEncryption>, Error> {
+    match key_number {
+        None => encryption::of_bucket(ctx, bucket).await,
+        Some(0) => Err(customer_key_needed()),
+        Some(number) => encryption::with_number(ctx, number).await.map(Some),
+    }
+}
+
+/// For content whose former key is not available here: the default key, and never plain text.
+async fn keep_encrypted(ctx: &Context, bucket: &Bucket) -> Result<NewEncryption, Error> {
+    match encryption::of_bucket(ctx, bucket).await? {
+        Some(default) => Ok(default),
+        None => encryption::with_ring(ctx).await,
+    }
+}
+
+fn customer_key_needed() -> Error {
+    Error::with(Code::InvalidArgument, "It is encrypted with a key that only its client has.")
+}
+
+#[cfg(test)]
+mod tests;
