@@ -1,9 +1,10 @@
 //! Carries single objects of an owned bucket from and to its origin. Workers decide which and when, so errors here
 //! are for operators.
 //!
-//! `fetch` moves an original to a tier, and `home` changes a key at the origin.
+//! `fetch` moves an original to a tier, `evidence` checks the copy, and `home` changes a key at the origin.
 
 pub mod fetch;
+pub mod evidence;
 pub mod home;
 
 use std::sync::Arc;

@@ -12,6 +12,9 @@ use crate::time::TimeMs;
 /// A claim lasts `gc.drain`, and at least so long.
 pub const CLAIM_MS_MIN: u64 = 10_000;
 
+/// The command level of [`OriginalChange::Revert`].
+pub const REVERT_LEVEL: u32 = 21;
+
 /// For the control group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CustodyChange {
@@ -73,6 +76,8 @@ pub enum OriginalChange {
         returned: Option<VersionId>,
         tags: Vec<(String, String)>,
     },
+    /// Makes a moved object an original again: its copy here is damaged, and the origin still has `found`.
+    Revert { revision: u64, found: Fingerprint },
 }
 
 /// Why somebody has looked at a key of the origin.

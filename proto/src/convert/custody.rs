@@ -57,6 +57,7 @@ choice!(
         Stay { transition, reason },
         Claim { revision, found, returning },
         Release { claim, found, returned, tags },
+        Revert { revision, found },
     },
 );
 wrapped!(OriginalChange in wire::OriginalChange, change);

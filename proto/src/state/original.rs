@@ -87,6 +87,7 @@ pub(crate) fn change(
             rows.finish_move(context, described, whole.as_ref())?;
         }
         OriginalChange::Stay { transition, reason } => rows.stay(context, *transition, reason)?,
+        OriginalChange::Revert { revision, found } => rows.revert(context, *revision, found)?,
         OriginalChange::Claim { revision, found, returning } => {
             rows.claim(context, *revision, found.as_ref(), *returning)?
         }

@@ -2,9 +2,10 @@
 //! originals go to the origin.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::StatusCode;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::object::Version;
@@ -17,15 +18,19 @@ use super::rights;
 use super::table::{self, Way};
 use crate::access::{self, Wanted};
 use crate::call::{Call, Context};
+use crate::custody::evidence::CopyCheck;
 use crate::custody::{self, OwnedBucket};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::operation::Operation;
-use crate::ops::get_object_tagging;
+use crate::ops::{get_object, get_object_tagging};
 use crate::reply::Reply;
 use crate::{commit, limits, lookup, s3};
 
 const TAG_COUNT: &str = "x-amz-tagging-count";
+
+/// How long a failed GET spends on confirming the damage and reverting the move.
+const REVERT_WAIT_MAX: Duration = Duration::from_secs(5);
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Reply, Error> {
     let writes = table::way(call.operation) == Way::Write;
@@ -122,13 +127,53 @@ async fn read(ctx: &Arc<Context>, mut call: Call, bucket: Bucket) -> Result<Repl
             call.row = Some(bucket.clone());
         }
     }
-    let outcome = s3::serve_own(ctx, call).await;
+    let outcome = if call.operation == Operation::GetObject {
+        Box::pin(get_with_fallback(ctx, &mut call, &bucket)).await
+    } else {
+        s3::serve_own(ctx, call).await
+    };
     // The rows are removed once the bucket has gone home.
     match (key.is_none() || outcome.is_err())
         && custody::bucket(ctx, bucket.id).await?.rules.is_forwarded()
     {
         true => Err(changing()),
         false => outcome,
+    }
+}
+
+/// Serves a moved object from its remaining original if the cluster's copy cannot be read.
+async fn get_with_fallback(
+    ctx: &Arc<Context>,
+    call: &mut Call,
+    bucket: &Bucket,
+) -> Result<Reply, Error> {
+    let failure = match get_object::answer(ctx, call, None).await {
+        Err(error) if error.status().is_server_error() => error,
+        outcome => return outcome,
+    };
+
+    let owned = OwnedBucket::open(ctx, bucket.clone()).await?;
+    let seen = owned.beside(call.object_key()?, None).await?;
+    let has_remnant = seen.deviation.is_some_and(|row| row.is_moved && row.remnant.is_some());
+    // A concurrent GET may have reverted the move already.
+    let Some(head) = seen.head.filter(|head| has_remnant || head.is_original()) else {
+        return Err(failure);
+    };
+
+    let revert = async {
+        match owned.check_copy(&seen.key).await? {
+            CopyCheck::Damaged(damaged) => owned.revert(damaged).await,
+            CopyCheck::Passed(_) | CopyCheck::Archived | CopyCheck::Changed => Ok(()),
+        }
+    };
+    if let Ok(Err(error)) = timeout(REVERT_WAIT_MAX, revert).await {
+        tracing::warn!(key = %seen.key, %error, "a moved object cannot be read; trying its original");
+    }
+
+    call.row = Some(bucket.clone());
+    match read_original(ctx, call, &head).await {
+        Ok(reply) if custody::etag_in(reply.headers()) == Some(head.etag) => Ok(reply),
+        Ok(_) | Err(_) => Err(failure),
     }
 }
 

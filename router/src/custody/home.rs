@@ -20,6 +20,7 @@ use vaultaire_storage::origin::tags::Original;
 use vaultaire_storage::origin::writes::{Content, Expected};
 use vaultaire_storage::region::foreign::description;
 
+use super::evidence::DeletionEvidence;
 use super::{OwnedBucket, Sighting, failure};
 use crate::checksum;
 use crate::encryption::{ALGORITHM, KMS_KEY};
@@ -43,13 +44,17 @@ struct Claim<'a> {
 
 impl OwnedBucket {
     /// Deletes what the origin still has of a key. False: not now, since the key is busy or has changed.
-    pub fn delete_remains<'a>(
-        &'a self,
-        key: &'a ObjectKey,
+    pub fn delete_remains(
+        &self,
+        evidence: DeletionEvidence,
         terms: CustodyTerms,
-    ) -> BoxFuture<'a, Result<bool, Error>> {
+    ) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
-            let seen = self.look_cheaply(key).await?;
+            let seen = self.look_cheaply(evidence.key()).await?;
+            if !evidence.covers(&seen) {
+                return Ok(false);
+            }
+
             let Some(claim) = self.claim(&seen, terms, None).await? else { return Ok(false) };
             let outcome = claim.delete().await;
             claim.release(outcome.map(|()| None), None).await

@@ -3,6 +3,7 @@
 import concurrent.futures
 import itertools
 import os
+import pathlib
 import threading
 
 import estate
@@ -62,9 +63,12 @@ def leaving(case):
     store, secret = stores.node(case, tls=True), {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
     estate.upload(store.s3, THERE, "many-parts", [PART_BYTES] * 17)
     store.s3.put_object(Bucket=THERE, Key="kms", Body=b"kms", ServerSideEncryption="aws:kms")
+    store.s3.put_object(Bucket=THERE, Key="aes", Body=b"aes", ServerSideEncryption="AES256")
     before = portraits(store.s3, THERE)
     store.s3.put_object(Bucket=THERE, Key="sealed", Body=b"sealed", **secret)
     here = own(estate.front(case, store.endpoint))
+    here.cli(*move_line("aes"))
+    equal(here.s3.head_object(Bucket=HERE, Key="aes").get("ServerSideEncryption"), "AES256", "the encryption after a move")
     here.refuses(*move_line("kms"), saying=["vaultaire encryption export"])
     here.cli("encryption", "export", os.path.join(here.folder, "keys.json"))
     here.refuses(*move_line(), saying=["sealed"])
@@ -95,6 +99,56 @@ def kept_originals(case):
     here.cli("adopt", "finish", HERE, "--store-is-gone")
     estate.until(here, lambda told: not told, "an ordinary bucket")
     equal(portraits(here.s3, HERE), before, "the bucket without its store")
+
+
+def damaged_copies(case):
+    """A moved object whose copy is damaged reverts to its original: at a GET, at `finish`, and instead of a deletion."""
+    store = stores.node(case)
+    written = {key: os.urandom(1 << 20) for key in ("read", "finished", "due", "rewritten", "sound")}
+    for key, body in written.items():
+        store.s3.put_object(Bucket=THERE, Key=key, Body=body)
+    here = own(estate.front(case, store.endpoint), "--keep-originals")
+
+    def blobs(key):
+        stored = filter(pathlib.Path.is_file, pathlib.Path(here.folder).glob("*/blobs/w/**/*"))
+        found = [path for path in stored if written[key][:32] in path.read_bytes()]
+        check(found, f"no blob of {key}")
+        return found
+
+    def corrupt(key):
+        for path in files[key]:
+            path.write_bytes(path.read_bytes().replace(written[key][:32], bytes(32)))
+
+    here.s3.copy_object(Bucket=HERE, Key="rewritten", CopySource=f"{HERE}/rewritten", MetadataDirective="REPLACE")
+    here.cli(*move_line())
+    files = {key: blobs(key) for key in written}
+
+    tags = [{"Key": "set", "Value": "after the move"}]
+    here.s3.put_object_tagging(Bucket=HERE, Key="read", Tagging={"TagSet": tags})
+    for path in files["read"]:
+        path.unlink()
+    check(here.s3.get_object(Bucket=HERE, Key="read")["Body"].read() == written["read"], "the original is not served")
+    until_custody(here, originals=1)
+    here.cli(*move_line())
+    equal(here.s3.get_object_tagging(Bucket=HERE, Key="read")["TagSet"], tags, "the tags")
+
+    corrupt("finished")
+    here.cli("adopt", "finish", HERE)
+    until_custody(here, stage="owned", originals=1)
+
+    # What a client wrote cannot revert, but the store's object may be its last good copy.
+    corrupt("due")
+    corrupt("rewritten")
+    here.cli("adopt", HERE, "--keep-originals=false")
+    until_custody(here, originals=2, remnants=1)
+    until_problem(here, "rewritten", "damaged")
+    equal(keys(store, THERE), [DEED, "due", "finished", "rewritten"], "what is left at the store")
+
+    here.s3.delete_object(Bucket=HERE, Key="rewritten")
+    del written["rewritten"]
+    until_custody(here, remnants=0)
+    check(bodies(here, HERE) == written, "the objects differ")
+    here.cli("verify")
 
 
 def switching(case):
@@ -148,6 +202,10 @@ def wrong_orders(case):
     store.s3.put_bucket_lifecycle_configuration(Bucket=THERE, LifecycleConfiguration=expiry)
     here.refuses("adopt", HERE, "--mode", "own", saying=["lifecycle rule"])
     store.s3.delete_bucket_lifecycle(Bucket=THERE)
+    encryption = {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]}
+    store.s3.put_bucket_encryption(Bucket=THERE, ServerSideEncryptionConfiguration=encryption)
+    here.refuses("adopt", HERE, "--mode", "own", saying=["vaultaire encryption export"])
+    store.s3.delete_bucket_encryption(Bucket=THERE)
     equal((keys(store, THERE), len(here.cli("adopt", "status")["buckets"])), (["a"], 1), "what the refusals have left")
     other.cli(*adopt_line(other, store.endpoint))
     written |= fill_small(own(here).s3, HERE, ["only-here"])

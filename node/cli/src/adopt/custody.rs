@@ -174,7 +174,14 @@ pub fn lines(adoption: &Adoption) -> Vec<Line> {
         lines.push(("beware", text.to_owned()));
     }
     match (custody.stage.as_str(), originals) {
-        ("owned", 0) => lines.push(("next", format!("vaultaire adopt finish {name}"))),
+        ("owned", 0) if !adoption.problems.is_empty() => {}
+        ("owned", 0) => {
+            lines.push(("next", format!("vaultaire adopt finish {name}")));
+            if *remnants > 0 {
+                let text = "it verifies the moved objects first; keep the store until it has ended";
+                lines.push(("", text.to_owned()));
+            }
+        }
         ("owned", _) => {
             lines.push(("next", format!("vaultaire tier move s3://{name}/ --prefix --to TIER")));
             let transfer = custody

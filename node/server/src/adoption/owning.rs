@@ -24,6 +24,8 @@ use crate::grpc::names;
 
 const STRAYS_PAGE: usize = 200;
 
+const UNENCRYPTED: &str = "its store encrypts new objects, and the cluster encrypts none before `vaultaire encryption export`";
+
 /// Fails if rows could not stay true to the origin, or would protect its objects less.
 pub async fn check_fit(
     ctx: &AdminContext,
@@ -40,19 +42,22 @@ pub async fn check_fit(
             "it has versions, and only current objects would get rows; `--mode shared` serves it, and it can save in place"
         }
         (_, None) => {
-            "its lifecycle rules are not known; allow the key s3:GetLifecycleConfiguration"
+            "its lifecycle rules are not known, and may delete objects; allow the key s3:GetLifecycleConfiguration, and remove rules that have neither S3's form nor Google's"
         }
         (_, Some(true)) => {
             "a lifecycle rule there deletes objects, which only the cluster may do then; disable that rule"
         }
-        _ if !encrypts
-            && survey.encryption.as_ref().is_some_and(|name| name.starts_with("aws:kms")) =>
-        {
-            "KMS encrypts its new objects, and the cluster encrypts none before `vaultaire encryption export`"
+        _ if !encrypts && is_encrypted(survey) => UNENCRYPTED,
+        _ if !encrypts && survey.encryption.is_none() => {
+            "it is not known whether it is encrypted; allow the key s3:GetEncryptionConfiguration, or run `vaultaire encryption export`"
         }
         _ => return Ok(()),
     };
     Err(Error::Unmet(format!("bucket {} cannot be owned: {why}; nothing was changed", origin.name)))
+}
+
+fn is_encrypted(survey: &Survey) -> bool {
+    survey.encryption.as_ref().is_some_and(|algorithm| !algorithm.is_empty())
 }
 
 /// Why a store that says who owns it does not fit a bucket here, which may be a new one.
@@ -167,6 +172,14 @@ pub async fn status(
             survey.is_some_and(|survey| survey.deed != Some(Deed::new(catalog.cluster(), row.id)));
         problems.extend(is_deedless.then(|| custody::without_deed(row)));
         problems.extend((totals.strays > 0).then(|| custody::with_strays(row, totals.strays)));
+
+        // The store's settings may have changed since the bucket was owned.
+        if survey.is_some_and(is_encrypted) && queries::key_ring(catalog, FRESH).await?.1 == 0 {
+            problems.push(UNENCRYPTED.to_owned());
+        }
+        if survey.is_some_and(|survey| survey.has_expiry == Some(true)) {
+            problems.push("a lifecycle rule at its store deletes objects; disable it".to_owned());
+        }
     }
     let is_told = obstacle.is_empty() || problems.contains(&obstacle);
     problems.extend((!is_told).then_some(obstacle));

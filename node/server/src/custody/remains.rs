@@ -1,5 +1,7 @@
 //! Deletes at an origin what was moved, replaced or deleted here. It obeys all that the collector of garbage does: the
-//! drain, the time for backups, a pause, the rate and a brake.
+//! drain, the time for backups, a pause, the rate and a brake. An original goes only after its copy was verified.
+
+use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use tokio::time::Instant;
@@ -7,7 +9,10 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::custody::Deviation;
+use vaultaire_proto::{GroupId, ObjectKey, TimeMs};
+use vaultaire_router::custody::evidence::CopyCheck;
 
+use super::copies::{self, KeptOriginals};
 use super::steward::Progress;
 use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX};
 use crate::config::settings::GcSettings;
@@ -16,9 +21,23 @@ use crate::workers::WorkerContext;
 
 const PAGE: usize = 256;
 
+const ARCHIVED: &str = "its copy is in an archive; restore it, or finish with `--keep-originals`";
+
 pub struct Deleter {
     throttle: Throttle,
     brake: OriginBrake,
+    kept: KeptOriginals,
+    /// Where the search by key continues in each shard whose oldest originals are kept.
+    cursors: BTreeMap<GroupId, String>,
+}
+
+/// What became of one key.
+enum Deletion {
+    Done,
+    /// The key or the bucket has changed.
+    Skipped,
+    /// The cluster's copy is not verified, for this reason.
+    Kept(String),
 }
 
 impl Deleter {
@@ -26,6 +45,8 @@ impl Deleter {
         Self {
             throttle: Throttle::new(garbage.deletes_per_second.into()),
             brake: OriginBrake::new(garbage),
+            kept: KeptOriginals::default(),
+            cursors: BTreeMap::new(),
         }
     }
 
@@ -40,21 +61,13 @@ impl Deleter {
         }
         let (until, mut due) = (context.collected_until().await?, Vec::new());
         for shard in context.proposer.shards() {
-            due.extend(
-                queries::remnants(
-                    context.proposer.catalog(),
-                    FRESH,
-                    shard,
-                    estate.row().id,
-                    until,
-                    PAGE,
-                )
-                .await?,
-            );
+            due.extend(self.due(estate, shard, until).await?);
         }
         due.sort_by_key(|row| row.due);
+
+        let ready = Vec::from_iter(due.iter().filter(|row| !self.kept.is_waiting(row)).cloned());
         let (began, mut progress) = (Instant::now(), Progress::Idle);
-        for batch in due.chunks(KEYS_AT_ONCE) {
+        for batch in ready.chunks(KEYS_AT_ONCE) {
             match self.delete(context, estate, batch).await? {
                 Progress::Made => progress = Progress::Made,
                 Progress::Idle => {}
@@ -64,7 +77,36 @@ impl Deleter {
                 break;
             }
         }
-        Ok(progress)
+
+        Ok(self.kept.obstacle(&due).map_or(progress, Progress::Held))
+    }
+
+    /// The oldest keys of a shard that are due. Kept originals stay the oldest and may fill that page, so
+    /// the others are then searched in the order of their keys.
+    async fn due(
+        &mut self,
+        estate: &Estate<'_>,
+        shard: GroupId,
+        until: TimeMs,
+    ) -> Result<Vec<Deviation>, Error> {
+        let catalog = estate.proposer.catalog();
+        let bucket = estate.row().id;
+        let mut due = queries::remnants(catalog, FRESH, shard, bucket, until, PAGE).await?;
+        if due.len() < PAGE || self.kept.obstacle(&due).is_none() {
+            return Ok(due);
+        }
+
+        let from = self.cursors.remove(&shard).unwrap_or_default();
+        let mut others = queries::deviations(catalog, FRESH, shard, bucket, from, PAGE).await?;
+        if let Some(last) = others.get(PAGE - 1) {
+            self.cursors.insert(shard, format!("{}\0", last.key));
+        }
+
+        others.retain(|row| {
+            row.has_remains() && row.due < until && due.iter().all(|old| old.key != row.key)
+        });
+        due.extend(others);
+        Ok(due)
     }
 
     /// Deletes a batch, all at once.
@@ -106,26 +148,67 @@ impl Deleter {
     }
 
     async fn send(
-        &self,
+        &mut self,
         context: &WorkerContext,
         estate: &Estate<'_>,
         batch: &[Deviation],
     ) -> Result<Vec<Result<bool, Error>>, Error> {
         self.throttle.take(batch.len() as u64).await;
         estate.check_deed().await?;
-        // Checked again, since these two can take long.
-        context.may_delete().await?;
-        let deletions = batch.iter().map(|Deviation { key, .. }| async move {
-            let outcome = estate.bucket.delete_remains(key, estate.custody.terms).await;
-            outcome.map_err(|error| {
-                Error::Unmet(format!("{:?} cannot be deleted: {}", key.as_str(), error.message()))
-            })
-        });
-        Ok(join_all(deletions).await)
+
+        let deletions = batch.iter().map(|row| delete_verified(context, estate, &row.key));
+        let outcomes = join_all(deletions).await;
+
+        let mut deleted = Vec::with_capacity(batch.len());
+        for (row, outcome) in batch.iter().zip(outcomes) {
+            match &outcome {
+                Ok(Deletion::Kept(reason)) => self.kept.insert(row, reason.clone()),
+                Ok(Deletion::Done | Deletion::Skipped) | Err(_) => self.kept.remove(row),
+            }
+            deleted.push(outcome.map(|deletion| matches!(deletion, Deletion::Done)));
+        }
+        Ok(deleted)
     }
 }
 
-/// What has moved lives on in a tier, so the brake does not count it.
+async fn delete_verified(
+    context: &WorkerContext,
+    estate: &Estate<'_>,
+    key: &ObjectKey,
+) -> Result<Deletion, Error> {
+    let began = Instant::now();
+    let evidence = match estate.bucket.check_copy(key).await {
+        Ok(CopyCheck::Passed(evidence)) => evidence,
+        Ok(CopyCheck::Changed) => return Ok(Deletion::Skipped),
+        Ok(CopyCheck::Archived) => return Ok(Deletion::Kept(ARCHIVED.to_owned())),
+        Ok(CopyCheck::Damaged(damaged)) => {
+            return Ok(match copies::revert(estate, damaged).await {
+                Ok(()) => Deletion::Skipped,
+                Err(error) => Deletion::Kept(error.to_string()),
+            });
+        }
+        Err(error) => return Ok(Deletion::Kept(error.message().to_owned())),
+    };
+
+    // Reading a large object takes long, and an operator may have stopped deletions meanwhile.
+    if began.elapsed() >= STEP_MAX {
+        let extras =
+            queries::bucket_extras(context.proposer.catalog(), FRESH, estate.row().id).await?;
+        if extras.custody.terms != estate.custody.terms {
+            return Ok(Deletion::Skipped);
+        }
+        estate.check_deed().await?;
+    }
+    context.may_delete().await?;
+
+    let is_deleted =
+        estate.bucket.delete_remains(evidence, estate.custody.terms).await.map_err(|error| {
+            Error::Unmet(format!("{:?} cannot be deleted: {}", key.as_str(), error.message()))
+        })?;
+    Ok(if is_deleted { Deletion::Done } else { Deletion::Skipped })
+}
+
+/// What has moved is deleted only once its copy is verified, so the brake does not count it.
 fn lost_bytes(row: &Deviation) -> u64 {
     row.remnant.as_ref().filter(|_| !row.is_moved).map_or(0, |remnant| remnant.size_bytes)
 }

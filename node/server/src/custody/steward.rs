@@ -15,6 +15,7 @@ use vaultaire_proto::row::origin::AdoptionMode::{
 use vaultaire_proto::{BucketId, Operation, Response};
 use vaultaire_router::custody::Custodian;
 
+use super::copies::FinalCheck;
 use super::remains::Deleter;
 use super::{Estate, PAUSE, audit, homeward, unanswered, with_strays};
 use crate::tiers::mover::MoveLimits;
@@ -31,6 +32,7 @@ const OBSTACLE_CHARS_MAX: usize = 2000;
 
 pub struct Steward {
     deleter: Deleter,
+    final_check: FinalCheck,
     limits: Arc<MoveLimits>,
     failures: u32,
 }
@@ -46,7 +48,12 @@ pub enum Progress {
 
 impl Steward {
     pub fn new(context: &WorkerContext, limits: Arc<MoveLimits>) -> Self {
-        Self { deleter: Deleter::new(&context.garbage), limits, failures: 0 }
+        Self {
+            deleter: Deleter::new(&context.garbage),
+            final_check: FinalCheck::default(),
+            limits,
+            failures: 0,
+        }
     }
 
     pub async fn run(mut self, context: WorkerContext, custodian: Custodian, id: BucketId) {
@@ -142,6 +149,9 @@ impl Steward {
             Ok(()) if terms.is_store_gone => Parted,
             Ok(()) if totals.remnants > 0 && !terms.keeps_originals => {
                 return self.deleter.collect(context, estate).await;
+            }
+            Ok(()) if totals.remnants > 0 && !self.final_check.is_complete(estate) => {
+                return self.final_check.advance(estate).await;
             }
             Ok(()) if audit.is_some() => return audit::advance(estate).await,
             Ok(()) => Parted,

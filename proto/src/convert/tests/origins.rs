@@ -81,7 +81,8 @@ fn no_older_release_is_sent_these_commands() {
         assert_eq!(operation.profile().level, 15, "{name}");
     }
     for (name, operation) in commands_of_custody() {
-        assert_eq!(operation.profile().level, 16, "{name}");
+        let level = if name == "original.revert" { 21 } else { 16 };
+        assert_eq!(operation.profile().level, level, "{name}");
     }
 }
 
@@ -157,6 +158,7 @@ fn commands_of_custody() -> Vec<(&'static str, Operation)> {
                 tags,
             }),
         ),
+        ("original.revert", original(OriginalChange::Revert { revision: 3, found: found() })),
         ("purge_origin", Operation::PurgeOrigin { bucket }),
     ]
 }

@@ -7,6 +7,7 @@ use crate::object::archived::Archived;
 use crate::object::{Attributes, Body, Checksum, Part, Version};
 use crate::rejection::Rejection;
 use crate::row::BlobOwner;
+use crate::row::custody::Fingerprint;
 use crate::row::origin::AdoptionMode;
 use crate::state::context::Context;
 use crate::state::{blob, deviation, guard, underway, upload, version};
@@ -124,6 +125,43 @@ impl KeyRows<'_> {
         )?;
         parts.iter().for_each(|part| blob::set_owner(context, &part.blob, &owner));
         Ok(version::body_of_parts(context, parts))
+    }
+
+    /// Undoes a move. Only an owned bucket allows it, since one that is finishing takes no new originals.
+    pub(super) fn revert(
+        &self,
+        context: &mut Context<'_>,
+        revision: u64,
+        found: &Fingerprint,
+    ) -> Result<(), Rejection> {
+        let Self { bucket, key, .. } = *self;
+        let (Some(moved), Some(row)) = (&self.head, &self.deviation) else {
+            return Err(Rejection::Superseded);
+        };
+        let is_remnant = row.remnant.as_ref().is_some_and(|remnant| remnant.is_same(found));
+        if row.revision != revision || !row.is_moved || !is_remnant {
+            return Err(Rejection::Superseded);
+        }
+        // While the key is claimed, a DELETE may still reach the origin.
+        if self.mode != AdoptionMode::Owned || row.is_claimed(context.now) {
+            return Err(Rejection::NotDue);
+        }
+
+        self.follow(context, Some(found), true);
+
+        // Clients may have changed the tags since the move.
+        if let Some(mut original) = version::head(context.tables, bucket, key) {
+            original.attributes.tags.clone_from(&moved.attributes.tags);
+            original.body = Body::Original { is_retagged: true };
+            version::set_head(context, bucket, key, Some(&original));
+            deviation::update(context, bucket, key, |_| {});
+        }
+
+        deviation::count(context, bucket, |all| {
+            all.refusals = all.refusals.saturating_add(1);
+            all.refusal = format!("{:?}: its copy here was damaged; move it again", key.as_str());
+        });
+        Ok(())
     }
 
     pub(super) fn stay(
