@@ -42,6 +42,11 @@ pub trait Catalog: Send + Sync + std::fmt::Debug {
     /// The founding data of the cluster, which never changes while the process runs.
     fn cluster(&self) -> &ClusterRow;
 
+    /// Whether every node is known to support this command level, and the formats that came with it.
+    fn supports(&self, _level: u32) -> bool {
+        false
+    }
+
     /// Answers within `WAIT_MAX`. A `Linearizable` answer includes every write that was
     /// acknowledged before the call.
     async fn query(&self, query: Query, consistency: Consistency) -> Result<Answer, CatalogError>;

@@ -115,6 +115,9 @@ pub struct Blob {
     pub copies: Vec<Location>,
     pub sealing: Option<Sealing>,
     pub compression: Option<Compression>,
+    /// Verify ranges of a plain blob; `vaultaire_storage::pipeline::blocks` has the layout. Empty if
+    /// the blob is small, compressed or encrypted, or was written below command level 21.
+    pub block_checksums: Vec<u8>,
 }
 
 /// How a blob is compressed. That happens before it is encrypted.

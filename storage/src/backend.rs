@@ -11,6 +11,7 @@ use futures::{Stream, TryStreamExt};
 use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::{BackendId, BackendKey, TimeMs};
 
+use crate::envelope::Envelope;
 use crate::error::Error;
 use crate::space::Space;
 
@@ -71,8 +72,14 @@ pub trait Backend: Send + Sync + Debug {
         limit: usize,
     ) -> Result<Vec<ListedBlob>, Error>;
 
-    /// Copies a blob to a key that was never used, inside the backend if it can.
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error>;
+    /// Copies a blob to a key that was never used, inside the backend if it can. If `attributes` are
+    /// empty, the copy may have those of the source.
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error>;
 
     /// Makes an archived blob readable for some days. It asks the archive for that unless it was
     /// done, and tells how far it is: repeat it until the blob can be read. Other blobs always can.
@@ -91,6 +98,9 @@ pub trait Backend: Send + Sync + Debug {
 
     /// Rules of the store's own that delete blobs or make them unreadable, each as a sentence.
     async fn harmful_rules(&self) -> Result<Vec<String>, Error>;
+
+    /// Whether the names of objects may be stored here. Another node may have to be asked.
+    async fn stores_names(&self) -> Result<bool, Error>;
 
     /// Verifies that this is still the right backend, without writing. It must be called before
     /// blobs are deleted for lack of a row: at the place of another backend, no blob has one.
@@ -199,15 +209,37 @@ pub enum RestoreStatus {
 pub struct BlobAttributes {
     pub bucket: String,
     pub key: String,
-    /// The version id, as text.
+    /// The version id as text, or `part N of ...` for a part. Empty before the version has an id.
     pub version: String,
-    /// The size of the object that the blob belongs to.
+    /// The size of the object or part, as the client sent it.
     pub size_bytes: Option<u64>,
     /// The content type, as the client gave it.
     pub content_type: Option<String>,
-    /// Bucket, key and version of an encrypted object, encrypted too. Disks store it instead of them.
+    /// Bucket, key and version of an encrypted object, encrypted too. It is stored instead of them.
     /// `None`: they are not secret.
     pub sealed_name: Option<Vec<u8>>,
+    /// `None` for blobs that were written below command level 21.
+    pub envelope: Option<Envelope>,
+}
+
+impl BlobAttributes {
+    pub fn is_part(&self) -> bool {
+        self.version.starts_with("part ")
+    }
+
+    /// The attributes for a store with `store_names = false`.
+    pub fn without_plain_names(&self) -> Self {
+        Self { envelope: self.envelope, sealed_name: self.sealed_name.clone(), ..Self::default() }
+    }
+
+    /// Completes the envelope with the checksum of the stored bytes, unless it has one.
+    pub fn with_checksum(&self, crc64nvme: impl FnOnce() -> u64) -> Self {
+        let mut completed = self.clone();
+        if let Some(envelope) = &mut completed.envelope {
+            envelope.crc64nvme.get_or_insert_with(crc64nvme);
+        }
+        completed
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

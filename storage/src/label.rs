@@ -1,6 +1,9 @@
 //! Says whose a blob is, beside its bytes. The catalog knows that too: this is for bytes that outlive it.
 
+use crc_fast::crc32_iscsi as crc32c;
+
 use crate::backend::BlobAttributes;
+use crate::envelope::{ENVELOPE_BYTES, Envelope};
 use crate::pipeline::seal::{self, MasterKey};
 
 /// The first byte tells the format. A plain label goes on with bucket, version, size and key, with a zero
@@ -8,8 +11,20 @@ use crate::pipeline::seal::{self, MasterKey};
 const PLAIN: u8 = 1;
 const SEALED: u8 = 2;
 
+/// Followed by the envelope, a plain or sealed label, and the CRC-32C of all bytes before it.
+const ENVELOPED: u8 = 3;
+
 /// Empty: there is nothing to say.
 pub fn encode(attributes: &BlobAttributes) -> Vec<u8> {
+    let names = encode_names(attributes);
+    let Some(envelope) = attributes.envelope else { return names };
+
+    let mut label = [&[ENVELOPED][..], &envelope.encode(), &names].concat();
+    label.extend(crc32c(&label).to_le_bytes());
+    label
+}
+
+fn encode_names(attributes: &BlobAttributes) -> Vec<u8> {
     match &attributes.sealed_name {
         Some(sealed) if sealed.is_empty() => Vec::new(),
         Some(sealed) => [&[SEALED], sealed.as_slice()].concat(),
@@ -27,8 +42,23 @@ fn plain(attributes: &BlobAttributes) -> Vec<u8> {
     [&[PLAIN], text.as_bytes()].concat()
 }
 
-/// `None`: it is no label, or one in a newer format.
+/// `None`: it is no label, a corrupt one, or one in a newer format.
 pub fn decode(label: &[u8]) -> Option<BlobAttributes> {
+    if label.first() != Some(&ENVELOPED) {
+        return decode_names(label);
+    }
+
+    let (checked, checksum) = label.split_last_chunk()?;
+    if crc32c(checked) != u32::from_le_bytes(*checksum) {
+        return None;
+    }
+
+    let (envelope, names) = checked.get(1..)?.split_at_checked(ENVELOPE_BYTES)?;
+    let envelope = Some(Envelope::decode(envelope)?);
+    Some(BlobAttributes { envelope, ..decode_names(names).unwrap_or_default() })
+}
+
+fn decode_names(label: &[u8]) -> Option<BlobAttributes> {
     let (format, rest) = label.split_first()?;
     match *format {
         SEALED => {
@@ -50,20 +80,45 @@ pub fn decode(label: &[u8]) -> Option<BlobAttributes> {
     }
 }
 
-/// The attributes of an encrypted blob, whose names are encrypted with its key.
+/// The attributes of an encrypted blob, whose names are encrypted with its master key. Without an
+/// envelope, the names of a blob may be sealed only once.
 pub fn seal(attributes: &BlobAttributes, master: &MasterKey, salt: &[u8; 32]) -> BlobAttributes {
-    let sealed_name = Some(seal::seal_text(master, salt, &plain(attributes)));
-    BlobAttributes { sealed_name, ..attributes.clone() }
+    let names = plain(attributes);
+    let sealed = if attributes.envelope.is_some() {
+        seal::seal_name(master, salt, &names)
+    } else {
+        seal::seal_text(master, salt, &names)
+    };
+    BlobAttributes { sealed_name: Some(sealed), ..attributes.clone() }
 }
 
 /// The names of an encrypted blob. `None`: it has none, or this is not its key.
 pub fn open(sealed_name: &[u8], master: &MasterKey, salt: &[u8; 32]) -> Option<BlobAttributes> {
-    decode(&seal::open_text(master, salt, sealed_name).ok()?)
+    let names = seal::open_name(master, salt, sealed_name)
+        .or_else(|_| seal::open_text(master, salt, sealed_name));
+    decode_names(&names.ok()?)
 }
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::TimeMs;
+    use vaultaire_proto::object::Blob;
+
     use super::*;
+
+    #[test]
+    fn a_corrupt_label_with_an_envelope_names_no_object() {
+        let envelope = Some(Envelope::of(&Blob::default(), TimeMs(5)));
+        let attributes = BlobAttributes { key: "k".to_owned(), envelope, ..Default::default() };
+        let label = encode(&attributes);
+        assert_eq!(decode(&label), Some(attributes));
+
+        for place in 0..label.len() {
+            let mut corrupt = label.clone();
+            corrupt[place] ^= 8;
+            assert_eq!(decode(&corrupt), None);
+        }
+    }
 
     #[test]
     fn labels_are_read_as_they_were_written() {

@@ -89,12 +89,13 @@ operations! {
         after: Option<&'after BackendKey>,
         limit: usize
     ) -> Vec<ListedBlob>;
-    fn copy ['from 'to] (from: &'from BackendKey, to: &'to BackendKey) -> StoredBlob;
+    fn copy ['from 'to 'attributes] (from: &'from BackendKey, to: &'to BackendKey, attributes: &'attributes BlobAttributes) -> StoredBlob;
     fn restore ['key] (key: &'key BackendKey, order: RestoreOrder) -> RestoreStatus;
     fn end_restore ['key] (key: &'key BackendKey) -> ();
     fn abort_unfinished ['prefix] (prefix: &'prefix str) -> usize;
     fn count_hidden ['prefix] (prefix: &'prefix str) -> usize;
     fn harmful_rules [] () -> Vec<String>;
+    fn stores_names [] () -> bool;
     fn identify [] () -> ();
     fn space [] () -> Option<Space>;
     fn prove_writable [] () -> ();

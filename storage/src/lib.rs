@@ -5,6 +5,7 @@ pub mod backend;
 pub mod backends;
 pub mod config;
 pub mod conformance;
+pub mod envelope;
 pub mod error;
 pub mod export;
 pub mod label;

@@ -4,11 +4,14 @@
 //! ```text
 //! MAGIC, number of members (4)
 //! for each member: offset (4), size (4), CRC-64/NVME (8)
-//! for each member: its bytes, the size of its label (2), its label
+//! the CRC-64/NVME of all bytes so far (8)
+//! for each member: its line of the table again, its bytes, the size of its label (2), its label
 //! ```
 //!
 //! Numbers are little-endian. Rows know where members lie: table and labels are for packs that outlive them.
+//! Earlier releases wrote neither the checksum nor the repeated lines. They read by offset, and skip both.
 
+pub mod index;
 pub mod members;
 
 #[cfg(test)]
@@ -17,16 +20,15 @@ mod tests;
 use std::ops::Range;
 
 use bytes::{Buf, BufMut, Bytes};
-use vaultaire_proto::BackendKey;
 use vaultaire_proto::id::form::{Extent, MEMBERS_MAX};
 
-use crate::backend::{Backend, BlobAttributes};
-use crate::error::Error;
+use crate::backend::BlobAttributes;
 use crate::label;
 
 pub const MAGIC: &[u8; 8] = b"VTPACK01";
 const HEADER_BYTES: usize = MAGIC.len() + 4;
 const ENTRY_BYTES: usize = 16;
+const CHECKSUM_BYTES: usize = 8;
 
 /// More than a label with the longest key has.
 const LABEL_BYTES_MAX: usize = 2048;
@@ -39,6 +41,19 @@ pub struct TableEntry {
 }
 
 impl TableEntry {
+    fn write(self, out: &mut impl BufMut) {
+        out.put_u32_le(self.extent.offset);
+        out.put_u32_le(self.extent.size_bytes);
+        out.put_u64_le(self.crc64nvme);
+    }
+
+    fn read(fields: &mut &[u8]) -> Option<Self> {
+        let offset = fields.try_get_u32_le().ok()?;
+        let size_bytes = fields.try_get_u32_le().ok()?;
+        let crc64nvme = fields.try_get_u64_le().ok()?;
+        Some(Self { extent: Extent { offset, size_bytes }, crc64nvme })
+    }
+
     /// Copies the member and its names out of the bytes of its pack from `start` on. None: it is damaged or cut.
     pub fn extract(self, bytes: &[u8], start: u64) -> Option<(Bytes, BlobAttributes)> {
         let offset = usize::try_from(u64::from(self.extent.offset).checked_sub(start)?).ok()?;
@@ -52,10 +67,14 @@ impl TableEntry {
 /// Returns the pack and its table. The caller keeps to the limits of a pack.
 pub fn assemble(members: &[(Bytes, BlobAttributes)]) -> (Bytes, Vec<TableEntry>) {
     let table_bytes = HEADER_BYTES + members.len() * ENTRY_BYTES;
-    let (mut pack, mut entries) = (vec![0; table_bytes], Vec::new());
+    let (mut pack, mut entries) = (vec![0; table_bytes + CHECKSUM_BYTES], Vec::new());
     for (bytes, attributes) in members {
-        let extent = Extent { offset: pack.len() as u32, size_bytes: bytes.len() as u32 };
-        entries.push(TableEntry { extent, crc64nvme: crc64nvme(bytes) });
+        let offset = (pack.len() + ENTRY_BYTES) as u32;
+        let extent = Extent { offset, size_bytes: bytes.len() as u32 };
+        let entry = TableEntry { extent, crc64nvme: crc64nvme(bytes) };
+        entry.write(&mut pack);
+        entries.push(entry);
+
         let label = Some(label::encode(attributes))
             .filter(|label| label.len() <= LABEL_BYTES_MAX)
             .unwrap_or_default();
@@ -66,11 +85,10 @@ pub fn assemble(members: &[(Bytes, BlobAttributes)]) -> (Bytes, Vec<TableEntry>)
     let mut table = &mut pack[..table_bytes];
     table.put_slice(MAGIC);
     table.put_u32_le(entries.len() as u32);
-    for TableEntry { extent, crc64nvme } in &entries {
-        table.put_u32_le(extent.offset);
-        table.put_u32_le(extent.size_bytes);
-        table.put_u64_le(*crc64nvme);
-    }
+    entries.iter().for_each(|entry| entry.write(&mut table));
+
+    let (table, mut rest) = pack.split_at_mut(table_bytes);
+    rest.put_u64_le(crc64nvme(table));
     (pack.into(), entries)
 }
 
@@ -78,22 +96,7 @@ pub fn assemble(members: &[(Bytes, BlobAttributes)]) -> (Bytes, Vec<TableEntry>)
 pub fn table(pack: &[u8]) -> Option<Vec<TableEntry>> {
     let mut rest = pack.strip_prefix(MAGIC)?;
     let count = rest.try_get_u32_le().ok().filter(|count| *count as usize <= MEMBERS_MAX)?;
-    let entry = |_| {
-        let extent =
-            Extent { offset: rest.try_get_u32_le().ok()?, size_bytes: rest.try_get_u32_le().ok()? };
-        Some(TableEntry { extent, crc64nvme: rest.try_get_u64_le().ok()? })
-    };
-    (0..count).map(entry).collect()
-}
-
-/// Reads the table of a stored pack, with one request.
-pub async fn read_table(backend: &dyn Backend, key: &BackendKey) -> Result<Vec<TableEntry>, Error> {
-    let bytes_max = (HEADER_BYTES + MEMBERS_MAX * ENTRY_BYTES) as u64;
-    let start = backend.get(key, Some(0..bytes_max)).await?.collect(bytes_max).await?;
-    table(&start).ok_or_else(|| Error::Corrupt {
-        subject: key.to_string(),
-        reason: "its table is damaged".to_owned(),
-    })
+    (0..count).map(|_| TableEntry::read(&mut rest)).collect()
 }
 
 /// The bytes that have the label of a member, however long it is.

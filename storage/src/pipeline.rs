@@ -1,6 +1,7 @@
 //! What happens to bytes on their way. Going in, they are hashed, compressed and sealed; `decode` takes
 //! them the same way back. Whoever only copies them uses `verify`.
 
+pub mod blocks;
 pub mod checksum;
 pub mod compress;
 pub mod decode;

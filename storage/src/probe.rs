@@ -124,9 +124,10 @@ impl Probe<'_> {
                     Verdict::Wrong("a blob was overwritten; set conditional_put = false".to_owned())
                 }
             },
-            "copy" => Verdict::of(self.backend.copy(&self.first, &self.second).await, |stored| {
-                differs("bytes copied", stored.size_bytes, PROBE_BYTES as u64)
-            }),
+            "copy" => Verdict::of(
+                self.backend.copy(&self.first, &self.second, &Default::default()).await,
+                |stored| differs("bytes copied", stored.size_bytes, PROBE_BYTES as u64),
+            ),
             "delete" => Verdict::of(self.delete().await, |left| differs("blobs left", *left, 0)),
             "free space" => Verdict::of(self.backend.count_hidden(&self.prefix).await, |hidden| {
                 let advice = "deleted blobs stay as old versions, and are charged for; set delete_versions = true, or false to keep them";

@@ -258,7 +258,14 @@ fn target() -> Target {
 /// The blob with the bytes of a request, at one place and with a valid checksum.
 fn blob_at(bytes: usize, place: Location) -> Blob {
     let crc64nvme = u64::try_from(bytes).unwrap_or(u64::MAX);
-    Blob { size_bytes: 1, crc64nvme, copies: vec![place], sealing: None, compression: None }
+    Blob {
+        size_bytes: 1,
+        crc64nvme,
+        copies: vec![place],
+        sealing: None,
+        compression: None,
+        block_checksums: Vec::new(),
+    }
 }
 
 /// Identifies the bytes of a request. Retries have the same.

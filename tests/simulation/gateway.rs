@@ -86,7 +86,14 @@ impl Gateway {
         self.rot.touch(&self.registry, &copies).await;
         steps::reach(CrashPoint::CopiesWritten);
         Some(WrittenBlob {
-            blob: Blob { size_bytes, crc64nvme, copies, sealing: None, compression: None },
+            blob: Blob {
+                size_bytes,
+                crc64nvme,
+                copies,
+                sealing: None,
+                compression: None,
+                block_checksums: Vec::new(),
+            },
             lease,
         })
     }

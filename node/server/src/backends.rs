@@ -13,6 +13,7 @@ pub mod moved_disks;
 pub mod retirement;
 pub mod losses;
 pub mod blob_copy;
+pub mod blob_label;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -129,7 +129,14 @@ impl TestCluster {
         digests.update(bytes);
         let crc64nvme = digests.finish().crc64nvme.unwrap();
         let copies = vec![Location { backend: self.backend_id(), key }];
-        Blob { size_bytes, crc64nvme, copies, sealing: None, compression: None }
+        Blob {
+            size_bytes,
+            crc64nvme,
+            copies,
+            sealing: None,
+            compression: None,
+            block_checksums: Vec::new(),
+        }
     }
 
     /// Commits an object that refers to uploaded bytes.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::catalog::{Answer, Catalog, CatalogError, Consistency, ListPage, Query, QueryScope};
+use crate::command::level::COMMAND_LEVEL;
 use crate::command::{Command, Entry, InitCluster, Operation};
 use crate::id::{ClusterId, GroupId, RequestId};
 use crate::rejection::Rejection;
@@ -98,6 +99,10 @@ impl Groups {
 impl Catalog for LocalCatalog {
     fn cluster(&self) -> &ClusterRow {
         &self.cluster
+    }
+
+    fn supports(&self, level: u32) -> bool {
+        level <= COMMAND_LEVEL
     }
 
     async fn query(&self, query: Query, _consistency: Consistency) -> Result<Answer, CatalogError> {

@@ -14,7 +14,7 @@ use crate::wire::v1::version_entry::Entry as EntryOneof;
 
 record!(ETag, "ETag", { md5, parts });
 record!(Location, "location", { backend, key });
-record!(Blob, "blob", { size_bytes, crc64nvme, copies, sealing, compression });
+record!(Blob, "blob", { size_bytes, crc64nvme, copies, sealing, compression, block_checksums });
 record!(Compression, "compression", { size_bytes, crc64nvme, frame_sizes });
 record!(Sealing, "sealing", { size_bytes, crc64nvme, ring_key, salt });
 record!(Checksum, "checksum", { algorithm, scope, value });

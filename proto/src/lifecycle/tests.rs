@@ -44,6 +44,7 @@ fn version(index: u64, modified: TimeMs) -> Version {
             copies: vec![],
             sealing: None,
             compression: None,
+            block_checksums: Vec::new(),
         }),
         replication: Default::default(),
     }

@@ -1,8 +1,7 @@
-//! Reads stored bytes for a response. A full read of a blob is verified, and its last chunk is held
-//! back until the checksum matches. If a copy fails midway or takes long, another one continues,
-//! even one that was made after the version was looked up. Small reads are complete before the
-//! response begins. Copies that turn out damaged or missing are reported, so that the repair worker
-//! replaces them.
+//! Reads stored bytes for a response. Each block is verified before it is sent. If a copy is corrupt,
+//! fails or is slow, another one continues, even one that was made after the version was looked up.
+//! Small reads are complete before the response begins. Corrupt and missing copies are reported, so
+//! that the repair worker replaces them.
 
 pub mod excerpt;
 pub mod read_shares;
@@ -23,6 +22,7 @@ use tokio::time::timeout;
 use vaultaire_proto::object::{Blob, Location, Sealing};
 use vaultaire_storage::backend::{ByteStream, collect, one_chunk_stream};
 use vaultaire_storage::error::{Class, Error as StorageError};
+use vaultaire_storage::pipeline::blocks;
 use vaultaire_storage::pipeline::decode::Decoder;
 use vaultaire_storage::pipeline::seal::MasterKey;
 use vaultaire_storage::pipeline::verify::Damage;
@@ -127,8 +127,7 @@ struct SegmentReader {
     decoder: Decoder,
     /// Where the stream has got to in the stored bytes.
     at: u64,
-    /// Whether bytes of it were returned.
-    has_begun: bool,
+    returned_bytes: u64,
     key: Option<MasterKey>,
 
     /// Copies that were not tried yet, in reverse order.
@@ -246,7 +245,7 @@ impl SegmentReader {
                 &ctx.frame_tables,
             ),
             at: 0,
-            has_begun: false,
+            returned_bytes: 0,
             key,
             copies,
             stream: None,
@@ -260,7 +259,7 @@ impl SegmentReader {
 
     /// The next chunk of this segment. If a copy fails, the next one continues at the same offset.
     async fn next(&mut self, ctx: &Context) -> Result<Option<Bytes>, ReadFailure> {
-        if self.has_begun && self.segment.blob.compression.is_some() {
+        if self.returned_bytes > 0 && self.segment.blob.compression.is_some() {
             // One stored chunk may hold thousands of frames.
             tokio::task::yield_now().await;
         }
@@ -268,7 +267,7 @@ impl SegmentReader {
         loop {
             match pushed.and_then(|()| self.decoder.take()) {
                 Ok(Some(content)) => {
-                    self.has_begun = true;
+                    self.returned_bytes += content.len() as u64;
                     self.failed_copies.clear();
                     return Ok(Some(content));
                 }
@@ -281,8 +280,8 @@ impl SegmentReader {
         }
     }
 
-    /// Damaged bytes may have been sent already, so only a first chunk can be replaced. A client that
-    /// retries gets another copy.
+    /// Continues with another copy after the last verified byte. Without block checksums, corrupt
+    /// bytes may have been sent already: the response is cut, and a retry gets another copy.
     fn start_over(
         &mut self,
         ctx: &Context,
@@ -290,11 +289,12 @@ impl SegmentReader {
         Damage(reason): Damage,
     ) -> Result<StorageError, ReadFailure> {
         let error = self.abandon_copy(ctx, before, corrupt(&self.segment.blob, reason));
-        if self.has_begun {
+        if self.returned_bytes > 0 && blocks::are_missing(&self.segment.blob) {
             return Err(ReadFailure::Damaged(error));
         }
         let Segment { blob, range } = &self.segment;
-        self.decoder = Decoder::new(blob, self.key.as_ref(), range.clone(), &ctx.frame_tables);
+        let rest = range.start + self.returned_bytes..range.end;
+        self.decoder = Decoder::new(blob, self.key.as_ref(), rest, &ctx.frame_tables);
         Ok(error)
     }
 
@@ -379,7 +379,8 @@ impl SegmentReader {
         if content(&now) != content(&self.segment) {
             return false;
         }
-        self.segment = now;
+        // Block checksums that were added meanwhile have not verified the bytes sent so far.
+        self.segment.blob.copies = now.blob.copies;
         self.copies = ctx.settings.targets.read_order(&ctx.registry, &self.segment.blob);
         self.copies.retain(|copy| !self.failed_copies.contains(copy));
         self.copies.reverse();

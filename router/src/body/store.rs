@@ -7,14 +7,17 @@ use std::task::{Context as TaskContext, Poll, ready};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
+use vaultaire_proto::command::level::ENVELOPE_LEVEL;
 use vaultaire_proto::object::{
     Blob, Checksum, ChecksumAlgorithm, ChecksumScope, Compression, Location, Sealing,
 };
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BackendId, ObjectKey};
 use vaultaire_storage::backend::{Backend, BlobAttributes, ByteStream};
+use vaultaire_storage::envelope::Envelope;
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::label;
+use vaultaire_storage::pipeline::blocks::{BLOCK_BYTES_MIN, BlockHasher};
 use vaultaire_storage::pipeline::checksum::Sums;
 use vaultaire_storage::pipeline::compress::{self, CompressedSlot};
 use vaultaire_storage::pipeline::hash::{SumsSlot, hashed};
@@ -303,8 +306,20 @@ async fn try_write(
     let unsealed_bytes =
         compressed.as_ref().map_or(size_bytes, |slot| Some(slot.get()?.size_bytes));
     let master = master.map(|master| (master, seal::random()));
-    let sealed = master.as_ref().map(|(master, salt)| label::seal(attributes, master, salt));
-    let attributes = sealed.as_ref().unwrap_or(attributes);
+
+    let envelope = ctx.catalog.supports(ENVELOPE_LEVEL).then(|| Envelope {
+        created: attributes.envelope.map_or_else(|| ctx.clock.now(), |given| given.created),
+        is_compressed: compressed.is_some(),
+        is_encrypted: master.is_some(),
+        crc64nvme: None,
+    });
+    let attributes = BlobAttributes { envelope, ..attributes.clone() };
+    let (stream, blocks) = hash_blocks(stream, &attributes, size_bytes);
+    let attributes = &match &master {
+        Some((master, salt)) => label::seal(&attributes, master, salt),
+        None => attributes,
+    };
+
     let (stream, sealed_slot, stored_bytes) = match &master {
         Some((master, salt)) => {
             let (stream, sealed_slot) = seal::sealed(stream, master, salt);
@@ -349,12 +364,32 @@ async fn try_write(
         let reason = format!("{stored} bytes were stored of {}", blob.size_bytes);
         return Err(StorageError::Corrupt { subject: key.to_string(), reason }.into());
     }
+    let block_checksums = blocks.map(|hasher| hasher.lock().finish()).unwrap_or_default();
     Ok(Ok(UncommittedBlob {
-        blob: Blob { copies: copies(&backends, &lease), ..blob },
+        blob: Blob { copies: copies(&backends, &lease), block_checksums, ..blob },
         lease,
         md5,
         checksum: Checksum { algorithm, scope: ChecksumScope::FullObject, value },
     }))
+}
+
+/// Computes block checksums while the body passes, if the blob needs them and every node knows them.
+fn hash_blocks(
+    body: ByteStream,
+    attributes: &BlobAttributes,
+    size_bytes: Option<u64>,
+) -> (ByteStream, Option<Arc<Mutex<BlockHasher>>>) {
+    let is_plain = |envelope: Envelope| !envelope.is_compressed && !envelope.is_encrypted;
+    let is_one_block = size_bytes.is_some_and(|size| size <= BLOCK_BYTES_MIN);
+    if is_one_block || !attributes.envelope.is_some_and(is_plain) {
+        return (body, None);
+    }
+
+    let hasher =
+        if attributes.is_part() { BlockHasher::for_part() } else { BlockHasher::for_object() };
+    let hasher = Arc::new(Mutex::new(hasher));
+    let shared = Arc::clone(&hasher);
+    (body.inspect_ok(move |chunk| shared.lock().update(chunk)).boxed(), Some(hasher))
 }
 
 /// Each stage records what went into it, and the blob what came out of the last. `None`: one has not ended.
@@ -376,7 +411,31 @@ fn describe(
         sealing = Some(Sealing { size_bytes, crc64nvme, ring_key: master.number, salt });
         (size_bytes, crc64nvme) = (out.size_bytes, out.crc64nvme?);
     }
-    Some(Blob { size_bytes, crc64nvme, copies: Vec::new(), sealing, compression })
+    Some(Blob { size_bytes, crc64nvme, sealing, compression, ..Blob::default() })
+}
+
+/// The attributes of a new object whose stored bytes a backend copies from `blob`.
+pub async fn describe_clone(
+    ctx: &Context,
+    (bucket, key): (&Bucket, &ObjectKey),
+    blob: &Blob,
+) -> Result<BlobAttributes, Error> {
+    // Without an envelope, the blob's key can seal only the name of the source.
+    if !ctx.catalog.supports(ENVELOPE_LEVEL) {
+        return Ok(BlobAttributes::default());
+    }
+
+    let attributes = BlobAttributes {
+        bucket: bucket.name.to_string(),
+        key: key.as_str().to_owned(),
+        size_bytes: Some(blob.content_bytes()),
+        envelope: Some(Envelope::of(blob, ctx.clock.now())),
+        ..BlobAttributes::default()
+    };
+    let Some(sealing) = &blob.sealing else { return Ok(attributes) };
+
+    let master = ctx.keys.get(sealing.ring_key).await?;
+    Ok(label::seal(&attributes, &master, &sealing.salt))
 }
 
 /// The locations of a blob that each of these backends has stored.

@@ -19,6 +19,7 @@ mod observe;
 mod own_rules;
 mod parts;
 pub mod plain;
+mod relabel;
 mod transport;
 mod unfinished;
 mod upload;
@@ -205,7 +206,7 @@ impl Cloud {
     fn metadata(&self, key: &BackendKey, attributes: &BlobAttributes) -> object_store::Attributes {
         let mut metadata = match self.store_names {
             true => attributes::to_metadata(attributes, self.kind),
-            false => object_store::Attributes::new(),
+            false => attributes::to_metadata(&attributes.without_plain_names(), self.kind),
         };
         // The identity has the store's default class, in which it can always be read.
         if let Some(class) = self.storage_class.as_ref().filter(|_| !identity::is_reserved(key)) {
@@ -249,16 +250,17 @@ impl Cloud {
     }
 
     /// Copies a blob and its attributes through this process.
-    async fn copy_through(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
-        let (attributes, object) = self.read(from, None).await?;
-        self.put(to, &attributes, Some(object.size_bytes), object.stream).await
+    async fn copy_through(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
+        let object = self.read(from, None).await?;
+        self.put(to, attributes, Some(object.size_bytes), object.stream).await
     }
 
-    async fn read(
-        &self,
-        key: &BackendKey,
-        range: Option<Range<u64>>,
-    ) -> Result<(BlobAttributes, BlobReader), Error> {
+    async fn read(&self, key: &BackendKey, range: Option<Range<u64>>) -> Result<BlobReader, Error> {
         if let Some(empty) = range.clone().filter(|range| range.start >= range.end) {
             return Err(match self.head(key).await {
                 Ok(BlobInfo { size_bytes }) => {
@@ -286,7 +288,6 @@ impl Cloud {
                 });
             }
         };
-        let attributes = attributes::from_metadata(&got.attributes);
         let (size_bytes, range) = (got.meta.size, got.range.clone());
         let (backend, subject) = (self.id, key.to_string());
         let stream = got.into_stream().map(move |chunk| {
@@ -297,7 +298,7 @@ impl Cloud {
                 source: source.into(),
             })
         });
-        Ok((attributes, BlobReader { size_bytes, range, stream: Box::pin(stream) }))
+        Ok(BlobReader { size_bytes, range, stream: Box::pin(stream) })
     }
 
     /// The error for a range that begins beyond the end of a blob, and `None` if this one does not.
@@ -353,7 +354,7 @@ impl Backend for Cloud {
     }
 
     async fn get(&self, key: &BackendKey, range: Option<Range<u64>>) -> Result<BlobReader, Error> {
-        self.read(key, range).await.map(|(_attributes, object)| object)
+        self.read(key, range).await
     }
 
     async fn head(&self, key: &BackendKey) -> Result<BlobInfo, Error> {
@@ -433,7 +434,12 @@ impl Backend for Cloud {
         Ok(rows)
     }
 
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
         self.ensure_not_reserved(to)?;
         identity::ensure_verified(self).await?;
         let BlobInfo { size_bytes } = self.head(from).await?;
@@ -441,11 +447,17 @@ impl Backend for Cloud {
         // answers.
         let is_better_read = self.storage_class.is_some() || self.kind == BackendKind::Azure;
         if size_bytes > SERVER_COPY_BYTES_MAX || is_better_read {
-            return self.copy_through(from, to).await;
+            return self.copy_through(from, to, attributes).await;
         }
         self.ensure_free(to).await?;
         let (source, target) = (self.path(from)?, self.path(to)?);
-        match watch(self.clients.store.copy_opts(&source, &target, CopyOptions::default())).await {
+        let metadata = self.metadata(to, attributes);
+        let copied = if metadata.is_empty() {
+            watch(self.clients.store.copy_opts(&source, &target, CopyOptions::default())).await
+        } else {
+            watch(relabel::copy(&self.clients.raw, (&source, &target), &metadata)).await
+        };
+        match copied {
             Ok(()) => Ok(StoredBlob { size_bytes }),
             Err(failure) if failure.is_missing() => {
                 Err(Error::NotFound { backend: self.id, key: from.clone() })
@@ -472,6 +484,10 @@ impl Backend for Cloud {
 
     async fn harmful_rules(&self) -> Result<Vec<String>, Error> {
         own_rules::harmful(self).await
+    }
+
+    async fn stores_names(&self) -> Result<bool, Error> {
+        Ok(self.store_names)
     }
 
     async fn identify(&self) -> Result<(), Error> {

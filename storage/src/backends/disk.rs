@@ -108,7 +108,7 @@ impl Backend for Disk {
         size_hint: Option<u64>,
         body: ByteStream,
     ) -> Result<StoredBlob, Error> {
-        put::put(self, key, crate::label::encode(attributes), size_hint, body).await
+        put::put(self, key, attributes, size_hint, body).await
     }
 
     async fn get(&self, key: &BackendKey, range: Option<Range<u64>>) -> Result<BlobReader, Error> {
@@ -128,7 +128,12 @@ impl Backend for Disk {
             FoundBlob::Member(record) => return Ok(record.description()),
             FoundBlob::File { file, .. } => file,
         };
-        self.root.blocking(IoKind::Read, "describe", move |_root| Ok(label::read(&file))).await
+        let key = key.clone();
+        let read = move |root: &DiskRoot| {
+            label::read(&file)
+                .map_err(|error| Error::file(root.id, "describe", key.as_str(), error))
+        };
+        self.root.blocking(IoKind::Read, "describe", read).await
     }
 
     async fn delete(&self, key: &BackendKey) -> Result<(), Error> {
@@ -152,8 +157,13 @@ impl Backend for Disk {
         self.root.blocking(IoKind::Read, "list", page).await
     }
 
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
-        put::copy(self, from, to).await
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
+        put::copy(self, from, to, attributes).await
     }
 
     /// Blobs here can always be read.
@@ -179,6 +189,10 @@ impl Backend for Disk {
 
     async fn harmful_rules(&self) -> Result<Vec<String>, Error> {
         Ok(Vec::new())
+    }
+
+    async fn stores_names(&self) -> Result<bool, Error> {
+        Ok(true)
     }
 
     async fn identify(&self) -> Result<(), Error> {

@@ -263,9 +263,15 @@ impl Backend for Memory {
         Ok(page.collect())
     }
 
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
         let fault = self.begin("copy", to.as_str()).await?;
-        let blob = self.read(fault, from)?;
+        let mut blob = self.read(fault, from)?;
+        blob.attributes = attributes.clone();
         self.store(fault, to, blob)
     }
 
@@ -292,6 +298,10 @@ impl Backend for Memory {
 
     async fn harmful_rules(&self) -> Result<Vec<String>, Error> {
         Ok(Vec::new())
+    }
+
+    async fn stores_names(&self) -> Result<bool, Error> {
+        Ok(true)
     }
 
     async fn identify(&self) -> Result<(), Error> {

@@ -140,10 +140,15 @@ impl Layer for TrialArchive {
         if is_there { self.note(key, Charged::Delete) } else { Ok(()) }
     }
 
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
         self.inner.head(from).await?;
         self.ensure_readable(from)?;
-        let stored = self.inner.copy(from, to).await?;
+        let stored = self.inner.copy(from, to, attributes).await?;
         self.note(to, Charged::Put { size_bytes: stored.size_bytes })?;
         Ok(stored)
     }

@@ -84,7 +84,7 @@ pub(super) async fn missing(trial: &Trial) -> Result<(), BrokenPromise> {
     ensure(matches!(range, Err(Error::NotFound { .. })), format!("ranged get: {range:?}"))?;
     let head = trial.backend.head(&key).await;
     ensure(matches!(head, Err(Error::NotFound { .. })), format!("head: {head:?}"))?;
-    let copy = trial.backend.copy(&key, &trial.key("target")?).await;
+    let copy = trial.backend.copy(&key, &trial.key("target")?, &Default::default()).await;
     ensure(matches!(copy, Err(Error::NotFound { .. })), format!("copy: {copy:?}"))?;
     trial.ensure_absent(&trial.key("target")?).await?;
     trial.ensure_absent(&key).await

@@ -83,10 +83,10 @@ impl Trial {
 
     /// Copies a blob. In an archive it is restored first.
     pub async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
-        match self.backend.copy(from, to).await {
+        match self.backend.copy(from, to, &attributes(to)).await {
             Err(Error::Archived { .. }) => {
                 self.restore(from).await?;
-                self.backend.copy(from, to).await
+                self.backend.copy(from, to, &attributes(to)).await
             }
             copied => copied,
         }
@@ -122,6 +122,7 @@ pub fn attributes(key: &BackendKey) -> BlobAttributes {
         size_bytes: None,
         content_type: Some("text/plain".to_owned()),
         sealed_name: None,
+        envelope: None,
     }
 }
 

@@ -141,6 +141,12 @@ pub(super) async fn copies(trial: &Trial) -> Result<(), BrokenPromise> {
         trial.put(&from, &bytes).await?;
         let copied = trial.copy(&from, &to).await?.size_bytes;
         ensure(copied == size as u64, format!("copied {copied} of {size}"))?;
+
+        let source_name = trial.backend.describe(&from).await?.attributes.key;
+        let name = trial.backend.describe(&to).await?.attributes.key;
+        let has_own_name = source_name.is_empty() || !name.is_empty() && name != source_name;
+        ensure(has_own_name, format!("the copy of {source_name:?} is labelled {name:?}"))?;
+
         let again = trial.copy(&from, &to).await;
         let refused = matches!(again, Err(Error::AlreadyExists { .. }));
         ensure(refused, format!("copied again: {again:?}"))?;

@@ -12,8 +12,8 @@ use vaultaire_proto::id::form::Extent;
 
 use super::label_range;
 use crate::backend::{
-    Backend, BlobDescription, BlobInfo, BlobReader, RestoreOrder, RestoreStatus, StoredBlob,
-    collect, one_chunk_stream, resolve_range,
+    Backend, BlobAttributes, BlobDescription, BlobInfo, BlobReader, RestoreOrder, RestoreStatus,
+    StoredBlob, collect, one_chunk_stream, resolve_range,
 };
 use crate::error::Error;
 use crate::layer::Layer;
@@ -86,11 +86,15 @@ impl Layer for PackMembers {
         Ok(BlobDescription { attributes, written: self.0.describe(&pack).await?.written })
     }
 
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
-        let Some(place) = from.in_pack() else { return self.0.copy(from, to).await };
-        let attributes = Layer::describe(self, from).await?.attributes;
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
+        let Some(place) = from.in_pack() else { return self.0.copy(from, to, attributes).await };
         let member = self.read(place, None).await?;
-        self.0.put(to, &attributes, Some(member.size_bytes), member.stream).await
+        self.0.put(to, attributes, Some(member.size_bytes), member.stream).await
     }
 
     async fn restore(&self, key: &BackendKey, order: RestoreOrder) -> Result<RestoreStatus, Error> {

@@ -1,6 +1,7 @@
 //! Computes S3's checksums over a stream of bytes. `hash.rs` keeps pace with the stream, and the
 //! router formats the results.
 
+use bytes::Bytes;
 use crc_fast::CrcAlgorithm;
 use md5::Md5;
 use sha1::Sha1;
@@ -137,6 +138,12 @@ pub fn sums(bytes: &[u8]) -> Sums {
 /// The library returns every CRC in 64 bits.
 fn narrow(crc: u64) -> u32 {
     u32::try_from(crc).expect("a 32-bit CRC has its upper half empty")
+}
+
+pub fn crc64nvme_of(chunks: &[Bytes]) -> u64 {
+    let mut crc = crc_fast::Digest::new(CrcAlgorithm::Crc64Nvme);
+    chunks.iter().for_each(|chunk| crc.update(chunk));
+    crc.finalize()
 }
 
 /// The CRC-64/NVME of two pieces of data in a row, from the CRC of each.

@@ -13,6 +13,7 @@ use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use vaultaire_proto::object::{Blob, Location};
 
+use super::blocks::{self, BlockVerifier};
 use super::expand::{DAMAGED_FRAME, Expander};
 use super::frames::{self, FRAME_BYTES, FrameSizes};
 use super::seal::{self, MasterKey, Opener};
@@ -167,8 +168,9 @@ struct Unsealer {
 
 /// The large ones are boxed, since every GET moves this about.
 enum Check {
-    /// The checksum of a part of a plain blob is not known.
+    /// Compressed frames have their own checksums. A plain blob without block checksums has none.
     None,
+    Blocks(Box<BlockVerifier>),
     Whole {
         crc: Box<Digest>,
         expected: u64,
@@ -178,16 +180,21 @@ enum Check {
 
 impl Unsealer {
     fn new(blob: &Blob, key: Option<&MasterKey>, range: Range<u64>) -> Self {
+        let has_blocks = blob.compression.is_none() && !blocks::are_missing(blob);
         let (wanted, check) = match key.zip(blob.sealing.as_ref()) {
             Some((key, sealing)) => {
                 let opener = Opener::new(key, &sealing.salt, sealing.size_bytes, &range);
                 (seal::stored_range(sealing.size_bytes, &range), Check::Sealed(Box::new(opener)))
             }
-            None if range == (0..blob.size_bytes) => {
+            None if range == (0..blob.size_bytes) && !has_blocks => {
                 let crc = Box::new(Digest::new(CrcAlgorithm::Crc64Nvme));
                 (range, Check::Whole { crc, expected: blob.crc64nvme })
             }
-            None => (range, Check::None),
+            None if !has_blocks || range.is_empty() => (range, Check::None),
+            None => match BlockVerifier::new(blob, &range) {
+                Some(blocks) => (blocks.wanted(), Check::Blocks(Box::new(blocks))),
+                None => (range, Check::None),
+            },
         };
         Self { wanted, check, ready: Default::default() }
     }
@@ -199,6 +206,7 @@ impl Unsealer {
         }
         self.ready = match &mut self.check {
             Check::None => [stored, Bytes::new()],
+            Check::Blocks(blocks) => return blocks.push(stored),
             Check::Whole { crc, expected } => {
                 crc.update(&stored);
                 if self.wanted.is_empty() && crc.finalize() != *expected {
@@ -212,6 +220,9 @@ impl Unsealer {
     }
 
     fn take(&mut self) -> Option<Bytes> {
+        if let Check::Blocks(blocks) = &mut self.check {
+            return blocks.take();
+        }
         self.ready.iter_mut().find(|piece| !piece.is_empty()).map(std::mem::take)
     }
 }

@@ -112,6 +112,20 @@ impl BlobCipher {
         let key = UnboundKey::new(&AES_256_GCM, key).expect("the slice has the key's length");
         Self { key: LessSafeKey::new(key), proof }
     }
+
+    fn seal(&self, nonce: Nonce, text: &[u8]) -> Vec<u8> {
+        let mut sealed = text.to_vec();
+        self.key
+            .seal_in_place_append_tag(nonce, Aad::empty(), &mut sealed)
+            .expect("a short text can be encrypted");
+        sealed
+    }
+
+    fn open(&self, nonce: Nonce, sealed: &[u8]) -> Result<Vec<u8>, Unauthentic> {
+        let mut buffer = sealed.to_vec();
+        let text = self.key.open_in_place(nonce, Aad::empty(), &mut buffer);
+        Ok(text.map_err(|_| Unauthentic)?.to_vec())
+    }
 }
 
 fn nonce(frame: u64, is_last: bool) -> Nonce {
@@ -130,11 +144,7 @@ fn text_nonce() -> Nonce {
 
 /// Encrypts the one text that is stored beside a blob.
 pub fn seal_text(master: &MasterKey, salt: &[u8; 32], text: &[u8]) -> Vec<u8> {
-    let mut sealed = text.to_vec();
-    let key = BlobCipher::new(master, salt).key;
-    key.seal_in_place_append_tag(text_nonce(), Aad::empty(), &mut sealed)
-        .expect("a short text can be encrypted");
-    sealed
+    BlobCipher::new(master, salt).seal(text_nonce(), text)
 }
 
 pub fn open_text(
@@ -142,13 +152,27 @@ pub fn open_text(
     salt: &[u8; 32],
     sealed: &[u8],
 ) -> Result<Vec<u8>, Unauthentic> {
-    let mut text = sealed.to_vec();
-    let key = BlobCipher::new(master, salt).key;
-    let opened =
-        key.open_in_place(text_nonce(), Aad::empty(), &mut text).map_err(|_| Unauthentic)?;
-    let length = opened.len();
-    text.truncate(length);
-    Ok(text)
+    BlobCipher::new(master, salt).open(text_nonce(), sealed)
+}
+
+/// Encrypts a name under a random nonce, which precedes it. A copied object shares the key of its
+/// source and has another name, so a fixed nonce would be used twice.
+pub fn seal_name(master: &MasterKey, salt: &[u8; 32], name: &[u8]) -> Vec<u8> {
+    // The first byte separates these nonces from those of frames and of the text.
+    let mut nonce = [2; NONCE_LEN];
+    nonce[1..].copy_from_slice(&random()[1..NONCE_LEN]);
+
+    let sealed = BlobCipher::new(master, salt).seal(Nonce::assume_unique_for_key(nonce), name);
+    [&nonce[..], &sealed].concat()
+}
+
+pub fn open_name(
+    master: &MasterKey,
+    salt: &[u8; 32],
+    sealed: &[u8],
+) -> Result<Vec<u8>, Unauthentic> {
+    let (nonce, sealed) = sealed.split_first_chunk().ok_or(Unauthentic)?;
+    BlobCipher::new(master, salt).open(Nonce::assume_unique_for_key(*nonce), sealed)
 }
 
 /// An empty blob has one empty frame, which says that it is the last.

@@ -164,6 +164,7 @@ impl Cluster {
                 copies: vec![copy],
                 sealing: None,
                 compression: None,
+                block_checksums: Vec::new(),
             },
             condition: Preconditions::default(),
             digest: rand::random(),

@@ -292,6 +292,7 @@ impl Site {
             copies: vec![copy.expect("a world has few blobs")],
             sealing: None,
             compression: None,
+            block_checksums: Vec::new(),
         }
     }
 }

@@ -7,10 +7,9 @@ use std::path::PathBuf;
 use serde_json::json;
 use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::id::form::PACK_BYTES_MAX;
 use vaultaire_storage::backend::BlobDescription;
 use vaultaire_storage::backends::disk::pack::{self, Member};
-use vaultaire_storage::pack as tier_pack;
+use vaultaire_storage::pack::index::{PackIndex, STORED_BYTES_MAX};
 
 use crate::output::{Output, bytes, table};
 
@@ -54,15 +53,21 @@ pub fn run(Args { pack, output: folder }: Args, output: Output) -> Result<(), Er
 /// The members that are whole, and how many are damaged.
 fn members(file: &File) -> io::Result<(Vec<Member>, usize)> {
     let mut bytes = Vec::new();
-    // Table and labels take less than the members may.
-    file.take(2 * PACK_BYTES_MAX).read_to_end(&mut bytes)?;
-    let Some(table) = tier_pack::table(&bytes) else { return pack::unpack(file) };
-    let whole = (0..).zip(&table).filter_map(|(number, entry)| {
+    file.take(STORED_BYTES_MAX).read_to_end(&mut bytes)?;
+    let PackIndex { entries, is_complete } = PackIndex::of(&bytes);
+    if !is_complete {
+        let (whole, damaged) = pack::unpack(file)?;
+        if whole.len() >= entries.len() {
+            return Ok((whole, damaged));
+        }
+    }
+
+    let whole = (0..).zip(&entries).filter_map(|(number, entry)| {
         let (bytes, attributes) = entry.extract(&bytes, 0)?;
         Some(Member { number, bytes, description: BlobDescription { attributes, written: None } })
     });
     let whole: Vec<Member> = whole.collect();
-    let damaged = table.len() - whole.len();
+    let damaged = entries.len() - whole.len() + usize::from(!is_complete);
     Ok((whole, damaged))
 }
 

@@ -228,9 +228,14 @@ impl Layer for Capped {
         self.inner.list(prefix, after, limit).await
     }
 
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
         self.admit(Operation::Write)?;
-        self.inner.copy(from, to).await
+        self.inner.copy(from, to, attributes).await
     }
 
     async fn restore(&self, key: &BackendKey, order: RestoreOrder) -> Result<RestoreStatus, Error> {

@@ -222,12 +222,18 @@ impl Backend for PeerBackend {
         listed.collect()
     }
 
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
         let call = self.call("copy", Some(from));
         let message = wire::CopyBlobRequest {
             backend: self.id.0,
             from: from.as_str().to_owned(),
             to: to.as_str().to_owned(),
+            attributes: Some(attributes_to_wire(attributes.clone())),
         };
         let answer = self.client(&call)?.copy(self.request(Some(COPY_MAX), message)).await;
         match into_result(&call, Effect::Maybe, answer) {
@@ -288,7 +294,7 @@ impl Backend for PeerBackend {
     async fn space(&self) -> Result<Option<Space>, Error> {
         let call = self.call("identify", None);
         let answer = self.client(&call)?.identify(self.backend_request()).await;
-        let wire::IdentifyBackendResponse { free_bytes, total_bytes } =
+        let wire::IdentifyBackendResponse { free_bytes, total_bytes, .. } =
             into_result(&call, Effect::Nothing, answer)?;
         Ok(free_bytes.map(|free_bytes| Space { free_bytes, total_bytes }))
     }
@@ -307,6 +313,16 @@ impl Backend for PeerBackend {
             return Ok(Vec::new());
         }
         Err(Error::Unsupported { backend: self.id, operation: "look for harmful rules" })
+    }
+
+    async fn stores_names(&self) -> Result<bool, Error> {
+        if self.kind.is_of_node() {
+            return Ok(true);
+        }
+
+        let call = self.call("identify", None);
+        let answer = self.client(&call)?.identify(self.backend_request()).await;
+        Ok(into_result(&call, Effect::Nothing, answer)?.stores_names)
     }
 
     /// A check of a disk proves that.

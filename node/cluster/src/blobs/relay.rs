@@ -131,8 +131,13 @@ impl Backend for RelayedBackend {
         self.forget_if_failed(self.relay().await?.list(prefix, after, limit).await)
     }
 
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
-        self.forget_if_failed(self.relay().await?.copy(from, to).await)
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
+        self.forget_if_failed(self.relay().await?.copy(from, to, attributes).await)
     }
 
     async fn restore(&self, key: &BackendKey, order: RestoreOrder) -> Result<RestoreStatus, Error> {
@@ -157,6 +162,10 @@ impl Backend for RelayedBackend {
 
     async fn harmful_rules(&self) -> Result<Vec<String>, Error> {
         self.forget_if_failed(self.relay().await?.harmful_rules().await)
+    }
+
+    async fn stores_names(&self) -> Result<bool, Error> {
+        self.forget_if_failed(self.relay().await?.stores_names().await)
     }
 
     async fn space(&self) -> Result<Option<Space>, Error> {

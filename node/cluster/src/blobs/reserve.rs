@@ -197,12 +197,17 @@ impl Layer for Reserved {
         self.inner.put(key, attributes, size_hint, self.guarded(body)).await
     }
 
-    async fn copy(&self, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
+    async fn copy(
+        &self,
+        from: &BackendKey,
+        to: &BackendKey,
+        attributes: &BlobAttributes,
+    ) -> Result<StoredBlob, Error> {
         let size_bytes = self.inner.head(from).await?.size_bytes;
         let admitted = self.budget.admit(size_bytes);
         let taken = admitted.and_then(|()| self.budget.take(size_bytes));
         let _in_flight = taken.map_err(|refusal| self.full_error("copy", refusal))?;
-        self.inner.copy(from, to).await
+        self.inner.copy(from, to, attributes).await
     }
 
     async fn space(&self) -> Result<Option<Space>, Error> {
@@ -256,7 +261,10 @@ mod tests {
         free.store(RESERVE_BYTES + 99, Ordering::SeqCst);
         let refused = put(backend, "b", vec![1; 100]).await.unwrap_err();
         assert!(matches!(refused, Error::Full { .. }), "{refused:?}");
-        assert!(matches!(backend.copy(&key("a"), &key("c")).await, Err(Error::Full { .. })));
+        assert!(matches!(
+            backend.copy(&key("a"), &key("c"), &Default::default()).await,
+            Err(Error::Full { .. })
+        ));
         assert_eq!(backend.head(&key("a")).await.unwrap().size_bytes, 100);
         backend.delete(&key("a")).await.unwrap();
         put(backend, "b", vec![1; 99]).await.unwrap();

@@ -133,7 +133,9 @@ impl Blobs for OwnBackends {
     async fn copy(&self, request: Request<wire::CopyBlobRequest>) -> Answer<wire::BlobStored> {
         let request = request.into_inner();
         let backend = self.backend(request.backend)?;
-        let stored = backend.copy(&parse_key(&request.from)?, &parse_key(&request.to)?).await;
+        let attributes = attributes_from_wire(request.attributes.unwrap_or_default());
+        let stored =
+            backend.copy(&parse_key(&request.from)?, &parse_key(&request.to)?, &attributes).await;
         to_response(stored.map(|stored| wire::BlobStored { size_bytes: stored.size_bytes }))
     }
 
@@ -182,10 +184,14 @@ impl Blobs for OwnBackends {
         &self,
         request: Request<wire::BackendRequest>,
     ) -> Answer<wire::IdentifyBackendResponse> {
-        let space = self.backend(request.into_inner().backend)?.space().await;
+        let backend = self.backend(request.into_inner().backend)?;
+        let stores_names =
+            backend.stores_names().await.map_err(|error| status::of_blobs(&error))?;
+        let space = backend.space().await;
         to_response(space.map(|space| wire::IdentifyBackendResponse {
             free_bytes: space.map(|space| space.free_bytes),
             total_bytes: space.map_or(0, |space| space.total_bytes),
+            stores_names,
         }))
     }
 

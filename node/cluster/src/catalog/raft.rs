@@ -61,12 +61,17 @@ impl RaftCatalog {
     /// Returns a command that every node can apply. If this node does not know whether they can
     /// apply this one, the rows may. Old rows are good enough, since the recorded level only rises.
     fn fit(&self, command: Command) -> Result<Command, CatalogError> {
-        if !self.kinds.allow(&command.operation)
+        self.refresh_level(command.operation.profile().level);
+        self.kinds.fit(command)
+    }
+
+    /// Reads the recorded level, unless this one is known to be allowed.
+    fn refresh_level(&self, level: u32) {
+        if !self.kinds.allow_level(level)
             && let Some(control) = self.groups.first()
         {
             self.kinds.learn(state::cluster_status::get(&control.table.view()).kinds);
         }
-        self.kinds.fit(command)
     }
 
     /// Returns a view of a group's rows that is as recent as `consistency` demands.
@@ -122,6 +127,11 @@ impl RaftCatalog {
 impl Catalog for RaftCatalog {
     fn cluster(&self) -> &ClusterRow {
         &self.cluster
+    }
+
+    fn supports(&self, level: u32) -> bool {
+        self.refresh_level(level);
+        self.kinds.allow_level(level)
     }
 
     /// What waits is boxed, so that the queries of a GET on a single node do not carry its size.

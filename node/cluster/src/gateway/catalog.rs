@@ -179,6 +179,10 @@ impl Catalog for RemoteCatalog {
         &self.cluster
     }
 
+    fn supports(&self, level: u32) -> bool {
+        self.kinds.allow_level(level)
+    }
+
     async fn query(&self, query: Query, consistency: Consistency) -> Result<Answer, CatalogError> {
         let group = match query.clone().scope(self.cluster.shards) {
             QueryScope::Group(group, _) => group,

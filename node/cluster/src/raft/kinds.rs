@@ -28,7 +28,11 @@ impl AllowedCommands {
     }
 
     pub fn allow(&self, operation: &Operation) -> bool {
-        operation.profile().level <= self.0.load(Ordering::Relaxed)
+        self.allow_level(operation.profile().level)
+    }
+
+    pub fn allow_level(&self, level: u32) -> bool {
+        level <= self.0.load(Ordering::Relaxed)
     }
 
     /// Returns a command that every node can apply: this one, or the older one that it refines.

@@ -165,6 +165,7 @@ impl World {
                 copies: vec![Location { backend: BACKEND, key: blob_key }],
                 sealing: None,
                 compression: None,
+                block_checksums: Vec::new(),
             },
             condition,
             digest: [content; 16],

@@ -144,6 +144,7 @@ impl InternalBucket {
                 copies: copies.collect(),
                 sealing,
                 compression: None,
+                block_checksums: Vec::new(),
             },
             condition,
             digest: md5,

@@ -2,7 +2,6 @@
 //! it under a fresh key of this node's own epoch, synced. The caller commits the new copy. Until
 //! then nothing refers to it, and after a crash the sweep of the epoch deletes it.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -19,6 +18,7 @@ use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 use vaultaire_storage::registry::Registry;
 
+use crate::backends::blob_label;
 use crate::workers::WorkerContext;
 
 #[derive(Clone, Copy)]
@@ -85,9 +85,18 @@ impl CopySource<'_> {
         let WorkerContext { registry, targets, .. } = self.context;
         for from in targets.read_order(registry, self.blob) {
             self.throttle.take(self.blob.size_bytes).await;
-            match async { collect(self.open(from).await?).await }.await {
-                Ok(bytes) => return Some((bytes, self.attributes_of(from).await.into_owned())),
-                Err(error) => {
+            let read = async {
+                let attributes = self.attributes_of(from).await?;
+                let stream = self.open(from).await.map_err(CopyError::Source)?;
+                Ok((collect(stream).await.map_err(CopyError::Source)?, attributes))
+            };
+            match read.await {
+                Ok(content) => return Some(content),
+                Err(CopyError::Other(error)) => {
+                    tracing::warn!(?from, %error, "the label of a new copy cannot be made");
+                    return None;
+                }
+                Err(CopyError::Source(error)) => {
                     tracing::warn!(?from, %error, "a copy cannot be read; trying another");
                     targets.note(from.backend, &error);
                 }
@@ -115,17 +124,17 @@ impl CopySource<'_> {
     }
 
     /// The names of an encrypted blob stay encrypted, as the existing copy has them.
-    async fn attributes_of(&self, from: Location) -> Cow<'_, BlobAttributes> {
-        if self.blob.sealing.is_none() {
-            return Cow::Borrowed(self.attributes);
+    async fn attributes_of(self, from: Location) -> Result<BlobAttributes, CopyError> {
+        let mut names = self.attributes.clone();
+        if self.blob.sealing.is_some() {
+            let backend = self.context.registry.get(from.backend).map_err(CopyError::Source)?;
+            let described = backend.describe(&from.key.backend_key(self.cluster())).await;
+            let stored = described.map_err(CopyError::Source)?.attributes;
+            names.sealed_name = Some(stored.sealed_name.unwrap_or_default());
         }
-        let described = async {
-            let backend = self.context.registry.get(from.backend).ok()?;
-            backend.describe(&from.key.backend_key(self.cluster())).await.ok()
-        };
-        let sealed_name = described.await.and_then(|found| found.attributes.sealed_name);
-        let sealed_name = Some(sealed_name.unwrap_or_default());
-        Cow::Owned(BlobAttributes { sealed_name, ..self.attributes.clone() })
+
+        let completed = blob_label::complete(self.context, (self.blob, from), names).await;
+        completed.map_err(CopyError::Other)
     }
 
     async fn copy_from(
@@ -134,9 +143,9 @@ impl CopySource<'_> {
         target: &Arc<dyn Backend>,
         lease: &KeyLease,
     ) -> Result<(), CopyError> {
+        let attributes = self.attributes_of(from).await?;
         let bytes = self.open(from).await.map_err(CopyError::Source)?;
         let to = lease.key.backend_key(self.cluster());
-        let attributes = self.attributes_of(from).await;
         store(&**target, &to, &attributes, self.blob.size_bytes, bytes).await
     }
 }
@@ -183,16 +192,12 @@ pub async fn open_copy(
     Ok(verified(object.stream, expected))
 }
 
-/// The attributes to store a new copy with: those of the first copy, and by now the version.
+/// The bucket and the key for a new copy. `blob_label` adds the rest.
 pub fn attributes(owner: &BlobOwner, bucket: Option<&Bucket>) -> BlobAttributes {
-    let (key, version) = match owner {
-        BlobOwner::Version { key, version, .. } => (key, version.to_string()),
-        BlobOwner::Part { key, .. } => (key, String::new()),
-    };
+    let (BlobOwner::Version { key, .. } | BlobOwner::Part { key, .. }) = owner;
     BlobAttributes {
         bucket: bucket.map_or_else(String::new, |row| row.name.to_string()),
         key: key.as_str().to_owned(),
-        version,
         ..BlobAttributes::default()
     }
 }

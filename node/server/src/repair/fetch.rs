@@ -17,11 +17,13 @@ use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
 use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::label;
 use vaultaire_storage::pipeline::compress::compressed;
 use vaultaire_storage::pipeline::seal::{self, MasterKey};
 use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 
 use crate::backends::blob_copy::{self, CopyError};
+use crate::backends::blob_label;
 use crate::regions::RegionClients;
 use crate::regions::holders::{Holders, Holding, Rests, SharedBlob};
 use crate::regions::pace::paced;
@@ -171,13 +173,21 @@ impl BlobRepair<'_> {
         let prepared = async {
             let bucket =
                 queries::bucket_by_id(context.proposer.catalog(), STALE, self.owner.bucket());
-            let attributes = blob_copy::attributes(&self.owner, bucket.await?.as_ref());
+            let names = blob_copy::attributes(&self.owner, bucket.await?.as_ref());
+            let attributes = blob_label::complete(context, (blob, self.copy), names).await?;
             let lease = blob_copy::reserve_key(&context.epochs, self.shard).await?;
             Ok::<_, Error>((attributes, lease, context.registry.get(to)?))
         };
         let (mut attributes, lease, target) = prepared.await.map_err(CopyError::Other)?;
-        // A blob's key has one nonce for its names, and the first copy has used that for another text.
+
+        // Without an envelope a blob's key seals only one name, and the first copy has used it.
         attributes.sealed_name = blob.sealing.as_ref().map(|_| Vec::new());
+        if let Some((master, sealing)) = master.zip(blob.sealing.as_ref())
+            && attributes.envelope.is_some()
+        {
+            attributes = label::seal(&attributes, master, &sealing.salt);
+        }
+
         let key = lease.key.backend_key(context.proposer.catalog().cluster().cluster);
         let bytes = as_stored(blob, master, plain);
         blob_copy::store(&*target, &key, &attributes, blob.size_bytes, bytes).await?;
@@ -240,6 +250,7 @@ mod tests {
             copies: Vec::new(),
             sealing: Some(sealing),
             compression: None,
+            block_checksums: Vec::new(),
         };
         let stored =
             |master: &MasterKey, plain| as_stored(&blob, Some(master), one_chunk_stream(plain));

@@ -73,7 +73,14 @@ pub(super) fn location() -> Location {
 
 pub(super) fn blob() -> Blob {
     let (size_bytes, crc64nvme) = (1_048_576, 0x0123_4567_89ab_cdef);
-    Blob { size_bytes, crc64nvme, copies: vec![location()], sealing: None, compression: None }
+    Blob {
+        size_bytes,
+        crc64nvme,
+        copies: vec![location()],
+        sealing: None,
+        compression: None,
+        block_checksums: Vec::new(),
+    }
 }
 
 pub(super) fn sealed_blob() -> Blob {

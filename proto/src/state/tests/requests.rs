@@ -49,6 +49,7 @@ impl Script {
             copies: vec![Location { backend: BACKEND, key }],
             sealing: None,
             compression,
+            block_checksums: Vec::new(),
         }
     }
 

@@ -120,7 +120,14 @@ impl Shard {
         let key =
             BlobKey { generation: 1, shard: SHARD, node: NODE, epoch, seq, form: BlobForm::Single };
         let copies = vec![Location { backend: BACKEND, key }];
-        Blob { size_bytes: 10, crc64nvme: seq, copies, sealing: None, compression: None }
+        Blob {
+            size_bytes: 10,
+            crc64nvme: seq,
+            copies,
+            sealing: None,
+            compression: None,
+            block_checksums: Vec::new(),
+        }
     }
 
     pub fn put_of(&mut self, key: &str) -> PutVersion {

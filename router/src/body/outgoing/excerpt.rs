@@ -142,6 +142,7 @@ mod tests {
                 copies: Vec::new(),
                 sealing: None,
                 compression: None,
+                block_checksums: Vec::new(),
             },
         };
         let parts = vec![part(1, 10), part(3, 5), part(4, 10)];

@@ -57,6 +57,7 @@ async fn world(backends: Vec<(Arc<dyn Backend>, Bytes)>, bytes: Bytes) -> World 
         copies,
         sealing: None,
         compression: None,
+        block_checksums: Vec::new(),
     };
     let epochs = Epochs::new(catalog.clone(), clock.clone(), NodeId(1), 1);
     let settings = Settings::new(Arc::default());
@@ -232,5 +233,28 @@ async fn a_range_of_a_compressed_blob_passes_over_a_damaged_table_or_frame() {
         });
         assert!(read(&world, 5..550_000).await.unwrap() == content.slice(5..550_000));
         assert_eq!(world.ctx.settings.targets.damaged.take(), [world.blob.copies[0]].into());
+    }
+}
+
+#[tokio::test]
+async fn a_corrupt_block_is_read_from_another_copy() {
+    let bytes = pattern(900_000);
+    let mut corrupt = bytes.to_vec();
+    corrupt[800_000] ^= 1;
+    let mut hasher = blocks::BlockHasher::for_object();
+    hasher.update(&bytes);
+
+    for range in [0..900_000, 5..850_000, 799_999..800_001] {
+        let first: Arc<dyn Backend> = Arc::new(memory(1));
+        let copies = vec![(first, corrupt.clone().into()), (Arc::new(memory(2)), bytes.clone())];
+        let mut world = world(copies, bytes.clone()).await;
+        world.blob.block_checksums = hasher.finish();
+
+        let expected = bytes.slice(range.start as usize..range.end as usize);
+        assert!(read(&world, range.clone()).await.unwrap() == expected);
+        assert_eq!(world.ctx.settings.targets.damaged.take(), [world.blob.copies[0]].into());
+
+        world.blob.copies.truncate(1);
+        assert!(read(&world, range).await.is_err());
     }
 }

@@ -21,6 +21,7 @@ pub fn clients(name: &str, config: &S3Config, http: Http) -> Result<Clients, Err
     let credentials = credentials::of(name, config)?;
     let raw = RawClient {
         http: connector.store(),
+        bucket: config.bucket.clone(),
         bucket_url,
         signer: Signer::Amazon {
             region: config.region.clone(),

@@ -8,14 +8,17 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use object_store::{Attribute, AttributeValue};
 
 use crate::backend::{BackendKind, BlobAttributes};
+use crate::envelope::Envelope;
 
 const BUCKET: &str = "vaultaire-bucket";
 const KEY: &str = "vaultaire-key-base64";
 const VERSION: &str = "vaultaire-version";
 const SIZE: &str = "vaultaire-size";
+const ENVELOPE: &str = "vaultaire-envelope";
+const SEALED_NAME: &str = "vaultaire-sealed-name";
 
-/// All user metadata of a blob must stay below 2 KB; a key of 1,024 bytes still fits.
-const VALUE_BYTES_MAX: usize = 1400;
+/// All user metadata of a blob must stay below 2 KB; a key of 1,024 bytes still fits, also sealed.
+const VALUE_BYTES_MAX: usize = 1700;
 
 /// Names of metadata at Azure are words of programs, without hyphens.
 fn at_azure(name: &str) -> Cow<'static, str> {
@@ -37,6 +40,16 @@ pub fn to_metadata(attributes: &BlobAttributes, kind: BackendKind) -> object_sto
             metadata.insert(Attribute::Metadata(name_at(kind, name)), AttributeValue::from(value));
         }
     };
+
+    // Releases that know no envelope read only plain names.
+    if let Some(envelope) = attributes.envelope {
+        insert(ENVELOPE, URL_SAFE_NO_PAD.encode(envelope.encode()));
+        if let Some(sealed) = attributes.sealed_name.as_ref().filter(|name| !name.is_empty()) {
+            insert(SEALED_NAME, URL_SAFE_NO_PAD.encode(sealed));
+            return metadata;
+        }
+    }
+
     insert(BUCKET, attributes.bucket.clone());
     insert(KEY, URL_SAFE_NO_PAD.encode(&attributes.key));
     insert(VERSION, attributes.version.clone());
@@ -55,22 +68,28 @@ pub fn from_metadata(metadata: &object_store::Attributes) -> BlobAttributes {
         let value = value.or_else(|| metadata.get(&Attribute::Metadata(at_azure(name))));
         value.map(|value| value.as_ref().to_owned()).unwrap_or_default()
     };
-    let key = URL_SAFE_NO_PAD.decode(text(KEY)).ok();
+    let bytes = |name| URL_SAFE_NO_PAD.decode(text(name)).ok().filter(|bytes| !bytes.is_empty());
+    let key = bytes(KEY);
     BlobAttributes {
         bucket: text(BUCKET),
         key: key.and_then(|key| String::from_utf8(key).ok()).unwrap_or_default(),
         version: text(VERSION),
         size_bytes: text(SIZE).parse().ok(),
         content_type: metadata.get(&Attribute::ContentType).map(|value| value.as_ref().to_owned()),
-        sealed_name: None,
+        sealed_name: bytes(SEALED_NAME),
+        envelope: bytes(ENVELOPE).and_then(|bytes| Envelope::decode(&bytes)),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use vaultaire_proto::TimeMs;
+    use vaultaire_proto::object::Blob;
 
     use super::*;
+    use crate::label;
+    use crate::pipeline::seal::MasterKey;
 
     proptest! {
         #[test]
@@ -82,6 +101,7 @@ mod tests {
                 size_bytes: size,
                 content_type: Some("text/plain".to_owned()),
                 sealed_name: None,
+                envelope: None,
             };
             for kind in [BackendKind::S3, BackendKind::Azure, BackendKind::Google] {
                 let metadata = to_metadata(&attributes, kind);
@@ -91,6 +111,27 @@ mod tests {
                 prop_assert_eq!(&from_metadata(&metadata), &attributes);
             }
         }
+    }
+
+    #[test]
+    fn a_store_gets_only_the_sealed_name_of_an_encrypted_object() {
+        let master = MasterKey::new(1, [7; 32]);
+        let names = BlobAttributes {
+            bucket: "b".repeat(63),
+            key: "k".repeat(1024),
+            version: format!("part 10000 of upload {}", "u".repeat(64)),
+            size_bytes: Some(5 << 30),
+            envelope: Some(Envelope::of(&Blob::default(), TimeMs(1))),
+            ..BlobAttributes::default()
+        };
+
+        let sealed = label::seal(&names, &master, &[3; 32]);
+        let stored = from_metadata(&to_metadata(&sealed, BackendKind::S3));
+        assert!(stored.key.is_empty() && stored.bucket.is_empty());
+        assert_eq!(stored.envelope, names.envelope);
+
+        let opened = label::open(&stored.sealed_name.unwrap(), &master, &[3; 32]).unwrap();
+        assert_eq!(opened.key, names.key);
     }
 
     #[test]

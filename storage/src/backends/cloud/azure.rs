@@ -41,6 +41,7 @@ pub fn clients(name: &str, config: &AzureConfig, http: Http) -> Result<Clients, 
     };
     Clients::new(name, build, |store| RawClient {
         http: connector.store(),
+        bucket: config.container.clone(),
         bucket_url: format!("{endpoint}/{}", config.container),
         signer: Signer::Azure {
             account: config.account.clone(),

@@ -31,7 +31,7 @@ const UPLOAD_RETRIES_FOR_MAX: Duration = Duration::from_secs(900);
 /// What is escaped in a signed query, and in a signed path.
 pub const ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-const ENCODED_PATH: &AsciiSet = &ENCODED.remove(b'/');
+pub const ENCODED_PATH: &AsciiSet = &ENCODED.remove(b'/');
 
 /// What the library's clients of all providers can do.
 pub trait Client: ObjectStore + PaginatedListStore + MultipartStore {}
@@ -110,6 +110,7 @@ impl Http {
 /// What is needed to send a request without the library.
 pub struct RawClient {
     pub http: HttpClient,
+    pub bucket: String,
     pub bucket_url: String,
     pub signer: Signer,
 }

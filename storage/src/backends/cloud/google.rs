@@ -28,6 +28,7 @@ pub fn clients(name: &str, config: &GoogleConfig, http: Http) -> Result<Clients,
     };
     Clients::new(name, build, |store| RawClient {
         http: connector.store(),
+        bucket: config.bucket.clone(),
         bucket_url: format!("{}/{}", config.endpoint(), config.bucket),
         signer: Signer::Google(Arc::clone(store.credentials())),
     })

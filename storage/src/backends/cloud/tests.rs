@@ -195,7 +195,7 @@ async fn a_known_backend_opens_while_its_endpoint_is_down_and_is_proved_later() 
     let body = || one_chunk_stream(Bytes::from_static(b"x"));
     let refused = put(&cloud, "w/1", body()).await;
     assert!(matches!(refused, Err(Error::IdentityMismatch { .. })), "{refused:?}");
-    assert!(cloud.copy(&key("w/1"), &key("w/2")).await.is_err());
+    assert!(cloud.copy(&key("w/1"), &key("w/2"), &Default::default()).await.is_err());
     let ours = Identity::new("c", BackendId(1), 1).to_text();
     fake.objects.lock().insert("p/identity.json".to_owned(), ours.into());
     put(&cloud, "w/1", body()).await.unwrap();
@@ -289,7 +289,7 @@ async fn the_identity_is_no_blob() {
     let listed = cloud.list("", None, 10).await.unwrap();
     assert_eq!(listed, [ListedBlob { key: key("a"), size_bytes: 1 }]);
     assert!(cloud.delete(&key("identity.json")).await.is_err());
-    assert!(cloud.copy(&key("a"), &key("identity.json")).await.is_err());
+    assert!(cloud.copy(&key("a"), &key("identity.json"), &Default::default()).await.is_err());
     assert!(put(&cloud, "identity.json", one_chunk_stream(Bytes::new())).await.is_err());
     cloud.identify().await.unwrap();
     // Only this exact key is reserved. Below a folder it is a key like any other.
@@ -334,11 +334,11 @@ async fn a_copy_that_failed_under_status_200_is_repeated_or_told() {
         ("NoSuchKey", Class::Missing),
     ] {
         fail(&fake, "CopyObject", code);
-        let copied = cloud.copy(&key("from"), &key("to")).await;
+        let copied = cloud.copy(&key("from"), &key("to"), &Default::default()).await;
         assert_eq!(copied.as_ref().err().map(Error::class), Some(class), "{code}: {copied:?}");
     }
     *fake.late_errors.lock() = vec![("CopyObject", "ServiceUnavailable"); 2];
-    cloud.copy(&key("from"), &key("to")).await.unwrap();
+    cloud.copy(&key("from"), &key("to"), &Default::default()).await.unwrap();
     assert!(fake.late_errors.lock().is_empty());
     assert_eq!(fake.objects.lock()["p/to"], "x");
 }
@@ -456,4 +456,19 @@ async fn a_part_larger_than_the_budget_still_passes_and_room_is_given_back() {
         tokio::time::timeout(Duration::from_secs(1), dropped).await.unwrap_err();
     }
     assert!(fake.uploads.lock().is_empty(), "broken uploads are aborted");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_compressed_upload_reserves_only_the_size_of_its_object() {
+    let (_fake, cloud) = slow(8 * MIB).await;
+    let attributes = BlobAttributes { size_bytes: Some(600_000), ..BlobAttributes::default() };
+    let keys = [key("stalled"), key("other")];
+
+    let stalled = cloud.put(&keys[0], &attributes, None, Box::pin(futures::stream::pending()));
+    let other = cloud.put(&keys[1], &attributes, None, Box::pin(futures::stream::empty()));
+    tokio::select! {
+        biased;
+        ended = stalled => panic!("{ended:?}"),
+        stored = tokio::time::timeout(Duration::from_secs(60), other) => stored.unwrap().unwrap(),
+    };
 }

@@ -21,6 +21,7 @@ use super::observe::{Failure, watch};
 use super::parts::{Part, PartCutter};
 use crate::backend::{BlobAttributes, ByteStream, ExpectedLength, StoredBlob};
 use crate::error::Error;
+use crate::pipeline::checksum::crc64nvme_of;
 
 /// Bodies up to this size are one request, larger ones have parts of at least this size. Some
 /// stores require equal parts.
@@ -48,12 +49,13 @@ pub async fn put(
     let part_bytes = part_bytes(size_hint);
     let mut parts = PartCutter::of(body);
     // A whole part, so that a multipart upload need not reserve more while it holds these bytes.
-    let room =
-        cloud.budget.reserve(size_hint.map_or(part_bytes, |size| size.min(part_bytes))).await?;
+    let bound = size_hint.or(attributes.size_bytes.map(stored_bytes_max));
+    let room = cloud.budget.reserve(bound.map_or(part_bytes, |size| size.min(part_bytes))).await?;
     let first = parts.next(size_hint.map_or(PART_BYTES, |size| size.min(PART_BYTES))).await?;
     if first.is_last {
         length.check(parts.received_bytes)?;
-        put_whole(cloud, key, attributes, first).await?;
+        let attributes = attributes.with_checksum(|| crc64nvme_of(&first.chunks));
+        put_whole(cloud, key, &attributes, first).await?;
         return Ok(StoredBlob { size_bytes: parts.received_bytes });
     }
     length.check_so_far(parts.received_bytes)?;
@@ -71,6 +73,12 @@ pub async fn put(
         unfinished.abort().await;
     }
     stored
+}
+
+/// The length of a compressed body is unknown until its end. Compression and encryption together
+/// add less than this to the client's bytes.
+fn stored_bytes_max(content_bytes: u64) -> u64 {
+    content_bytes.saturating_add(content_bytes / 64 + 1024)
 }
 
 /// The size of parts with which the announced length does not exceed their number.

@@ -2,10 +2,12 @@
 //! without, and so does a name for which there is no room.
 
 use std::fs::File;
+use std::io;
 use std::os::fd::AsFd;
 use std::time::UNIX_EPOCH;
 
 use rustix::fs::{XattrFlags, fgetxattr, fsetxattr};
+use rustix::io::Errno;
 use vaultaire_proto::TimeMs;
 
 use crate::backend::BlobDescription;
@@ -25,12 +27,15 @@ pub fn write(file: &impl AsFd, label: &[u8]) {
     }
 }
 
-pub fn read(file: &File) -> BlobDescription {
+pub fn read(file: &File) -> io::Result<BlobDescription> {
     let modified = file.metadata().and_then(|found| found.modified()).ok();
     let since = modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
     let written = since.and_then(|since| u64::try_from(since.as_millis()).ok()).map(TimeMs);
     let mut label = vec![0; LABEL_BYTES_MAX];
-    let length = fgetxattr(file, NAME, &mut label[..]).unwrap_or_default();
+    let length = match fgetxattr(file, NAME, &mut label[..]) {
+        Err(Errno::NODATA | Errno::OPNOTSUPP) => 0,
+        read => read?,
+    };
     label.truncate(length);
-    BlobDescription { attributes: label::decode(&label).unwrap_or_default(), written }
+    Ok(BlobDescription { attributes: label::decode(&label).unwrap_or_default(), written })
 }

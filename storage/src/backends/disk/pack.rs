@@ -1,11 +1,12 @@
 //! Packs: small blobs of one epoch share a file, and so its syncs and its blocks. Nothing outside the
 //! disk knows of them, since each member keeps its own key.
 //!
-//! A pack is a table of slots, then the bytes and the label of each member. The number of a key tells its
+//! A pack is a table of slots, then a header, the bytes and the label of each member. The number of a key tells its
 //! pack and its slot, so there is no index to keep in memory or to rebuild after a crash. A key whose slot
 //! does not name it may have a file of its own.
 
 mod file;
+mod index;
 pub(super) mod read;
 pub(super) mod table;
 pub(super) mod writer;
@@ -20,7 +21,8 @@ use bytes::Bytes;
 use vaultaire_proto::{BackendKey, BlobKey};
 
 use crate::backend::BlobDescription;
-use table::{SLOTS, Table};
+use index::Index;
+use table::SLOTS;
 
 /// Larger blobs have files of their own. A pack of such members has 8 MiB.
 pub(super) const MEMBER_BYTES_MAX: u64 = 64 * 1024;
@@ -63,8 +65,10 @@ pub struct Member {
 
 /// Reads a pack without its disk. Returns the members that are whole, and how many are damaged.
 pub fn unpack(file: &File) -> io::Result<(Vec<Member>, usize)> {
-    let table = Table::read(file)?;
-    let (mut whole, mut damaged) = (Vec::new(), table.damaged());
+    let Index { table, is_complete } = Index::read(file)?;
+    let mut whole = Vec::new();
+    let mut damaged = table.damaged().max(usize::from(!is_complete));
+
     for entry in table.entries() {
         match entry.read(file)? {
             Some(record) => whole.push(Member {

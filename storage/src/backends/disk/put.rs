@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use crc_fast::{CrcAlgorithm, Digest};
 use futures::StreamExt;
 use futures::future::{Either, select};
 use vaultaire_proto::BackendKey;
@@ -15,8 +16,10 @@ use super::pack::{self, MEMBER_BYTES_MAX};
 use super::read::{self, FoundBlob};
 use super::root::{DiskRoot, IoKind};
 use super::upload::{CommitRace, Upload};
-use crate::backend::{ByteStream, ExpectedLength, StoredBlob, one_chunk_stream};
+use crate::backend::{BlobAttributes, ByteStream, ExpectedLength, StoredBlob, one_chunk_stream};
 use crate::error::Error;
+use crate::label;
+use crate::pipeline::checksum::crc64nvme_of;
 
 /// Bodies up to this size are written by one call, larger ones in batches of it.
 const BATCH_BYTES: u64 = 1024 * 1024;
@@ -35,7 +38,7 @@ struct Batch {
 pub async fn put(
     disk: &Disk,
     key: &BackendKey,
-    label: Vec<u8>,
+    attributes: &BlobAttributes,
     size_hint: Option<u64>,
     mut body: ByteStream,
 ) -> Result<StoredBlob, Error> {
@@ -45,6 +48,7 @@ pub async fn put(
     if batch.is_last {
         length.check(batch.size_bytes)?;
         let Batch { chunks, size_bytes, .. } = batch;
+        let label = label::encode(&attributes.with_checksum(|| crc64nvme_of(&chunks)));
         let fits_pack = size_bytes <= MEMBER_BYTES_MAX && disk.writes_packs.load(Ordering::Relaxed);
         if fits_pack && pack::writer::add(root, key, &chunks, &label).await? {
             return Ok(StoredBlob { size_bytes });
@@ -53,19 +57,25 @@ pub async fn put(
         return finish(root, key, label, write).await;
     }
     length.check_so_far(batch.size_bytes)?;
-    let upload = write_batches(root, length, body, batch).await?;
+    let mut crc = Box::new(Digest::new(CrcAlgorithm::Crc64Nvme));
+    let upload = write_batches(root, length, body, batch, &mut crc).await?;
+    let label = label::encode(&attributes.with_checksum(|| crc.finalize()));
     finish(root, key, label, move |_root, _key| Ok(upload)).await
 }
 
-/// The copy has no label: it belongs to another object, and this does not know which.
-pub async fn copy(disk: &Disk, from: &BackendKey, to: &BackendKey) -> Result<StoredBlob, Error> {
+pub async fn copy(
+    disk: &Disk,
+    from: &BackendKey,
+    to: &BackendKey,
+    attributes: &BlobAttributes,
+) -> Result<StoredBlob, Error> {
     match read::find(&disk.root, from).await? {
         FoundBlob::Member(record) => {
-            put(disk, to, Vec::new(), None, one_chunk_stream(record.bytes)).await
+            put(disk, to, attributes, None, one_chunk_stream(record.bytes)).await
         }
         FoundBlob::File { file, .. } => {
             let write = move |root: &_, to: &_| Upload::create(root)?.write_file(to, &file);
-            finish(&disk.root, to, Vec::new(), write).await
+            finish(&disk.root, to, label::encode(attributes), write).await
         }
     }
 }
@@ -119,12 +129,14 @@ async fn write_batches(
     length: ExpectedLength<'_>,
     mut body: ByteStream,
     first: Batch,
+    crc: &mut Digest,
 ) -> Result<Upload, Error> {
     let mut received_bytes = first.size_bytes;
     let mut upload = None;
     let mut batch = first;
     loop {
         let is_last = batch.is_last;
+        batch.chunks.iter().for_each(|chunk| crc.update(chunk));
         let writing = Box::pin(write_batch(root, length.key, upload.take(), batch.chunks));
         if is_last {
             let written = writing.await?;

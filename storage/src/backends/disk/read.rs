@@ -38,13 +38,18 @@ pub enum FoundBlob {
 
 /// Looks into the blob's pack, and then for its own file, which a damaged pack does not hide.
 pub async fn find(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<FoundBlob, Error> {
-    let damage = match pack::read::member(root, key).await {
-        Ok(Some(record)) => return Ok(FoundBlob::Member(record)),
-        absent => absent.err(),
-    };
-    let opened = Box::pin(open(root, key)).await;
-    let (file, size_bytes) = opened.map_err(|error| damage.unwrap_or(error))?;
-    Ok(FoundBlob::File { file, size_bytes })
+    if let Ok(Some(record)) = pack::read::member(root, key).await {
+        return Ok(FoundBlob::Member(record));
+    }
+
+    match Box::pin(open(root, key)).await {
+        Ok((file, size_bytes)) => Ok(FoundBlob::File { file, size_bytes }),
+        Err(error) => {
+            // This also reports an error that the first look into the pack has met.
+            let member = Box::pin(pack::read::lost_member(root, key)).await?;
+            member.map(FoundBlob::Member).ok_or(error)
+        }
+    }
 }
 
 /// Fails with `AGAIN` if it would wait for the disk.

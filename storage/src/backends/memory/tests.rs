@@ -32,7 +32,10 @@ async fn keeps_attributes() {
     let attributes =
         BlobAttributes { bucket: "b".to_owned(), key: "k".to_owned(), ..BlobAttributes::default() };
     backend.put(&key("a"), &attributes, None, one_chunk_stream(Bytes::new())).await.unwrap();
-    backend.copy(&key("a"), &key("b")).await.unwrap();
+    assert_eq!(backend.attributes(&key("a")).as_ref(), Some(&attributes));
+
+    let attributes = BlobAttributes { key: "copy".to_owned(), ..attributes };
+    backend.copy(&key("a"), &key("b"), &attributes).await.unwrap();
     assert_eq!(backend.attributes(&key("b")), Some(attributes));
 }
 

@@ -52,7 +52,7 @@ impl StoredBlob {
         });
         let copies =
             vec![Location { backend: BackendId(1), key: BlobKey::from_bytes(&[0; 30]).unwrap() }];
-        let blob = Blob { size_bytes, crc64nvme, copies, sealing: None, compression };
+        let blob = Blob { size_bytes, crc64nvme, copies, compression, ..Blob::default() };
         Self { blob, bytes, key: None, tables: FrameTables::default() }
     }
 

@@ -1,10 +1,11 @@
 //! Changes the file of one pack. Everything here blocks, and only the pack's one writer calls it.
 //!
 //! A crash before a sync may keep a slot without its bytes, or the reverse. Such a member was never
-//! acknowledged: it fails its checksum, and the sweep of its epoch removes it.
+//! acknowledged: the sweep of its epoch removes it, if its slot or its header has survived.
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
@@ -14,7 +15,8 @@ use rustix::fs::{AtFlags, FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use vaultaire_proto::TimeMs;
 
-use super::table::{Entry, Slot, TABLE_BYTES, Table, read_padded};
+use super::index::Index;
+use super::table::{Entry, HEADER_BYTES, Slot, TABLE_BYTES, Table, read_padded};
 use crate::backends::disk::directories::Folder;
 use crate::backends::disk::layout::file_name;
 use crate::backends::disk::root::DiskRoot;
@@ -33,6 +35,26 @@ pub struct NewMember {
     pub number: u64,
     pub chunks: Vec<Bytes>,
     pub label: Vec<u8>,
+}
+
+impl NewMember {
+    fn pieces(&self) -> impl Iterator<Item = &[u8]> {
+        self.chunks.iter().map(|chunk| &chunk[..]).chain([&self.label[..]])
+    }
+
+    fn entry(&self, offset: u64, written: TimeMs) -> Entry {
+        let mut crc = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+        self.pieces().for_each(|piece| crc.update(piece));
+
+        Entry {
+            number: self.number,
+            offset,
+            size_bytes: self.chunks.iter().map(|chunk| chunk.len() as u64).sum(),
+            label_bytes: self.label.len() as u64,
+            written,
+            crc32c: crc.finalize() as u32,
+        }
+    }
 }
 
 pub struct PackFile<'disk> {
@@ -85,34 +107,31 @@ impl<'disk> PackFile<'disk> {
         let ends = self.table.entries().map(|entry| entry.offset + entry.length());
         let start = ends.fold(self.file.metadata()?.len().max(TABLE_BYTES), u64::max);
         let written = TimeMs(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64);
-        let (before, mut pieces, mut offset) = (self.table.clone(), Vec::new(), start);
+        let before = self.table.clone();
+        let mut records = Vec::new();
         let mut added = Vec::with_capacity(members.len());
-        for NewMember { number, chunks, label } in members {
-            let is_free = u32::try_from(offset).is_ok() && self.is_free(*number);
+
+        for member in members {
+            let offset = start + records.len() as u64 + HEADER_BYTES;
+            let is_free = u32::try_from(offset).is_ok() && self.is_free(member.number);
             added.push(is_free);
             if is_free {
-                let mut crc = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
-                let own = chunks.iter().map(|chunk| &chunk[..]).chain([&label[..]]);
-                pieces.extend(own.inspect(|piece| crc.update(piece)));
-                let entry = Entry {
-                    number: *number,
-                    offset,
-                    size_bytes: chunks.iter().map(|chunk| chunk.len() as u64).sum(),
-                    label_bytes: label.len() as u64,
-                    written,
-                    crc32c: crc.finalize() as u32,
-                };
+                let entry = member.entry(offset, written);
                 self.table.set(&entry);
-                offset += entry.length();
+                records.reserve((HEADER_BYTES + entry.length()) as usize);
+                records.extend_from_slice(&entry.encode());
+                member.pieces().for_each(|piece| records.extend_from_slice(piece));
             }
         }
-        let stored = self.file.write_all_at(&pieces.concat(), start);
+
+        let stored = self.file.write_all_at(&records, start);
         let stored = stored.and_then(|()| self.table.write(&self.file)).and_then(|()| self.sync());
         if stored.is_err() {
             self.table = before;
             let _left_to_the_sweep = self.table.write(&self.file);
+            let _left_to_the_sweep = self.file.set_len(start);
         }
-        if self.table.is_empty() {
+        if self.table.is_empty() && start == TABLE_BYTES {
             let _harmless = self.unlink();
         }
         stored.map(|()| added)
@@ -120,7 +139,10 @@ impl<'disk> PackFile<'disk> {
 
     /// Removes members with one sync, and erases their bytes. Tells for each whether the pack had it.
     pub fn remove(mut self, numbers: &[u64]) -> io::Result<Vec<bool>> {
-        let (before, mut removed) = (self.table.clone(), Vec::new());
+        let Index { table, is_complete } = Index::read(&self.file)?;
+        let before = std::mem::replace(&mut self.table, table);
+        let mut removed = Vec::new();
+
         for number in numbers {
             match self.table.slot(*number) {
                 Slot::Taken(entry) if entry.number == *number => removed.push(entry),
@@ -129,15 +151,21 @@ impl<'disk> PackFile<'disk> {
             }
             self.table.clear(*number);
         }
-        if self.table.is_empty() {
+
+        if is_complete && self.table.is_empty() {
             self.unlink()?;
-        } else if self.table == before {
+        } else if self.table == before && removed.is_empty() {
             // A deletion is repeated if it was killed before its sync.
             self.sync()?;
-        } else if !(self.is_half_dead()? && self.compact()?) {
+        } else if !(is_complete && self.is_half_dead()? && self.compact()?) {
             self.table.write(&self.file)?;
             removed.iter().try_for_each(|entry| self.erase(entry))?;
             self.sync()?;
+        }
+
+        if !is_complete && self.table.entries().next().is_none() {
+            tracing::warn!(backend = %self.root.id, pack = self.path,
+                "a pack is kept, because it has bytes that its index does not account for");
         }
         let had = |number: &u64| removed.iter().any(|entry| entry.number == *number);
         Ok(numbers.iter().map(had).collect())
@@ -162,8 +190,9 @@ impl<'disk> PackFile<'disk> {
     /// Frees the blocks that the member has alone, and zeroes its share of others.
     fn erase(&self, entry: &Entry) -> io::Result<()> {
         let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        rustix::fs::fallocate(&self.file, punch, entry.offset, entry.length())
-            .or_else(|_| self.file.write_all_at(&vec![0; entry.length() as usize], entry.offset))
+        let Range { start, end } = entry.footprint(&self.file)?;
+        rustix::fs::fallocate(&self.file, punch, start, end - start)
+            .or_else(|_| self.file.write_all_at(&vec![0; (end - start) as usize], start))
     }
 
     fn unlink(&self) -> io::Result<()> {
@@ -175,11 +204,10 @@ impl<'disk> PackFile<'disk> {
         Ok(())
     }
 
-    /// Nobody knows where the bytes of a damaged slot are, so all are kept while there is one.
     fn is_half_dead(&self) -> io::Result<bool> {
-        let live_bytes: u64 = self.table.entries().map(|entry| entry.length()).sum();
+        let live_bytes: u64 = self.table.entries().map(|entry| HEADER_BYTES + entry.length()).sum();
         let dead_bytes = self.file.metadata()?.len().saturating_sub(TABLE_BYTES + live_bytes);
-        Ok(dead_bytes >= live_bytes.max(DEAD_BYTES_MIN) && self.table.damaged() == 0)
+        Ok(dead_bytes >= live_bytes.max(DEAD_BYTES_MIN))
     }
 
     /// Replaces the file by one with only the members. Readers finish in the former one. Returns false if
@@ -203,9 +231,11 @@ impl<'disk> PackFile<'disk> {
         let file = File::from(rustix::fs::openat(&self.root.incoming, aside, flags, PRIVATE)?);
         let (mut table, mut offset) = (self.table.clone(), TABLE_BYTES);
         for entry in self.table.entries() {
-            file.write_all_at(&read_padded(&self.file, entry.offset, entry.length())?, offset)?;
-            table.set(&Entry { offset, ..entry });
-            offset += entry.length();
+            let record = read_padded(&self.file, entry.offset, entry.length())?;
+            let moved = Entry { offset: offset + HEADER_BYTES, ..entry };
+            file.write_all_at(&[&moved.encode()[..], &record].concat(), offset)?;
+            table.set(&moved);
+            offset = moved.offset + moved.length();
         }
         table.write(&file)?;
         file.sync_data()

@@ -10,6 +10,7 @@ use rustix::io::Errno;
 use vaultaire_proto::BackendKey;
 
 use super::Seat;
+use super::index::Index;
 use super::table::{Record, SLOT_BYTES, Slot, Table};
 use crate::backends::disk::read::{open_cached, read_cached};
 use crate::backends::disk::root::{DiskRoot, IoKind};
@@ -25,18 +26,30 @@ pub async fn member(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<Option<Rec
         return Ok(found);
     }
     let key = key.clone();
-    Box::pin(root.blocking(IoKind::Read, "get", move |root| from_disk(root, &seat, &key))).await
+    Box::pin(
+        root.blocking(IoKind::Read, "get", move |root| from_disk(root, &seat, &key, Table::read)),
+    )
+    .await
+}
+
+/// Looks for a member that the table of its pack has lost. This may read the whole pack.
+pub async fn lost_member(root: &Arc<DiskRoot>, key: &BackendKey) -> Result<Option<Record>, Error> {
+    let Some(seat) = Seat::of(key) else { return Ok(None) };
+    let key = key.clone();
+    let rebuild = |file: &File| Ok(Index::read(file)?.table);
+    root.blocking(IoKind::Read, "get", move |root| from_disk(root, &seat, &key, rebuild)).await
 }
 
 /// The number and the size of each member of the pack at this path. Blocks.
 pub fn sizes(root: &DiskRoot, path: &str) -> io::Result<Vec<(u64, u64)>> {
     let Some(file) = open(root, path)? else { return Ok(Vec::new()) };
-    Ok(Table::read(&file)?.entries().map(|entry| (entry.number, entry.size_bytes)).collect())
+    Ok(Index::read(&file)?.table.entries().map(|entry| (entry.number, entry.size_bytes)).collect())
 }
 
 /// Whether a pack is known to have this blob. Blocks.
 pub fn has(root: &DiskRoot, key: &BackendKey) -> bool {
-    Seat::of(key).is_some_and(|seat| matches!(from_disk(root, &seat, key), Ok(Some(_))))
+    Seat::of(key)
+        .is_some_and(|seat| matches!(from_disk(root, &seat, key, Table::read), Ok(Some(_))))
 }
 
 /// The page cache has no clear answer.
@@ -75,11 +88,16 @@ fn from_cached_file(root: &DiskRoot, file: &File, seat: &Seat) -> Result<Option<
     }
 }
 
-fn from_disk(root: &DiskRoot, seat: &Seat, key: &BackendKey) -> Result<Option<Record>, Error> {
+fn from_disk(
+    root: &DiskRoot,
+    seat: &Seat,
+    key: &BackendKey,
+    read_table: fn(&File) -> io::Result<Table>,
+) -> Result<Option<Record>, Error> {
     let failed = |error| Error::file(root.id, "read the pack of", key.as_str(), error);
     let Some(file) = open(root, &seat.path).map_err(failed)? else { return Ok(None) };
     for _look in 0..LOOKS {
-        match Table::read(&file).map_err(failed)?.slot(seat.number) {
+        match read_table(&file).map_err(failed)?.slot(seat.number) {
             Slot::Taken(entry) if entry.number == seat.number => {
                 if let Some(record) = entry.read(&file).map_err(failed)? {
                     return Ok(Some(record));

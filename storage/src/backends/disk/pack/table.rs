@@ -27,6 +27,10 @@ use crate::label;
 pub const SLOTS: usize = 128;
 pub const SLOT_BYTES: usize = 32;
 pub const TABLE_BYTES: u64 = (SLOTS * SLOT_BYTES) as u64;
+
+/// A copy of its slot precedes each member.
+pub const HEADER_BYTES: u64 = SLOT_BYTES as u64;
+
 const FORMAT: u8 = 1;
 const CHECKED_BYTES: usize = SLOT_BYTES - 4;
 
@@ -70,7 +74,7 @@ impl Slot {
             return Self::Empty;
         }
         let (mut fields, mut check) = slot.split_at(CHECKED_BYTES);
-        if crc32c(fields) != check.get_u32_le() || fields.get_u8() != FORMAT {
+        if fields.get_u8() != FORMAT || crc32c(&slot[..CHECKED_BYTES]) != check.get_u32_le() {
             return Self::Damaged;
         }
         Self::Taken(Entry {
@@ -95,8 +99,36 @@ impl Entry {
         Ok(self.check(read_padded(file, self.offset, self.length())?.into()))
     }
 
+    pub fn encode(&self) -> [u8; SLOT_BYTES] {
+        let mut slot = [0; SLOT_BYTES];
+        let (checked, mut check) = slot.split_at_mut(CHECKED_BYTES);
+        let mut fields = &mut *checked;
+        fields.put_u8(FORMAT);
+        fields.put_u64_le(self.number);
+        fields.put_uint_le(self.offset, 4);
+        fields.put_uint_le(self.size_bytes, 3);
+        fields.put_uint_le(self.label_bytes, 2);
+        fields.put_uint_le(self.written.0, 6);
+        fields.put_u32_le(self.crc32c);
+        check.put_u32_le(crc32c(checked));
+        slot
+    }
+
+    /// The member's range in the file, with its header if it has one.
+    pub fn footprint(&self, file: &File) -> io::Result<Range<u64>> {
+        let end = self.offset + self.length();
+        let start = self.offset.saturating_sub(HEADER_BYTES);
+        let has_header =
+            start >= TABLE_BYTES && read_padded(file, start, HEADER_BYTES)? == self.encode();
+        Ok(if has_header { start..end } else { self.offset..end })
+    }
+
+    pub fn matches(&self, record: &[u8]) -> bool {
+        record.len() as u64 == self.length() && crc32c(record) == self.crc32c
+    }
+
     pub fn check(&self, mut bytes: Bytes) -> Option<Record> {
-        if bytes.len() as u64 != self.length() || crc32c(&bytes) != self.crc32c {
+        if !self.matches(&bytes) {
             return None;
         }
         let label = bytes.split_off(self.size_bytes as usize);
@@ -141,20 +173,19 @@ impl Table {
     }
 
     pub fn set(&mut self, entry: &Entry) {
-        let (checked, mut check) = self.0[Slot::place(entry.number)].split_at_mut(CHECKED_BYTES);
-        let mut fields = &mut *checked;
-        fields.put_u8(FORMAT);
-        fields.put_u64_le(entry.number);
-        fields.put_uint_le(entry.offset, 4);
-        fields.put_uint_le(entry.size_bytes, 3);
-        fields.put_uint_le(entry.label_bytes, 2);
-        fields.put_uint_le(entry.written.0, 6);
-        fields.put_u32_le(entry.crc32c);
-        check.put_u32_le(crc32c(checked));
+        self.0[Slot::place(entry.number)].copy_from_slice(&entry.encode());
     }
 
     pub fn clear(&mut self, number: u64) {
         self.0[Slot::place(number)].fill(0);
+    }
+
+    pub fn clear_damaged(&mut self) {
+        for slot in self.0.chunks_exact_mut(SLOT_BYTES) {
+            if Slot::decode(slot) == Slot::Damaged {
+                slot.fill(0);
+            }
+        }
     }
 
     fn slots(&self) -> impl Iterator<Item = Slot> {

@@ -191,17 +191,50 @@ async fn damage_stays_with_its_member() {
     }
     let mut file = fs::read(packed.first_pack()).unwrap();
     // The bytes of the first, the offset of the second, and the empty slot of the third.
-    for place in [TABLE_BYTES as usize, SLOT_BYTES + 9, 2 * SLOT_BYTES] {
+    for place in [TABLE_BYTES as usize + SLOT_BYTES, SLOT_BYTES + 9, 2 * SLOT_BYTES] {
         file[place] ^= 64;
     }
     fs::write(packed.first_pack(), file).unwrap();
     let (whole, damaged) = unpack(&File::open(packed.first_pack()).unwrap()).unwrap();
-    assert_eq!((whole.len(), whole[0].number, damaged), (1, 3, 3));
-    for number in [0, 1] {
-        assert!(matches!(packed.get(number).await, Err(Error::Corrupt { .. })));
-        packed.delete(number).await;
+    assert_eq!((whole.len(), whole[0].number, damaged), (2, 1, 1));
+    assert!(matches!(packed.get(0).await, Err(Error::Corrupt { .. })));
+    packed.delete(0).await;
+    packed.assert_holds(&[(1, 100), (2, LARGE), (3, 100)].into()).await;
+}
+
+#[tokio::test]
+async fn a_destroyed_table_is_rebuilt_from_the_members() {
+    for filler in [0, 0xa5] {
+        let packed = PackedDisk::new().await;
+        packed.fill(0..20, 4000).await;
+        packed.delete(0).await;
+
+        let mut file = fs::read(packed.first_pack()).unwrap();
+        file[..TABLE_BYTES as usize].fill(filler);
+        fs::write(packed.first_pack(), file).unwrap();
+
+        for first in 1..20 {
+            packed.assert_holds(&(first..20).map(|number| (number, 4000)).collect()).await;
+            packed.delete(first).await;
+        }
+        assert!(!packed.first_pack().exists());
     }
-    packed.assert_holds(&[(2, LARGE), (3, 100)].into()).await;
+}
+
+#[tokio::test]
+async fn members_without_a_slot_and_a_header_are_kept() {
+    let packed = PackedDisk::new().await;
+    packed.put(0, 1).await.unwrap();
+    let lost = content(1, 50_000);
+    fs::write(packed.first_pack(), [&[0; TABLE_BYTES as usize][..], &lost].concat()).unwrap();
+
+    packed.delete(0).await;
+    packed.fill(2..4, 100).await;
+    packed.delete(2).await;
+    packed.delete(3).await;
+
+    let file = fs::read(packed.first_pack()).unwrap();
+    assert!(file[TABLE_BYTES as usize..].starts_with(&lost));
 }
 
 #[test]

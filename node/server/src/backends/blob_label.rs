@@ -1,0 +1,77 @@
+//! Completes the label of a new copy from the rows. Repair, moves and packs all call this, so every
+//! copy carries the time, the part and the checksum of its blob.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::command::level::ENVELOPE_LEVEL;
+use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
+use vaultaire_proto::row::{BlobOwner, BlobState};
+use vaultaire_proto::{Catalog, Consistency};
+use vaultaire_storage::backend::BlobAttributes;
+use vaultaire_storage::envelope::Envelope;
+
+use crate::workers::WorkerContext;
+
+/// `names` has the bucket and the key, sealed if the blob is encrypted. `copy` is an existing copy.
+pub async fn complete(
+    context: &WorkerContext,
+    (blob, copy): (&Blob, Location),
+    names: BlobAttributes,
+) -> Result<BlobAttributes, Error> {
+    let catalog = context.proposer.catalog();
+    let row = queries::blob_row(catalog, Consistency::Stale, copy).await?;
+
+    // The copy of a blob that was deleted meanwhile is refused, and must not be salvaged.
+    let Some(BlobState::Live(owner)) = row.map(|row| row.state) else {
+        return Ok(BlobAttributes::default());
+    };
+
+    let (version, created) = if let BlobOwner::Part { upload, number, .. } = &owner {
+        (format!("part {number} of upload {upload}"), context.proposer.clock().now())
+    } else if let Some(version) = version_of(catalog, Consistency::Stale, &owner).await? {
+        (version_label(&version, copy), version.modified)
+    } else {
+        return Ok(BlobAttributes::default());
+    };
+
+    Ok(BlobAttributes {
+        version,
+        size_bytes: Some(blob.content_bytes()),
+        envelope: catalog.supports(ENVELOPE_LEVEL).then(|| Envelope::of(blob, created)),
+        ..names
+    })
+}
+
+/// Names the version, and the part that has this copy if the version has several.
+pub fn version_label(version: &Version, copy: Location) -> String {
+    match &version.body {
+        Body::Parts(parts) if parts.len() > 1 => {
+            let part = parts.iter().find(|part| part.blob.copies.contains(&copy));
+            format!("part {} of version {}", part.map_or(0, |part| part.number), version.id)
+        }
+        Body::Whole(_) | Body::Parts(_) | Body::Manifest { .. } | Body::Original { .. } => {
+            version.id.to_string()
+        }
+    }
+}
+
+/// The version that owns a blob, with its parts.
+pub async fn version_of(
+    catalog: &dyn Catalog,
+    consistency: Consistency,
+    owner: &BlobOwner,
+) -> Result<Option<Version>, Error> {
+    let BlobOwner::Version { bucket, key, version } = owner else { return Ok(None) };
+
+    // A version of an unversioned bucket is found only as the null version.
+    for selector in [VersionSelector::Id(*version), VersionSelector::Null] {
+        let found = queries::version(catalog, consistency, *bucket, key.clone(), Some(selector));
+        if let Some(VersionEntry::Object(found)) = found.await?
+            && found.id == *version
+        {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}

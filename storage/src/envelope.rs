@@ -1,0 +1,97 @@
+//! The facts that recovery needs to use a blob without its row. They are stored with the blob's names,
+//! in a label or in the metadata of a store, and contain nothing secret.
+//!
+//! | Bytes, little-endian | |
+//! |---|---|
+//! | 0 | the format, 1 |
+//! | 1 | flags: 1 compressed, 2 encrypted, 4 has a checksum |
+//! | 2 to 7 | when the object was written, in milliseconds |
+//! | 8 to 15 | the CRC-64/NVME of the stored bytes |
+
+use bytes::{Buf, BufMut};
+use vaultaire_proto::TimeMs;
+use vaultaire_proto::object::Blob;
+
+pub const ENVELOPE_BYTES: usize = 16;
+
+const FORMAT: u8 = 1;
+const COMPRESSED: u8 = 1;
+const ENCRYPTED: u8 = 2;
+const HAS_CHECKSUM: u8 = 4;
+const TIME_BYTES: usize = 6;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Envelope {
+    /// When the object was written. A move or a repair does not make it newer.
+    pub created: TimeMs,
+    pub is_compressed: bool,
+    pub is_encrypted: bool,
+    /// Of the stored bytes. A PUT does not know it in advance, so the backend adds it if it writes
+    /// the envelope after it has seen the whole body.
+    pub crc64nvme: Option<u64>,
+}
+
+impl Envelope {
+    /// For a body whose encoding is not decided yet.
+    pub fn new(created: TimeMs) -> Self {
+        Self { created, is_compressed: false, is_encrypted: false, crc64nvme: None }
+    }
+
+    pub fn of(blob: &Blob, created: TimeMs) -> Self {
+        Self {
+            created,
+            is_compressed: blob.compression.is_some(),
+            is_encrypted: blob.sealing.is_some(),
+            crc64nvme: Some(blob.crc64nvme),
+        }
+    }
+
+    pub fn encode(self) -> [u8; ENVELOPE_BYTES] {
+        let flags = u8::from(self.is_compressed) * COMPRESSED
+            + u8::from(self.is_encrypted) * ENCRYPTED
+            + u8::from(self.crc64nvme.is_some()) * HAS_CHECKSUM;
+
+        let mut encoded = [0; ENVELOPE_BYTES];
+        let mut fields = &mut encoded[..];
+        fields.put_u8(FORMAT);
+        fields.put_u8(flags);
+        fields.put_uint_le(self.created.0, TIME_BYTES);
+        fields.put_u64_le(self.crc64nvme.unwrap_or_default());
+        encoded
+    }
+
+    /// Returns `None` if the bytes are no envelope, or one in a newer format.
+    pub fn decode(mut fields: &[u8]) -> Option<Self> {
+        if fields.len() != ENVELOPE_BYTES || fields.get_u8() != FORMAT {
+            return None;
+        }
+
+        let flags = fields.get_u8();
+        Some(Self {
+            created: TimeMs(fields.get_uint_le(TIME_BYTES)),
+            is_compressed: flags & COMPRESSED != 0,
+            is_encrypted: flags & ENCRYPTED != 0,
+            crc64nvme: (flags & HAS_CHECKSUM != 0).then(|| fields.get_u64_le()),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_layout_never_changes() {
+        let stored = [1, 6, 2, 1, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0];
+        let envelope = Envelope {
+            created: TimeMs(258),
+            is_compressed: false,
+            is_encrypted: true,
+            crc64nvme: Some(9),
+        };
+
+        assert_eq!(envelope.encode(), stored);
+        assert_eq!(Envelope::decode(&stored), Some(envelope));
+        assert_eq!(Envelope::decode(&stored[..15]), None);
+    }
+}
