@@ -1,26 +1,33 @@
 //! Makes objects of bytes that no row knows: those of objects that were acknowledged after the moment to
-//! which the rows were put back. Their metadata, tags and permissions are lost. Nothing is overwritten.
+//! which the rows were put back. Their metadata, tags and permissions are lost.
 
+pub mod examination;
+
+use std::fmt::Display;
 use std::sync::Arc;
 
+use futures::{StreamExt, TryStreamExt};
 use vaultaire_proto::command::{ETagCondition, Preconditions, PutVersion, Target};
 use vaultaire_proto::etag::ETag;
-use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Attributes, ChecksumAlgorithm, Location};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{BackendKey, ObjectKey, Operation, Response};
-use vaultaire_storage::backend::{Backend, ByteStream, collect};
+use vaultaire_proto::{ObjectKey, Operation, Response};
+use vaultaire_storage::backend::{Backend, ByteStream};
 use vaultaire_storage::error::Error as StorageError;
-use vaultaire_storage::label;
+use vaultaire_storage::pack::index::PackIndex;
 use vaultaire_storage::pipeline::expand::expanded;
-use vaultaire_storage::pipeline::seal::{self, Header};
+use vaultaire_storage::pipeline::seal;
+use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 
-use crate::body::store::{self, BlobSource};
+use crate::body::store::BlobSource;
 use crate::call::Context;
 use crate::error::Error;
+use crate::error::code::Code;
 use crate::error::map::unexpected;
-use crate::ops::put_object::{describe_copy, forget_closed};
+use crate::new_version::{NewVersion, Source};
+use crate::ops::put_object::forget_closed;
 use crate::{adopted, commit, request_id};
+use examination::Examination;
 
 #[derive(Clone, Debug)]
 pub struct Salvager(Arc<Context>);
@@ -30,31 +37,41 @@ impl Salvager {
         Self(ctx)
     }
 
-    /// Stores the bytes once more, as the current version of a key that has none.
+    /// Stores the bytes once more, as the current version of a key that has none, or whose current
+    /// version has the ETag `replaced`.
     pub async fn make_object(
         &self,
         bucket: &Bucket,
         key: &ObjectKey,
         found: Location,
         stored_bytes: u64,
+        replaced: Option<ETag>,
     ) -> Result<(), Error> {
         let ctx = &*self.0;
         adopted::owned::check_writable(bucket)?;
         let backend = ctx.registry.get(found.backend)?;
         let place = found.key.backend_key(ctx.catalog.cluster().cluster);
-        let stream = open(ctx, &*backend, &place, stored_bytes).await?;
-        let mut attributes = Attributes::default();
-        let master = match bucket.rules.encrypts || ctx.keys.is_default().await? {
-            true => ctx.keys.current().await?,
-            false => None,
-        };
-        attributes.guards.encryption = master.as_ref().map(|_| Encryption::Cluster);
+        let examined = Examination::of(&*backend, &place, stored_bytes, Some(&ctx.keys)).await;
+        if let Some(obstacle) = &examined.obstacle {
+            return Err(unusable(obstacle));
+        }
+        let stream = open(ctx, &*backend, (found, stored_bytes), &examined).await?;
+
+        let key_number = examined.key.as_ref().map(|key| key.number);
+        let salvage = Source::Salvage { key_number };
+        let version =
+            NewVersion::decide(ctx, (bucket, key), Attributes::default(), salvage).await?;
         let source = BlobSource {
-            size_bytes: None,
+            size_bytes: examined.attributes.size_bytes,
             ..BlobSource::of_stored(stream, 0, ChecksumAlgorithm::Crc64Nvme)
         };
-        let copy = describe_copy(bucket, key, &attributes, None);
-        let written = store::write(ctx, (bucket, key), &copy, source.sealed_with(master)).await?;
+        let written = match version.write(ctx, source).await {
+            Err(error) if error.is(Code::IncompleteBody) => {
+                return Err(unusable("its blob does not have the size of the object"));
+            }
+            written => written?,
+        };
+
         let put = PutVersion {
             target: Target {
                 bucket: bucket.id,
@@ -64,10 +81,11 @@ impl Salvager {
             owner: bucket.owner,
             etag: ETag::whole(written.md5),
             checksum: Some(written.checksum.clone()),
-            attributes,
+            attributes: version.into_attributes(),
             blob: written.blob.clone(),
             condition: Preconditions {
-                if_none_match: Some(ETagCondition::Any),
+                if_match: replaced.map(ETagCondition::ETag),
+                if_none_match: replaced.is_none().then_some(ETagCondition::Any),
                 ..Preconditions::default()
             },
             digest: written.md5,
@@ -85,45 +103,53 @@ impl Salvager {
     }
 }
 
-/// The client's bytes.
+/// The client's bytes. The stream ends in an error if they are corrupt.
 async fn open(
     ctx: &Context,
     backend: &dyn Backend,
-    key: &BackendKey,
-    stored_bytes: u64,
+    (found, stored_bytes): (Location, u64),
+    examined: &Examination,
 ) -> Result<ByteStream, Error> {
-    let header = match stored_bytes >= seal::HEADER_BYTES {
-        true => {
-            let head = backend.get(key, Some(0..seal::HEADER_BYTES)).await?;
-            Header::read(&collect(head.stream).await?)
-        }
-        false => None,
+    let key = found.key.backend_key(ctx.catalog.cluster().cluster);
+    let checksum = match examined.crc64nvme() {
+        None => checksum_in_pack(ctx, backend, found).await?,
+        known => known,
     };
-    let names = backend.describe(key).await.unwrap_or_default().attributes;
-    let stored = backend.get(key, None).await?.stream;
-    let (Some(header), Some(size_bytes)) = (header, seal::plain_size(stored_bytes)) else {
-        return content(stored, key, (stored_bytes, names.size_bytes)).await;
-    };
-    if header.ring_key == 0 {
-        let (subject, reason) = (key.to_string(), "only its client has the key".to_owned());
-        return Err(StorageError::Corrupt { subject, reason }.into());
+
+    let mut bytes = backend.get(&key, None).await.map_err(unusable)?.stream;
+    let mut size_bytes = stored_bytes;
+    if let Some(crc64nvme) = checksum {
+        bytes = verified(bytes, ExpectedBlob { crc64nvme, size_bytes, subject: key.to_string() });
     }
-    let master = ctx.keys.get(header.ring_key).await?;
-    let opened =
-        names.sealed_name.as_ref().and_then(|name| label::open(name, &master, &header.salt));
-    let unsealed = seal::opened(stored, &master, &header, size_bytes, key.to_string());
-    content(unsealed, key, (size_bytes, opened.unwrap_or(names).size_bytes)).await
+
+    if let Some((master, header)) = examined.key.as_ref().zip(examined.header.as_ref()) {
+        size_bytes = seal::plain_size(stored_bytes).ok_or_else(|| unusable("its blob is cut"))?;
+        bytes = seal::opened(bytes, master, header, size_bytes, key.to_string());
+    }
+
+    // A client may store the compressed blob of another cluster, which then has the labelled size.
+    let has_shrunk = examined.attributes.size_bytes != Some(size_bytes);
+    if examined.attributes.envelope.map_or(has_shrunk, |envelope| envelope.is_compressed) {
+        bytes = expanded(bytes, key.to_string()).await.map_err(unusable)?;
+    }
+
+    Ok(bytes.map_err(|error| StorageError::Body { source: Box::new(unusable(error)) }).boxed())
 }
 
-/// Bytes of the size that their label names were not compressed here, even if they look so: a client may
-/// store the blobs of another cluster.
-async fn content(
-    unsealed: ByteStream,
-    key: &BackendKey,
-    (size_bytes, labelled_bytes): (u64, Option<u64>),
-) -> Result<ByteStream, Error> {
-    match labelled_bytes == Some(size_bytes) {
-        true => Ok(unsealed),
-        false => Ok(expanded(unsealed, key.to_string()).await?),
-    }
+async fn checksum_in_pack(
+    ctx: &Context,
+    backend: &dyn Backend,
+    member: Location,
+) -> Result<Option<u64>, Error> {
+    let Some((pack, extent)) = member.in_pack() else { return Ok(None) };
+    let key = pack.key.backend_key(ctx.catalog.cluster().cluster);
+
+    let index = PackIndex::read(backend, &key).await.map_err(unusable)?;
+    let entry = index.entries.iter().find(|entry| entry.extent == extent);
+    Ok(Some(entry.ok_or_else(|| unusable("its pack does not list it"))?.crc64nvme))
+}
+
+/// A failure of this blob alone, after which the caller goes on with others.
+fn unusable(reason: impl Display) -> Error {
+    Error::with(Code::InvalidRequest, reason.to_string())
 }

@@ -61,7 +61,7 @@ async fn move_away(world: &World, blobs: Vec<Blob>) {
         let Location { backend, key } = blob.copies[0];
         let lease = world.epochs.allocate(key.shard).await.unwrap();
         let (from, to) = (key.backend_key(cluster), lease.key.backend_key(cluster));
-        world.registry.get(backend).unwrap().copy(&from, &to).await.unwrap();
+        world.registry.get(backend).unwrap().copy(&from, &to, &Default::default()).await.unwrap();
         add_copy(world, blob, Location { backend, key: lease.key }, true).await;
     }
     collect(world, blobs).await;
