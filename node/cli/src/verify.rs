@@ -33,6 +33,9 @@ pub struct Args {
     /// Show what would be read from stores in the cloud and what that costs, and check nothing.
     #[arg(long, conflicts_with = "no_checksums")]
     dry_run: bool,
+    /// Read the blobs that lack block checksums and add them, so that ranged reads are verified.
+    #[arg(long, conflicts_with = "dry_run")]
+    add_block_checksums: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -53,6 +56,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     let client = args.target.connect().await?;
     let request = admin::VerifyRequest {
         checksums: !args.no_checksums,
+        add_block_checksums: args.add_block_checksums,
         backend: args.backend.map(|name| format!("{BACKENDS}{name}")).unwrap_or_default(),
         ..admin::VerifyRequest::default()
     };
@@ -80,7 +84,14 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         }
     }
     output.print(&to_json(&summary, &findings), || text(&summary))?;
+    let left = summary.blobs_without_block_checksums;
     match problems(&summary) {
+        0 if args.add_block_checksums && !summary.counts_block_checksums => {
+            Err(Error::Unmet("this node cannot add block checksums: upgrade it first".to_owned()))
+        }
+        0 if args.add_block_checksums && left > 0 => Err(Error::Found(format!(
+            "{left} blob(s) got no block checksums: restore archived objects, check the others with `vaultaire verify`, and run this again"
+        ))),
         0 => Ok(()),
         problems => Err(Error::Found(format!(
             "{problems} finding(s): the catalog and the bytes do not agree"
@@ -141,7 +152,7 @@ fn text(summary: &admin::VerifySummary) -> String {
     format!(
         "{verdict}: {} object(s), {} blob(s), {} read in {:.1} s
 orphans {}, dangling {}, wrong checksums {}, wrong sizes {}, unreadable {}, inconsistent {}
-{} unreferenced key(s) wait for the sweep of their write epoch",
+{} unreferenced key(s) wait for the sweep of their write epoch{}",
         summary.objects,
         summary.blobs,
         bytes(summary.checked_bytes),
@@ -153,7 +164,23 @@ orphans {}, dangling {}, wrong checksums {}, wrong sizes {}, unreadable {}, inco
         summary.unreadable,
         summary.inconsistent,
         summary.unswept,
+        block_checksums_text(summary),
     )
+}
+
+fn block_checksums_text(summary: &admin::VerifySummary) -> String {
+    let mut text = String::new();
+    if summary.block_checksums_added > 0 {
+        text +=
+            &format!("\nblock checksums were added to {} blob(s)", summary.block_checksums_added);
+    }
+    if summary.blobs_without_block_checksums > 0 {
+        text += &format!(
+            "\n{} blob(s) lack block checksums, so ranged reads of them are not verified: run `vaultaire verify --no-checksums --add-block-checksums`",
+            summary.blobs_without_block_checksums
+        );
+    }
+    text
 }
 
 fn finding_text(finding: &admin::VerifyFinding) -> String {
@@ -186,6 +213,8 @@ fn to_json(summary: &admin::VerifySummary, findings: &[admin::VerifyFinding]) ->
         "unreadable": summary.unreadable,
         "inconsistent": summary.inconsistent,
         "unswept": summary.unswept,
+        "blobs_without_block_checksums": summary.blobs_without_block_checksums,
+        "block_checksums_added": summary.block_checksums_added,
         "duration_ms": summary.duration_ms,
         "findings": findings.iter().map(finding_to_json).collect::<Vec<_>>(),
     })
@@ -203,6 +232,7 @@ pub fn finding_to_json(finding: &admin::VerifyFinding) -> Value {
         "unchecked_copies": finding.unchecked_copies,
         "written_ms": finding.written_ms,
         "size_bytes": finding.size_bytes,
+        "unexamined_reason": finding.unexamined_reason,
     })
 }
 

@@ -14,18 +14,17 @@ pub mod salvage;
 pub mod generations;
 pub mod marks;
 
-use std::sync::Arc;
-
 use tokio::sync::mpsc;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
 
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
-use crate::verify::{Options, Verifier};
+use crate::verify::tally::Tally;
+use crate::verify::{Event, Options, Verifier};
 use crate::{admin, handlers};
 
-/// How many findings may wait to be ignored.
+/// How many findings may wait to be read.
 const EVENTS_MAX: usize = 64;
 
 handlers! {
@@ -35,18 +34,38 @@ handlers! {
 /// Lets deletions begin after a recovery, once sweeps can find all that no row knows.
 async fn let_unknown_go(
     ctx: &AdminContext,
-    _: admin::LetUnknownGoRequest,
+    request: admin::LetUnknownGoRequest,
 ) -> Result<admin::LetUnknownGoResponse, Error> {
     ctx.ensure_groups()?;
     ctx.refresh_targets().await?;
-    let (proposer, registry) = (ctx.proposer.clone(), Arc::clone(&ctx.registry));
-    let targets = Arc::clone(&ctx.targets);
+    reconcile(ctx, request.read_clouds).await?.ensure_accepted(&request)?;
+
     let options = Options { adopts: true, ..Options::default() };
     // Nobody waits for single findings here.
     let (events, mut ignored) = mpsc::channel(EVENTS_MAX);
-    let adopted = Verifier::new(proposer, registry, targets, options, events).adopt_epochs();
+    let adopted = Verifier::of_admin(ctx, options, events).adopt_epochs();
     let (adopted, ()) = tokio::join!(adopted, async { while ignored.recv().await.is_some() {} });
     adopted?;
     ctx.propose("deletions", Operation::LetUnknownGo).await?;
     Ok(admin::LetUnknownGoResponse {})
+}
+
+/// The server examines every blob itself: the caller's list may be outdated, or may not exist.
+async fn reconcile(ctx: &AdminContext, reads_clouds: bool) -> Result<Tally, Error> {
+    let options = Options { unswept: true, reunites: true, reads_clouds, ..Options::default() };
+    let (events, mut received) = mpsc::channel(EVENTS_MAX);
+    let checking = Verifier::of_admin(ctx, options, events).run();
+
+    let counting = async {
+        let mut tally = Tally::default();
+        while let Some(event) = received.recv().await {
+            if let Event::Finding(finding) = event? {
+                tally.count(&finding);
+            }
+        }
+        Ok(tally)
+    };
+
+    let ((), tally) = tokio::try_join!(checking, counting)?;
+    Ok(tally)
 }

@@ -3,10 +3,13 @@
 //! after. After the rows were put back to an earlier moment, it can bring together what belongs together
 //! (`reunion`).
 
+mod blocks;
 pub mod bytes;
 pub mod compare;
 pub mod orphans;
+mod missing;
 mod reunion;
+pub mod tally;
 pub mod rows;
 pub mod calls;
 
@@ -24,13 +27,15 @@ use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendRow, BlobOwner};
-use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId};
+use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId, Operation, Response};
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::targets::BackendSelector;
+use vaultaire_storage::envelope::Envelope;
 use vaultaire_storage::registry::Registry;
 
 use crate::admin::{FindingKind, VerifyPhase, VerifyProgress, VerifySummary};
 use crate::backends::labels::short_backend;
+use crate::grpc::context::AdminContext;
 use crate::verify::bytes::UnresponsiveBackends;
 use crate::verify::reunion::Reunion;
 use crate::verify::rows::Unchecked;
@@ -56,6 +61,9 @@ pub struct Options {
     pub reunites: bool,
     /// Whether plain bytes in clouds are read to find out whose they are.
     pub reads_clouds: bool,
+    /// Whether archives are asked to restore the blobs that cannot be examined there.
+    pub restores_archived: bool,
+    pub adds_block_checksums: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -80,6 +88,12 @@ pub struct Finding {
     pub written_ms: u64,
     pub size_bytes: u64,
     pub detail: String,
+    /// Why a blob without a row could not be examined.
+    pub unexamined_reason: String,
+    pub is_archived: bool,
+    /// Whether a later examination of that blob may succeed.
+    pub may_get_name: bool,
+    pub envelope: Option<Envelope>,
 }
 
 /// Receives the events. The check ends when the receiver is dropped.
@@ -134,9 +148,16 @@ impl Verifier {
         }
     }
 
-    /// Gives the check what it needs to tell whose unknown bytes are, and to put them back.
-    pub fn serving(self, keys: Arc<KeyRing>, support: CommandLevelCheck) -> Self {
-        Self { keys: Some(keys), support: Some(support), ..self }
+    /// A check that can also decrypt names, and ask other nodes for their command level.
+    pub fn of_admin(ctx: &AdminContext, options: Options, events: Events) -> Self {
+        let registry = Arc::clone(&ctx.registry);
+        let targets = Arc::clone(&ctx.targets);
+
+        Self {
+            keys: Some(Arc::clone(&ctx.planner.objects.keys)),
+            support: Some(ctx.support()),
+            ..Self::new(ctx.proposer.clone(), registry, targets, options, events)
+        }
     }
 
     /// Runs until the summary is sent, or an error makes further checks impossible.
@@ -148,6 +169,13 @@ impl Verifier {
         let status = status.await?;
         self.log_bucket = status.log_bucket;
         self.keeps_unknown = status.unknown_since.is_some();
+        if let Some(reunion) = &mut self.reunion {
+            let rows =
+                queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
+            reunion
+                .lost_backends
+                .extend(rows.iter().filter(|row| row.state.is_gone()).map(|row| row.id));
+        }
         let shards: Vec<GroupId> = self.proposer.shards().collect();
         for shard in &shards {
             self.check_blobs(*shard).await?;
@@ -155,33 +183,27 @@ impl Verifier {
         for shard in &shards {
             self.check_versions(*shard).await?;
         }
-        // A backend that has just become lost or removed is still registered, but cannot be read.
         let rows = queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
         self.report_unchecked(&rows).await?;
-        let is_gone = |id| rows.iter().any(|row| row.id == id && row.state.is_gone());
-        for backend in self.registry.all() {
-            if self.covers(backend.id()) && !is_gone(backend.id()) {
-                self.check_keys(&backend).await?;
-            }
-        }
+        self.check_backends(&rows).await?;
         self.reunite().await?;
         if self.options.unswept {
             self.report_closed(&rows).await?;
         }
+        self.summary.counts_block_checksums = true;
         let took = started.elapsed().as_millis();
         self.summary.duration_ms = u64::try_from(took).unwrap_or(u64::MAX);
         self.send(Event::Summary(self.summary)).await
     }
 
-    /// Reports the bytes that no row knows, and nothing else.
+    /// Reports only the blobs without a row, and the backends that cannot be listed.
     pub async fn list_unknown(mut self) -> Result<(), Error> {
         self.await_backends().await?;
         let status = queries::cluster_status(self.proposer.catalog(), Consistency::Linearizable);
         self.keeps_unknown = status.await?.unknown_since.is_some();
-        for backend in self.registry.all() {
-            self.check_keys(&backend).await?;
-        }
-        Ok(())
+        let rows = queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
+        self.check_backends(&rows).await?;
+        self.report_closed(&rows).await
     }
 
     /// Lets sweeps find what lies in write epochs that only lost nodes knew.
@@ -196,6 +218,17 @@ impl Verifier {
             0 => Ok(()),
             _ => Err(Error::Unmet("some backends could not be listed: try again".to_owned())),
         }
+    }
+
+    async fn check_backends(&mut self, rows: &[BackendRow]) -> Result<(), Error> {
+        // A backend that has just become lost or removed is still registered, but cannot be read.
+        let is_gone = |id| rows.iter().any(|row| row.id == id && row.state.is_gone());
+        for backend in self.registry.all() {
+            if self.covers(backend.id()) && !is_gone(backend.id()) {
+                self.check_keys(&backend).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Reports the backends that are not open here, such as a disk that is not mounted: nobody knows
@@ -244,6 +277,14 @@ impl Verifier {
             }
         }
         Ok(())
+    }
+
+    /// Commits a command about a copy, if every node can apply it.
+    async fn commit(&self, copy: Location, operation: Operation) -> Result<Response, Error> {
+        if let Some(support) = &self.support {
+            support.ensure(&operation).await?;
+        }
+        Ok(self.proposer.commit(copy.key.shard, operation).await?)
     }
 
     async fn send(&self, event: Event) -> Result<(), Error> {

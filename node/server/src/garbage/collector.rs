@@ -19,7 +19,7 @@ use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation};
 use vaultaire_storage::backend::Backend;
 
-use crate::garbage::deletions::{DELETES_IN_FLIGHT, delete_all};
+use crate::garbage::deletions::{DELETES_IN_FLIGHT, Unreferenced, delete_all};
 use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
@@ -156,7 +156,7 @@ async fn delete_page(
             context.brake.give_back(&admitted, sizes);
             return (deleted, Err(paused));
         }
-        let keyed = chunk.iter().map(|row| (*row, row.location.key.backend_key(cluster)));
+        let keyed = chunk.iter().map(|row| (*row, Unreferenced::garbage(row, cluster)));
         let batch = delete_all(backend, keyed.collect());
         let Ok(outcomes) = tokio::time::timeout(BATCH_TIMEOUT, batch).await else {
             // Some blobs may be deleted already. The retry counts them again, as their rows remain.

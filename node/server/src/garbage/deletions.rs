@@ -1,25 +1,45 @@
-//! Concurrent deletion on backends.
+//! Deletes the bytes of objects. The collector and the sweeps call this with evidence from the
+//! catalog. Moves, compaction, repair and recovery delete nothing: they only change that evidence.
 
 use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream;
-use vaultaire_proto::BackendKey;
+use vaultaire_proto::catalog::queries::SweepView;
+use vaultaire_proto::row::{EpochState, Garbage};
+use vaultaire_proto::{BackendKey, BlobKey, ClusterId};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::error::Error;
 
 /// How many blobs of a backend are deleted at the same time.
 pub const DELETES_IN_FLIGHT: usize = 16;
 
+/// The key of a blob that nothing refers to, and that nothing can refer to later (I3).
+#[derive(Clone, Debug)]
+pub struct Unreferenced(BackendKey);
+
+impl Unreferenced {
+    /// Garbage never becomes live again.
+    pub fn garbage(row: &Garbage, cluster: ClusterId) -> Self {
+        Self(row.location.key.backend_key(cluster))
+    }
+
+    /// A blob of a closed epoch that has no row. `view` is the answer to a query that named it.
+    pub fn orphan(view: &SweepView, blob: BlobKey, cluster: ClusterId) -> Option<Self> {
+        let is_closed = matches!(view.epoch.as_ref()?.state, EpochState::Closed { .. });
+        (is_closed && !view.kept.contains(&blob)).then(|| Self(blob.backend_key(cluster)))
+    }
+}
+
 /// Deletes a batch concurrently. Returns the outcome of each deletion, in no particular order. The
 /// backend identifies itself first: it may belong to a later generation of the cluster by now, or
 /// the place to another backend, whose keys no row knows.
 pub async fn delete_all<T: Send + 'static>(
     backend: &Arc<dyn Backend>,
-    batch: Vec<(T, BackendKey)>,
+    batch: Vec<(T, Unreferenced)>,
 ) -> Result<Vec<(T, Result<(), Error>)>, Error> {
     backend.identify().await?;
-    let deletions = stream::iter(batch).map(|(of, key)| {
+    let deletions = stream::iter(batch).map(|(of, Unreferenced(key))| {
         let backend = Arc::clone(backend);
         async move { (of, backend.delete(&key).await) }
     });

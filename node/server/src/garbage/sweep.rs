@@ -21,7 +21,7 @@ use vaultaire_storage::error::{Class, Error as StorageError};
 
 use crate::config::settings::GcSettings;
 use crate::garbage::brake::{Admitted, Brake};
-use crate::garbage::deletions::{DELETES_IN_FLIGHT, delete_all};
+use crate::garbage::deletions::{DELETES_IN_FLIGHT, Unreferenced, delete_all};
 use crate::workers::WorkerContext;
 
 /// Blobs per query to the state machine. A page of a listing holds many times that, since some
@@ -189,7 +189,7 @@ impl BackendSweep<'_> {
         }
     }
 
-    async fn delete(&self, orphans: Vec<(BackendKey, u64)>) -> Result<(), Error> {
+    async fn delete(&self, orphans: Vec<(Unreferenced, u64)>) -> Result<(), Error> {
         let Self { context, shard, backend, .. } = *self;
         if orphans.is_empty() {
             return Ok(());
@@ -234,19 +234,20 @@ impl BackendSweep<'_> {
     async fn find_orphans(
         &self,
         blobs: &[ListedBlob],
-    ) -> Result<(Vec<(BackendKey, u64)>, bool), Error> {
+    ) -> Result<(Vec<(Unreferenced, u64)>, bool), Error> {
         let Self { context, shard, epoch, backend, .. } = *self;
         let catalog = context.proposer.catalog();
         let epoch_key = (epoch.generation, epoch.node, epoch.id);
         let requested = blobs.iter().map(|(blob, _)| *blob).collect();
         let view = queries::sweep_view(catalog, shard, backend.id(), epoch_key, requested).await?;
-        let Some(EpochState::Closed { .. }) = view.epoch.map(|row| row.state) else {
+        let Some(EpochState::Closed { .. }) = view.epoch.as_ref().map(|row| &row.state) else {
             return Err(Error::Found("the epoch is not closed any more".to_owned()));
         };
         let cluster = catalog.cluster().cluster;
-        let orphans = blobs.iter().filter(|(blob, _)| !view.kept.contains(blob));
-        let keyed = orphans.map(|(blob, size_bytes)| (blob.backend_key(cluster), *size_bytes));
-        Ok((keyed.collect(), view.garbage))
+        let orphans = blobs.iter().filter_map(|(blob, size_bytes)| {
+            Some((Unreferenced::orphan(&view, *blob, cluster)?, *size_bytes))
+        });
+        Ok((orphans.collect(), view.garbage))
     }
 }
 

@@ -1,15 +1,18 @@
 //! `vaultaire catalog take-back`: makes objects again of bytes that no row knows. A name beside the
 //! bytes cannot tell an acknowledged object from one that was deleted since, or whose upload was
-//! refused. So nothing comes back by itself, and nothing is overwritten.
+//! refused. So nothing comes back by itself, and nothing is overwritten unasked.
+
+mod candidates;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::object::Location;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::{Location, VersionEntry};
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::{BackendKey, BlobKey, ObjectKey};
+use vaultaire_proto::{BackendKey, BlobKey, Consistency, GroupId, ObjectKey};
 
 use crate::admin::{self, FindingKind};
 use crate::grpc::context::AdminContext;
@@ -17,7 +20,9 @@ use crate::grpc::handler::Effect;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
 use crate::handlers;
+use crate::verify::tally::Tally;
 use crate::verify::{Event, Finding, Options, Verifier};
+use candidates::{Candidate, Candidates};
 
 /// How many answers wait for a slow caller before the next object is made.
 const ANSWERS_MAX: usize = 64;
@@ -27,6 +32,9 @@ const EVENTS_MAX: usize = 64;
 
 /// The most objects that come back at once. A longer prefix names fewer.
 const OBJECTS_MAX: usize = 1_000_000;
+
+const FRESH: Consistency = Consistency::Linearizable;
+const EXISTS: &str = "there is an object of this name";
 
 handlers! {
     TakeBackRequest => stream, |request| Effect::on(&request.bucket).unless(request.validate_only);
@@ -50,104 +58,176 @@ async fn run(
     answers: mpsc::Sender<Result<admin::TakeBackResponse, Error>>,
 ) -> Result<(), Error> {
     let bucket = names::find_bucket_with_rows(ctx, &request.bucket).await?;
-    for (key, found) in find(ctx, &bucket, &request.prefix).await? {
-        let refusal = match request.validate_only {
-            true => None,
-            false => take_back(ctx, &bucket, &key, &found).await?,
-        };
-        let answer = admin::TakeBackResponse {
-            key: key.as_str().to_owned(),
-            size_bytes: found.size_bytes,
-            written_ms: found.written_ms,
-            refusal: refusal.unwrap_or_default(),
-        };
+    let search = search(ctx, &bucket, &request.prefix).await?;
+    let salvage = Salvage { ctx, bucket: &bucket, request: &request, search: &search };
+
+    for (key, found) in &search.objects {
+        let mut answer = admin::TakeBackResponse { key: key.to_string(), ..Default::default() };
+        match (found.newest(), found.newer_parts()) {
+            (Some(newest), parts) if parts.is_none() || request.allow_stale => {
+                answer.size_bytes = newest.size_bytes;
+                answer.written_ms = newest.written_ms;
+                answer.is_unverified = !newest.has_checksum();
+                answer.refusal = salvage.take_back(key, found).await?;
+            }
+            (older, parts) => {
+                (answer.size_bytes, answer.written_ms) = parts.unwrap_or_default();
+                answer.refusal =
+                    "the parts of a multipart upload cannot be put together".to_owned();
+                if older.is_some() {
+                    answer.refusal += "; --allow-stale takes an older content back";
+                }
+            }
+        }
+
         // A failed send means that the caller has left.
         if answers.send(Ok(answer)).await.is_err() {
             return Ok(());
         }
     }
+
+    let tally = &search.tally;
+    if tally.unexamined > 0 || tally.unlisted_backends > 0 {
+        return Err(Error::Unmet(format!(
+            "more objects may exist: {} blob(s) could not be examined, and {} backend(s) could not be listed; \
+             remove the causes that `vaultaire catalog reconcile` lists, and run this again",
+            tally.unexamined, tally.unlisted_backends
+        )));
+    }
     Ok(())
 }
 
-/// The bytes of one object.
-#[derive(Clone, Debug)]
-pub struct FoundObject {
-    pub location: Location,
-    pub size_bytes: u64,
-    pub written_ms: u64,
+/// The blobs without a row that belong, or may belong, below a prefix.
+#[derive(Default)]
+struct Search {
+    objects: BTreeMap<ObjectKey, Candidates>,
+    /// For each shard, the time of the newest blob whose name cannot be read yet.
+    hidden_ms: BTreeMap<GroupId, u64>,
+    tally: Tally,
 }
 
-pub type FoundObjects = BTreeMap<ObjectKey, FoundObject>;
-
-/// The newest bytes of each key of a bucket below a prefix. Parts of uploads are left out, since nothing
-/// tells which of them belong together.
-pub async fn find(
-    ctx: &AdminContext,
-    bucket: &Bucket,
-    prefix: &str,
-) -> Result<FoundObjects, Error> {
+async fn search(ctx: &AdminContext, bucket: &Bucket, prefix: &str) -> Result<Search, Error> {
     ctx.refresh_targets().await?;
-    let (proposer, registry) = (ctx.proposer.clone(), Arc::clone(&ctx.registry));
     let options = Options { unswept: true, ..Options::default() };
     let (events, mut received) = mpsc::channel(EVENTS_MAX);
-    let keys = Arc::clone(&ctx.planner.objects.keys);
-    let verifier = Verifier::new(proposer, registry, Arc::clone(&ctx.targets), options, events);
-    let listing = verifier.serving(keys, ctx.support()).list_unknown();
+    let listing = Verifier::of_admin(ctx, options, events).list_unknown();
+
     let gathering = async {
-        let mut found = FoundObjects::new();
+        let mut search = Search::default();
         while let Some(event) = received.recv().await {
             let Event::Finding(finding) = event? else { continue };
-            let is_meant = finding.bucket == bucket.name.as_str()
-                && finding.object_key.starts_with(prefix)
-                && !finding.version_id.starts_with("part ");
-            let Some((key, object)) = locate(ctx, &finding).filter(|_| is_meant) else { continue };
-            if found.get(&key).is_none_or(|former| former.written_ms < object.written_ms) {
-                found.insert(key, object);
-            }
-            if found.len() > OBJECTS_MAX {
-                return Err(Error::Unmet(format!(
-                    "there are more than {OBJECTS_MAX} of them: take them back folder by folder"
-                )));
+            let is_meant =
+                finding.bucket == bucket.name.as_str() && finding.object_key.starts_with(prefix);
+            if is_meant || finding.object_key.is_empty() {
+                search.add(ctx, finding)?;
             }
         }
-        Ok(found)
+        Ok(search)
     };
-    let (listed, found) = tokio::join!(listing, gathering);
-    let found = found?;
-    listed?;
-    Ok(found)
+
+    let ((), search) = tokio::try_join!(listing, gathering)?;
+    Ok(search)
 }
 
-/// `None`: the finding is about something else than unknown bytes with a name.
-fn locate(ctx: &AdminContext, finding: &Finding) -> Option<(ObjectKey, FoundObject)> {
+impl Search {
+    fn add(&mut self, ctx: &AdminContext, finding: Finding) -> Result<(), Error> {
+        self.tally.count(&finding);
+        let Some(location) = locate(ctx, &finding) else { return Ok(()) };
+        let Ok(key) = ObjectKey::parse(&finding.object_key) else {
+            if finding.may_get_name {
+                let written_ms =
+                    if finding.written_ms == 0 { u64::MAX } else { finding.written_ms };
+                let newest_ms = self.hidden_ms.entry(location.key.shard).or_default();
+                *newest_ms = written_ms.max(*newest_ms);
+            }
+            return Ok(());
+        };
+
+        self.objects.entry(key).or_default().add(Candidate::new(location, finding));
+        if self.objects.len() > OBJECTS_MAX {
+            return Err(Error::Unmet(format!(
+                "there are more than {OBJECTS_MAX} of them: take them back folder by folder"
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// `None`: the finding is not about a blob of this cluster that has no row.
+fn locate(ctx: &AdminContext, finding: &Finding) -> Option<Location> {
     if !matches!(finding.kind, FindingKind::Unswept | FindingKind::Orphan) {
         return None;
     }
     let backend = ctx.registry.all().into_iter().find(|one| one.name() == finding.backend)?;
     let key = BackendKey::parse(&finding.backend_key).ok()?;
     let key = BlobKey::from_backend_key(&key, ctx.proposer.catalog().cluster().cluster)?;
-    let object = FoundObject {
-        location: Location { backend: backend.id(), key },
-        size_bytes: finding.size_bytes,
-        written_ms: finding.written_ms,
-    };
-    Some((ObjectKey::parse(&finding.object_key).ok()?, object))
+    Some(Location { backend: backend.id(), key })
 }
 
-/// Makes an object of its bytes. Returns why not, if that is no reason to stop.
-pub async fn take_back(
-    ctx: &AdminContext,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    found: &FoundObject,
-) -> Result<Option<String>, Error> {
-    let FoundObject { location, size_bytes, .. } = found;
-    match ctx.salvager.make_object(bucket, key, *location, *size_bytes).await {
-        Ok(()) => Ok(None),
-        Err(error) if error.code() == "PreconditionFailed" => {
-            Ok(Some("there is an object of this name".to_owned()))
+struct Salvage<'run> {
+    ctx: &'run AdminContext,
+    bucket: &'run Bucket,
+    request: &'run admin::TakeBackRequest,
+    search: &'run Search,
+}
+
+impl Salvage<'_> {
+    /// Makes an object of the first intact copy. Returns why it did not, if that is no reason to stop.
+    async fn take_back(&self, key: &ObjectKey, found: &Candidates) -> Result<String, Error> {
+        let Self { ctx, bucket, request, .. } = *self;
+        let copies = match found.copies_of_newest() {
+            Ok(copies) => copies,
+            Err(refusal) => return Ok(refusal),
+        };
+        let newest = copies[0];
+
+        let catalog = ctx.proposer.catalog();
+        let current = queries::version_without_parts(catalog, FRESH, bucket.id, key.clone(), None);
+        let current = current.await?.and_then(VersionEntry::object);
+        match &current {
+            Some(current) if !newest.is_newer_than(current) => return Ok(EXISTS.to_owned()),
+            Some(_) if !request.replace_older => {
+                return Ok(format!("{EXISTS}, which is OLDER; --replace-older writes over it"));
+            }
+            Some(_) | None => {}
         }
-        Err(error) if error.status().is_client_error() => Ok(Some(error.message().to_owned())),
-        Err(error) => Err(Error::engine("taking an object back", error.message())),
+
+        if !request.allow_stale
+            && let Some(place) = self.place_of_newer(newest).await?
+        {
+            return Ok(format!("a newer content may be in {place}; --allow-stale takes this one"));
+        }
+        if request.validate_only {
+            return Ok(String::new());
+        }
+
+        let replaced = current.map(|current| current.etag);
+        let mut refusal = String::new();
+        for Candidate { location, size_bytes, .. } in copies {
+            match ctx.salvager.make_object(bucket, key, *location, *size_bytes, replaced).await {
+                Ok(()) => return Ok(String::new()),
+                Err(error) if error.code() == "PreconditionFailed" => return Ok(EXISTS.to_owned()),
+                Err(error) if error.status().is_client_error() => {
+                    refusal = error.message().to_owned()
+                }
+                Err(error) => return Err(Error::engine("taking an object back", error.message())),
+            }
+        }
+        Ok(refusal)
+    }
+
+    /// A salvaged object gets the present time, so it would hide a newer content that turns up later.
+    async fn place_of_newer(&self, found: &Candidate) -> Result<Option<&'static str>, Error> {
+        let shard = found.location.key.shard;
+        if self.search.tally.unlisted_backends > 0 {
+            return Ok(Some("a backend that could not be listed"));
+        }
+        if self.search.hidden_ms.get(&shard).is_some_and(|hidden| *hidden >= found.written_ms) {
+            return Ok(Some("an unexamined blob"));
+        }
+
+        let catalog = self.ctx.proposer.catalog();
+        let row = queries::shard_bucket(catalog, Consistency::Stale, shard, self.bucket.id).await?;
+        Ok(row.and_then(|row| row.shared).map(|_| "another region"))
     }
 }

@@ -1,7 +1,6 @@
 //! `vaultaire verify` and `cluster compare`, as calls of the admin API.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_cluster::error::Error;
@@ -45,12 +44,11 @@ async fn stream(
         adopts: false,
         reunites: request.reunite,
         reads_clouds: request.read_clouds,
+        restores_archived: request.restore_archived,
+        adds_block_checksums: request.add_block_checksums,
     };
-    let (keys, support) = (Arc::clone(&ctx.planner.objects.keys), ctx.support());
-    let (proposer, registry, targets) =
-        (ctx.proposer.clone(), ctx.registry.clone(), Arc::clone(&ctx.targets));
     let events = streams::start(&ctx.stop, EVENTS_MAX, |events| {
-        Verifier::new(proposer, registry, targets, options, events).serving(keys, support).run()
+        Verifier::of_admin(ctx, options, events).run()
     });
     let to_answer =
         move |event| admin::VerifyResponse { event: Some(event_to_proto(event, &display_names)) };
@@ -100,6 +98,8 @@ fn finding_to_proto(finding: Finding, display_names: &DisplayNames) -> admin::Ve
         unchecked_copies: finding.unchecked_copies,
         written_ms: finding.written_ms,
         size_bytes: finding.size_bytes,
+        unexamined_reason: finding.unexamined_reason,
+        is_archived: finding.is_archived,
     }
 }
 

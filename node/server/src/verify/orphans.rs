@@ -8,18 +8,23 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
+use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::row::{BlobState, Epoch, EpochState};
 use vaultaire_proto::{
     BackendKey, BlobKey, CatalogError, Consistency, EpochId, GroupId, NodeId, Operation,
 };
-use vaultaire_storage::backend::{Backend, BlobAttributes, BlobDescription, collect};
-use vaultaire_storage::pipeline::seal::{self, Header};
-use vaultaire_storage::{label, pack};
+use vaultaire_router::salvage::examination::{Examination, Obstacle};
+use vaultaire_storage::backend::{Backend, RestoreOrder};
+use vaultaire_storage::pack::index::PackIndex;
 
 use crate::admin::{FindingKind, VerifyPhase};
+use crate::verify::reunion::Reunion;
 use crate::verify::{Finding, Options, Verifier};
 
 const PAGE: usize = 1000;
+
+/// For how long an archived blob is restored, so that an operator can examine and salvage it.
+pub const RESTORE_DAYS: u32 = 7;
 
 /// Bytes that no row knows.
 #[derive(Clone, Copy, Debug)]
@@ -105,52 +110,70 @@ impl Verifier {
                 size_bytes,
                 awaits_sweep,
             };
-            for unknown in self.unknown_of(listed, &view.kept).await? {
+            // These are mostly uploads that are under way.
+            let is_new = generation == current && (is_open || !self.keeps_unknown);
+            let is_reported = !awaits_sweep || unswept && !is_new;
+
+            let (blobs, obstacle) = self.unknown_of(listed, &view.kept).await?;
+            if obstacle.is_some() && is_reported {
+                self.report_unknown(listed, Examination { obstacle, ..Default::default() }).await?;
+            }
+
+            for unknown in blobs {
                 if self.reunion.as_mut().is_some_and(|reunion| reunion.finds(&unknown)) {
                     continue;
                 }
-                // These are mostly uploads that are under way.
-                let is_new = generation == current && (is_open || !self.keeps_unknown);
-                match awaits_sweep {
-                    true if !unswept || is_new => self.summary.unswept += 1,
-                    _ => self.report_unknown(unknown).await?,
+                if is_reported {
+                    let examined = self.examine(&unknown).await?;
+                    self.report_unknown(unknown, examined).await?;
+                } else {
+                    self.summary.unswept += 1;
                 }
             }
         }
         Ok(())
     }
 
-    /// What no row knows of a listed blob. Who looks for objects gets the members of a pack in its place.
+    /// The listed blob if it has no row. A search for objects gets the members of a pack instead, and
+    /// an obstacle if the pack may have more.
     async fn unknown_of(
         &self,
         listed: UnknownBlob,
         kept: &BTreeSet<BlobKey>,
-    ) -> Result<Vec<UnknownBlob>, Error> {
-        let (catalog, fresh, location) =
-            (self.proposer.catalog(), Consistency::Linearizable, listed.location);
+    ) -> Result<(Vec<UnknownBlob>, Option<Obstacle>), Error> {
+        let catalog = self.proposer.catalog();
+        let fresh = Consistency::Linearizable;
+        let location = listed.location;
+
         let whole = Vec::from_iter((!kept.contains(&location.key)).then_some(listed));
-        if location.key.form != BlobForm::Pack || !(self.options.unswept || self.reunion.is_some())
-        {
-            return Ok(whole);
+        let seeks_objects = self.options.unswept || self.reunion.is_some();
+        if location.key.form != BlobForm::Pack || !seeks_objects {
+            return Ok((whole, None));
         }
         let row = queries::blob_row(catalog, fresh, location).await?;
         if row.is_some_and(|row| !matches!(row.state, BlobState::Pack(usage) if usage.is_found)) {
-            return Ok(whole);
+            return Ok((whole, None));
         }
+
         let (backend, key) = self.place(location)?;
-        // One in an archive cannot be read.
-        let Ok(table) = pack::read_table(&*backend, &key).await else { return Ok(whole) };
-        let known: BTreeSet<_> = queries::pack_members(catalog, fresh, location)
-            .await?
-            .into_iter()
-            .map(|(member, _)| member)
-            .collect();
-        let members = table.iter().map(|entry| UnknownBlob {
+        let index = match PackIndex::read(&*backend, &key).await {
+            Ok(index) => index,
+            // Its other members were accepted as lost when deletions began.
+            Err(_) if whole.is_empty() && !self.keeps_unknown => return Ok((whole, None)),
+            Err(error) => return Ok((Vec::new(), Some(error.into()))),
+        };
+
+        let known = queries::pack_members(catalog, fresh, location).await?;
+        let known: BTreeSet<_> = known.into_iter().map(|(member, _)| member).collect();
+        let members = index.entries.iter().map(|entry| UnknownBlob {
             location: location.with_form(BlobForm::Member(entry.extent)),
             size_bytes: entry.extent.size_bytes.into(),
             ..listed
         });
-        Ok(members.filter(|member| !known.contains(&member.location)).collect())
+
+        let members = members.filter(|member| !known.contains(&member.location)).collect();
+        let corrupt = Obstacle::Undecided("the index of this pack is corrupt, and lacks members");
+        Ok((members, (!index.is_complete).then_some(corrupt)))
     }
 
     /// What cannot be adopted yet stays an orphan, which is no reason to keep all deletions waiting.
@@ -161,53 +184,67 @@ impl Verifier {
         }
     }
 
-    /// Reports bytes that no row knows, with what they say of themselves.
-    pub(super) async fn report_unknown(&mut self, unknown: UnknownBlob) -> Result<(), Error> {
-        let UnknownBlob { location, size_bytes, awaits_sweep } = unknown;
-        let (backend, key) = self.place(location)?;
-        let described = match backend.describe(&key).await {
-            Ok(described) => described,
-            Err(error) if error.is_not_found() => return Ok(()),
-            // The others are listed all the same.
-            Err(_) => BlobDescription::default(),
-        };
-        let names = self.names(&*backend, &key, described.attributes).await;
-        let (kind, end) = match awaits_sweep {
-            true => (FindingKind::Unswept, "a sweep deletes them"),
-            false => (FindingKind::Orphan, "no sweep will look again"),
-        };
-        self.report(Finding {
-            kind,
-            backend: backend.name().to_owned(),
-            backend_key: key.to_string(),
-            bucket: names.bucket,
-            object_key: names.key,
-            version_id: names.version,
-            written_ms: described.written.map_or(0, |written| written.0),
-            size_bytes,
-            detail: format!("{size_bytes} bytes that no row knows, and {end}"),
-            ..Finding::default()
-        })
-        .await
+    pub(super) async fn examine(&self, unknown: &UnknownBlob) -> Result<Examination, Error> {
+        let (backend, key) = self.place(unknown.location)?;
+        let keys = self.keys.as_deref();
+        Ok(Box::pin(Examination::of(&*backend, &key, unknown.size_bytes, keys)).await)
     }
 
-    /// Whose bytes these are, as far as they say so and their names can be decrypted.
-    async fn names(
-        &self,
-        backend: &dyn Backend,
-        key: &BackendKey,
-        attributes: BlobAttributes,
-    ) -> BlobAttributes {
-        let Some(sealed) = attributes.sealed_name.as_ref().filter(|name| !name.is_empty()) else {
-            return attributes;
+    /// Reports a blob without a row, as unreferenced or as unexamined.
+    pub(super) async fn report_unknown(
+        &mut self,
+        unknown: UnknownBlob,
+        examined: Examination,
+    ) -> Result<(), Error> {
+        let UnknownBlob { location, size_bytes, awaits_sweep } = unknown;
+        let Examination { attributes, written, mut obstacle, .. } = examined;
+        let (backend, key) = self.place(location)?;
+
+        // While deletions wait, nothing explains why a listed blob would be gone.
+        let is_gone =
+            matches!(&obstacle, Some(Obstacle::Unreadable(error)) if error.is_not_found());
+        if is_gone && !self.keeps_unknown {
+            return Ok(());
+        }
+        if self.reunion.as_ref().is_some_and(Reunion::has_overflowed) {
+            obstacle.get_or_insert(Obstacle::Undecided("too many copies are missing for one run"));
+        }
+        if attributes.key.is_empty() {
+            obstacle.get_or_insert(Obstacle::Nameless);
+        }
+
+        let is_archived = matches!(obstacle, Some(Obstacle::Archived));
+        if is_archived && self.options.restores_archived {
+            let until = self.proposer.clock().now();
+            let order = RestoreOrder { speed: RestoreSpeed::Standard, days: RESTORE_DAYS, until };
+            backend.restore(&key, order).await?;
+        }
+
+        let end = match &obstacle {
+            Some(obstacle) => format!("the blob is unexamined: {obstacle}"),
+            None if awaits_sweep => "a sweep deletes them".to_owned(),
+            None => "no sweep will look again".to_owned(),
         };
-        let opened = async {
-            let head = backend.get(key, Some(0..seal::HEADER_BYTES)).await.ok()?;
-            let header = Header::read(&collect(head.stream).await.ok()?)?;
-            let master = self.keys.as_ref()?.get(header.ring_key).await.ok()?;
-            label::open(sealed, &master, &header.salt)
-        };
-        opened.await.unwrap_or_default()
+        self.report(Finding {
+            kind: if awaits_sweep { FindingKind::Unswept } else { FindingKind::Orphan },
+            backend: backend.name().to_owned(),
+            backend_key: key.to_string(),
+            bucket: attributes.bucket,
+            object_key: attributes.key,
+            version_id: attributes.version,
+            unchecked_copies: 0,
+            written_ms: written.map_or(0, |written| written.0),
+            size_bytes,
+            detail: format!("{size_bytes} bytes that no row knows, and {end}"),
+            may_get_name: !matches!(
+                obstacle,
+                None | Some(Obstacle::Nameless | Obstacle::CustomerKey)
+            ),
+            unexamined_reason: obstacle.map(|obstacle| obstacle.to_string()).unwrap_or_default(),
+            is_archived,
+            envelope: attributes.envelope,
+        })
+        .await
     }
 
     pub(super) fn place(

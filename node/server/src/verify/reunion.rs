@@ -1,29 +1,29 @@
-//! Puts copies back that are missing where their rows look for them, and lie elsewhere without a row: those
-//! of objects that moved after the moment to which the rows were put back, by a restore, a recovery or an
-//! old snapshot.
+//! Relinks blobs that moved after the moment to which the catalog was restored: their rows name
+//! copies that are gone, and the new copies have no rows.
 //!
-//! Anybody can make an object with the size and the checksum of another one, so each match is proved: by
-//! the random bytes in the header of an encrypted blob, by the version that its backend keeps beside
-//! it, or by the MD5, for which it is read whole. In the cloud that costs money, so it is done there
-//! on request only.
+//! Each blob without a row ends as referenced, unreferenced or unexamined. It is unreferenced only if
+//! it was shown to be none of the missing copies. `missing.rs` says what counts as evidence.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use futures::StreamExt;
+use futures::TryStreamExt;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::{PutCopy, VersionSelector};
-use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
+use vaultaire_proto::command::PutCopy;
+use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::planted::{self, PlantedFault};
-use vaultaire_proto::row::{BlobOwner, BlobState};
-use vaultaire_proto::{BucketId, Consistency, GroupId, ObjectKey, Operation, Response, VersionId};
-use vaultaire_storage::backend::{ByteStream, collect};
-use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
+use vaultaire_proto::row::BlobState;
+use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Response};
+use vaultaire_router::salvage::examination::{Examination, Obstacle};
+use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pipeline::checksum::{Algorithms, Digests, Sums};
 use vaultaire_storage::pipeline::expand::expanded;
-use vaultaire_storage::pipeline::seal::{self, Header};
 
 use crate::admin::FindingKind;
+use crate::tiers::relink;
 use crate::verify::Verifier;
+use crate::verify::missing::{Loss, MissingCopy};
 use crate::verify::orphans::UnknownBlob;
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -31,26 +31,39 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// The missing copies that are remembered. The next run finds the places of the others.
 const MISSING_MAX: usize = 1_000_000;
 
+const UNREAD: Obstacle =
+    Obstacle::Undecided("it may be a missing copy, and only --read-clouds can tell");
+const UNPROVED: Obstacle =
+    Obstacle::Undecided("it resembles a missing copy, but its bytes do not prove that");
+const REFUSED: Obstacle = Obstacle::Undecided(
+    "it is a missing copy, but can be relinked only after a recovery and on an active backend",
+);
+
 /// What two copies of a blob have in common, and a list of a backend tells: the shard and the size.
 type Likeness = (GroupId, u64);
 
 /// The copies that are missing, and the bytes that may be theirs.
 #[derive(Debug, Default)]
 pub(super) struct Reunion {
-    missing: BTreeMap<Likeness, Vec<Location>>,
+    pub lost_backends: BTreeSet<BackendId>,
+    missing: BTreeMap<Likeness, Vec<(Location, Loss)>>,
     missing_count: usize,
     unknown: BTreeMap<Likeness, Vec<UnknownBlob>>,
 }
 
 impl Reunion {
     /// Remembers a missing copy. Returns false if there are too many.
-    pub fn misses(&mut self, copy: Location, size_bytes: u64) -> bool {
-        if self.missing_count >= MISSING_MAX {
-            return false;
-        }
+    pub fn misses(&mut self, copy: Location, size_bytes: u64, loss: Loss) -> bool {
         self.missing_count += 1;
-        self.missing.entry((copy.key.shard, size_bytes)).or_default().push(copy);
-        true
+        if !self.has_overflowed() {
+            self.missing.entry((copy.key.shard, size_bytes)).or_default().push((copy, loss));
+        }
+        !self.has_overflowed()
+    }
+
+    /// Whether any blob may be a missing copy that is not remembered.
+    pub fn has_overflowed(&self) -> bool {
+        self.missing_count > MISSING_MAX
     }
 
     /// Remembers unknown bytes that may be one of the missing copies. Returns false if they are not.
@@ -64,228 +77,221 @@ impl Reunion {
     }
 }
 
-/// A missing copy, and what proves that other bytes are the same.
-struct MissingCopy {
-    copy: Location,
-    blob: Blob,
-    /// The MD5 of the client's bytes, unless they are encrypted.
-    md5: Option<[u8; 16]>,
-    /// The version, if this blob is all there is of it.
-    version: Option<String>,
+/// The missing copies of one likeness.
+#[derive(Default)]
+struct Wanted {
+    copies: Vec<MissingCopy>,
+    /// The former copies of blobs that were found in another tier. Their moves had released them.
+    moved_away: BTreeSet<Location>,
+    /// How many candidates claim to be each blob.
+    claims: BTreeMap<Claim, usize>,
 }
 
-/// What unknown bytes say of themselves.
-enum Evidence {
-    Salt([u8; 32]),
-    Version(String),
-    Md5([u8; 16]),
-    /// They would have to be read, which costs money.
-    Unread,
-    Nothing,
+/// The version or part, the checksum and the random bytes that a blob says it has.
+type Claim = (String, Option<u64>, Option<[u8; 32]>);
+
+fn claim(found: &Examination) -> Claim {
+    let salt = found.header.as_ref().map(|header| header.salt);
+    (found.attributes.version.clone(), found.crc64nvme(), salt)
 }
 
-impl MissingCopy {
-    fn is_proved_by(&self, evidence: &Evidence) -> bool {
-        match evidence {
-            Evidence::Salt(salt) => {
-                self.blob.sealing.as_ref().is_some_and(|sealing| sealing.salt == *salt)
-            }
-            Evidence::Version(version) => self.version.as_ref() == Some(version),
-            Evidence::Md5(md5) => self.md5.as_ref() == Some(md5),
-            Evidence::Unread | Evidence::Nothing => false,
-        }
-    }
+enum Verdict {
+    Referenced,
+    Unreferenced,
+    Unexamined(Obstacle),
 }
 
 impl Verifier {
-    /// Puts back what can be proved, and reports the rest as missing and unknown.
+    /// Relinks the blobs that can be proved, and reports the rest as missing and unknown.
     pub(super) async fn reunite(&mut self) -> Result<(), Error> {
-        let Some(Reunion { mut missing, unknown, .. }) = self.reunion.take() else { return Ok(()) };
-        for (likeness, candidates) in unknown {
-            let mut wanted = Vec::new();
-            for copy in missing.remove(&likeness).unwrap_or_default() {
-                wanted.extend(self.describe_missing(copy).await?);
+        let Some(reunion) = &mut self.reunion else { return Ok(()) };
+        let missing = std::mem::take(&mut reunion.missing);
+        let mut unknown = std::mem::take(&mut reunion.unknown);
+
+        for (likeness, copies) in missing {
+            if let Some(candidates) = unknown.remove(&likeness) {
+                self.match_candidates(&copies, candidates).await?;
             }
-            for candidate in candidates {
-                let is_found = match wanted.is_empty() || planted::is(PlantedFault::MovedNotFound) {
-                    true => false,
-                    false => self.find_owner(&candidate, &mut wanted).await?,
-                };
-                if !is_found {
-                    self.report_unknown(candidate).await?;
-                }
-            }
-            let left = wanted.into_iter().map(|missing| missing.copy);
-            missing.insert(likeness, left.collect());
-        }
-        for ((_, size_bytes), copies) in missing {
-            for copy in copies {
-                self.report_missing(copy, size_bytes).await?;
+
+            // The other losses were reported when they were found.
+            for (copy, _) in copies.iter().filter(|(_, loss)| *loss == Loss::Absent) {
+                let detail = format!("{} bytes expected, nothing found", likeness.1);
+                self.report_if_live(FindingKind::Dangling, *copy, detail).await?;
             }
         }
         Ok(())
     }
 
-    async fn report_missing(&mut self, copy: Location, size_bytes: u64) -> Result<(), Error> {
-        let row = queries::blob_row(self.proposer.catalog(), FRESH, copy).await?;
-        let Some(BlobState::Live(owner)) = row.map(|row| row.state) else { return Ok(()) };
-        let detail = format!("{size_bytes} bytes expected, nothing found");
-        self.report_blob(FindingKind::Dangling, copy, Some(&owner), detail).await
-    }
+    async fn match_candidates(
+        &mut self,
+        copies: &[(Location, Loss)],
+        candidates: Vec<UnknownBlob>,
+    ) -> Result<(), Error> {
+        let mut wanted = Wanted::default();
+        for (copy, loss) in copies.iter().filter(|_| !planted::is(PlantedFault::MovedNotFound)) {
+            wanted
+                .copies
+                .extend(MissingCopy::describe(self.proposer.catalog(), *copy, *loss).await?);
+        }
 
-    /// `None`: nothing needs it any more.
-    async fn describe_missing(&self, copy: Location) -> Result<Option<MissingCopy>, Error> {
-        let catalog = self.proposer.catalog();
-        let Some(row) = queries::blob_row(catalog, FRESH, copy).await? else { return Ok(None) };
-        let BlobState::Live(owner) = row.state else { return Ok(None) };
-        let Some(blob) = queries::blob_of(catalog, FRESH, copy.key.shard, copy).await? else {
-            return Ok(None);
-        };
-        let is_it = |blob: &Blob| blob.copies.contains(&copy);
-        let (md5, version) = match owner {
-            BlobOwner::Version { bucket, key, version } => {
-                match self
-                    .version(bucket, &key, version)
-                    .await?
-                    .map(|found| (found.etag, found.body))
-                {
-                    Some((etag, Body::Whole(_))) => (Some(etag.md5), Some(version.to_string())),
-                    Some((_, Body::Parts(parts))) => {
-                        let part = parts.iter().find(|part| is_it(&part.blob));
-                        (part.map(|part| part.md5), None)
-                    }
-                    Some((_, Body::Manifest { .. } | Body::Original { .. })) | None => (None, None),
+        let mut examinations = Vec::new();
+        for candidate in candidates {
+            let examined = self.examine(&candidate).await?;
+            *wanted.claims.entry(claim(&examined)).or_default() += 1;
+            examinations.push((candidate, examined));
+        }
+
+        for (candidate, mut examined) in examinations {
+            match self.find_owner(&candidate, &examined, &mut wanted).await? {
+                Verdict::Referenced => continue,
+                Verdict::Unreferenced => {}
+                Verdict::Unexamined(obstacle) => {
+                    examined.obstacle.get_or_insert(obstacle);
                 }
             }
-            BlobOwner::Part { bucket, key, upload, number } => {
-                let (after, limit) = (number.saturating_sub(1), 1);
-                let found =
-                    queries::parts(catalog, FRESH, bucket, key, upload, after, limit).await?;
-                let parts = found.map(|(_, parts)| parts).unwrap_or_default();
-                (parts.first().map(|row| row.part.md5), None)
-            }
-        };
-        let md5 = md5.filter(|_| blob.sealing.is_none());
-        Ok(Some(MissingCopy { copy, blob, md5, version }))
-    }
+            self.report_unknown(candidate, examined).await?;
+        }
 
-    /// A version by its id. One of an unversioned bucket is only found as the null version.
-    async fn version(
-        &self,
-        bucket: BucketId,
-        key: &ObjectKey,
-        id: VersionId,
-    ) -> Result<Option<Version>, Error> {
-        for selector in [VersionSelector::Id(id), VersionSelector::Null] {
-            let catalog = self.proposer.catalog();
-            let found = queries::version(catalog, FRESH, bucket, key.clone(), Some(selector));
-            if let Some(VersionEntry::Object(found)) = found.await?
-                && found.id == id
-            {
-                return Ok(Some(found));
+        // Otherwise repair would copy the blob back into the tier that it has left.
+        for MissingCopy { copy, loss, .. } in wanted.copies {
+            if loss != Loss::Doubtful && wanted.moved_away.contains(&copy) {
+                self.commit(copy, Operation::DropCopy { copy }).await?;
             }
         }
-        Ok(None)
+        Ok(())
     }
 
-    /// Puts unknown bytes in the place of the missing copy that they are. Returns whether they are one.
     async fn find_owner(
         &mut self,
         unknown: &UnknownBlob,
-        wanted: &mut Vec<MissingCopy>,
-    ) -> Result<bool, Error> {
-        let evidence = match self.examine(unknown, wanted).await {
-            Ok(evidence) => evidence,
-            Err(error) => {
-                tracing::debug!(location = ?unknown.location, %error, "unknown bytes cannot be read");
-                return Ok(false);
-            }
+        examined: &Examination,
+        wanted: &mut Wanted,
+    ) -> Result<Verdict, Error> {
+        let owners = match self.prove(unknown, examined, wanted).await {
+            Ok(owners) => owners,
+            Err(obstacle) => return Ok(Verdict::Unexamined(obstacle)),
         };
-        if let Evidence::Unread = evidence {
-            self.summary.unread_bytes =
-                self.summary.unread_bytes.saturating_add(unknown.size_bytes);
-        }
-        while let Some(at) = wanted.iter().position(|missing| missing.is_proved_by(&evidence)) {
-            let missing = wanted.swap_remove(at);
-            if self.put_back(unknown, &missing).await? {
-                return Ok(true);
+
+        let mut verdict = Verdict::Unreferenced;
+        for owner in owners {
+            match self.relink(unknown, wanted, owner).await? {
+                Verdict::Referenced => return Ok(Verdict::Referenced),
+                Verdict::Unreferenced => {}
+                unexamined @ Verdict::Unexamined(_) => verdict = unexamined,
             }
         }
-        Ok(false)
+        Ok(verdict)
     }
 
-    /// Finds out what proves whose bytes these are, in the cheapest way that can.
-    async fn examine(
-        &self,
-        unknown: &UnknownBlob,
-        wanted: &[MissingCopy],
-    ) -> Result<Evidence, Error> {
-        let (backend, key) = self.place(unknown.location)?;
-        if unknown.size_bytes >= seal::HEADER_BYTES {
-            let head = backend.get(&key, Some(0..seal::HEADER_BYTES)).await?;
-            if let Some(header) = Header::read(&collect(head.stream).await?) {
-                let evidence = Evidence::Salt(header.salt);
-                if wanted.iter().any(|missing| missing.is_proved_by(&evidence)) {
-                    return Ok(evidence);
-                }
-            }
-        }
-        // A release before this one cannot be asked over another node.
-        let described = backend.describe(&key).await.unwrap_or_default();
-        let evidence = Evidence::Version(described.attributes.version);
-        if wanted.iter().any(|missing| missing.is_proved_by(&evidence)) {
-            return Ok(evidence);
-        }
-        match wanted.iter().any(|missing| missing.md5.is_some()) {
-            true if backend.kind().is_of_node() || self.options.reads_clouds => {
-                let evidence = md5_of(backend.get(&key, None).await?.stream).await?;
-                if wanted.iter().any(|missing| missing.is_proved_by(&evidence))
-                    || wanted.iter().all(|missing| missing.blob.compression.is_none())
-                {
-                    return Ok(evidence);
-                }
-                md5_of(expanded(backend.get(&key, None).await?.stream, key.to_string()).await?)
-                    .await
-            }
-            true => Ok(Evidence::Unread),
-            false => Ok(Evidence::Nothing),
-        }
-    }
-
-    async fn put_back(
+    /// The positions of the missing copies that have these bytes. Reads them only if it must.
+    async fn prove(
         &mut self,
         unknown: &UnknownBlob,
-        missing: &MissingCopy,
-    ) -> Result<bool, Error> {
+        examined: &Examination,
+        Wanted { copies: wanted, claims, .. }: &Wanted,
+    ) -> Result<Vec<usize>, Obstacle> {
+        let select = |accepts: &dyn Fn(&MissingCopy) -> bool| -> Vec<usize> {
+            (0..wanted.len()).filter(|at| accepts(&wanted[*at])).collect()
+        };
+        let is_labelled = |missing: &MissingCopy| missing.is(examined) == Some(true);
+
+        // Where there is a choice, a corrupt copy must not displace an intact one.
+        let is_only = claims.get(&claim(examined)) == Some(&1);
+        let labelled = select(&|one| is_only && is_labelled(one) && one.loss != Loss::Doubtful);
+        if !labelled.is_empty() || wanted.iter().all(|missing| missing.is(examined) == Some(false))
+        {
+            return Ok(labelled);
+        }
+        if matches!(examined.obstacle, Some(Obstacle::Archived)) {
+            return Err(Obstacle::Archived);
+        }
+
+        let backend = self.registry.get(unknown.location.backend)?;
+        if !backend.kind().is_of_node() && !self.options.reads_clouds {
+            self.summary.unread_bytes += unknown.size_bytes;
+            return Err(UNREAD);
+        }
+
+        let key = unknown.location.key.backend_key(self.proposer.catalog().cluster().cluster);
+        let stored = sums_of(backend.get(&key, None).await?.stream).await?;
+        let is_alike = |missing: &MissingCopy| {
+            Some(missing.blob.crc64nvme) == stored.crc64nvme && missing.is(examined) != Some(false)
+        };
+
+        let mut content = stored;
+        if wanted.iter().any(|missing| is_alike(missing) && missing.blob.compression.is_some()) {
+            let bytes = backend.get(&key, None).await?.stream;
+            content = sums_of(expanded(bytes, key.to_string()).await?).await?;
+        }
+
+        let has_md5 = |missing: &MissingCopy| [stored.md5, content.md5].contains(&missing.md5);
+        let proved =
+            select(&|missing| is_alike(missing) && (is_labelled(missing) || has_md5(missing)));
+        let resembles = |missing: &MissingCopy| is_alike(missing) || is_labelled(missing);
+        if proved.is_empty() && wanted.iter().any(resembles) {
+            return Err(UNPROVED);
+        }
+        Ok(proved)
+    }
+
+    /// Puts proved bytes in the place of the missing copy at this position.
+    async fn relink(
+        &mut self,
+        unknown: &UnknownBlob,
+        wanted: &mut Wanted,
+        at: usize,
+    ) -> Result<Verdict, Error> {
         let catalog = self.proposer.catalog();
-        // Otherwise a sweep may be deleting them.
+        let missing = wanted.copies[at].copy;
+        let Some(blob) = queries::blob_of(catalog, FRESH, missing.key.shard, missing).await? else {
+            return Ok(Verdict::Unreferenced);
+        };
+
+        // A blob has one copy on a backend. If that one is missing too, it has its own turn.
+        let is_there = |copy: &Location| copy.backend == unknown.location.backend;
+        if blob.copies.iter().any(|copy| *copy != missing && is_there(copy)) {
+            return Ok(Verdict::Unreferenced);
+        }
+
+        // Unless deletions wait, a sweep may be deleting the bytes.
         if queries::cluster_status(catalog, FRESH).await?.unknown_since.is_none() {
-            return Ok(false);
+            return Ok(Verdict::Unexamined(REFUSED));
         }
-        let blob = Blob { copies: vec![unknown.location], ..missing.blob.clone() };
-        let adopt = Operation::AdoptCopy(PutCopy { blob, beside: missing.copy, replaces: true });
-        if let Some(support) = &self.support {
-            support.ensure(&adopt).await?;
+
+        let found = Blob { copies: vec![unknown.location], ..blob.clone() };
+        let put = PutCopy { blob: found, beside: missing, replaces: true };
+        let command = relink::command(catalog, put).await?;
+        let has_moved = matches!(command, Operation::RelinkCopy(_));
+        if self.commit(missing, command).await? != Response::Done {
+            return Ok(Verdict::Unexamined(REFUSED));
         }
-        match self.proposer.commit(missing.copy.key.shard, adopt).await? {
-            Response::Done => {}
-            refused => {
-                tracing::debug!(?refused, "a missing copy changed while its bytes were looked at");
-                return Ok(false);
-            }
+
+        wanted.copies.swap_remove(at);
+        if has_moved {
+            wanted.moved_away.extend(blob.copies);
         }
-        let row = queries::blob_row(self.proposer.catalog(), FRESH, unknown.location).await?;
-        let Some(BlobState::Live(owner)) = row.map(|row| row.state) else { return Ok(true) };
         let detail = format!("{} bytes were found here again", unknown.size_bytes);
-        self.report_blob(FindingKind::FoundAgain, unknown.location, Some(&owner), detail).await?;
-        Ok(true)
+        self.report_if_live(FindingKind::FoundAgain, unknown.location, detail).await?;
+        Ok(Verdict::Referenced)
+    }
+
+    async fn report_if_live(
+        &mut self,
+        kind: FindingKind,
+        copy: Location,
+        detail: String,
+    ) -> Result<(), Error> {
+        let row = queries::blob_row(self.proposer.catalog(), FRESH, copy).await?;
+        let Some(BlobState::Live(owner)) = row.map(|row| row.state) else { return Ok(()) };
+        self.report_blob(kind, copy, Some(&owner), detail).await
     }
 }
 
-async fn md5_of(mut bytes: ByteStream) -> Result<Evidence, Error> {
-    let mut digests = Digests::new(Algorithms { md5: true, ..Algorithms::default() });
-    while let Some(chunk) = bytes.next().await {
-        digests.update(&chunk?);
+async fn sums_of(mut bytes: ByteStream) -> Result<Sums, StorageError> {
+    let mut digests =
+        Digests::new(Algorithms { md5: true, crc64nvme: true, ..Algorithms::default() });
+    while let Some(chunk) = bytes.try_next().await? {
+        digests.update(&chunk);
     }
-    Ok(digests.finish().md5.map_or(Evidence::Nothing, Evidence::Md5))
+    Ok(digests.finish())
 }

@@ -18,6 +18,7 @@ use crate::backends::labels::short_backend;
 use crate::regions;
 use crate::regions::holders::SharedBlob;
 use crate::verify::bytes::{CopyStatus, RecordedBlob, check_copy};
+use crate::verify::missing::Loss;
 use crate::verify::{Finding, Verifier};
 
 const COPIES_IN_FLIGHT: usize = 16;
@@ -122,6 +123,14 @@ impl Verifier {
 
     async fn report_copy(&mut self, blob: &LiveBlob, found: CopyStatus) -> Result<(), Error> {
         let size_bytes = blob.recorded.size_bytes;
+        let mut is_remembered = false;
+        if let Some(reunion) = &mut self.reunion
+            && let Some(loss) =
+                Loss::of(&found, reunion.lost_backends.contains(&blob.location.backend))
+        {
+            is_remembered = reunion.misses(blob.location, size_bytes, loss);
+        }
+
         let (kind, detail) = match found {
             CopyStatus::Intact { checked_bytes } => {
                 self.summary.checked_bytes =
@@ -153,10 +162,7 @@ impl Verifier {
         if kind != FindingKind::Unreadable {
             self.targets.damaged.report(blob.location);
         }
-        if kind == FindingKind::Dangling
-            && let Some(reunion) = &mut self.reunion
-            && reunion.misses(blob.location, size_bytes)
-        {
+        if kind == FindingKind::Dangling && is_remembered {
             return Ok(());
         }
         let shared = SharedBlob::of(catalog, blob.location, &blob.owner).await?;
@@ -210,11 +216,22 @@ impl Verifier {
             for (position, entry) in page {
                 let VersionEntry::Object(version) = entry else { continue };
                 let is_of_clients = self.log_bucket != Some(position.bucket);
-                if self.is_first_row(&position, &version).await? {
+                let is_first_row = self.is_first_row(&position, &version).await?;
+                if is_first_row {
                     let copies = blobs_of(&version).into_iter().flat_map(|blob| &blob.copies);
                     let covered = copies.filter(|copy| self.covers(copy.backend)).count();
                     self.progress.named_copies += covered as u64;
                     self.summary.objects += u64::from(is_of_clients);
+                }
+
+                let version = match version.body {
+                    Body::Whole(_) | Body::Parts(_) => Some(version),
+                    Body::Original { .. } => None,
+                    Body::Manifest { .. } => self.current(&position, &version).await?,
+                };
+                let Some(version) = version else { continue };
+                if is_first_row && is_of_clients {
+                    self.check_block_checksums(&version).await?;
                 }
                 self.check_version(&position, version).await?;
             }
@@ -243,12 +260,6 @@ impl Verifier {
         position: &ScanPosition,
         version: Version,
     ) -> Result<(), Error> {
-        let version = match version.body {
-            Body::Whole(_) | Body::Parts(_) => Some(version),
-            Body::Original { .. } => None,
-            Body::Manifest { .. } => self.current(position, &version).await?,
-        };
-        let Some(version) = version else { return Ok(()) };
         for blob in blobs_of(&version) {
             for location in &blob.copies {
                 let catalog = self.proposer.catalog();
@@ -294,7 +305,7 @@ impl Verifier {
     }
 }
 
-fn blobs_of(version: &Version) -> Vec<&Blob> {
+pub(super) fn blobs_of(version: &Version) -> Vec<&Blob> {
     match &version.body {
         Body::Whole(blob) => vec![blob],
         Body::Parts(parts) => parts.iter().map(|part| &part.blob).collect(),

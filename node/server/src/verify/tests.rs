@@ -7,9 +7,12 @@ use vaultaire_proto::row::{BackendState, BlobState, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BackendKey, Consistency, GroupId, Operation, Response};
 use vaultaire_storage::backend::{Backend, BlobAttributes, one_chunk_stream};
+use vaultaire_storage::envelope::Envelope;
+use vaultaire_storage::pipeline::blocks::BlockHasher;
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 
 use crate::admin::{FindingKind, VerifySummary};
+use crate::backends::blob_label;
 use crate::config::settings::GcSettings;
 use crate::garbage::collector::Collector;
 use crate::garbage::sweep::Sweeper;
@@ -280,4 +283,59 @@ async fn only_the_same_bytes_take_the_place_of_missing_ones() {
     assert_eq!((summary.found_again, summary.dangling), (1, 0), "{findings:?}");
     let row = queries::blob_row(world.context.proposer.catalog(), Consistency::Stale, found);
     assert!(matches!(row.await.unwrap().unwrap().state, BlobState::Live(_)));
+}
+
+#[tokio::test]
+async fn block_checksums_are_added_only_from_intact_bytes() {
+    static CONTENT: [u8; 100_000] = [7; 100_000];
+    let world = TestCluster::new(quick()).await;
+    let catalog = world.context.proposer.catalog();
+    world.put("one block", b"bytes").await;
+    let intact = world.put("intact", &CONTENT).await;
+
+    let corrupt = world.put("corrupt", &CONTENT).await.key.backend_key(catalog.cluster().cluster);
+    let other = one_chunk_stream(vec![8; CONTENT.len()].into());
+    world.backend.delete(&corrupt).await.unwrap();
+    world.backend.put(&corrupt, &Default::default(), None, other).await.unwrap();
+
+    for (adds_block_checksums, expected) in [(false, (0, 2)), (true, (1, 1)), (true, (0, 1))] {
+        let (found, _) = run(&world, Options { adds_block_checksums, ..Options::default() }).await;
+        assert_eq!((found.block_checksums_added, found.blobs_without_block_checksums), expected);
+    }
+
+    let mut hasher = BlockHasher::for_object();
+    hasher.update(&CONTENT);
+    let blob = queries::blob_of(catalog, Consistency::Stale, intact.key.shard, intact).await;
+    assert_eq!(blob.unwrap().unwrap().block_checksums, hasher.finish());
+}
+
+#[tokio::test]
+async fn neither_a_corrupt_copy_nor_a_renamed_object_is_relinked() {
+    let world = TestCluster::new(quick()).await;
+    let context = &world.context;
+    let catalog = context.proposer.catalog();
+    let cluster = catalog.cluster().cluster;
+
+    let lost = world.put("a", b"bytes").await;
+    let blob =
+        queries::blob_of(catalog, Consistency::Stale, lost.key.shard, lost).await.unwrap().unwrap();
+    let names = BlobAttributes { key: "a".to_owned(), ..Default::default() };
+    let moved = blob_label::complete(context, (&blob, lost), names).await.unwrap();
+    let envelope = Some(Envelope::of(&blob, context.proposer.clock().now().plus_ms(1000)));
+    let renamed = BlobAttributes { key: "b".to_owned(), envelope, ..Default::default() };
+    world.backend.delete(&lost.key.backend_key(cluster)).await.unwrap();
+
+    let mut keys = Vec::new();
+    for (label, bytes) in [(&renamed, "bytes"), (&moved, "bytez"), (&moved, "bytes")] {
+        let key = world.fresh_key().backend_key(cluster);
+        world.backend.put(&key, label, None, one_chunk_stream(bytes.into())).await.unwrap();
+        keys.push(key.to_string());
+    }
+    world.close_epoch().await;
+    context.proposer.commit_accepted("it", GroupId::CONTROL, Operation::KeepUnknown).await.unwrap();
+
+    let options = Options { unswept: true, reunites: true, ..Options::default() };
+    let (_, findings) = run(&world, options).await;
+    let relinked = findings.iter().find(|finding| finding.kind == FindingKind::FoundAgain);
+    assert_eq!(relinked.unwrap().backend_key, keys[2]);
 }

@@ -1,0 +1,247 @@
+//! `vaultaire catalog reconcile`: lists where rows and backends differ, and advises the next step.
+//! The server decides whether deletions may begin.
+
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::admin::verify_response::Event;
+use vaultaire_server::verify::tally::Tally;
+
+use super::FINDINGS_MAX;
+use super::archived::ArchivedBlobs;
+use crate::client::{Target, refused};
+use crate::output::{Output, bare, bytes, dollars, time};
+use crate::verify::{Progress, finding_to_json, place};
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Args {
+    /// Also read bytes in clouds whole, to find out whether they are what is missing. Their providers charge for it.
+    #[arg(long)]
+    read_clouds: bool,
+    /// Also read every known copy, so that a corrupt one is replaced by an intact unknown one.
+    #[arg(long)]
+    checksums: bool,
+    /// Restore the unknown blobs in archives, so that a later run can examine them. A run without this flag shows the price.
+    #[arg(long, conflicts_with = "let_go")]
+    restore: bool,
+    /// Let deletions begin, though this many blobs are unknown: they are lost for ever.
+    #[arg(long, value_name = "BLOBS")]
+    let_go: Option<u64>,
+    /// Also delete this many blobs that could not be examined. Each may hold the only copies of up to 1,000 objects.
+    #[arg(long, value_name = "BLOBS", requires = "let_go")]
+    accept_loss: Option<u64>,
+}
+
+pub async fn run(target: &Target, args: Args, output: Output) -> Result<(), Error> {
+    let found = Found::list(target, args, output).await?;
+    let restore_nano_usd = found.archived.restore_price(target).await?;
+
+    let client = target.connect().await?;
+    let info = client.call(admin::GetInfoRequest {}).await?;
+    let is_kept = info.has_unknown;
+    let mut next = match is_kept {
+        true if found.unexamined > 0 || found.unlisted > 0 => Next::Examine,
+        true => Next::Decide,
+        false => Next::Nothing,
+    };
+    if let Some(unknown_max) = args.let_go {
+        found.ensure_listed(unknown_max)?;
+        let accepted = admin::LetUnknownGoRequest {
+            unknown_max: args.let_go,
+            unexamined_max: args.accept_loss.unwrap_or_default(),
+            read_clouds: args.read_clouds,
+        };
+        client.call(accepted).await?;
+        let info = client.call(admin::GetInfoRequest {}).await?;
+        next = match info.deletions_paused_since_ms {
+            Some(_) => Next::Resume,
+            None => Next::Done,
+        };
+    }
+    let value = json!({
+        "unknown": found.unknown,
+        "unexamined": found.unexamined,
+        "archived": found.archived.count(),
+        "restore_nano_usd": restore_nano_usd,
+        "missing": found.missing,
+        "unreadable": found.unreadable,
+        "unlisted_backends": found.unlisted,
+        "found_again": found.again,
+        "unread_bytes": found.unread_bytes,
+        "findings": found.listed,
+        "deletions_wait": is_kept && args.let_go.is_none(),
+    });
+    output.print(&value, || found.text(next, &archive_advice(&found, args, restore_nano_usd)))
+}
+
+fn archive_advice(found: &Found, args: Args, nano_usd: Option<i64>) -> String {
+    let blobs = found.archived.count();
+    if blobs == 0 || args.let_go.is_some() {
+        return String::new();
+    }
+    if args.restore {
+        return format!(
+            "\n{blobs} blob(s) are being restored from archives, which can take hours."
+        );
+    }
+
+    let price = nano_usd.map_or("a price that is not known".to_owned(), dollars);
+    format!(
+        "\n{blobs} blob(s) are in archives. Unless that is under way, `vaultaire catalog reconcile --restore` restores them, for {price}."
+    )
+}
+
+/// What an operator has to do after the list.
+#[derive(Clone, Copy, Debug)]
+enum Next {
+    /// Nothing was unknown to a recovery.
+    Nothing,
+    Examine,
+    Decide,
+    /// Somebody had paused deletions for another reason.
+    Resume,
+    Done,
+}
+
+/// Where rows and backends differ.
+#[derive(Debug, Default)]
+struct Found {
+    unknown: u64,
+    /// Those of the unknown blobs that may be the only copies of objects.
+    unexamined: u64,
+    archived: ArchivedBlobs,
+    missing: u64,
+    unreadable: u64,
+    /// Backends that could not be listed, and may have anything.
+    unlisted: u64,
+    /// What had moved, and was put back.
+    again: u64,
+    /// What would have to be read in clouds to find out whether it is missing.
+    unread_bytes: u64,
+    /// The first of them, for programs.
+    listed: Vec<Value>,
+}
+
+impl Found {
+    /// Prints each difference for people as it is found: there may be millions.
+    async fn list(target: &Target, args: Args, output: Output) -> Result<Self, Error> {
+        let request = admin::VerifyRequest {
+            checksums: args.checksums,
+            unswept: true,
+            reunite: true,
+            read_clouds: args.read_clouds,
+            restore_archived: args.restore,
+            ..admin::VerifyRequest::default()
+        };
+        let client = target.connect().await?;
+        let mut stream = client.call(request).await?;
+        let mut shown = Progress::new(output);
+        let mut found = Self::default();
+        while let Some(response) = stream.message().await.map_err(refused)? {
+            match response.event {
+                Some(Event::Finding(finding)) => {
+                    let is_new = found.count(&finding);
+                    match output {
+                        _ if !is_new => {}
+                        Output::People => shown.line(&text(&finding))?,
+                        Output::Programs if found.listed.len() < FINDINGS_MAX => {
+                            found.listed.push(finding_to_json(&finding));
+                        }
+                        Output::Programs => {}
+                    }
+                }
+                Some(Event::Summary(summary)) => {
+                    found.unread_bytes = summary.unread_bytes;
+                    shown.finish();
+                    return Ok(found);
+                }
+                Some(Event::Progress(progress)) => shown.show(&progress),
+                None => {}
+            }
+        }
+        Err(Error::Admin("the list ended too early; run it again".to_owned()))
+    }
+
+    /// Returns whether such a finding belongs here.
+    fn count(&mut self, finding: &admin::VerifyFinding) -> bool {
+        self.unexamined += u64::from(!finding.unexamined_reason.is_empty());
+        self.archived.add(finding);
+
+        let is_unlisted = finding.backend_key.is_empty() && finding.unchecked_copies == 0;
+        let counted = match finding.kind() {
+            admin::FindingKind::Unreadable if is_unlisted => &mut self.unlisted,
+            admin::FindingKind::Unswept | admin::FindingKind::Orphan => &mut self.unknown,
+            admin::FindingKind::Dangling => &mut self.missing,
+            admin::FindingKind::Unreadable
+            | admin::FindingKind::ChecksumMismatch
+            | admin::FindingKind::SizeMismatch => &mut self.unreadable,
+            admin::FindingKind::FoundAgain => &mut self.again,
+            _ => return false,
+        };
+        *counted += finding.unchecked_copies.max(1);
+        true
+    }
+
+    /// The server of an earlier release checks nothing itself.
+    fn ensure_listed(&self, unknown_max: u64) -> Result<(), Error> {
+        let is_unread = self.unread_bytes > 0 && self.missing > 0 && self.unexamined == 0;
+        if is_unread {
+            return Err(Error::Unmet(
+                "nothing was deleted: missing blobs may be in clouds; add --read-clouds".to_owned(),
+            ));
+        }
+
+        let tally =
+            Tally { unknown: self.unknown, unlisted_backends: self.unlisted, ..Tally::default() };
+        tally.ensure_accepted(&admin::LetUnknownGoRequest {
+            unknown_max: Some(unknown_max),
+            ..Default::default()
+        })
+    }
+
+    fn text(&self, next: Next, archives: &str) -> String {
+        let Self { unknown, unexamined, missing, unreadable, unlisted, again, .. } = self;
+        let next = match next {
+            Next::Nothing => "deletions do not wait for this".to_owned(),
+            Next::Examine => "Deletions wait. Unexamined blobs and unlisted backends may hold the only copies of objects. \
+                Remove the causes listed above, and run `vaultaire catalog reconcile` again.".to_owned(),
+            Next::Decide => format!(
+                "Deletions wait. Take back what you want to keep with `vaultaire catalog take-back s3://BUCKET/PREFIX`, then let the rest go:\n\n  vaultaire catalog reconcile --let-go {unknown}"
+            ),
+            Next::Resume => {
+                "deletions are still paused by an operator: `vaultaire gc resume` lets them begin"
+                    .to_owned()
+            }
+            Next::Done => "deletions have begun".to_owned(),
+        };
+        let again = match again {
+            0 => String::new(),
+            _ => format!("{again} blob(s) had moved meanwhile, and can be read again.\n"),
+        };
+        let unread = match self.unread_bytes {
+            0 => String::new(),
+            size => format!(
+                "\nSome of what is missing may be among {} in clouds: `--read-clouds` reads them to find out, for which their providers charge.",
+                bytes(size)
+            ),
+        };
+        format!(
+            "{again}{unknown} blob(s) that no row knows ({unexamined} unexamined), {missing} that are missing, {unreadable} that could not be read; {unlisted} backend(s) do not answer.{unread}{archives}\n{next}"
+        )
+    }
+}
+
+fn text(finding: &admin::VerifyFinding) -> String {
+    let object = match (finding.object_key.as_str(), finding.version_id.as_str()) {
+        ("", _) => String::new(),
+        (key, part) if part.starts_with("part ") => {
+            format!(" s3://{}/{key} ({part})", bare(&finding.bucket))
+        }
+        (key, _) => format!(" s3://{}/{key}", bare(&finding.bucket)),
+    };
+    let written = match finding.written_ms {
+        0 => String::new(),
+        at => format!(", written {}", time(at)),
+    };
+    format!("{}{object}: {}{written}", place(finding), finding.detail)
+}
