@@ -18,6 +18,7 @@ PIN_FILES = ["requirements.txt", "package.json", "package-lock.json"]
 INSTALL_TIMEOUT_S = 900
 # Builds of conda-forge. Debian has none of them.
 OPENTOFU, AWS_PROVIDER = "opentofu=1.11.5", "terraform-provider-aws=6.46.0"
+MINIO = "minio-server=2025.01.20.14.49.07"
 VAULT, MC = "vault=2.0.1", "minio-client=2025.08.13.08.35.41"
 
 
@@ -219,6 +220,11 @@ def opentofu(fallback_dir):
 def vault_and_mc(fallback_dir):
     """The folder of Vault and of MinIO's client."""
     return from_conda_forge(fallback_dir, "vault", VAULT, MC)
+
+
+def minio(fallback_dir):
+    """The folder of MinIO's server."""
+    return from_conda_forge(fallback_dir, "minio", MINIO)
 
 
 def from_conda_forge(fallback_dir, program, *packages):

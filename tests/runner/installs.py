@@ -59,6 +59,7 @@ INSTALLERS: dict[str, Callable[[], object]] = {
     "postgres": tools.postgres,
     "opentofu": lambda: tools.opentofu(BUILD_DIR),
     "vault": lambda: tools.vault_and_mc(BUILD_DIR),
+    "minio": lambda: tools.minio(BUILD_DIR),
     "c-compiler": lambda: tools.c_compiler(BUILD_DIR),
     "fault-tools": lambda: _raise_if(tools.fault_tools()),
     "namespaces": lambda: _raise_if(tools.refused_namespaces()),

@@ -34,6 +34,13 @@ def test_adoption(job, case):
     run_case(job, "clients-python", "adoption", case, "--seed", job.seed)
 
 
+@cases("integrity")
+def test_integrity(job, case):
+    for tool in ("vault", "minio"):
+        job.tool(tool)
+    run_case(job, "clients-python", "integrity", case)
+
+
 @cases("regions")
 def test_regions(job, case):
     if case == "terraform":
