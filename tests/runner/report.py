@@ -2,6 +2,7 @@
 
 import json
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Literal
@@ -41,6 +42,12 @@ def _outcome(case: ElementTree.Element) -> Outcome:
     if "skipped" in tags or case.findtext("system-err", "").startswith("skipped: "):
         return "skipped"
     return "passed"
+
+
+def filters_without_result(entries: list[Entry], filters: Sequence[str]) -> list[str]:
+    """The filters that matched no test, or only skipped ones. Without filters, any test has to run."""
+    names = [entry.name.lower() for entry in entries if entry.outcome != "skipped"]
+    return [word for word in filters or [""] if not any(word.lower() in name for name in names)]
 
 
 def save(entries: list[Entry], path: Path) -> None:

@@ -19,7 +19,9 @@ WORKERS = CORES + 1
 LANE_OUTCOMES: dict[str, report.Outcome] = {"pass": "passed", "fail": "failed", "n/a": "skipped"}
 
 
-def test(session: Session, server: Variant, selection: Sequence[str], workers: int = WORKERS) -> bool:
+def test(
+    session: Session, server: Variant, selection: Sequence[str], workers: int = WORKERS, only: Sequence[str] = ()
+) -> bool:
     junit = session.reports / "suites.xml"
     settings = {
         "server": str(server.program("vaultaire")),
@@ -31,11 +33,18 @@ def test(session: Session, server: Variant, selection: Sequence[str], workers: i
 
     pytest = [installs.find(session.reports, "runner-python"), "-B", "-m", "pytest"]
     command = [*pytest, f"--numprocesses={workers}", f"--junitxml={junit}", *selection]
+    if only:
+        command += ["-k", " or ".join(only)]
     code = processes.run(command, SUITES_TIMEOUT_S, {"VAULTAIRE_SUITE_SETTINGS": json.dumps(settings)})
 
-    session.entries.extend(report.read_junit(junit))
+    entries = report.read_junit(junit)
+    session.entries.extend(entries)
     _collect_lanes(session)
-    return code == 0
+
+    unmatched = report.filters_without_result(entries, only)
+    for word in unmatched:
+        print(f"no test matching {word!r} ran: check the name, and the reasons of skipped tests", flush=True)
+    return code == 0 and not unmatched
 
 
 def _collect_lanes(session: Session) -> None:

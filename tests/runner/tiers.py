@@ -61,7 +61,7 @@ def end_to_end(session: Session, only: Sequence[str], server: Variant, show_outp
 
 
 def suite(session: Session, keywords: Sequence[str], server: Variant) -> None:
-    _run_suites(session, server, list(installs.INSTALLERS), ["tests/suites", *_matching(keywords)])
+    _run_suites(session, server, list(installs.INSTALLERS), ["tests/suites"], only=keywords)
 
 
 def lanes(session: Session, names: Sequence[str], server: Variant) -> None:
@@ -125,8 +125,8 @@ def soak(session: Session, keywords: Sequence[str]) -> None:
 
     programs = cargo.programs("vaultaire-simulate", "vaultaire-model")
     if session.step("build simulators", lambda: cargo.build(session, OPTIMISED, programs)):
-        tests = ["tests/suites/soak.py", *_matching(keywords)]
-        _run_suites(session, OPTIMISED, list(installs.INSTALLERS), tests, workers=1)
+        tests = ["tests/suites/soak.py"]
+        _run_suites(session, OPTIMISED, list(installs.INSTALLERS), tests, workers=1, only=keywords)
 
 
 def _cheap_checks(session: Session) -> bool:
@@ -159,19 +159,20 @@ def _build_server(session: Session, server: Variant, drivers: Sequence[str]) -> 
 
 
 def _run_suites(
-    session: Session, server: Variant, tools: Sequence[str], tests: Sequence[str], workers: int = suites.WORKERS
+    session: Session,
+    server: Variant,
+    tools: Sequence[str],
+    tests: Sequence[str],
+    workers: int = suites.WORKERS,
+    only: Sequence[str] = (),
 ) -> None:
     installing = session.start("install tools", lambda: installs.install(session, tools))
 
     if _build_server(session, server, [f"--bin={name}" for name in DRIVERS]) and installing.result():
-        session.step("clients and faults", lambda: suites.test(session, server, tests, workers))
+        session.step("clients and faults", lambda: suites.test(session, server, tests, workers, only))
 
 
 def _tests_except(packages: Sequence[str]) -> list[str]:
     """Selects by exclusion, so that the tests of a new package run without a change here."""
     excluded = [*packages, "vaultaire-tidy", "vaultaire-tests"]
     return ["--workspace", "--tests", *(f"--exclude={name}" for name in excluded)]
-
-
-def _matching(keywords: Sequence[str]) -> list[str]:
-    return ["-k", " or ".join(keywords)] if keywords else []

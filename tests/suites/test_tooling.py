@@ -53,3 +53,12 @@ def test_errors_and_skips_are_not_counted_as_passes(tmp_path):
     junit.write_text(f"<testsuite>{''.join(f'<testcase>{body}</testcase>' for body in bodies)}</testsuite>")
 
     assert report.totals(report.read_junit(junit)) == "1 passed, 2 failed, 2 skipped"
+
+
+def test_a_filter_that_runs_no_test_is_reported():
+    ran = report.Entry("test", "test_lane[boto3]", 1, "passed")
+    skipped = report.Entry("test", "test_lane[s3fs]", 0, "skipped")
+
+    assert report.filters_without_result([ran, skipped], ["boto3", "s3fs", "typo"]) == ["s3fs", "typo"]
+    assert not report.filters_without_result([ran], [])
+    assert report.filters_without_result([skipped], [])
