@@ -4,7 +4,7 @@
 //! | Bytes, little-endian | |
 //! |---|---|
 //! | 0 | the format, 1 |
-//! | 1 | flags: 1 compressed, 2 encrypted, 4 has a checksum |
+//! | 1 | flags: 1 compressed, 2 encrypted, 4 has a checksum, 8 the time is the start of the upload |
 //! | 2 to 7 | when the object was written, in milliseconds |
 //! | 8 to 15 | the CRC-64/NVME of the stored bytes |
 
@@ -18,12 +18,16 @@ const FORMAT: u8 = 1;
 const COMPRESSED: u8 = 1;
 const ENCRYPTED: u8 = 2;
 const HAS_CHECKSUM: u8 = 4;
+const UPLOAD_START: u8 = 8;
 const TIME_BYTES: usize = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Envelope {
     /// When the object was written. A move or a repair does not make it newer.
     pub created: TimeMs,
+    /// Whether `created` is the start of the upload. Overlapping uploads take effect in the order in
+    /// which they end, which the backend's own time tells.
+    pub is_upload_start: bool,
     pub is_compressed: bool,
     pub is_encrypted: bool,
     /// Of the stored bytes. A PUT does not know it in advance, so the backend adds it if it writes
@@ -34,22 +38,35 @@ pub struct Envelope {
 impl Envelope {
     /// For a body whose encoding is not decided yet.
     pub fn new(created: TimeMs) -> Self {
-        Self { created, is_compressed: false, is_encrypted: false, crc64nvme: None }
+        Self {
+            created,
+            is_upload_start: false,
+            is_compressed: false,
+            is_encrypted: false,
+            crc64nvme: None,
+        }
     }
 
     pub fn of(blob: &Blob, created: TimeMs) -> Self {
         Self {
             created,
+            is_upload_start: false,
             is_compressed: blob.compression.is_some(),
             is_encrypted: blob.sealing.is_some(),
             crc64nvme: Some(blob.crc64nvme),
         }
     }
 
+    /// When the object took effect, given the time at which its backend stored this copy.
+    pub fn completed(self, stored: Option<TimeMs>) -> TimeMs {
+        stored.filter(|_| self.is_upload_start).map_or(self.created, |end| end.max(self.created))
+    }
+
     pub fn encode(self) -> [u8; ENVELOPE_BYTES] {
         let flags = u8::from(self.is_compressed) * COMPRESSED
             + u8::from(self.is_encrypted) * ENCRYPTED
-            + u8::from(self.crc64nvme.is_some()) * HAS_CHECKSUM;
+            + u8::from(self.crc64nvme.is_some()) * HAS_CHECKSUM
+            + u8::from(self.is_upload_start) * UPLOAD_START;
 
         let mut encoded = [0; ENVELOPE_BYTES];
         let mut fields = &mut encoded[..];
@@ -69,6 +86,7 @@ impl Envelope {
         let flags = fields.get_u8();
         Some(Self {
             created: TimeMs(fields.get_uint_le(TIME_BYTES)),
+            is_upload_start: flags & UPLOAD_START != 0,
             is_compressed: flags & COMPRESSED != 0,
             is_encrypted: flags & ENCRYPTED != 0,
             crc64nvme: (flags & HAS_CHECKSUM != 0).then(|| fields.get_u64_le()),
@@ -81,10 +99,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_upload_takes_effect_at_its_end_and_a_move_changes_nothing() {
+        let moved = Envelope::new(TimeMs(1500));
+        let uploaded = Envelope { is_upload_start: true, ..moved };
+
+        assert_eq!(moved.completed(Some(TimeMs(9000))), TimeMs(1500));
+        assert_eq!(uploaded.completed(Some(TimeMs(9000))), TimeMs(9000));
+        assert_eq!(uploaded.completed(Some(TimeMs(1000))), TimeMs(1500), "stores round to seconds");
+    }
+
+    #[test]
     fn the_stored_layout_never_changes() {
-        let stored = [1, 6, 2, 1, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0];
+        let stored = [1, 14, 2, 1, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0];
         let envelope = Envelope {
             created: TimeMs(258),
+            is_upload_start: true,
             is_compressed: false,
             is_encrypted: true,
             crc64nvme: Some(9),

@@ -71,7 +71,10 @@ pub fn assemble(members: &[(Bytes, BlobAttributes)]) -> (Bytes, Vec<TableEntry>)
     for (bytes, attributes) in members {
         let offset = (pack.len() + ENTRY_BYTES) as u32;
         let extent = Extent { offset, size_bytes: bytes.len() as u32 };
-        let entry = TableEntry { extent, crc64nvme: crc64nvme(bytes) };
+
+        // Compaction carries corrupt members over, and they must not get a checksum that fits.
+        let recorded = attributes.envelope.and_then(|envelope| envelope.crc64nvme);
+        let entry = TableEntry { extent, crc64nvme: recorded.unwrap_or_else(|| crc64nvme(bytes)) };
         entry.write(&mut pack);
         entries.push(entry);
 

@@ -97,7 +97,7 @@ fn summary(args: &Args, sent: &admin::SendToTierResponse) -> String {
     let (objects, size, tier) = (sent.objects, bytes(sent.size_bytes), &args.to);
     let there = match sent.there_objects {
         0 => String::new(),
-        there => format!("; {there} are there already"),
+        there => format!("; {there} were sent there before"),
     };
     match (args.dry_run, args.wait) {
         (true, _) => format!("{objects} object(s) of {size} would move to {tier}{there}"),

@@ -309,6 +309,7 @@ async fn try_write(
 
     let envelope = ctx.catalog.supports(ENVELOPE_LEVEL).then(|| Envelope {
         created: attributes.envelope.map_or_else(|| ctx.clock.now(), |given| given.created),
+        is_upload_start: attributes.envelope.is_none(),
         is_compressed: compressed.is_some(),
         is_encrypted: master.is_some(),
         crc64nvme: None,

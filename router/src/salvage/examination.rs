@@ -78,7 +78,7 @@ impl Examination {
     ) -> Result<(), Obstacle> {
         let described = backend.describe(key).await?;
         let envelope = described.attributes.envelope;
-        self.written = envelope.map(|envelope| envelope.created).or(described.written);
+        self.written = envelope.map(|own| own.completed(described.written)).or(described.written);
         self.attributes = described.attributes;
 
         // This also shows whether the blob can be read at all.

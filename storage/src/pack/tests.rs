@@ -8,13 +8,14 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use vaultaire_proto::id::form::{BlobForm, Extent, MEMBERS_MAX};
-use vaultaire_proto::{BackendId, BackendKey};
+use vaultaire_proto::{BackendId, BackendKey, TimeMs};
 
 use super::index::PackIndex;
 use super::members::PackMembers;
 use super::{assemble, crc64nvme, table};
 use crate::backend::{Backend, BlobAttributes, collect, one_chunk_stream};
 use crate::backends::memory::Memory;
+use crate::envelope::Envelope;
 use crate::error::Error;
 
 fn key(form: BlobForm) -> BackendKey {
@@ -117,4 +118,13 @@ fn a_corrupt_table_is_rebuilt_and_a_lost_member_is_noticed() {
         PackIndex::of(&corrupt),
         PackIndex { entries: vec![entries[1]], is_complete: false }
     );
+}
+
+#[test]
+fn a_corrupt_member_gets_no_new_checksum() {
+    let envelope = Envelope { crc64nvme: Some(crc64nvme(b"good")), ..Envelope::new(TimeMs(0)) };
+    let label = BlobAttributes { envelope: Some(envelope), ..named("k") };
+
+    let (pack, entries) = assemble(&[("goof".into(), label)]);
+    assert_eq!(entries[0].extract(&pack, 0), None);
 }

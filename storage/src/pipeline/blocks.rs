@@ -117,10 +117,11 @@ pub(super) struct BlockVerifier {
     expected: VecDeque<u64>,
     /// The stored bytes that have not arrived yet.
     stored: Range<u64>,
+    /// The requested bytes that were not returned yet.
     requested: Range<u64>,
-    /// Requested bytes. The first `verified_pieces` of them may be returned.
+    /// Those of them that have arrived. They are verified up to `verified_end`.
     pieces: VecDeque<Bytes>,
-    verified_pieces: usize,
+    verified_end: u64,
 }
 
 impl BlockVerifier {
@@ -133,7 +134,7 @@ impl BlockVerifier {
             stored: 0..blob.size_bytes,
             requested: range.clone(),
             pieces: VecDeque::new(),
-            verified_pieces: 0,
+            verified_end: 0,
         };
         if blob.size_bytes <= BLOCK_BYTES_MIN {
             return Some(single_block);
@@ -166,26 +167,35 @@ impl BlockVerifier {
 
     /// The caller passes no more than the wanted bytes.
     pub fn push(&mut self, mut stored: Bytes) -> Result<(), Damage> {
+        self.keep_requested(&stored);
+
         while !stored.is_empty() {
             let missing = self.block_bytes - self.stored.start % self.block_bytes;
             let piece = stored.split_to(stored.len().min(missing as usize));
             self.crc.update(&piece);
-            self.keep_requested(&piece);
             self.stored.start += piece.len() as u64;
 
             if self.stored.is_empty() || self.stored.start.is_multiple_of(self.block_bytes) {
                 if self.expected.pop_front() != Some(self.crc.finalize()) {
                     return Err(Damage("the checksum of a block is not the recorded one"));
                 }
-                self.verified_pieces = self.pieces.len();
+                self.verified_end = self.stored.start;
             }
         }
         Ok(())
     }
 
     pub fn take(&mut self) -> Option<Bytes> {
-        self.verified_pieces = self.verified_pieces.checked_sub(1)?;
-        self.pieces.pop_front()
+        let verified_bytes = self.verified_end.saturating_sub(self.requested.start) as usize;
+        let first = self.pieces.front_mut().filter(|_| verified_bytes > 0)?;
+        let piece = if first.len() > verified_bytes {
+            first.split_to(verified_bytes)
+        } else {
+            self.pieces.pop_front()?
+        };
+
+        self.requested.start += piece.len() as u64;
+        Some(piece)
     }
 
     fn keep_requested(&mut self, piece: &Bytes) {

@@ -183,8 +183,21 @@ impl Salvage<'_> {
 
         let catalog = ctx.proposer.catalog();
         let current = queries::version_without_parts(catalog, FRESH, bucket.id, key.clone(), None);
-        let current = current.await?.and_then(VersionEntry::object);
+        let current = current.await?;
+        if let Some(VersionEntry::DeleteMarker(marker)) = &current
+            && marker.modified.0 > newest.written_ms
+            && !request.allow_stale
+        {
+            return Ok("it was deleted later; --allow-stale takes it back".to_owned());
+        }
+
+        let current = current.and_then(VersionEntry::object);
         match &current {
+            Some(current) if !newest.is_newer_than(current) && newest.may_differ_from(current) => {
+                return Ok(format!(
+                    "{EXISTS}, whose content may differ; if --allow-stale created it, delete it and run this again"
+                ));
+            }
             Some(current) if !newest.is_newer_than(current) => return Ok(EXISTS.to_owned()),
             Some(_) if !request.replace_older => {
                 return Ok(format!("{EXISTS}, which is OLDER; --replace-older writes over it"));

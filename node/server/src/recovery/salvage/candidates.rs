@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use vaultaire_proto::object::{Location, Version};
+use vaultaire_proto::object::{Body, Location, Version};
 use vaultaire_storage::envelope::Envelope;
 
 use crate::verify::Finding;
@@ -36,6 +36,12 @@ impl Candidate {
 
     pub fn is_newer_than(&self, current: &Version) -> bool {
         self.written_ms > current.modified.0 && !self.has_time_of_move()
+    }
+
+    /// The same content has another checksum each time that it is encrypted.
+    pub fn may_differ_from(&self, current: &Version) -> bool {
+        let checksum = self.envelope.and_then(|envelope| envelope.crc64nvme);
+        !matches!(&current.body, Body::Whole(blob) if checksum == Some(blob.crc64nvme))
     }
 
     fn has_time_of_move(&self) -> bool {
