@@ -9,13 +9,16 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use vaultaire_proto::object::Blob;
+use vaultaire_proto::row::BackendState;
+use vaultaire_proto::{GroupId, NodeId, Operation, Response};
 use vaultaire_storage::pack;
 
 use super::Site;
 use super::load::Load;
-use super::succession::{go_on, reconcile};
+use super::succession::{go_on, proposer, reconcile};
 use crate::audit;
 use crate::backup::Backup;
+use crate::bootstrap::{BACKENDS, COLD, TIERS};
 use crate::content;
 use crate::history::{History, Value};
 use crate::node::{ProcessEnd, RunningNode};
@@ -52,6 +55,7 @@ async fn restore(site: &mut Site) -> Result<(), String> {
     sleep(site.plan.chaos).await;
     // Nobody overwrites or deletes what moves from now on.
     let clients = load.end().await;
+    register_backends(site).await?;
     let from = site.nodes.values().find_map(|node| node.ready()).ok_or("no node serves")?;
     let backup = Backup::take(&from, &dice).await.map_err(|error| error.to_string())?;
     drop(from);
@@ -79,6 +83,28 @@ async fn restore(site: &mut Site) -> Result<(), String> {
         }
         sleep(PAUSE).await;
         missing = count_missing(&world, &ready, &contents).await?;
+    }
+    Ok(())
+}
+
+/// Relinking reads the tier of each backend from the control group. Otherwise only shards know them here.
+async fn register_backends(site: &Site) -> Result<(), String> {
+    let serving = site.nodes.values().find_map(|node| Some(proposer(node, &*node.ready()?)));
+    let proposer = serving.ok_or("no node serves")?;
+
+    for (tier, backends) in TIERS.into_iter().zip([BACKENDS, COLD]) {
+        for (node, backend) in (1..).zip(backends) {
+            let put = Operation::PutBackend {
+                name: tier.to_owned(),
+                kind: "memory".to_owned(),
+                state: BackendState::Active,
+                node: Some(NodeId(node)),
+            };
+            match proposer.commit(GroupId::CONTROL, put).await {
+                Ok(Response::Backend(row)) if row.id == backend => {}
+                other => return Err(format!("backend {backend} is not registered: {other:?}")),
+            }
+        }
     }
     Ok(())
 }
