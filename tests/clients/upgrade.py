@@ -54,6 +54,8 @@ def upgrade(load, s3, nodes, binary):
         node.stop()
         node.program = [binary, "--json"]
         node.start()
+    for node in nodes:
+        node.run_cli("workers", "run", "command-level", "--wait")
     let_expire(s3, "after-all")
     wait_until(lambda: s3.list_objects_v2(Bucket=RULED)["KeyCount"] == STAYING, "the lifecycle rule")
 

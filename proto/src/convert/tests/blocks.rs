@@ -5,6 +5,12 @@ use super::samples::{entry, location, put_version};
 use crate::command::Operation;
 use crate::command::level::ENVELOPE_LEVEL;
 
+/// Envelopes are written from then on, so no older release may start on these rows.
+#[test]
+fn raising_the_level_needs_that_level() {
+    assert_eq!(Operation::RaiseKinds { kinds: ENVELOPE_LEVEL }.profile().level, ENVELOPE_LEVEL);
+}
+
 pub fn check(golden: &mut Golden) {
     let block_checksums = vec![16, 1, 2, 3, 4, 5, 6, 7, 8];
     let Operation::PutVersion(mut put) = put_version() else { panic!("it is no put") };
