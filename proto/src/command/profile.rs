@@ -133,7 +133,7 @@ impl Operation {
             Self::ConfirmTime { .. }       => row(11, Control, Harmless),
             Self::RegisterNode { .. }      => row(1, Control, Harmless),
             Self::ChangeMembers(change)    => row(level_of(change), Control, Remembered),
-            // It lets disks write packs, so a release that cannot read them must stop at it.
+            // It enables packs and envelopes, so a release that cannot read them must stop at it.
             Self::RaiseKinds { kinds: 21.. } => row(21, Control, Harmless),
             Self::RaiseKinds { kinds: 19.. } => row(19, Control, Harmless),
             Self::RaiseKinds { .. }        => row(4, Control, Harmless),
