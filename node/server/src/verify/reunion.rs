@@ -197,7 +197,17 @@ impl Verifier {
 
         // Where there is a choice, a corrupt copy must not displace an intact one.
         let is_only = claims.get(&claim(examined)) == Some(&1);
-        let labelled = select(&|one| is_only && is_labelled(one) && one.loss != Loss::Doubtful);
+
+        // A blob has one copy on a backend, so there the candidate can replace only the doubtful one.
+        let meets_doubtful = wanted.iter().any(|one| {
+            one.loss == Loss::Doubtful
+                && one.copy.backend == unknown.location.backend
+                && is_labelled(one)
+        });
+
+        let trusts_label = is_only && !meets_doubtful;
+        let labelled =
+            select(&|one| trusts_label && is_labelled(one) && one.loss != Loss::Doubtful);
         if !labelled.is_empty() || wanted.iter().all(|missing| missing.is(examined) == Some(false))
         {
             return Ok(labelled);

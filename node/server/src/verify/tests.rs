@@ -3,6 +3,7 @@
 
 use tokio::sync::mpsc;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::PutCopy;
 use vaultaire_proto::row::{BackendState, BlobState, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BackendKey, Consistency, GroupId, Operation, Response};
@@ -16,6 +17,7 @@ use crate::backends::blob_label;
 use crate::config::settings::GcSettings;
 use crate::garbage::collector::Collector;
 use crate::garbage::sweep::Sweeper;
+use crate::tiers::mover::tests::Tiers;
 use crate::verify::rows::Unchecked;
 use crate::verify::{Event, Events, Finding, Options, Verifier};
 use crate::workers::WorkerContext;
@@ -338,4 +340,34 @@ async fn neither_a_corrupt_copy_nor_a_renamed_object_is_relinked() {
     let (_, findings) = run(&world, options).await;
     let relinked = findings.iter().find(|finding| finding.kind == FindingKind::FoundAgain);
     assert_eq!(relinked.unwrap().backend_key, keys[2]);
+}
+
+#[tokio::test]
+async fn the_last_intact_copy_replaces_a_truncated_one_on_its_backend() {
+    let tiers = Tiers::new().await;
+    let world = &tiers.world;
+    let proposer = &world.context.proposer;
+    let cluster = proposer.catalog().cluster().cluster;
+
+    // The second copy has a row and no bytes.
+    let first = world.put("a", b"bytes").await;
+    let mut blob = world.upload(b"bytes").await;
+    world.backend.delete(&blob.copies[0].key.backend_key(cluster)).await.unwrap();
+    blob.copies[0].backend = tiers.cold.id();
+    let second = Operation::PutCopy(PutCopy { blob: blob.clone(), beside: first, replaces: false });
+    proposer.commit_accepted("it", first.key.shard, second).await.unwrap();
+
+    let names = BlobAttributes { key: "a".to_owned(), ..Default::default() };
+    let label = blob_label::complete(&world.context, (&blob, first), names).await.unwrap();
+    world.backend.delete(&first.key.backend_key(cluster)).await.unwrap();
+    for (key, bytes) in [(first.key, "byt"), (world.fresh_key(), "bytes")] {
+        let body = one_chunk_stream(bytes.into());
+        world.backend.put(&key.backend_key(cluster), &label, None, body).await.unwrap();
+    }
+    world.close_epoch().await;
+    proposer.commit_accepted("it", GroupId::CONTROL, Operation::KeepUnknown).await.unwrap();
+
+    let options = Options { unswept: true, reunites: true, ..Options::default() };
+    let (summary, findings) = run(world, options).await;
+    assert_eq!(summary.found_again, 1, "{findings:?}");
 }
