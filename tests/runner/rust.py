@@ -46,7 +46,7 @@ def test(session: Session, queue: Queue) -> bool:
     code, tests = run(session, queue)
     session.entries.extend(tests)
 
-    unmatched = [part for part in queue.only or [""] if not any(part in test.name for test in tests)]
+    unmatched = report.filters_without_result(tests, queue.only)
     for part in unmatched:
         print(f"No test ran whose name contains {part!r}.", flush=True)
     return code == 0 and not unmatched
@@ -75,14 +75,21 @@ def _run_cargo_test(session: Session, queue: Queue) -> tuple[int, list[report.En
     print("Install cargo-nextest to get the duration of each test.", flush=True)
     log = session.reports / f"{queue.profile}.log"
     command = [*_command(queue, ["test", "--no-fail-fast"]), f"--test-threads={queue.threads}"]
-    if queue.show_output:
-        command.append("--show-output")
+
+    # Only its output tells that a test has skipped itself.
+    command.append("--show-output")
 
     logged = ["bash", "-o", "pipefail", "-c", '"$@" | tee "$0"', str(log), *command]
     code = processes.run(logged, TEST_TIMEOUT_S, _env(session, queue))
 
-    results = re.findall(r"^test (\S+) .*\.\.\. (ok|FAILED)$", log.read_text(errors="replace"), re.MULTILINE)
-    return code, [report.Entry("test", name, 0, "passed" if word == "ok" else "failed") for name, word in results]
+    text = log.read_text(errors="replace")
+    skipped = set(re.findall(r"^---- (\S+) stdout ----\nskipped: ", text, re.MULTILINE))
+
+    entries = []
+    for name, word in re.findall(r"^test (\S+) .*\.\.\. (ok|FAILED)$", text, re.MULTILINE):
+        unless_failed: report.Outcome = "skipped" if name in skipped else "passed"
+        entries.append(report.Entry("test", name, 0, unless_failed if word == "ok" else "failed"))
+    return code, entries
 
 
 def _command(queue: Queue, subcommand: list[str]) -> list[str]:
