@@ -288,7 +288,7 @@ impl Advice {
         match (self.rules_provider, self.change.present.rules.is_empty()) {
             (None, _) => "No lifecycle rules can be set here.",
             (_, false) => "The current rules are good: no change is certain to save anything.",
-            (_, true) => "No lifecycle rule is sure to save anything.",
+            (_, true) => "No lifecycle rule is certain to reduce the cost.",
         }
     }
 
@@ -310,7 +310,7 @@ impl Advice {
             .filter(|name| **name != self.provider && self.rules_provider.is_some())
         {
             warnings.push(format!(
-                "the inventory is one of {listing}, and the prices and rules are those of {}: `vaultaire prices show` lists the books for --prices",
+                "the inventory is from {listing}, and the prices and rules are those of {}: `vaultaire prices show` lists the books for --prices",
                 self.provider
             ));
         }

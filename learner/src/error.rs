@@ -29,7 +29,7 @@ pub enum Error {
     )]
     TooManyFiles { path: String, max: usize, depth: usize },
     #[error(
-        "{path} is truncated or not gzip ({source}); copy it again from where it was, or leave it out"
+        "{path} is truncated or not gzip ({source}); copy it again from its source, or leave it out"
     )]
     Compressed { path: String, source: io::Error },
     #[error(
@@ -43,7 +43,7 @@ pub enum Error {
     )]
     Mixed { path: String, kind: &'static str, other_path: String, other_kind: &'static str },
     #[error(
-        "{path} is not valid as {kind} ({source}); copy it again from where it was, or leave it out"
+        "{path} is not valid as {kind} ({source}); copy it again from its source, or leave it out"
     )]
     Json { path: String, kind: &'static str, source: serde_json::Error },
     #[error(
@@ -84,9 +84,9 @@ pub enum Error {
         "{path}: this inventory lists containers, and not their blobs; add a rule for the object type Blob and wait for its first run"
     )]
     InventoryOfContainers { path: String },
-    #[error("{path} names folders without what is in them; {remedy}")]
+    #[error("{path} lists prefixes without their objects; {remedy}")]
     ListingFolders { path: String, remedy: &'static str },
-    #[error("{path} is not a complete Parquet file ({why}); copy it again from where it was")]
+    #[error("{path} is not a complete Parquet file ({why}); copy it again from its source")]
     Parquet { path: String, why: String },
     #[error(
         "{path} is compressed with {codec}, which cannot be read; give the file as the provider wrote it, or write it again with Snappy or gzip"
@@ -125,7 +125,7 @@ pub enum Error {
     )]
     BillBuckets { path: String, wanted: String, found: String },
     #[error(
-        "the bill is one of {billed}, and {book} has prices of {priced}; choose a book of that provider with --prices"
+        "the bill is from {billed}, and {book} has prices of {priced}; choose a book of that provider with --prices"
     )]
     BillProvider { billed: &'static str, book: String, priced: String },
     #[error(
@@ -140,12 +140,14 @@ pub enum Error {
     #[error("--charge-from {at} is outside of the log, which goes from {first} to {last}")]
     ChargeFrom { at: u64, first: u64, last: u64 },
     #[error(
-        "nothing can be planned at {now}: that has to be a midnight (UTC) after the last access, which was at {last}, and not before {from}, from when on everything is charged"
+        "cannot plan at {now}: the time must be a midnight (UTC) after the last access, which was at {last}, and not before {from}, when charging starts"
     )]
     Now { now: u64, last: u64, from: u64 },
-    #[error("the log goes over {days} days; the maximum is {max}: are its timestamps correct?")]
+    #[error("the log covers {days} days; the maximum is {max}: are its timestamps correct?")]
     TooLong { days: u64, max: u64 },
-    #[error("the bill is more than can be counted: are the sizes bytes, and the times seconds?")]
+    #[error(
+        "the total cost is too large to represent: check that sizes are in bytes and times in seconds"
+    )]
     TooLarge,
     #[error("there is no policy {name:?}; there are {known}")]
     NoSuchPolicy { name: String, known: String },
@@ -160,7 +162,7 @@ pub enum Error {
     #[error("{what}: {found} is out of range; it goes from {min} to {max}")]
     OutOfRange { what: &'static str, found: u64, min: u64, max: u64 },
     #[error(
-        "a generated log starts at a midnight (UTC), and {at} is none; the one before is {before}"
+        "a generated log starts at a midnight (UTC), and {at} is not one; the previous midnight is {before}"
     )]
     NoMidnight { at: u64, before: u64 },
     #[error(
@@ -172,7 +174,7 @@ pub enum Error {
     #[error("{book} has the prices of {provider}, which moves no objects by lifecycle rules")]
     NoRules { book: String, provider: String },
     #[error(
-        "--lifecycle is the configuration of one bucket, and the log or the inventory has {buckets}: bring only what is of that bucket, or a file with a configuration under the name of each"
+        "--lifecycle is the configuration of one bucket, and the log or the inventory has {buckets}: give only the inputs of that bucket, or a file with a configuration under each bucket name"
     )]
     RulesOfOne { buckets: usize },
     #[error("the inventory is empty: it lists no object")]

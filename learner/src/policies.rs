@@ -64,7 +64,7 @@ pub fn reported() -> impl Iterator<Item = &'static str> {
 /// What a policy does, in a sentence for people.
 pub fn in_words(name: &str) -> &'static str {
     match name {
-        "stay" => "Leaves everything where it is.",
+        "stay" => "No tiering: every object remains in its current tier.",
         lifecycle::NAME => {
             "A typical lifecycle rule: objects move 30 and 90 days after they were written, read or not."
         }
@@ -81,7 +81,7 @@ pub fn in_words(name: &str) -> &'static str {
             "Predicts the next read of each object, and moves it to where it costs least until then."
         }
         guard::NAME => {
-            "The policy of a Vaultaire cluster: the moves of learned, as far as a budget covers their risk."
+            "The policy of a Vaultaire cluster: the moves of `learned`, limited by the loss budget."
         }
         own_rule::NAME => "The rule given with --policy, without a budget.",
         _ => "",

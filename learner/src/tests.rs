@@ -77,7 +77,9 @@ fn what_is_no_log_is_refused_with_what_was_found() {
     assert!(try_read("\u{feff}timestamp,bucket,key,operation,size,bytes\n9,b,k,PUT,1,\n").is_ok());
     assert!(told("time,bucket\n1,b\n").contains("with the header timestamp,bucket,key"));
     let garbage = format!("{}\nnot a line\nnor this\n", csv::HEADER);
-    assert!(told(&garbage).contains("\"not a line\" is not a log line (it has not six columns)"));
+    assert!(
+        told(&garbage).contains("\"not a line\" is not a log line (it does not have six columns)")
+    );
     assert!(files::read(Path::new("/nowhere/at/all"), None, |_| {}).is_err());
 }
 

@@ -174,6 +174,6 @@ pub fn refuse_loop(ctx: &Context, headers: &HeaderMap) -> Result<(), Error> {
     if !passed.any(|clusters| clusters.contains(&ctx.catalog.cluster().cluster.to_string())) {
         return Ok(());
     }
-    let message = "The address leads back to this very cluster, or to a copy of it.".to_owned();
+    let message = "The address leads back to this cluster, or to a copy of it.".to_owned();
     Err(Error::foreign(LOOP, StatusCode::BAD_REQUEST, Some(message)))
 }

@@ -191,7 +191,7 @@ pub async fn of_part(
 /// The client's key for an object that is read. `None`: the cluster has the key, or it needs none.
 pub fn to_read(ctx: &Context, call: &Call, version: &Version) -> Result<Option<MasterKey>, Error> {
     if call.headers.contains_key(ALGORITHM) {
-        return Err(Error::argument(ALGORITHM, "is not for reading; leave it out"));
+        return Err(Error::argument(ALGORITHM, "is not allowed on read requests; omit it"));
     }
     customer_key(ctx, call, version, &OF_OBJECT)
 }

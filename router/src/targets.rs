@@ -227,10 +227,10 @@ impl BackendSelector {
     pub fn set_away(&self, backends: BTreeSet<BackendId>) {
         let mut away = self.away.write();
         for backend in backends.difference(&away) {
-            tracing::warn!(%backend, "the node of a backend is unreachable; new objects are written to other backends");
+            tracing::warn!(%backend, "a backend or its node is unavailable; new objects are written to other backends");
         }
         for backend in away.difference(&backends) {
-            tracing::info!(%backend, "the node of a backend is back");
+            tracing::info!(%backend, "a backend is available again");
         }
         *away = backends;
     }
@@ -256,7 +256,7 @@ impl BackendSelector {
         for backend in &back {
             self.clear(*backend);
             if self.away.write().remove(backend) {
-                tracing::info!(%backend, "the node of a backend is back");
+                tracing::info!(%backend, "a backend is available again");
             }
         }
         let is_back = !back.is_empty();
@@ -331,8 +331,9 @@ impl BackendSelector {
         let low = space.filter(|space| is_low(*space)).map(|space| {
             format!("only {} are free: {ADVICE_WHERE_LOW}", ByteSize::b(space.free_bytes))
         });
-        let away =
-            self.away.read().contains(&backend).then(|| "it or its node is unavailable".to_owned());
+        // A recorded failure is more specific: the node may be running, and only its disk is gone.
+        let is_unexplained = self.away.read().contains(&backend) && suspicion.is_none();
+        let away = is_unexplained.then(|| "the backend or its node is unavailable".to_owned());
         let unwritable = self.unwritable.read().get(&backend).cloned();
         let unwritable = unwritable.map(|why| format!("it accepts no writes: {why}"));
         let suspicion = suspicion.map(|one| one.why);
@@ -538,10 +539,7 @@ mod tests {
         targets.set_away(BTreeSet::from([three]));
         assert_eq!(choose(all), Some(BTreeSet::from([one, two])));
         assert_eq!(targets.out(), BTreeSet::from([three]));
-        assert_eq!(
-            targets.condition(three).problem.unwrap(),
-            "it or its node is unavailable; it takes long"
-        );
+        assert_eq!(targets.condition(three).problem.unwrap(), "it takes long");
         targets.set_away(BTreeSet::from([two, three]));
         assert_eq!((choose(all), choose(CopyPolicy::default())), (None, None), "one is too few");
         assert!(targets.welcome_back(&registry).await, "both answer");

@@ -43,5 +43,9 @@ pub async fn assert_conforms(backend: Arc<dyn Backend>, prefix: &str) {
         }
     }
     let name = backend.name();
-    assert!(failed.is_empty(), "backend {name} breaks its promises:\n{}", failed.join("\n"));
+    assert!(
+        failed.is_empty(),
+        "backend {name} failed these conformance checks:\n{}",
+        failed.join("\n")
+    );
 }

@@ -51,7 +51,7 @@ pub enum Error {
     /// generations are those of two nodes that both went on alone.
     #[error("{place} belongs to {}", successor(.found, .ours))]
     Superseded { place: String, found: u32, ours: u32 },
-    #[error("{place} has no identity although {reason}: {advice}")]
+    #[error("{place} has no identity file, although {reason}: {advice}")]
     IdentityMissing { place: String, reason: &'static str, advice: String },
     #[error(
         "{place} has format version {found}, this release reads up to {supported}; start the newer release"
@@ -110,7 +110,7 @@ pub enum Error {
 
 /// Who has a place now, and what to do with the machine that took it for its own.
 fn successor(found: &u32, ours: &u32) -> String {
-    const JOIN: &str = "let it join as a new node, with a new directory for `data_dir`";
+    const JOIN: &str = "join it as a new node, with a new directory for `data_dir`";
     match found == ours {
         true => format!(
             "another survivor: two nodes were recovered separately after the same failure, each \

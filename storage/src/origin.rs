@@ -204,7 +204,7 @@ impl OriginClient {
         progress: Option<Arc<Mutex<Instant>>>,
     ) -> Result<Response<AnswerBody>, OriginError> {
         let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| {
-            OriginError::Unreachable(format!("{REQUESTS_MAX} requests wait for it already"))
+            OriginError::Unreachable(format!("{REQUESTS_MAX} requests to it are already pending"))
         })?;
         let silence_max =
             if signed.method().is_safe() { READ_SILENCE_MAX } else { WRITE_SILENCE_MAX };

@@ -105,7 +105,7 @@ fn a_backend_that_is_anothers() {
     let hot = one.path().join("backends").join("hot");
     std::fs::remove_dir_all(&hot).expect("a folder can be removed");
     std::fs::rename(two.path().join("backends").join("hot"), &hot).expect("a folder can be moved");
-    try_dev(one.path(), &[]).refused(1, &["the disk is lost, not empty"]);
+    try_dev(one.path(), &[]).refused(1, &["mount the correct disk"]);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn backends_of_which_none_can_be_reached() {
     for name in ["hot", "warm", "cold"] {
         std::fs::create_dir_all(backends.join(name)).expect("a folder can be made");
     }
-    try_dev(data.path(), &[]).refused(1, &["cannot be reached", "the disk is lost, not empty"]);
+    try_dev(data.path(), &[]).refused(1, &["cannot be reached", "mount the correct disk"]);
 }
 
 #[test]

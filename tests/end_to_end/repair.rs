@@ -151,10 +151,7 @@ async fn a_lost_disk_is_given_up_and_its_node_goes_on_with_a_new_one() {
     // Its vote is needed, and every object has a copy elsewhere.
     cluster.start_node(3);
     let info = cluster.run_cli(1, &["info"])["nodes"][2]["problems"].to_string();
-    assert!(
-        info.contains("the disk is lost, not empty") && info.contains("hot@3 --lost"),
-        "{info}"
-    );
+    assert!(info.contains("unmounted or have failed") && info.contains("hot@3 --lost"), "{info}");
     assert_all_readable(&cluster, &[3]).await;
     let losses = cluster.run_cli(1, &["backend", "losses", "hot@3"]);
     assert_eq!(losses["count"], 0, "every object has a copy on another node");
@@ -206,7 +203,7 @@ async fn the_only_copies_are_given_up_only_by_who_says_how_many() {
     cluster.wait_until("there is one copy of each", |cluster| copies(cluster) == BLOBS);
     wait_until_all_found(&cluster, 1);
     let lose = ["backend", "remove", "hot@3", "--lost"];
-    refused(&cluster.try_run_cli(1, &lose), "answers, so it is not lost");
+    refused(&cluster.try_run_cli(1, &lose), "responds, so it is not lost");
     refused(&cluster.try_run_cli(1, &["cluster", "remove", "3", "--lost"]), "no other copy");
     cluster.stop(3);
     let losses = cluster.run_cli(1, &["backend", "losses", "hot@3"]);

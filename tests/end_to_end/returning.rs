@@ -58,7 +58,7 @@ fn a_removed_node_that_is_switched_on_is_told_how_to_come_back() {
     cluster.kill(3);
     cluster.run_cli(1, &["cluster", "remove", "3", "--lost", "--wait"]);
     let told = refused_start(&cluster, 3);
-    let is_told = ["node 3 was removed from the cluster", "join as a new node"];
+    let is_told = ["node 3 was removed from the cluster", "join it as a new node"];
     assert!(is_told.iter().all(|part| told.contains(part)), "{told}");
 }
 
@@ -74,7 +74,7 @@ async fn a_clone_that_runs_beside_its_original_ends_and_says_so() {
     // First it has all that the original has, and then it is behind.
     for round in 0..2 {
         let told = refused_start(&cluster, clone);
-        assert!(told.contains("runs twice") && told.contains(&cluster.node(2).peer), "{told}");
+        assert!(told.contains("two processes") && told.contains(&cluster.node(2).peer), "{told}");
         assert!(!told.contains("cluster remove"), "{told}");
         for number in 0..20 {
             put(&cluster, 2, &format!("object-{round}-{number}"), b"newer".to_vec()).await;

@@ -137,7 +137,8 @@ fn a_cluster_changes_to_a_book_whose_prices_have_other_names() {
     let before = listed();
     prices(&["azure-eastus", "hot=Hot"]).refused(1, &["cold=PRICE", "warm=PRICE"]);
     prices(&["azure-eastus", "hot=Hot", "warm=Cool", "cold=Tepid"]).refused(1, &["has no Tepid"]);
-    prices(&["azure-eastus", "hot=", "warm=Cool", "cold=Cold"]).refused(1, &["takes new objects"]);
+    prices(&["azure-eastus", "hot=", "warm=Cool", "cold=Cold"])
+        .refused(1, &["receives new objects"]);
     assert_eq!(listed(), before);
     prices(&["azure-eastus", "hot=Hot", "warm=", "cold=Cold"]).done();
     assert_eq!(listed(), "\"azure-eastus\" ,Cold,Hot");

@@ -113,10 +113,7 @@ async fn one_survivor_goes_on_and_those_that_come_back_serve_nothing() {
     put(&cluster, 1, "new", b"of the second generation").await;
 
     let late = refusal(&cluster.command(2).output().expect("the binary can be started"));
-    assert!(
-        late.contains("gone on without this node") && late.contains("join as a new node"),
-        "{late}"
-    );
+    assert!(late.contains("gone on without this node") && late.contains("as a new node"), "{late}");
     // Together they are a majority of the former cluster, until they hear of the new one.
     cluster.stop(1);
     let mut former = [2, 3].map(|number| Background::start(&mut cluster.command(number)));
@@ -279,7 +276,7 @@ async fn a_backup_brings_the_cluster_back_when_every_data_directory_is_lost() {
     let whole = std::fs::read(&backup).expect("a backup");
     std::fs::write(&backup, &whole[..whole.len() / 2]).expect("a file can be written");
     let cut = refusal(&cluster.try_run_cli(1, &restore));
-    assert!(cut.contains("is damaged") && cut.contains("use another backup"), "{cut}");
+    assert!(cut.contains("is corrupt") && cut.contains("use another backup"), "{cut}");
     std::fs::write(&backup, &whole).expect("a file can be written");
 
     let restored = cluster.run_cli(1, &restore);
@@ -299,6 +296,23 @@ async fn a_backup_brings_the_cluster_back_when_every_data_directory_is_lost() {
     assert!(found["unknown"].as_u64() >= Some(unknown), "{found}");
     assert_eq!(cluster.run_cli(1, &["gc", "resume"])["deletions_paused_since_ms"], Value::Null);
     assert_verified(&cluster, 3);
+}
+
+#[test]
+fn a_backup_right_after_a_restart_has_the_configured_retention() {
+    let mut cluster = Cluster::start(3);
+    let sealed = passphrase(&cluster, "correct horse battery staple");
+    for number in 1..=3 {
+        cluster.stop(number);
+        cluster.edit(number, |text| {
+            format!("{text}[backup]\nto = [\"hot\"]\npassphrase_file = {sealed:?}\nkeep = \"2d\"\n")
+        });
+    }
+    cluster.start_nodes(|_| true);
+
+    let file = sealed.with_file_name("early.backup");
+    let create = ["backup", "create", text(&file), "--passphrase-file", text(&sealed)];
+    assert_eq!(cluster.run_cli(2, &create)["kept_ms"], 172_800_000);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -82,7 +82,10 @@ async fn objects_move_from_disk_to_disk_and_nobody_who_reads_them_notices() {
     add_backend(&mut cluster, &[1, 2], cold);
     let prefix = format!("s3://{BUCKET}/photos/");
     let away = ["transition", &prefix, "--prefix", "--to", "tape"];
-    refused(&cluster.try_run_cli(1, &away), "there is no tier tape: tiers are names of backends");
+    refused(
+        &cluster.try_run_cli(1, &away),
+        "there is no tier tape; the tiers are the backend names",
+    );
     add_backend(&mut cluster, &[3], cold);
     cluster.run_worker_until("backends", "every node knows the tier", |cluster| {
         (1..=3).all(|node| tier(cluster, node, "cold")["backends"] == 3)

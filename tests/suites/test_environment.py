@@ -161,3 +161,76 @@ def test_the_directory_of_a_stopped_server_is_not_for_development(server):
 
     assert "`vaultaire server`" in server.run("status", code=3)
     assert "belongs to `vaultaire server`" in server.run("dev", code=2)
+
+
+def test_a_bucket_without_an_owner_belongs_to_the_root_user(server):
+    with server.running():
+        server.run("user", "create", "ann")
+
+        assert "owned by admin" in server.run("bucket", "create", "reports")
+        assert "reports" in server.buckets()
+
+
+def test_bucket_info_shows_object_lock_and_encryption(server, tmp_path):
+    with server.running():
+        assert "object lock off\nencryption  off" in server.run("bucket", "info", "photos")
+
+        server.run("encryption", "key", "create", "payroll")
+        server.run("encryption", "export", tmp_path / "keys")
+        assert "encryption  SSE-S3" in server.run("bucket", "info", "photos")
+
+        s3 = server.s3()
+        s3.create_bucket(Bucket="vault", ObjectLockEnabledForBucket=True)
+        lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 30}}}
+        s3.put_object_lock_configuration(Bucket="vault", ObjectLockConfiguration=lock)
+        rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "payroll"}}
+        s3.put_bucket_encryption(Bucket="vault", ServerSideEncryptionConfiguration={"Rules": [rule]})
+
+        assert "GOVERNANCE, 30 day(s)\nencryption  SSE-KMS, key payroll" in server.run("bucket", "info", "vault")
+        assert json.loads(server.run("bucket", "info", "vault", "--json"))["protection"]["retention_days"] == 30
+
+
+@pytest.fixture
+def restore(server, tmp_path):
+    """The command that restores a backup of `server`, which has lost everything but its object data."""
+    (tmp_path / "passphrase").write_text("correct horse battery staple")
+    files = [tmp_path / "cluster.backup", "--passphrase-file", tmp_path / "passphrase"]
+    with server.running():
+        server.s3().put_object(Bucket="photos", Key="kept", Body=b"content")
+        server.run("backup", "create", *files)
+        assert "No automatic backup" in server.run("backup", "list")
+
+    assert "already" in server.run("cluster", "restore", *files, code=2)
+
+    former = server.data_dir.rename(tmp_path / "former")
+    server.data_dir.mkdir()
+    (former / "backends-hot").rename(server.data_dir / "backends-hot")
+    return ["cluster", "restore", *files]
+
+
+def test_a_backup_is_restored_with_the_variables_of_the_server(server, restore):
+    assert f"vaultaire server --data-dir {server.data_dir}" in server.run(*restore)
+
+    with server.running():
+        assert server.s3().get_object(Bucket="photos", Key="kept")["Body"].read() == b"content"
+
+
+def test_a_restore_takes_the_configuration_file_from_its_variable(server, restore, config, tmp_path):
+    elsewhere = str(tmp_path / "restored")
+    server.run(*restore, VAULTAIRE_CONFIG=config, VAULTAIRE_DATA_DIR=elsewhere)
+
+    assert "--config" in server.run("server", code=2, VAULTAIRE_DATA_DIR=elsewhere)
+    with server.running(VAULTAIRE_CONFIG=config, VAULTAIRE_DATA_DIR=elsewhere):
+        assert server.s3().get_object(Bucket="photos", Key="kept")["Body"].read() == b"content"
+
+
+def test_a_restore_names_a_replaced_backend(server, restore):
+    path = server.data_dir / "backends-hot/identity.json"
+    identity = json.loads(path.read_text())
+    path.write_text(json.dumps({**identity, "backend_id": identity["backend_id"] + 1}))
+
+    assert "a replacement made after the backup" in server.run(*restore)
+
+
+def test_quorum_recovery_needs_a_configuration_file(server):
+    assert "needs no quorum recovery" in server.run("cluster", "recover", code=2)

@@ -23,7 +23,7 @@ const SKEW_MAX_S: i64 = 240;
 const FREE_BYTES: [u64; 3] = [0, 1 << 20, 100 << 20];
 
 /// Part of the error message with which a node refuses its journal.
-const DAMAGED_MESSAGE: &str = "is damaged";
+const DAMAGED_MESSAGE: &str = "log is corrupt";
 
 /// How many starts in a row are cut off by a kill.
 const BURST_MAX: u32 = 4;

@@ -51,7 +51,7 @@ pub fn compression(book: &Book, buckets: &[Bucket]) -> Option<Action> {
         }
     }
     let details = format!(
-        "Only their names tell that they are text. They are taken to shrink to {:.0} %, as tables do; logs shrink more. Objects are compressed as they are written or copied to a cluster.",
+        "These objects are assumed to be text because of their names, and to compress to {:.0} %, as tables do; logs shrink more. Objects are compressed as they are written or copied to a cluster.",
         TEXT_SHARE * 100.0
     );
     saving.action(

@@ -183,10 +183,10 @@ fn less(kind: ChargeKind) -> &'static str {
             "less is billed than the log shows, likely as the objects were in another class: give the rules with --lifecycle, or an inventory of these days"
         }
         ChargeKind::Transitions | ChargeKind::EarlyDelete => {
-            "fewer objects moved or left early than was worked out: check that --lifecycle has the rules that were in force on these days"
+            "fewer objects moved or left early than calculated: check that --lifecycle has the rules that were in force on these days"
         }
         ChargeKind::Egress => {
-            "less is billed than was worked out, likely as readers are in the same region or behind a CDN, or within the free allowance: change --egress-to"
+            "less is billed than calculated, likely as readers are in the same region or behind a CDN, or within the free allowance: change --egress-to"
         }
     }
 }

@@ -87,7 +87,7 @@ fn read_rows(
                 sums.add(&Row { provider, texts, separator })?;
             }
             RowKind::Text if tables::is_blank(&record) => {}
-            RowKind::Text => return Err(sums.refusal("it has not as many columns as the header")),
+            RowKind::Text => return Err(sums.refusal("its column count differs from the header")),
         }
     }
 }
@@ -112,7 +112,7 @@ fn read_json_lines(input: Input, sums: &mut FileSums<'_>) -> Result<Option<Provi
             Line::Text if line.trim_end().ends_with('}') && !line.contains(google::SERVICE) => {}
             Line::Text => match serde_json::from_str(&line) {
                 Ok(record) => add_record(&record, sums)?,
-                Err(_) => return Err(sums.refusal("it is no whole record of JSON")),
+                Err(_) => return Err(sums.refusal("it is not a complete JSON record")),
             },
         }
     }

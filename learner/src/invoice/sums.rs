@@ -142,7 +142,7 @@ impl FileSums<'_> {
         }
         let time = row.time().ok_or_else(|| self.refusal("its time cannot be read"))?;
         let dollars =
-            |field| row.number(field).ok_or_else(|| self.refusal("its cost is no number"));
+            |field| row.number(field).ok_or_else(|| self.refusal("its cost is not a number"));
         let (cost, credits) = (dollars(Field::Cost)?, dollars(Field::Credits)?);
         let hash = row.texts.iter().fold(0, |seed, text| xxh3_64_with_seed(text.as_bytes(), seed));
         self.content_hash = self.content_hash.wrapping_add(hash);
@@ -344,7 +344,7 @@ impl<'a> Reports<'a> {
                 "Azure's bill names accounts and no containers, so that all blob storage in it is compared: export it for the resource group of the account, or give the inputs of all containers",
             ),
             Provider::Amazon if !is_named => Some(
-                "the bill names no buckets, so that all of S3 in it is compared: switch on resource IDs in the export to compare single buckets",
+                "the bill names no buckets, so that all of S3 in it is compared: enable resource IDs in the export to compare single buckets",
             ),
             Provider::Google if !is_named => Some(
                 "the bill names no buckets, so that all of Cloud Storage in it is compared: use the detailed usage cost export to compare single buckets",

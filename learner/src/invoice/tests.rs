@@ -170,7 +170,7 @@ fn other_buckets_are_left_out_with_what_all_share() {
     assert_eq!(dollars, 23);
     assert_has(&notes[0], "$4.00 of the bill name no bucket");
     let unnamed = report(&[stored(1).replace("photos", "")]);
-    assert_has(&billed_dollars(&[("bill", &unnamed)], JANUARY).1[0], "switch on resource IDs");
+    assert_has(&billed_dollars(&[("bill", &unnamed)], JANUARY).1[0], "enable resource IDs");
 }
 
 #[test]
@@ -308,9 +308,12 @@ fn what_cannot_be_compared_says_why() {
     assert_has(&told(&bill.replace("AmazonS3", "AmazonEC2")), "no row for object storage");
     assert_has(&told(&bill.replace("photos", "films")), "such as \"films\"");
     assert_has(&told(&bill.replace("Unblended", "Blended")), "no column lineItem/UnblendedCost");
-    assert_has(&told(&bill.replace(",23", ",NaN")), "row 1 cannot be read (its cost is no number)");
+    assert_has(
+        &told(&bill.replace(",23", ",NaN")),
+        "row 1 cannot be read (its cost is not a number)",
+    );
     assert_has(&told(&bill.replace("2026-01-02", "2096-01-02")), "its time cannot be read");
-    assert_has(&told(&bill[..bill.len() - 12]), "not as many columns");
+    assert_has(&told(&bill[..bill.len() - 12]), "column count");
     assert_has(&told("Service,Total\nS3,5\n"), "is not a bill");
     assert_has(&told("PK\x03\x04"), "`unzip`");
     assert_has(

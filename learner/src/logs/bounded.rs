@@ -19,7 +19,7 @@ impl<R: Read> Read for BoundedReader<R> {
         let read = self.reader.read(buffer)?;
         let left = self.allowance.get().checked_sub(read as u64).ok_or_else(|| {
             let mebibytes = RECORD_BYTES_MAX >> 20;
-            let what = format!("one record is longer than {mebibytes} MiB: is it a log, with an end to every quote?");
+            let what = format!("one record is longer than {mebibytes} MiB: check that the file is a log, and that every quote is closed");
             io::Error::new(io::ErrorKind::FileTooLarge, what)
         })?;
         self.allowance.set(left);

@@ -102,13 +102,13 @@ impl LogBuilder {
     /// Adds an access, or says why it is invalid.
     pub fn add_access(&mut self, found: ParsedAccess<'_>) -> Result<(), &'static str> {
         if found.at_s > TIME_MAX_S {
-            return Err("its time is too late: seconds since 1970 are meant, not milliseconds");
+            return Err("its time is too late: use Unix seconds, not milliseconds");
         }
         if found.bucket.is_empty() || found.key.is_empty() {
             return Err("it names no bucket or no key");
         }
         if found.size_bytes.max(found.sent_bytes) > Some(SIZE_MAX) {
-            return Err("its bytes are more than any object has");
+            return Err("its byte count exceeds the maximum object size");
         }
         if found.at_s >= self.bounds.until_s {
             return Ok(());

@@ -90,7 +90,7 @@ fn take_event(record: &EventRecord, line: u64, log: &mut LogBuilder) -> Result<(
         let at_s = record.time.as_deref().and_then(times::of_iso_8601);
         let bucket = record.parameters.bucket.as_deref().ok_or("it names no bucket")?;
         Ok(ParsedAccess {
-            at_s: at_s.ok_or("its eventTime is no time")?,
+            at_s: at_s.ok_or("its eventTime is invalid")?,
             bucket,
             key: record.parameters.key.as_deref().ok_or("it names no key")?,
             operation,
@@ -166,13 +166,13 @@ fn add_copied(
     found: ParsedAccess<'_>,
     log: &mut LogBuilder,
 ) -> Result<(), &'static str> {
-    let source = record.parameters.copied.as_deref().ok_or("it does not tell what it copies")?;
+    let source = record.parameters.copied.as_deref().ok_or("it has no copy source")?;
     let (path, _) = source.split_once("?versionId=").unwrap_or((source, ""));
     let path = keys::decoded(path, Plus::Itself);
     let (bucket, key) = path
         .trim_start_matches('/')
         .split_once('/')
-        .ok_or("what it copies is no bucket and key")?;
+        .ok_or("its copy source is not a bucket and key")?;
     let range = record.parameters.copied_range.as_deref().and_then(range_length);
     let is_part = range.is_none() && record.name.as_deref() == Some("UploadPartCopy");
     log.add_access(ParsedAccess { bucket, key, sent_bytes: range, is_part, ..found })

@@ -43,7 +43,7 @@ impl LogRecord for AccessRecord {
         let told = |field: &'_ Option<String>| field.clone().filter(|text| text != "-");
         let (key, version) = (told(&self.key_name), told(&self.version_id));
         let request = Request {
-            at_s: at_s.ok_or("its request_time is no time")?,
+            at_s: at_s.ok_or("its request_time is invalid")?,
             bucket: self.bucket_name.as_deref().ok_or("it names no bucket")?,
             client: self.remote_ip.as_deref().and_then(|client| client.parse().ok()),
             id: self.request_id.as_deref().unwrap_or_default(),

@@ -121,13 +121,13 @@ fn parsed<'a>(
         name if name.eq_ignore_ascii_case("PUT") => Operation::Put,
         name if name.eq_ignore_ascii_case("GET") => Operation::Get,
         name if name.eq_ignore_ascii_case("DELETE") => Operation::Delete,
-        _ => return Err("its operation is none of PUT, GET and DELETE"),
+        _ => return Err("its operation is not PUT, GET or DELETE"),
     };
     let number = |column: Option<usize>| numbers::whole(column.map_or("", |column| &row[column]));
     let size_bytes =
-        number(columns.size).map_err(|why| why.reason("its size is no whole number of bytes"))?;
+        number(columns.size).map_err(|why| why.reason("its size is not an integer"))?;
     let sent_bytes =
-        number(columns.sent).map_err(|why| why.reason("its bytes are no whole number"))?;
+        number(columns.sent).map_err(|why| why.reason("its byte count is not an integer"))?;
     Ok(ParsedAccess {
         at_s,
         bucket: row[columns.bucket].trim(),

@@ -90,7 +90,7 @@ impl<R: LogRecord> Records<'_, R> {
                     Ok(record) => self.take(&record),
                     Err(_) => {
                         self.number += 1;
-                        self.log.count_garbage(&text, "it is no whole record of JSON");
+                        self.log.count_garbage(&text, "it is not a complete JSON record");
                     }
                 },
             }

@@ -31,9 +31,7 @@ impl NoNumber {
     /// The reason for messages, which is `other` if the text is not ambiguous.
     pub fn reason(self, other: &'static str) -> &'static str {
         match self {
-            Self::Ambiguous => {
-                "one of its numbers can be read in two ways, and has to be without a separator"
-            }
+            Self::Ambiguous => "one of its numbers is ambiguous: write it without separators",
             Self::Other => other,
         }
     }

@@ -195,13 +195,13 @@ pub fn request(line: &[u8]) -> Result<Request<'_>, &'static str> {
     let next = |rest| split(rest).ok_or("it has fewer fields than an S3 server access log");
     let (_, rest) = next(line)?;
     let (bucket, rest) = next(rest)?;
-    let (at_s, rest) = time(rest).ok_or("its third field is no time in brackets")?;
+    let (at_s, rest) = time(rest).ok_or("its third field is not a time in brackets")?;
     let (client, rest) = next(rest)?;
     let (_, rest) = next(rest)?;
     let (id, rest) = next(rest)?;
     let (operation, rest) = next(rest)?;
     let (key, rest) = next(rest)?;
-    let (uri, after) = uri(rest).ok_or("its fields behind the key are not those of a request")?;
+    let (uri, after) = uri(rest).ok_or("the fields after the key do not describe a request")?;
     let text = |field| str::from_utf8(field).map_err(|_| "a name is not UTF-8");
     let (bucket, id, operation) = (text(bucket)?, text(id)?, text(operation)?);
     let key = Some(text(key)?).filter(|key| *key != "-");

@@ -19,7 +19,7 @@ const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
 pub const TITLE_LINES_MAX: usize = 20;
 
 /// Why a row cannot be read that has letters of an old encoding.
-pub const NO_TEXT: &str = "it is not UTF-8, as which the table has to be saved";
+pub const NO_TEXT: &str = "it is not UTF-8: save the table as UTF-8";
 
 /// The first row of a table, which names its columns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,7 +157,7 @@ pub fn loss(row: &StringRecord, why: &'static str) -> (u64, &'static str) {
     let breaks = row.as_slice().bytes().filter(|byte| *byte == b'\n').count() as u64;
     match breaks {
         0 => (1, why),
-        _ => (breaks + 1, "a quote in it has no end on its line"),
+        _ => (breaks + 1, "it has an unclosed quote"),
     }
 }
 
@@ -193,8 +193,8 @@ pub fn read_rows(
             RowKind::Text => {
                 let taken = match header.fits(&row) {
                     true => take(&row, log),
-                    false if header.count() == 6 => Err("it has not six columns"),
-                    false => Err("it has not as many columns as the header"),
+                    false if header.count() == 6 => Err("it does not have six columns"),
+                    false => Err("its column count differs from the header"),
                 };
                 // Files that were joined have several headers.
                 if let Err(why) = taken

@@ -33,9 +33,8 @@ impl TimeColumn {
             let fitting = || UNITS_PER_S.into_iter().find(fits).unwrap_or(1);
             return Ok(number / *self.per_s.get_or_insert_with(fitting));
         }
-        of_http(text.as_bytes()).ok_or(
-            "its time is neither a number of seconds since 1970 nor as 2026-01-31T09:30:00Z is",
-        )
+        of_http(text.as_bytes())
+            .ok_or("its time is neither Unix seconds nor a timestamp such as 2026-01-31T09:30:00Z")
     }
 }
 

@@ -110,7 +110,9 @@ fn tensor(view: TensorView<'_>, name: &str, shape: &[usize]) -> Result<Tensor, E
     let numbers = view.data().as_chunks::<4>().0.iter().map(|bytes| f32::from_le_bytes(*bytes));
     let numbers: Vec<f32> = numbers.collect();
     if numbers.iter().any(|number| !number.is_finite()) {
-        return Err(Error::Weights { why: format!("{name} has what is no number") });
+        return Err(Error::Weights {
+            why: format!("{name} contains a value that is not a number"),
+        });
     }
     Tensor::from_vec(numbers, shape, &Device::Cpu).map_err(Error::Network)
 }

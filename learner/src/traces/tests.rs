@@ -234,7 +234,7 @@ fn what_cannot_be_made_up_is_refused() {
     assert!(told(|options| options.days = 0).contains("days: 0 is out of range"));
     assert!(told(|options| options.days = 3_661).contains("from 1 to 3660"));
     assert!(told(|options| options.start_s = 0).contains("start (seconds since 1970): 0"));
-    assert!(told(|options| options.start_s += 1).contains("the one before is 1735689600"));
+    assert!(told(|options| options.start_s += 1).contains("the previous midnight is 1735689600"));
     let only_iot = |options: &mut Options| {
         options.classes = vec![Class::Iot];
         options.hold_out = HoldOut::Exclude;

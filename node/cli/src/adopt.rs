@@ -17,6 +17,7 @@ use self::planning::PlanningArgs;
 use self::source::Source;
 use crate::client::Target;
 use crate::output::{Output, bare, line, print_note, time};
+use crate::owner;
 use crate::remote::read_text;
 
 #[derive(Debug, clap::Args)]
@@ -38,7 +39,7 @@ pub struct Args {
     /// The bucket name in this cluster [default: the name of the source bucket].
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
-    /// The bucket owner in this cluster [default: dev].
+    /// The bucket owner in this cluster [default: `dev`, else `admin`, else the only user].
     #[arg(long)]
     owner: Option<String>,
     /// The endpoint of the source, such as https://s3.example.com [default: AWS].
@@ -123,10 +124,15 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         None => {}
     }
     let target = args.target.clone();
-    let request = request(args)?;
+    let mut request = request(args)?;
+    let client = target.connect().await?;
     let is_new = request.origin.is_some();
+    if is_new && request.owner.is_none() {
+        request.owner = Some(format!("{USERS}{}", owner::default(&client).await?));
+    }
+
     let owns = request.mode() == admin::AdoptionMode::Own;
-    let adoption = target.connect().await?.call(request).await?.adoption.unwrap_or_default();
+    let adoption = client.call(request).await?.adoption.unwrap_or_default();
     output.print(&to_json(&adoption), || {
         let name = bare(&adoption.name);
         let first = match adoption.mode() {
@@ -169,7 +175,6 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
     if source.is_none() && args.name.is_some() {
         return Err(Error::Usage(format!("--as requires a source bucket; write s3://{text}")));
     }
-    let owner = args.owner.or_else(|| source.as_ref().map(|_| "dev".to_owned()));
     let Source { bucket, endpoint, region, is_azure } = source.unwrap_or_default();
     let endpoint = args.endpoint.or(endpoint);
     let azure = is_azure.then(|| Source::azure(endpoint.clone(), args.access_key.as_deref()));
@@ -184,7 +189,7 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
     Ok(admin::AdoptBucketRequest {
         name: format!("{BUCKETS}{}", args.name.or(origin.clone()).unwrap_or(text)),
         origin,
-        owner: owner.map(|owner| format!("{USERS}{owner}")),
+        owner: args.owner.map(|owner| format!("{USERS}{owner}")),
         mode: mode.into(),
         keeps_originals: args.keep_originals,
         url: azure_url.or(endpoint),

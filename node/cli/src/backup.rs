@@ -14,6 +14,10 @@ use vaultaire_server::grpc::method::Answers;
 use crate::client::{NodeArgs, Target, refused};
 use crate::output::{Output, STDOUT, bare, bytes, dollars, table, time};
 
+const NO_BACKUPS: &str = "No automatic backup was found on the reachable backends. If every node has a \
+    [backup] section, the first backup starts within a minute, and the leader logs any failure. Files \
+    from `vaultaire backup create` are not listed.";
+
 pub type Args = NodeArgs<Command>;
 
 #[derive(Debug, Subcommand)]
@@ -73,7 +77,7 @@ async fn create(
     let value = json!({ "file": path, "size_bytes": size_bytes, "kept_ms": kept_ms });
     output.print(&value, || {
         let kept = match kept_ms {
-            0 => "This backup cannot restore objects that are deleted or overwritten from now on: set `[backup] keep` to retain their data."
+            0 => "This backup cannot restore objects that are deleted or overwritten from now on: set `[backup] keep` on every node to retain their data."
                 .to_owned(),
             _ => format!(
                 "The data of deleted and overwritten objects is retained for {}: restore this \
@@ -136,9 +140,13 @@ async fn list(target: &Target, output: Output) -> Result<(), Error> {
         let cost = found.kept_nano_usd.map_or_else(String::new, |cost| {
             format!(", for {} a month", dollars(i64::try_from(cost).unwrap_or(i64::MAX)))
         });
+        let listed = if found.backups.is_empty() {
+            NO_BACKUPS.to_owned()
+        } else {
+            table(&["CREATED", "SIZE", "BACKEND", "KEY"], rows)
+        };
         format!(
-            "{}\n{} of deleted and overwritten objects are retained for backups{cost}",
-            table(&["CREATED", "SIZE", "BACKEND", "KEY"], rows),
+            "{listed}\n{} of deleted and overwritten objects are retained for backups{cost}",
             bytes(found.kept_bytes)
         )
     })

@@ -8,7 +8,7 @@ use vaultaire_server::grpc::names::{BUCKETS, USERS};
 
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};
-use crate::{archive, compression, packing, quota, replicate, tiering};
+use crate::{archive, compression, owner, packing, quota, replicate, tiering};
 
 const PAGES_MAX: usize = 10_000;
 
@@ -19,9 +19,9 @@ pub enum Command {
     /// Create a bucket.
     Create {
         name: String,
-        /// The bucket owner.
-        #[arg(long, default_value = "dev")]
-        owner: String,
+        /// The bucket owner [default: `dev`, else `admin`, else the only user].
+        #[arg(long)]
+        owner: Option<String>,
         /// Enable versioning.
         #[arg(long)]
         versioned: bool,
@@ -98,6 +98,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     match args.command {
         Command::Tiering(_) | Command::Quota(_) | Command::Archive(_) => Ok(()),
         Command::Create { name, owner, versioned } => {
+            let owner = match owner {
+                Some(owner) => owner,
+                None => owner::default(&client).await?,
+            };
             create(client, output, &name, &owner, versioned).await
         }
         Command::List { prefix } => list(client, output, prefix).await,
@@ -193,12 +197,17 @@ async fn info(client: Client, output: Output, name: &str) -> Result<(), Error> {
     let request = admin::GetBucketRequest { name: format!("{BUCKETS}{name}") };
     let found = client.call(request).await?;
     let bucket = found.bucket.unwrap_or_default();
-    output.print(&to_json(&bucket), || {
+
+    let mut value = to_json(&bucket);
+    if let (Some(fields), Some(protection)) = (value.as_object_mut(), &found.protection) {
+        fields.insert("protection".to_owned(), protection_to_json(protection));
+    }
+    output.print(&value, || {
         if bucket.is_adopted {
             return format!("{name} is adopted; `vaultaire adopt status {name}` shows it");
         }
         format!(
-            "name        {}\nowner       {}\nregion      {}\ncreated     {}\nversioning  {}\ncopies      {}, failure domain: {}\nstate       {}\nobjects     {}\nsize        {}",
+            "name        {}\nowner       {}\nregion      {}\ncreated     {}\nversioning  {}\ncopies      {}, failure domain: {}\nstate       {}\nobjects     {}\nsize        {}{}",
             bare(&bucket.name),
             bare(&bucket.owner),
             bucket.region,
@@ -209,7 +218,37 @@ async fn info(client: Client, output: Output, name: &str) -> Result<(), Error> {
             state(&bucket),
             bucket.objects,
             bytes(bucket.size_bytes),
+            found.protection.as_ref().map(protection_text).unwrap_or_default(),
         )
+    })
+}
+
+fn protection_text(protection: &admin::BucketProtection) -> String {
+    let mode = &protection.retention_mode;
+    let lock =
+        match (protection.has_object_lock, protection.retention_days, protection.retention_years) {
+            (false, ..) => "off".to_owned(),
+            (true, 0, 0) => "enabled, no default retention".to_owned(),
+            (true, 0, years) => format!("enabled, default retention: {mode}, {years} year(s)"),
+            (true, days, _) => format!("enabled, default retention: {mode}, {days} day(s)"),
+        };
+    let encryption = match (protection.sse_algorithm.as_str(), protection.kms_key_id.as_str()) {
+        ("", _) => "off".to_owned(),
+        ("AES256", _) => "SSE-S3".to_owned(),
+        (_, "") => "SSE-KMS".to_owned(),
+        (_, key) => format!("SSE-KMS, key {key}"),
+    };
+    format!("\nobject lock {lock}\nencryption  {encryption}")
+}
+
+fn protection_to_json(protection: &admin::BucketProtection) -> Value {
+    json!({
+        "has_object_lock": protection.has_object_lock,
+        "retention_mode": protection.retention_mode,
+        "retention_days": protection.retention_days,
+        "retention_years": protection.retention_years,
+        "sse_algorithm": protection.sse_algorithm,
+        "kms_key_id": protection.kms_key_id,
     })
 }
 

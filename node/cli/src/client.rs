@@ -141,6 +141,11 @@ impl Interceptor for Bearer {
 }
 
 impl Target {
+    /// The data directory from the flag or its variable, without the default.
+    pub fn given_data_dir(&self) -> Option<&Path> {
+        self.data_dir.as_deref()
+    }
+
     /// The node that runs on a data directory of this machine.
     pub fn local(data_dir: &Path) -> Self {
         Self { data_dir: Some(data_dir.to_owned()), admin: None, token_file: None }

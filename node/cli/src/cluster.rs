@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
+use vaultaire_cluster::data_dir::discovery;
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::data_dir::secrets::Sealer;
-use vaultaire_cluster::data_dir::{discovery, files};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::gateway::roster;
 use vaultaire_cluster::peer::join::{self, Applicant};
@@ -16,11 +16,11 @@ use vaultaire_cluster::peer::token::Token;
 use vaultaire_proto::row::NodeRole;
 use vaultaire_proto::{ClusterId, NodeId};
 use vaultaire_server::admin;
-use vaultaire_server::config::file::Config;
 use vaultaire_server::config::settings::{NodeKind, Peer, Settings};
 use vaultaire_server::grpc::names::NODES;
 
 use crate::client::{Client, NodeArgs, Target};
+use crate::offline::StoppedNode;
 use crate::output::{Output, all_bare, bare, table, time};
 use crate::{cluster_restore, compare, operations, recover};
 
@@ -129,8 +129,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Token { valid, reusable } => {
             token(target.connect().await?, valid, reusable, output).await
         }
-        Command::Recover(args) => recover::run(args, output).await,
-        Command::Restore(args) => cluster_restore::run(args, output).await,
+        Command::Recover(args) => recover::run(args, &target, output).await,
+        Command::Restore(args) => cluster_restore::run(args, &target, output).await,
         Command::Members => members(target.connect().await?, output).await,
         Command::Promote { node, wait } => {
             set_role(&target, node, admin::MemberRole::Voter, wait, output).await
@@ -157,12 +157,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
 
 /// The settings of a node that does not run.
 pub fn read_settings(config: &Path) -> Result<Settings, Error> {
-    let mut config = Config::read(config)?;
-    // Its passphrase may be a credential that a supervisor shows to the running node alone.
-    config.backup = None;
-    let mut settings = config.settle()?;
-    settings.data_dir = files::absolute(&settings.data_dir)?;
-    Ok(settings)
+    StoppedNode::of_file(config.to_owned()).settings()
 }
 
 /// How the other nodes reach a node, which must be configured.

@@ -5,18 +5,21 @@ use std::path::PathBuf;
 use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_server::recovery::restored::{RestoreRequest, Restored, restore};
+use vaultaire_server::start::environment;
 
 use crate::backup::passphrase;
-use crate::cluster::read_settings;
+use crate::client::Target;
+use crate::offline::StoppedNode;
 use crate::output::{Output, table, time};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// A backup from `vaultaire backup create`, or `-` for stdin.
     backup: PathBuf,
-    /// The configuration file of the node to restore. Its data directory must be empty.
+    /// The configuration file of the node to restore. Its data directory must be empty
+    /// [default: VAULTAIRE_CONFIG, or a server without a configuration file in --data-dir].
     #[arg(long)]
-    config: PathBuf,
+    config: Option<PathBuf>,
     /// A file containing the passphrase of the backup.
     #[arg(long)]
     passphrase_file: PathBuf,
@@ -30,15 +33,24 @@ pub struct Args {
     take_over: Vec<String>,
 }
 
-pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    let settings = read_settings(&args.config)?;
+pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
+    let node = StoppedNode::new(args.config, target);
+    let settings = node.settings()?;
     let request = RestoreRequest {
         backup: args.backup,
         passphrase: passphrase(&args.passphrase_file)?,
         name: args.as_node,
         taken_over: args.take_over,
     };
+
+    if node.config.is_none() {
+        environment::accept_backend_folder(&settings.data_dir)?;
+    }
     let restored = restore(&settings, &request).await?;
+    if node.config.is_none() {
+        environment::allow_no_config(&settings.data_dir)?;
+    }
+
     let backends = restored.backends.iter().map(|backend| {
         json!({
             "backend": backend.name,
@@ -56,10 +68,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         "replayed_entries": restored.replayed,
         "backends": backends.collect::<Vec<_>>(),
     });
-    output.print(&value, || text(&restored, &args.config))
+    output.print(&value, || text(&restored, &node))
 }
 
-fn text(restored: &Restored, config: &std::path::Path) -> String {
+fn text(restored: &Restored, node: &StoppedNode) -> String {
     let rows = restored.backends.iter().map(|backend| {
         let counts =
             [backend.found, backend.missing, backend.unknown].map(|count| count.to_string());
@@ -68,17 +80,21 @@ fn text(restored: &Restored, config: &std::path::Path) -> String {
         cells.push(backend.problem.clone());
         cells
     });
+    let other_nodes = if node.config.is_some() {
+        "Other nodes must join again, each with a new `data_dir`; their disks keep their data. "
+    } else {
+        ""
+    };
     format!(
         "{}\n\nRestored node {} of the cluster as it was at {}. Access keys, policies and locks \
          are also as of that time, including any that were revoked later: review \
          `vaultaire access-key list`. Start the node with\n\n  \
-         vaultaire server --config {}\n\n\
-         Other nodes must join again, each with a new `data_dir`; their disks keep their data. \
-         Garbage collection is paused on all backends until you have reviewed the unknown \
+         {}\n\n\
+         {other_nodes}Garbage collection is paused on all backends until you have reviewed the unknown \
          blobs:\n\n  vaultaire catalog reconcile",
         table(&["BACKEND", "FOUND", "MISSING", "UNKNOWN", "PROBLEM"], rows),
         restored.node,
         time(restored.changed.0),
-        config.display(),
+        node.start_command(),
     )
 }

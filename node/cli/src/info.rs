@@ -38,8 +38,10 @@ pub async fn run(target: Target, output: Output) -> Result<(), Error> {
             true => format!("\n{}", gc::UNKNOWN_KEPT),
             false => format!("\n{}", gc::paused_text(since_ms)),
         });
+        // Without a quorum, the checks behind the warnings only time out.
+        let shown = if lost_quorum(&info.nodes).is_empty() { &warnings[..] } else { &[] };
         let warnings: String =
-            warnings.iter().flat_map(|text| ["\nwarning: ", text.as_str()]).collect();
+            shown.iter().flat_map(|text| ["\nwarning: ", text.as_str()]).collect();
         format!("{}{problems}{warnings}{}", text(&info.nodes), paused.unwrap_or_default())
     })?;
     match output {
@@ -108,7 +110,7 @@ fn lost_quorum(nodes: &[admin::NodeInfo]) -> String {
         return String::new();
     }
     format!(
-        "\nno quorum: {responding} of {voters} voters respond; start the other nodes, or see `vaultaire cluster recover --help`"
+        "\nno quorum: {responding} of {voters} voters respond; start the other nodes. If they are permanently lost, use quorum recovery: see `vaultaire cluster recover --help`"
     )
 }
 
@@ -165,7 +167,8 @@ mod tests {
         };
 
         assert!(!problems(&[voter(""), voter(""), voter("down")]).contains("quorum"));
-        assert!(problems(&[voter(""), voter("down"), voter("down")]).contains("1 of 3 voters"));
+        let lost = problems(&[voter(""), voter("down"), voter("down")]);
+        assert!(lost.contains("1 of 3 voters") && lost.contains("quorum recovery"), "{lost}");
     }
 
     #[test]

@@ -1,20 +1,21 @@
 //! `vaultaire cluster recover`: one node goes on when the majority is lost.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::NodeId;
 use vaultaire_server::recovery::survivor::{self, RecoveryPlan, Survivor};
 
-use crate::cluster::read_settings;
+use crate::client::Target;
+use crate::offline::StoppedNode;
 use crate::output::{Output, time};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The configuration file of the surviving node.
+    /// The configuration file of the surviving node [default: VAULTAIRE_CONFIG].
     #[arg(long)]
-    config: PathBuf,
+    config: Option<PathBuf>,
     /// The IDs of all other nodes, such as 2,3. They are permanently removed, and writes that only
     /// they received are lost.
     #[arg(long, alias = "give-up", value_name = "NODES", value_delimiter = ',')]
@@ -24,8 +25,15 @@ pub struct Args {
     cancel: bool,
 }
 
-pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    let settings = read_settings(&args.config)?;
+pub async fn run(args: Args, target: &Target, output: Output) -> Result<(), Error> {
+    let node = StoppedNode::new(args.config, target);
+    if node.config.is_none() {
+        let why = "give the configuration file of the surviving node with --config; a server \
+            without one is the only member of its cluster, and needs no quorum recovery";
+        return Err(Error::Usage(why.to_owned()));
+    }
+
+    let settings = node.settings()?;
     if args.cancel {
         survivor::cancel(&settings)?;
         return output.print(&json!({ "cancelled": true }), || {
@@ -43,7 +51,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         "given_up": given_up,
         "last_change_ms": plan.changed.0,
     });
-    output.print(&value, || next_steps(plan, &args.config))
+    output.print(&value, || next_steps(plan, &node))
 }
 
 /// Nobody should give up nodes by repeating a command line from a page.
@@ -68,15 +76,15 @@ fn ensure_meant(plan: &RecoveryPlan, said: &[u64]) -> Result<(), Error> {
     )))
 }
 
-fn next_steps(plan: &RecoveryPlan, config: &Path) -> String {
+fn next_steps(plan: &RecoveryPlan, node: &StoppedNode) -> String {
     format!(
         "node {} will be the only member of the cluster from its next start:\n\n  \
-         vaultaire server --config {}\n\n\
+         {}\n\n\
          Its metadata lacks writes that other nodes acknowledged after {}. Garbage collection is \
          paused on all backends until you have reviewed the unknown blobs:\n\n  \
          vaultaire catalog reconcile",
         plan.node,
-        config.display(),
+        node.start_command(),
         time(plan.changed.0),
     )
 }

@@ -1,7 +1,7 @@
 //! Follows the configuration file and the certificate of a running server: when they change, and at
 //! once on SIGHUP.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,18 +29,7 @@ pub struct SettingsSource {
 
 impl SettingsSource {
     pub fn read(&self) -> Result<Settings, Error> {
-        let mut config = match (&self.config, &self.data_dir) {
-            (Some(path), _) => Config::read(path)?,
-            (None, Some(data_dir)) => environment::default_config(&files::absolute(data_dir)?),
-            (None, None) => {
-                let why = "give a configuration file with --config, or a data directory with --data-dir (VAULTAIRE_DATA_DIR)";
-                return Err(Error::Usage(why.to_owned()));
-            }
-        };
-        if let Some(data_dir) = &self.data_dir {
-            config.data_dir = Some(data_dir.clone());
-        }
-
+        let config = read_config(self.config.as_deref(), self.data_dir.as_deref())?;
         let user = config.first.user.clone();
         let mut settings = config.settle()?;
         environment::override_first(&mut settings.first, user, &|name| std::env::var_os(name))?;
@@ -54,6 +43,22 @@ impl SettingsSource {
     pub fn text(&self) -> Option<Vec<u8>> {
         std::fs::read(self.config.as_ref()?).ok()
     }
+}
+
+/// Reads the configuration file, or takes the defaults of a server that has only a data directory.
+pub fn read_config(file: Option<&Path>, data_dir: Option<&Path>) -> Result<Config, Error> {
+    let mut config = match (file, data_dir) {
+        (Some(path), _) => Config::read(path)?,
+        (None, Some(data_dir)) => environment::default_config(&files::absolute(data_dir)?),
+        (None, None) => {
+            let why = "give a configuration file with --config, or a data directory with --data-dir (VAULTAIRE_DATA_DIR)";
+            return Err(Error::Usage(why.to_owned()));
+        }
+    };
+    if let Some(data_dir) = data_dir {
+        config.data_dir = Some(data_dir.to_owned());
+    }
+    Ok(config)
 }
 
 /// The SIGHUP of operators and service managers, which would end the process otherwise. `vaultaire

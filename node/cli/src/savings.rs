@@ -112,7 +112,6 @@ fn text(savings: &Savings) -> String {
         .buckets
         .values()
         .fold((0_i64, 0_i64), |sum, one| (sum.0 + one.all_hot, sum.1 + one.paid));
-    let share = if hot > 0 { (hot - paid) as f64 / hot as f64 * 100.0 } else { 0.0 };
     let mut text = savings.demonstration.map_or_else(String::new, |demonstration| {
         format!(
             "{demonstration}: time and traffic are simulated; the console scales sizes and amounts up {} times\n",
@@ -120,9 +119,8 @@ fn text(savings: &Savings) -> String {
         )
     });
     text += &format!(
-        "saved {} of {} ({share:.1} %) from {} to {}, priced by {}\n",
-        dollars(hot - paid),
-        dollars(hot),
+        "{} from {} to {}, priced by {}\n",
+        outcome(hot, paid),
         time(savings.from.saturating_mul(1000)),
         time(savings.until.saturating_mul(1000)),
         savings.book,
@@ -179,12 +177,15 @@ fn text(savings: &Savings) -> String {
         );
     }
     if savings.least.is_some() || !savings.rules.is_empty() {
-        let rules = savings.rules.iter().map(|(name, cost)| vec![name.clone(), dollars(*cost)]);
+        let rules = savings.rules.iter().map(|(name, cost)| {
+            let label = if name == "stay" { "no tiering" } else { name };
+            vec![label.to_owned(), dollars(*cost)]
+        });
         let own =
             (savings.compared == savings.until).then(|| vec!["actual".to_owned(), dollars(paid)]);
         let least = savings.least.map(|cost| vec!["optimum".to_owned(), dollars(cost)]);
         text += &format!(
-            "\nuntil {}\n{}\n",
+            "\ncost of each tiering policy until {}:\n{}\n",
             time(savings.compared.saturating_mul(1000)),
             table(&["POLICY", "COST"], own.into_iter().chain(rules).chain(least))
         );
@@ -222,6 +223,21 @@ fn text(savings: &Savings) -> String {
     text
 }
 
+/// Compares the amount paid with the cost of keeping all objects in the hot tier.
+fn outcome(all_hot: i64, paid: i64) -> String {
+    if paid > all_hot {
+        return format!(
+            "no savings yet: paid {}, against {} without tiering,",
+            dollars(paid),
+            dollars(all_hot)
+        );
+    }
+
+    let saved = all_hot - paid;
+    let share = if all_hot > 0 { saved as f64 / all_hot as f64 * 100.0 } else { 0.0 };
+    format!("saved {} of {} ({share:.1} %)", dollars(saved), dollars(all_hot))
+}
+
 /// Adds up the days of each month.
 fn months(days: &[Day]) -> Vec<(String, i64, i64)> {
     let mut months: BTreeMap<String, (i64, i64)> = BTreeMap::new();
@@ -236,6 +252,15 @@ fn months(days: &[Day]) -> Vec<(String, i64, i64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_loss_is_not_shown_as_a_negative_saving() {
+        assert_eq!(outcome(4_000_000_000, 3_000_000_000), "saved $1.00 of $4.00 (25.0 %)");
+        assert_eq!(
+            outcome(100_000, 400_000),
+            "no savings yet: paid $0.0004, against $0.0001 without tiering,"
+        );
+    }
 
     #[test]
     fn days_add_up_to_months() {

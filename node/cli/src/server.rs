@@ -82,7 +82,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     if args.maintenance {
         let alive = Liveness::serve(&settings).await?;
         tracing::warn!(
-            "this node opens nothing: end it, and start it without --maintenance to serve"
+            "maintenance mode: the data directory is not opened; restart without --maintenance to serve requests"
         );
         signals.wait().await;
         alive.stop().await;

@@ -11,7 +11,7 @@ use vaultaire_server::grpc::names::{BUCKETS, TIERS};
 
 use crate::client::{Client, Target};
 use crate::function;
-use crate::output::{Output, all_bare, bare};
+use crate::output::{self, Output, all_bare, bare};
 
 /// Configure automatic tiering for a bucket. It starts in shadow mode, which only estimates
 /// savings.
@@ -139,7 +139,7 @@ fn summary(name: &str, tiering: &admin::Tiering) -> String {
         );
     }
     let tiers = all_bare(&tiering.tiers).join(", ");
-    let dollars = |amount: u64| format!("${}", NanoUsd(i128::from(amount)));
+    let dollars = |amount: u64| output::dollars(i64::try_from(amount).unwrap_or(i64::MAX));
     let budget = dollars(tiering.budget_nano_usd);
     match tiering.live {
         true => format!(
@@ -150,8 +150,8 @@ fn summary(name: &str, tiering: &admin::Tiering) -> String {
         ),
         false => format!(
             "{name} is in shadow mode, so nothing moves: `vaultaire tier plan` plans now, and \
-             `vaultaire savings` shows what {tiers} would save; with --live, objects move, and \
-             the maximum loss is {budget}"
+             `vaultaire savings` estimates the savings with the tiers {tiers}; with --live, \
+             objects move, and the maximum loss is {budget}"
         ),
     }
 }
@@ -159,6 +159,14 @@ fn summary(name: &str, tiering: &admin::Tiering) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_budget_is_rounded() {
+        let tiers = vec![format!("{TIERS}cold"), format!("{TIERS}hot")];
+        let tiering = admin::Tiering { tiers, budget_nano_usd: 205_662, ..Default::default() };
+
+        assert!(summary("photos", &tiering).ends_with("the maximum loss is $0.0002"));
+    }
 
     #[test]
     fn a_risk_is_months_or_dollars() {

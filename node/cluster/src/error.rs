@@ -75,7 +75,7 @@ pub enum Error {
 
     /// Well-known credentials on an address that other machines can reach.
     #[error(
-        "the access key {access_key} is a well-known default, and {addr} can be reached from other machines; choose other credentials, or listen on 127.0.0.1"
+        "the secret key of access key {access_key} is a well-known default, and {addr} can be reached from other machines; choose other credentials, or listen on 127.0.0.1"
     )]
     DefaultCredentials { access_key: String, addr: SocketAddr },
 
@@ -120,10 +120,10 @@ pub enum Error {
     Rejected { subject: String, rejection: Rejection },
 
     /// The catalog answered with another type than the query or command has.
-    #[error("the catalog answered {question} with something else; this is a bug, please report it")]
+    #[error("unexpected metadata response to {question}; this is a bug, please report it")]
     UnexpectedAnswer { question: &'static str },
 
-    #[error("{address} did not let this node join: {why}")]
+    #[error("{address} rejected this node's join request: {why}")]
     Join { address: String, why: String },
 
     /// No node runs where a command looked for one.

@@ -124,7 +124,7 @@ impl Options {
 fn abort(reason: &str) {
     tracing::error!(
         reason,
-        "journal failed; this process stops here, since it can no longer promise durability"
+        "the journal failed; this process stops because it cannot guarantee durability"
     );
     std::process::abort();
 }
@@ -183,14 +183,13 @@ pub enum Error {
     )]
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error(
-        "this node's log is damaged at segment {segment} offset {offset}: {reason}; {} (journal in {})",
+        "this node's log is corrupt at segment {segment} offset {offset}: {reason}; {} (journal in {})",
         recovery_hints::RESTORE,
         directory.display()
     )]
     Damaged { directory: PathBuf, segment: u64, offset: u64, reason: String },
     #[error(
-        "this node's log is damaged: entry {index} of group {group} is missing, though nothing \
-         says it was purged; {} (journal in {})",
+        "this node's log is corrupt: entry {index} of group {group} is missing, although it was not purged; {} (journal in {})",
         recovery_hints::RESTORE,
         directory.display()
     )]
@@ -211,7 +210,7 @@ pub enum Error {
     Options(String),
     #[error("journal refuses a change of group {group}: {reason}")]
     Refused { group: u16, reason: String },
-    #[error("journal has failed and takes nothing more: {0}")]
+    #[error("the journal has failed and accepts no more writes: {0}")]
     Failed(String),
 }
 

@@ -97,7 +97,7 @@ pub fn files_max(limit: usize) -> usize {
 
 /// Stops the process, as the top of this file explains.
 fn stop_process(action: &'static str, error: &dyn std::fmt::Display) -> ! {
-    tracing::error!(action, %error, "the tables failed; this process stops rather than answer or apply what it cannot read");
+    tracing::error!(action, %error, "the tables failed; this process stops because it cannot read its metadata");
     std::process::abort();
 }
 

@@ -174,7 +174,7 @@ async fn find_owner(ctx: &AdminContext, name: &str) -> Result<UserId, Error> {
     let found = queries::user_by_name(ctx.proposer.catalog(), name).await?;
     found.map(|user| user.id).ok_or_else(|| {
         Error::Unmet(format!(
-            "there is no user {name}; name one of `vaultaire access-key list` with --owner"
+            "there is no user {name}; choose one from `vaultaire user list` with --owner"
         ))
     })
 }

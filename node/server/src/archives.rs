@@ -82,7 +82,7 @@ async fn set_rules(
 pub fn speed(name: &str) -> Result<RestoreSpeed, Error> {
     RestoreSpeed::parse(name).ok_or_else(|| {
         let known = RestoreSpeed::ALL.map(RestoreSpeed::name).join(", ");
-        Error::Usage(format!("there is no speed {name:?}; there are {known}"))
+        Error::Usage(format!("there is no retrieval tier {name:?}; use one of {known}"))
     })
 }
 

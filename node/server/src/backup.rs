@@ -12,6 +12,9 @@ pub mod keys;
 pub mod stored;
 pub mod keeper;
 
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
@@ -27,6 +30,9 @@ use crate::handlers;
 /// How many pieces wait for a slow caller.
 const PIECES_MAX: usize = 8;
 
+const RETENTION_WAIT_MAX: Duration = keeper::PAUSE.saturating_add(Duration::from_secs(5));
+const RETENTION_POLL: Duration = Duration::from_millis(200);
+
 handlers! {
     CreateBackupRequest => create_now, |_| Effect::on("the catalog");
     ListBackupsRequest => stored::list, reads;
@@ -39,11 +45,24 @@ async fn create_now(
     ctx.ensure_groups()?;
     let passphrase = Secret::new(request.passphrase);
     keys::check(&passphrase)?;
-    let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Stale).await?;
-    let kept_ms = status.kept_for_backups_ms;
+    let kept_ms = retention_ms(ctx).await?;
     let source = ctx.backup_source();
     let pieces = streams::start(&ctx.stop, PIECES_MAX, |pieces| async move {
         source.write(passphrase, &pieces).await
     });
     Ok(pieces.map(move |chunk| CreateBackupResponse { chunk, kept_ms }))
+}
+
+/// How long the cluster retains deleted data. The leader applies a new `[backup] keep` in the next
+/// step of its worker, so a backup waits for that step: until then, its data could be deleted.
+async fn retention_ms(ctx: &AdminContext) -> Result<u64, Error> {
+    let deadline = Instant::now() + RETENTION_WAIT_MAX;
+    loop {
+        let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Stale).await?;
+        let is_pending = ctx.has_backup_retention && status.kept_for_backups_ms == 0;
+        if !is_pending || Instant::now() >= deadline {
+            return Ok(status.kept_for_backups_ms);
+        }
+        sleep(RETENTION_POLL).await;
+    }
 }

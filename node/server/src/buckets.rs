@@ -8,6 +8,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::object::guards::RetentionMode;
 use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, Spread, Versioning};
 use vaultaire_proto::settle::settle_bucket;
@@ -69,7 +70,37 @@ async fn get(
     request: admin::GetBucketRequest,
 ) -> Result<admin::GetBucketResponse, Error> {
     let row = names::find_any_bucket(ctx, &request.name).await?;
-    Ok(admin::GetBucketResponse { bucket: Some(to_proto(ctx, row).await?) })
+    let protection = match row.rules.adoption {
+        None => Some(protection(ctx, &row).await?),
+        Some(_) => None,
+    };
+    Ok(admin::GetBucketResponse { bucket: Some(to_proto(ctx, row).await?), protection })
+}
+
+async fn protection(ctx: &AdminContext, row: &Bucket) -> Result<admin::BucketProtection, Error> {
+    let catalog = ctx.proposer.catalog();
+    let (sse_algorithm, kms_key_id) = if row.rules.encrypts {
+        let extras = queries::bucket_extras(catalog, Consistency::Stale, row.id).await?;
+        extras.encryption.key_id.map_or(("AES256", String::new()), |key| ("aws:kms", key))
+    } else {
+        // All new objects are encrypted once the keys have been exported.
+        let status = queries::cluster_status(catalog, Consistency::Stale).await?;
+        (if status.exported_ring_key > 0 { "AES256" } else { "" }, String::new())
+    };
+
+    let retention = row.rules.lock.and_then(|lock| lock.retention);
+    let retention_mode = retention.map_or("", |retention| match retention.mode {
+        RetentionMode::Governance => "GOVERNANCE",
+        RetentionMode::Compliance => "COMPLIANCE",
+    });
+    Ok(admin::BucketProtection {
+        has_object_lock: row.rules.lock.is_some(),
+        retention_mode: retention_mode.to_owned(),
+        retention_days: retention.map_or(0, |retention| retention.days),
+        retention_years: retention.map_or(0, |retention| retention.years),
+        sse_algorithm: sse_algorithm.to_owned(),
+        kms_key_id,
+    })
 }
 
 async fn create(

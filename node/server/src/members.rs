@@ -114,7 +114,7 @@ async fn set_role(
     let nodes = queries::nodes(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     if nodes.iter().any(|row| row.id == node && row.role == NodeRole::Gateway) {
         return Err(Error::Usage(format!(
-            "node {node} is a gateway, which has no log to vote with: remove it, and let it join again without --gateway, with an \
+            "node {node} is a gateway, which has no log to vote with: remove it, and join it again without --gateway, with an \
              empty data directory"
         )));
     }

@@ -22,7 +22,7 @@ pub async fn settle_all(proposer: &Proposer) -> Result<(), Error> {
     // A row that is settled meanwhile costs a push that changes nothing.
     let (catalog, stale) = (proposer.catalog(), Consistency::Stale);
     for bucket in queries::unsettled_buckets(catalog, stale).await? {
-        tracing::info!(bucket = %bucket.name, generation = bucket.generation, "settling a bucket again");
+        tracing::info!(bucket = %bucket.name, generation = bucket.generation, "resuming an interrupted bucket change");
         settle_bucket(catalog, bucket).await?;
     }
     for backend in queries::backends(catalog, stale).await? {

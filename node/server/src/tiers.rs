@@ -140,7 +140,7 @@ async fn priced(
         let tiered = gather::tiered_buckets(&ctx.planner.objects).await?;
         if let Some((bucket, _)) = tiered.values().next() {
             return Err(Error::Unmet(format!(
-                "{name} takes new objects, and without its price nothing can be planned for \
+                "{name} receives new objects, and without its price nothing can be planned for \
                  bucket {}: disable tiering first with `vaultaire tier bucket {} --off`",
                 bucket.name, bucket.name
             )));

@@ -197,10 +197,7 @@ async fn repeat(mut worker: Box<dyn Step>, handle: Arc<WorkerHandle>) {
             *status
         };
         if has_panicked {
-            tracing::error!(
-                worker = name,
-                "a worker's step panicked, which is a bug; it is tried again"
-            );
+            tracing::error!(worker = name, "a worker's step panicked, which is a bug; will retry");
         }
 
         tokio::select! {

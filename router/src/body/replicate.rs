@@ -116,7 +116,7 @@ fn common_size(key: &BackendKey, sizes: &[u64]) -> Result<u64, Failure> {
 async fn undo(stored: Vec<Arc<dyn Backend>>, key: &BackendKey) {
     let deletes = join_all(stored.iter().map(|backend| backend.delete(key)));
     if tokio::time::timeout(UNDO_TIMEOUT, deletes).await.is_err() {
-        tracing::debug!(%key, "copies of a failed write are left to the sweep");
+        tracing::debug!(%key, "copies of a failed write are left to garbage collection");
     }
 }
 

@@ -213,9 +213,9 @@ fn choose_backends(
                 None if short.full > 0 => {
                     "The storage is full; reads and deletions still work. An operator must free space or add disks."
                 }
-                None => "No storage backend takes new objects at the moment; try again later.",
+                None => "No storage backend accepts new objects at the moment; try again later.",
                 Some(_) => {
-                    "No storage backend takes new objects through this node; its `/readyz/write` shows the remedy."
+                    "No storage backend accepts new objects through this node; its `/readyz/write` shows the remedy."
                 }
             }))
         }

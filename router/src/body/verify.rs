@@ -72,7 +72,7 @@ pub fn trailing(
         Some(text) => checksum::decode(algorithm, &text),
         None => Err(Error::with(
             Code::InvalidRequest,
-            format!("The trailer {name} was announced in x-amz-trailer and did not come."),
+            format!("The trailer {name} was declared in x-amz-trailer, but was not sent."),
         )),
     }
 }

@@ -116,7 +116,7 @@ impl OwnedBucket {
                 return Err(not_reverted("the key is busy"));
             }
 
-            tracing::warn!(bucket = %self.row.name, %key, "a moved object is damaged and was reverted to its original; move it again");
+            tracing::warn!(bucket = %self.row.name, %key, "a moved object is corrupt and was reverted to its original; move it again");
             Ok(())
         })
     }
@@ -187,5 +187,5 @@ fn has_customer_key(version: &Version) -> bool {
 }
 
 fn not_reverted(why: &str) -> Error {
-    Error::slow_down(format!("its copy here is damaged, and {why}"))
+    Error::slow_down(format!("its copy in the cluster is corrupt, and {why}"))
 }

@@ -147,7 +147,7 @@ impl<'a> Fetch<'a> {
         let stored = lookup::parts(ctx, row, self.key, upload, (0, etag.parts.into())).await?;
         let (begun, stored) = stored.ok_or_else(overtaken)?;
         if begun.attributes.guards != description.version.attributes().guards {
-            return Err(stays("the cluster has begun to encrypt during its move; send it again"));
+            return Err(stays("encryption was enabled during its move; move it again"));
         }
         let mut parts: Vec<Part> = stored.into_iter().map(|row| row.part).collect();
         for number in parts.last().map_or(1, |part| part.number + 1)..=limits::PART_NUMBER_MAX {

@@ -82,7 +82,7 @@ impl KeyRing {
             return Err(StorageError::Body { source: Box::new(error) });
         }
         known().ok_or_else(|| StorageError::Corrupt {
-            subject: format!("key {number} of the ring"),
+            subject: format!("master key {number}"),
             reason: "it is missing or cannot be decrypted on this node; restore it from an export \
                 with `vaultaire encryption import`"
                 .to_owned(),
@@ -100,7 +100,7 @@ impl KeyRing {
             // Requests that come meanwhile go on with what is known.
             self.known.lock().read_at = Some(Instant::now());
             if let Err(error) = self.read(Consistency::Stale).await {
-                tracing::debug!(%error, "the keys of the ring were not read");
+                tracing::debug!(%error, "the master keys could not be read");
             }
         }
         Ok(())

@@ -102,10 +102,10 @@ impl From<Rejection> for Error {
             Rejection::StaleConfig | Rejection::ConfigAhead => Self::slow_down(
                 "The object or its bucket's configuration is changing; try again in a second.",
             ),
-            Rejection::EpochClosed => Self::slow_down(
-                "The upload took longer than its write epoch was open; send it again.",
-            )
-            .epoch_closed(),
+            Rejection::EpochClosed => {
+                Self::slow_down("The upload took too long to be committed; send it again.")
+                    .epoch_closed()
+            }
             Rejection::Expired => {
                 Self::slow_down("The request waited too long and changed nothing; send it again.")
             }
@@ -172,7 +172,7 @@ impl From<StorageError> for Error {
                 tracing::error!(%error, "a backend is full");
                 // The next attempt goes to another one, if any has room.
                 return Self::slow_down(
-                    "A disk became full under this request, and nothing was stored; send it again.",
+                    "A disk became full during this request, and nothing was stored; send it again.",
                 );
             }
             // An object is stored there, so the backend exists: its disk is not mounted, or this
@@ -192,9 +192,7 @@ impl From<StorageError> for Error {
         match error.class() {
             Class::Transient | Class::Unknown => {
                 tracing::warn!(%error, "a backend failed");
-                Self::slow_down(
-                    "The storage behind this request does not answer; try again in a second.",
-                )
+                Self::slow_down("The storage backend is not responding; try again in a second.")
             }
             Class::Archived => {
                 tracing::warn!(%error, "an object is in an archive");
@@ -253,7 +251,7 @@ pub(crate) fn internal(cause: &(dyn std::error::Error + 'static)) -> Error {
 
 /// The error for an answer of the catalog that does not fit the query.
 pub(crate) fn unexpected(asked: &'static str) -> Error {
-    tracing::error!(asked, "the catalog gave an answer of another kind");
+    tracing::error!(asked, "unexpected type of metadata response");
     Error::new(Code::InternalError)
 }
 

@@ -59,7 +59,7 @@ impl Policy {
         let (Some((name, value)), None) = (pairs.next(), pairs.next()) else {
             return Err(invalid("a simple condition must have exactly one property"));
         };
-        let value = value.as_str().ok_or_else(|| invalid("a condition's value is no text"))?;
+        let value = value.as_str().ok_or_else(|| invalid("a condition's value is not a string"))?;
         self.conditions.push(Condition::Equals(name.to_ascii_lowercase(), value.to_owned()));
         Ok(())
     }

@@ -180,7 +180,7 @@ async fn inside_backend(
         Ok(_) => return Ok(None),
         Err(error) => {
             // No row refers to the copies that were made. The sweep of their epoch deletes them.
-            tracing::debug!(%error, "a backend did not copy; the bytes are streamed");
+            tracing::debug!(%error, "a server-side copy failed on a backend; streaming the data instead");
             return Ok(None);
         }
     }

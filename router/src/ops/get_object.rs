@@ -130,7 +130,7 @@ pub async fn answer(
             }
             // The object may just have been replaced, and nothing was sent yet: look it up again.
             Err(error) if error.is_not_found() && attempt < limits::RESOLVE_ATTEMPTS_MAX => {
-                tracing::warn!(%error, attempt, "the bytes of an object are gone; looking it up again");
+                tracing::warn!(%error, attempt, "object data was not found; looking up its location again");
             }
             Err(error) => return Err(error.into()),
         }

@@ -11,7 +11,7 @@ use super::{
 /// Why a blob cannot move to a tier.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TierError {
-    #[error("there is no tier {tier}: tiers are names of backends, and there are {known}")]
+    #[error("there is no tier {tier}; the tiers are the backend names: {known}")]
     Unknown { tier: String, known: String },
     #[error(
         "no backend named {tier} accepts data: they are drained or removed, or their nodes are \

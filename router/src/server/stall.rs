@@ -42,7 +42,7 @@ impl<S> StallTimeout<S> {
             .waiting
             .get_or_insert_with(|| Box::pin(tokio::time::sleep(limits::WRITE_IDLE_TIMEOUT)));
         ready!(waiting.as_mut().poll(cx));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the peer takes no more bytes")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the peer has stopped reading")))
     }
 }
 
@@ -59,7 +59,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for StallTimeout<S> {
             ready!(silent.as_mut().poll(cx));
             return Poll::Ready(Err(io::Error::new(
                 io::ErrorKind::TimedOut,
-                "the peer says nothing",
+                "the peer has stopped sending",
             )));
         }
         read

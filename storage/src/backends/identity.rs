@@ -166,7 +166,7 @@ impl Identity {
             expected: self.describe(),
             found: found.describe(),
             advice: match place.kind {
-                BackendKind::Disk => "the disk is lost, not empty; mount the right one",
+                BackendKind::Disk => "mount the correct disk, or correct the backend's `path`",
                 BackendKind::S3 | BackendKind::Azure | BackendKind::Google => {
                     "a backend cannot be renamed, and two backends cannot share a location; \
                      restore the previous name, or choose another bucket or prefix"
@@ -179,9 +179,9 @@ impl Identity {
     /// The error for a place without an identity.
     pub fn missing(&self, place: &IdentityPlace, reason: &'static str) -> Error {
         let advice = match place.kind {
-            BackendKind::Disk => "the disk is lost, not empty; mount the right one".to_owned(),
+            BackendKind::Disk => "the disk may be unmounted or have failed; mount the correct disk, or use an empty directory for a new backend".to_owned(),
             BackendKind::S3 | BackendKind::Azure | BackendKind::Google => format!(
-                "the store is lost or another one, not empty; point to the right bucket and \
+                "the location may be wrong or its data lost; point to the correct bucket and \
                  prefix, or to an empty prefix for a new backend; if only {NAME} was deleted, \
                  recreate it: {}",
                 self.to_text()
@@ -199,11 +199,7 @@ impl Identity {
              s3://BUCKET`. If it was a backend and only {NAME} was deleted, recreate it: {}",
             self.to_text()
         );
-        Error::IdentityMissing {
-            place: place.name.clone(),
-            reason: "there are objects under it",
-            advice,
-        }
+        Error::IdentityMissing { place: place.name.clone(), reason: "it contains objects", advice }
     }
 
     fn describe(&self) -> String {

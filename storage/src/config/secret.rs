@@ -51,7 +51,7 @@ impl SecretSource {
             Self::Env(variable) => std::env::var(variable).map_err(|error| {
                 let why = match error {
                     std::env::VarError::NotPresent => "is not set",
-                    std::env::VarError::NotUnicode(_) => "is no text",
+                    std::env::VarError::NotUnicode(_) => "is not UTF-8 text",
                 };
                 let variable = variable_for_people(variable);
                 failed(format!("environment variable {variable} {why}; set it to the secret"))

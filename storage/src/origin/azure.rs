@@ -46,18 +46,19 @@ pub(super) fn credentials(
     origin: &OriginBucket,
     secret: Option<&str>,
 ) -> Result<AzureCredentialProvider, Source> {
-    let credential = match secret {
-        Some(token) if token.contains("sig=") => AzureCredential::SASToken(split_sas(token)?),
-        Some(key) => AzureCredential::AccessKey(AzureAccessKey::try_new(key).map_err(
-            |_| "the secret is neither a key of an account nor a shared access signature",
-        )?),
-        None => {
-            let builder = MicrosoftAzureBuilder::from_env().with_account(&origin.azure_account);
-            return Ok(Arc::clone(
-                builder.with_container_name(&origin.name).build()?.credentials(),
-            ));
-        }
-    };
+    let credential =
+        match secret {
+            Some(token) if token.contains("sig=") => AzureCredential::SASToken(split_sas(token)?),
+            Some(key) => AzureCredential::AccessKey(AzureAccessKey::try_new(key).map_err(
+                |_| "the secret is neither an account key nor a shared access signature",
+            )?),
+            None => {
+                let builder = MicrosoftAzureBuilder::from_env().with_account(&origin.azure_account);
+                return Ok(Arc::clone(
+                    builder.with_container_name(&origin.name).build()?.credentials(),
+                ));
+            }
+        };
     Ok(Arc::new(StaticCredentialProvider::new(credential)))
 }
 
@@ -92,7 +93,7 @@ impl Container<'_> {
             (true, key) if !key.is_empty() && is_ambiguous(key) => Ok(error(
                 StatusCode::NOT_FOUND,
                 "NoSuchKey",
-                "Azure would read this key as another one.",
+                "Azure would interpret this key as a different key.",
             )),
             (true, key) if !key.is_empty() && has("tagging") => self.tags(key).await,
             (true, key) if !key.is_empty() && is_about_all(objects::is_known) => {
@@ -101,7 +102,7 @@ impl Container<'_> {
             _ => Ok(error(
                 StatusCode::NOT_IMPLEMENTED,
                 "NotImplemented",
-                "The bucket is a container of Azure, of which objects, their tags and lists can be read.",
+                "The bucket is an Azure container, which supports only reading objects and tags, and listing.",
             )),
         }
     }

@@ -45,7 +45,7 @@ pub(super) fn elements(document: &[u8]) -> BTreeMap<String, String> {
 }
 
 pub(super) fn garbled() -> OriginError {
-    OriginError::Unreachable("its answer is not the XML of S3".to_owned())
+    OriginError::Unreachable("its response is not valid S3 XML".to_owned())
 }
 
 /// What stands in all elements at the end of a path of names.

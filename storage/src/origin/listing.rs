@@ -62,7 +62,7 @@ impl ListedOriginal {
             modified.and_then(|time| time.timestamp_millis().try_into().ok()).map(TimeMs);
         let (etag, modified) = etag.zip(modified).ok_or_else(|| {
             OriginError::Unreachable(format!(
-                "it lists {key:?} with the ETag {text:?} and the date {date:?}, which are not of S3's form; write that object anew"
+                "it lists {key:?} with the ETag {text:?} and the date {date:?}, which are not in S3's format; upload that object again"
             ))
         })?;
         let storage_class = if storage_class == "STANDARD" { "" } else { storage_class }.to_owned();
@@ -125,7 +125,7 @@ impl<'a> Listing<'a> {
 }
 
 fn garbled() -> OriginError {
-    OriginError::Unreachable("its list is not one of S3, or does not go on".to_owned())
+    OriginError::Unreachable("its listing is not valid S3 output, or does not advance".to_owned())
 }
 
 fn parse(

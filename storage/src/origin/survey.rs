@@ -38,7 +38,7 @@ pub struct Survey {
 pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
     let first = client.read("", &[("list-type", "2"), ("max-keys", "1")]).await?;
     if texts(&first, &["Name"])?.is_empty() {
-        return Err(OriginError::Unreachable("its answer is no list of a bucket".to_owned()));
+        return Err(OriginError::Unreachable("its response is not a bucket listing".to_owned()));
     }
     let algorithm = ["Rule", "ApplyServerSideEncryptionByDefault", "SSEAlgorithm"];
     let (versioning, encryption, rules, payer, policy) = futures::join!(

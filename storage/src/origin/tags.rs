@@ -77,7 +77,7 @@ impl Original<'_> {
         let modified = modified.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         let (Ok(size_bytes), Some(modified)) = (text("content-length").parse(), modified) else {
             return Err(OriginError::Unreachable(
-                "it tells no size or no date of an object".to_owned(),
+                "it returns no size or no date for an object".to_owned(),
             ));
         };
         let version =
@@ -136,7 +136,7 @@ impl Original<'_> {
         // A copy can fail after its status was sent.
         let answer = whole(self.client.send(request).await?.into_body()).await?;
         match documents::texts(&answer, &["ETag"])?.is_empty() {
-            true => Err(OriginError::Unreachable("a copy has failed on its way".to_owned())),
+            true => Err(OriginError::Unreachable("a copy failed after it had started".to_owned())),
             false => Ok(()),
         }
     }

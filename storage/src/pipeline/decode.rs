@@ -150,7 +150,7 @@ impl TableRead {
     fn finish(&self) -> Result<Decoder, Damage> {
         let Self { bytes, blob, key, range, tables } = self;
         let sizes =
-            FrameSizes::of_table(blob, bytes).ok_or(Damage("its table of frames is damaged"))?;
+            FrameSizes::of_table(blob, bytes).ok_or(Damage("its frame table is corrupt"))?;
         let unsealer = Unsealer::new(blob, key.as_ref(), sizes.covering(range));
         if let Some(copy) = blob.copies.first() {
             tables.0.insert(*copy, Arc::new(sizes));

@@ -13,7 +13,7 @@ use super::verify::Damage;
 use crate::backend::{ByteStream, one_chunk_stream};
 use crate::error::Error;
 
-pub(super) const DAMAGED_FRAME: Damage = Damage("a compressed frame of it is damaged or cut");
+pub(super) const DAMAGED_FRAME: Damage = Damage("a compressed frame is corrupt or truncated");
 
 #[derive(Debug, Default)]
 pub(super) struct Expander {

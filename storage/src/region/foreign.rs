@@ -276,7 +276,10 @@ impl Region for ForeignStore {
 }
 
 fn no_region() -> RegionError {
-    refused("NotImplemented", "it is a plain S3 service, which knows no version by its id here")
+    refused(
+        "NotImplemented",
+        "it is a plain S3 service, which does not have this cluster's version IDs",
+    )
 }
 
 fn refused(code: &str, message: impl Into<String>) -> RegionError {
@@ -301,7 +304,7 @@ fn failure(status: StatusCode, body: &[u8]) -> RegionError {
 
 fn parsed<T: DeserializeOwned>(document: &[u8]) -> Result<T, RegionError> {
     quick_xml::de::from_reader(document)
-        .map_err(|_| RegionError::Garbled("it is not the XML of S3".to_owned()))
+        .map_err(|_| RegionError::Garbled("it is not valid S3 XML".to_owned()))
 }
 
 fn escaped(text: &str) -> String {

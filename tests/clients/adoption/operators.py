@@ -101,7 +101,7 @@ def bad_input(case):
         (adopt_line(here, there, name=BUCKET), ["--as"], 1),
         (adopt_line(here, there, bucket="blobs"), ["blobs of a cluster"], 1),
         (adopt_line(here, witness.endpoint, bucket="blobs"), ["top/identity.json"], 1),
-        (adopt_line(here, balancer, bucket=BUCKET), ["this very cluster"], 1),
+        (adopt_line(here, balancer, bucket=BUCKET), ["this cluster"], 1),
         (adopt_line(here, paid.endpoint, bucket="paid"), ["--requester-pays"], 1),
         (adopt_line(here, there, bucket=f"{THERE}/2024"), ["whole buckets"], 2),
         (adopt_line(here, there, bucket="fast--use1-az4--x-s3"), ["directory bucket"], 1),

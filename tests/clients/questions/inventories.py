@@ -214,9 +214,9 @@ def bad_destinations(case):
     region.s3.delete_bucket(Bucket=REPORTS)
     region.refuses("inventory", "now", BUCKET, saying=[REPORTS])
     bob.s3.create_bucket(Bucket=REPORTS)
-    region.refuses("inventory", "now", BUCKET, saying=["somebody else"])
+    region.refuses("inventory", "now", BUCKET, saying=["a different owner"])
     [listed] = region.cli("inventory", "list")["inventories"]
-    check("somebody else" in listed["run"]["problem"] and listed["run"]["rows"] == 1, f"the list says {listed}")
+    check("a different owner" in listed["run"]["problem"] and listed["run"]["rows"] == 1, f"the list says {listed}")
 
     for number in range(20):
         configure(bob, str(number), "bobs", IsEnabled=False)

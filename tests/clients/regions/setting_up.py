@@ -220,7 +220,7 @@ def bad_remotes(case):
     first = ["--access-key", us.endpoint.access_key, "--secret-key-file", eu.file("first", us.endpoint.secret_key)]
     eu.refuses("remote", "set", "us", "--url", line.url, *first)
     own = eu.file("own", eu.cli("remote", "token", "us")["token"])
-    eu.refuses("remote", "set", "us", "--url", eu.endpoint.url, "--token-file", own, saying=["this very cluster"])
+    eu.refuses("remote", "set", "us", "--url", eu.endpoint.url, "--token-file", own, saying=["this cluster"])
     line.cut()
     eu.refuses("remote", "set", "us", "--url", line.url, "--token-file", token)
     equal(eu.remotes(), [], "the remotes after all that was refused")

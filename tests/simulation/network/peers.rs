@@ -319,7 +319,9 @@ impl Peers for SimulatedPeers {
         mut parts: BoxStream<'static, wire::SnapshotPart>,
     ) -> Result<wire::SnapshotResponse, CallError> {
         let Some(Part::Head(head)) = parts.next().await.and_then(|part| part.part) else {
-            return Err(CallError::Refused("a snapshot begins with its head".to_owned()));
+            return Err(CallError::Refused(
+                "the snapshot stream does not begin with a header".to_owned(),
+            ));
         };
         let (end, endpoint) = self.reach(to).await?;
         let (network, from) = (self.network.clone(), self.end());
@@ -332,7 +334,9 @@ impl Peers for SimulatedPeers {
         tokio::spawn(pump(network, from, end, parts, sent, describe));
         let chunks = receiver(arriving).map(|part| match part?.part {
             Some(Part::Chunk(chunk)) => Ok(chunk),
-            Some(Part::Head(_)) | None => Err(failed("a snapshot goes on with its chunks")),
+            Some(Part::Head(_)) | None => {
+                Err(failed("the snapshot stream has a message that is not a chunk"))
+            }
         });
         let group = head.group;
         let work = move |replica: Arc<Replica>| async move {

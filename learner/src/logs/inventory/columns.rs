@@ -174,7 +174,7 @@ impl<'a> Columns<'a> {
     /// Hands on the version of a row, or says why the row is invalid.
     pub fn take(&mut self, row: &StringRecord, log: &mut dyn Listings) -> Result<(), &'static str> {
         if !self.header.fits(row) {
-            return Err("it has not as many columns");
+            return Err("its column count is wrong");
         }
         if self.is(row, Field::IsNoObject) {
             return Ok(());
@@ -231,7 +231,7 @@ impl<'a> Columns<'a> {
     /// When the version was written, and when it came into its class.
     fn times(&mut self, row: &StringRecord) -> Result<(Option<u64>, Option<u64>), &'static str> {
         let no_time = match self.wording {
-            Provider::Amazon => "its LastModifiedDate is no time",
+            Provider::Amazon => "its LastModifiedDate is invalid",
             Provider::Azure | Provider::Google => "one of its times cannot be read",
         };
         let moved = if self.is(row, Field::IsInferred) { "" } else { self.text(row, Field::Moved) };
@@ -272,10 +272,10 @@ impl<'a> Columns<'a> {
 
 fn size_bytes(text: &str) -> Result<u64, &'static str> {
     let size = numbers::whole(text);
-    let size = size.map_err(|why| why.reason("its size is no whole number of bytes"))?;
-    possible_size(size.ok_or("it tells no size")?)
+    let size = size.map_err(|why| why.reason("its size is not an integer"))?;
+    possible_size(size.ok_or("it has no size")?)
 }
 
 pub fn possible_size(size_bytes: u64) -> Result<u64, &'static str> {
-    (size_bytes <= SIZE_MAX).then_some(size_bytes).ok_or("its size is more than any object has")
+    (size_bytes <= SIZE_MAX).then_some(size_bytes).ok_or("its size exceeds the maximum object size")
 }

@@ -217,10 +217,10 @@ impl<'de> Visitor<'de> for &mut Reader<'_> {
 impl Entry {
     fn listing<'a>(&'a self, bucket: &'a str) -> Result<Listing<'a>, &'static str> {
         let key = Some(self.key.as_str()).filter(|key| !key.is_empty()).ok_or("it names no key")?;
-        let size_bytes = possible_size(self.size_bytes.ok_or("it tells no size")?)?;
+        let size_bytes = possible_size(self.size_bytes.ok_or("it has no size")?)?;
         let written_s = times::of_iso_8601(&self.written).filter(|at_s| *at_s <= TIME_MAX_S);
         if written_s.is_none() && !self.written.is_empty() {
-            return Err("its LastModified is no time");
+            return Err("its LastModified is invalid");
         }
         let class = Some(self.class.as_str()).filter(|name| !name.is_empty());
         Ok(Listing { bucket, key, size_bytes, written_s, class, moved_s: None })

@@ -22,7 +22,7 @@ const UNITS: [(&str, i32); 7] =
 /// How the lines begin that `--summarize` adds.
 const SUMS: [&str; 2] = ["Total Objects:", "Total Size:"];
 
-const NO_LINE: &str = "it has not a time, a size and a key";
+const NO_LINE: &str = "it lacks a time, a size or a key";
 
 struct Entry<'a> {
     written_s: u64,

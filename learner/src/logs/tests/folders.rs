@@ -64,10 +64,10 @@ fn a_log_that_can_hardly_be_read_is_refused() {
         folder.file("log.csv", format!("{}\n{rows}", csv::HEADER).as_bytes())
     };
     let found = told(&rows(2, 36));
-    let wanted = "36 of 38 lines cannot be read, so the rest is not representative; the first is \"100,b,k,GET,5 GB,\" (its size is no whole number of bytes)";
+    let wanted = "36 of 38 lines cannot be read, so the rest is not representative; the first is \"100,b,k,GET,5 GB,\" (its size is not an integer)";
     assert!(found.contains(wanted), "{found}");
     let log = read(&rows(36, 2)).unwrap();
-    let wanted = "2 of 38 lines are not accesses and were skipped, because its size is no whole number of bytes; the first is";
+    let wanted = "2 of 38 lines are not accesses and were skipped, because its size is not an integer; the first is";
     assert!(warnings(&log).contains(wanted), "{}", warnings(&log));
     assert!(warnings(&log).contains("all times are on the first day of 1970: are they seconds"));
 }
@@ -93,7 +93,7 @@ fn a_quote_without_an_end_hides_no_lines() {
     let list = format!("Bucket,Key,Size\nb,\"k,5\n{}", "b,k,5\n".repeat(9));
     let list = folder.file("list.csv", list.as_bytes());
     let found = files::read(&rows(20, 0, 0), Some(&list), |_| {}).unwrap_err().to_string();
-    assert!(found.contains("(a quote in it has no end on its line)"), "{found}");
+    assert!(found.contains("(it has an unclosed quote)"), "{found}");
 }
 
 #[test]
@@ -162,6 +162,6 @@ fn what_an_inventory_leaves_out_is_told() {
     assert_eq!((stats.rows, stats.former_versions, stats.later), (4, 1, 1));
     assert_eq!(stats.former_bytes, 5_000_000_000_000);
     let (warning, _) = told("Bucket,Key,Size\nphotos,k,9\nphotos,l,7 GB\nphotos,m,1\n");
-    let wanted = "1 of 3 rows of the inventory were skipped, because its size is no whole number of bytes; the first is \"photos,l,7 GB\"";
+    let wanted = "1 of 3 rows of the inventory were skipped, because its size is not an integer; the first is \"photos,l,7 GB\"";
     assert_eq!(warning, wanted);
 }

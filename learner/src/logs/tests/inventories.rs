@@ -143,7 +143,7 @@ fn one_file_has_bucket_key_and_size_or_says_what_it_has() {
     let without = told("Bucket,Key\nphotos,cold\n");
     assert!(without.contains("has no column \"Size\" (it has Bucket, Key)"));
     let garbage = told("photos,cold,3,STANDARD\n");
-    let wanted = "is not a row of Bucket, Key, Size (it has not as many columns)";
+    let wanted = "is not a row of Bucket, Key, Size (its column count is wrong)";
     assert!(garbage.contains(wanted), "{garbage}");
 }
 

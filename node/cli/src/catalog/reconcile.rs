@@ -263,3 +263,16 @@ fn text(finding: &admin::VerifyFinding) -> String {
     };
     format!("{}{object}: {}{written}", place(finding), finding.detail)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn salvage_is_advised_only_for_unknown_blobs() {
+        let advice = |unknown| Found { unknown, ..Found::default() }.text(Next::Decide, "");
+
+        assert!(advice(2).contains("catalog salvage"));
+        assert!(!advice(0).contains("salvage") && advice(0).contains("--discard 0"));
+    }
+}

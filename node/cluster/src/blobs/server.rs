@@ -70,7 +70,7 @@ impl Blobs for OwnBackends {
         let mut parts = request.into_inner();
         let first = parts.message().await?.and_then(|part| part.part);
         let Some(PutPart::Head(head)) = first else {
-            return Err(status::foreign_peer("a body begins with its head"));
+            return Err(status::foreign_peer("the upload stream does not begin with a header"));
         };
         let backend = self.backend(head.backend)?;
         let attributes = attributes_from_wire(head.attributes.unwrap_or_default());

@@ -134,7 +134,7 @@ pub fn parts_to_body<E: std::error::Error + Send + Sync + 'static>(
                 return Some((Ok(chunk), Some(parts)));
             }
             Some(Ok(wire::PutBlobPart { part: Some(Part::End(End {})) })) => return None,
-            Some(Ok(_)) => broken("a body goes on with its chunks"),
+            Some(Ok(_)) => broken("the upload stream has a message that is not a chunk"),
             Some(Err(error)) => Error::Body { source: error.into() },
             None => broken("the sending node aborted the transfer"),
         };

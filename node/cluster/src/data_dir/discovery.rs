@@ -50,7 +50,7 @@ impl Announcement {
     pub fn remove(data_dir: &Path) {
         let path = data_dir.join(FILE);
         if let Err(error) = std::fs::remove_file(&path) {
-            tracing::debug!(%error, path = %path.display(), "the announcement was gone");
+            tracing::debug!(%error, path = %path.display(), "the node's address file no longer exists");
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::error::Error;
 pub const FORMAT: u32 = 1;
 
 /// Created first and never removed: marks a node's directory, even if the first start failed.
-const LOCK: &str = "vaultaire.lock";
+pub const LOCK: &str = "vaultaire.lock";
 const IDENTITY: &str = "identity.json";
 
 /// Exists until the first start has succeeded. No client was served before that, so the next

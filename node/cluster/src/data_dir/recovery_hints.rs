@@ -18,11 +18,11 @@ pub const AHEAD: &str = "nothing was changed in this directory. To keep this nod
     for `data_dir`; keep the old one until you know that nothing is missing";
 
 /// For a node that the cluster has removed.
-pub const JOIN_ANEW: &str = "to use this machine again, let it join as a new node, with new \
+pub const JOIN_ANEW: &str = "to use this machine again, join it as a new node, with new \
     directories for `data_dir` and for its disks";
 
 /// For a node that the cluster has gone on without. The disks that it had are taken back.
-pub const JOIN_AFTER_SUCCESSION: &str = "to use this machine again, let it join as a new node, \
+pub const JOIN_AFTER_SUCCESSION: &str = "to use this machine again, join it as a new node, \
     with a new directory for `data_dir`; its disks keep their data";
 
 /// For a node whose original runs too.

@@ -24,7 +24,7 @@ impl FirstAsked {
     pub fn replace(&self, former: NodeId, node: NodeId) {
         let order = Ordering::Relaxed;
         if former != node && self.0.compare_exchange(former.0, node.0, order, order).is_ok() {
-            tracing::info!(%node, "asking this node from now on");
+            tracing::info!(%node, "the gateway now sends its requests to this node");
         }
     }
 

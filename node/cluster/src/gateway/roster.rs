@@ -52,12 +52,12 @@ pub fn load(data_dir: &Path) -> Result<Vec<NodeRow>, Error> {
     let damaged = |problem: &str| Error::Damaged {
         path: path(data_dir),
         problem: problem.to_owned(),
-        advice: "remove this gateway with `vaultaire cluster remove` and let it join again: it holds nothing",
+        advice: "remove this gateway with `vaultaire cluster remove` and join it again: it stores no data",
     };
     let members: Option<Vec<Member>> = files::read_json(&path(data_dir))?;
     let members = members.ok_or_else(|| damaged("missing"))?;
     if members.is_empty() {
-        return Err(damaged("it names nobody"));
+        return Err(damaged("it lists no node"));
     }
     let rows = members.into_iter().map(|Member { node, address, zone }| NodeRow {
         id: NodeId(node),
@@ -122,6 +122,6 @@ mod tests {
         let found: Vec<_> = found.iter().map(|row| (row.id.0, row.address.as_str())).collect();
         assert_eq!(found, [(1, "one:9003"), (2, "two:9003")]);
         save(folder.path(), &nodes[2..]).unwrap();
-        assert!(load(folder.path()).unwrap_err().to_string().contains("names nobody"));
+        assert!(load(folder.path()).unwrap_err().to_string().contains("lists no node"));
     }
 }

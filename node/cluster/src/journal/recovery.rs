@@ -204,7 +204,7 @@ impl Replay<'_> {
         let lost_before = previous.seal.as_ref().is_some_and(|seal| seal.lost);
         if lost_before || !walked.whole || walked.end != header.previous_end {
             let reason = format!(
-                "its bytes are bad from here on, though they were synced up to {}",
+                "it is corrupt from this offset, although they were synced up to {}",
                 header.previous_end
             );
             return Err(self.damaged(number, walked.end, reason));
@@ -228,7 +228,7 @@ impl Replay<'_> {
         }
         if let Some(mark) = segment::mark_from(&last.bytes, last.checksum, end) {
             let reason = format!(
-                "its bytes are bad from here on, though a sync marker at {mark} says that they were synced"
+                "it is corrupt from this offset, although a sync marker at {mark} says that they were synced"
             );
             return Err(self.damaged(last.number, end, reason));
         }
@@ -273,7 +273,7 @@ impl Replay<'_> {
             return Ok(());
         }
         if in_use {
-            let reason = "its seal is bad, though the next segment is in use";
+            let reason = "its seal is corrupt, although the next segment is in use";
             return Err(self.damaged(number, seal.at, reason));
         }
         let written = seal.file.write_at(&seal.block, seal.at).and_then(|()| seal.file.sync());

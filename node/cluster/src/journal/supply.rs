@@ -262,7 +262,7 @@ impl Inner {
             self.state.lock().removal_failed = true;
             tracing::warn!(
                 %error, segment = number,
-                "cannot remove an old journal segment; it is tried again"
+                "cannot remove an old journal segment; will retry"
             );
         }
         removed?;

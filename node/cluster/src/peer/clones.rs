@@ -59,5 +59,5 @@ async fn ensure_sole(pool: &PeerPool, about: &NodeReporter) -> Result<(), Error>
         row.address,
         recovery_hints::CLONED
     );
-    Err(Error::Engine { what: "this node runs twice", why })
+    Err(Error::Engine { what: "two processes are running as this node", why })
 }

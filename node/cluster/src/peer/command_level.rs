@@ -94,7 +94,7 @@ impl CommandLevelCheck {
         if kinds <= recorded || !self.kinds.allow(&raise) {
             return Ok(());
         }
-        let subject = "what every node can apply";
+        let subject = "the command level of the cluster";
         self.proposer.commit_accepted(subject, GroupId::CONTROL, raise).await?;
         Ok(())
     }

@@ -177,13 +177,13 @@ impl Peer for PeerHandler {
         let mut parts = request.into_inner();
         let first = parts.message().await?.and_then(|part| part.part);
         let Some(Part::Head(head)) = first else {
-            return Err(status::foreign_peer("a snapshot begins with its head"));
+            return Err(status::foreign_peer("the snapshot stream does not begin with a header"));
         };
         let group = self.group(head.group)?;
         let chunks = parts.map(|part| match part?.part {
             Some(Part::Chunk(chunk)) => Ok(chunk),
             Some(Part::Head(_)) | None => {
-                Err(status::foreign_peer("a snapshot goes on with its chunks"))
+                Err(status::foreign_peer("the snapshot stream has a message that is not a chunk"))
             }
         });
         reply(group.install(&self.landing, head, chunks).await)

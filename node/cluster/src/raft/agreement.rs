@@ -23,7 +23,7 @@ pub fn check(group: GroupId, journal: &Journal, table: &Table) -> Result<Option<
     };
     if log.vote.is_none() {
         return Err(Error::Engine {
-            what: "this node's log is gone",
+            what: "this node's log is missing",
             why: format!(
                 "group {group} has applied entries up to {} and its log is empty; {}",
                 applied.index,
@@ -84,7 +84,7 @@ fn shorter_log(group: GroupId, meta: &Meta, applied: Applied, last: u64) -> Resu
     );
     if voters(meta) > 1 {
         return Err(Error::Engine {
-            what: "this node's log is damaged",
+            what: "this node's log is corrupt",
             why: format!("{damage}; {}", advice(meta)),
         });
     }

@@ -50,7 +50,7 @@ pub async fn report_wrong_clocks(node: NodeId, clock: Arc<NodeClock>, stop: Canc
                 false => {
                     suspected.remove(&node);
                     if reported.remove(&node) {
-                        tracing::info!(%node, "this node's clock is right again");
+                        tracing::info!(%node, "this node's clock is correct again");
                     }
                 }
             }

@@ -47,15 +47,14 @@ pub async fn run(
         groups.iter().for_each(|group| group.allow_leadership(!stalled));
         if stalled {
             tracing::error!(
-                "the disk of the log has not answered for {} s: this node acknowledges nothing \
-                 until it does, and other voters lead meanwhile, if there are any. Check the \
+                "the disk of the Raft log has not responded for {} s: this node acknowledges no writes until the disk responds, and another voter takes over leadership if there is one. Check the \
                  disk's health and load",
                 (CHECK_EVERY * STALLED_CHECKS_MAX).as_secs()
             );
             let handed = groups.iter().map(|group| group.hand_over_to_any(HAND_OVER_WAIT));
             stop.run_until_cancelled(join_all(handed)).await;
         } else {
-            tracing::info!("the disk of the log answers again");
+            tracing::info!("the disk of the Raft log responds again");
         }
     }
 }

@@ -125,7 +125,7 @@ impl Groups {
             }
             let NodeServices { journal, sync_batcher, .. } = services;
             let report = StartReport { founded, took_ms, journal: journal_report, log_ends };
-            tracing::info!(groups = groups.len(), founded, took_ms, "consensus is ready");
+            tracing::info!(groups = groups.len(), founded, took_ms, "the Raft groups are ready");
             let (journal, tasks) = (Mutex::new(Some(journal)), Mutex::new(tasks));
             Ok(StartedGroups {
                 groups: Self {
@@ -206,7 +206,7 @@ impl Groups {
         let tasks = std::mem::take(&mut *self.tasks.lock());
         for task in tasks {
             if let Err(error) = task.await {
-                tracing::error!(%error, "a task of consensus failed before it was stopped");
+                tracing::error!(%error, "a Raft task failed before it was stopped");
             }
         }
         // A second call would find nothing to stop, so each step runs even if one before failed.
@@ -232,7 +232,7 @@ async fn release(journal: Arc<Journal>, groups: usize) {
     while Arc::strong_count(&journal) > groups + 1 {
         if Instant::now() >= deadline {
             return tracing::warn!(
-                "the journal is still in use; it is closed when its last user goes"
+                "the journal is still in use; it is closed when its last user finishes"
             );
         }
         tokio::time::sleep(RELEASE_POLL).await;

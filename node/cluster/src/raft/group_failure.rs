@@ -25,8 +25,7 @@ pub async fn run(group: GroupId, raft: Raft, machine: Arc<dyn Machine>, stop: Ca
     let Some(why) = wait_for_failure(raft.metrics(), stop).await else { return };
     tracing::error!(
         %group, why,
-        "a group has failed and takes no more commands; this process stops here. Start it again; \
-         if it stops again, check the disk and the first error above"
+        "a Raft group has failed, so this process stops. Restart it; if it stops again, check the disk and the first error above"
     );
     machine.end(&format!("group {group} has failed: {why}"));
 }

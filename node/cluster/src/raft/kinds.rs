@@ -23,7 +23,7 @@ impl AllowedCommands {
     pub fn learn(&self, kinds: u32) {
         let former = self.0.fetch_max(kinds, Ordering::Relaxed);
         if former < kinds {
-            tracing::info!(former, kinds, "what every node of the cluster can apply");
+            tracing::info!(former, kinds, "the command level supported by all nodes has changed");
         }
     }
 

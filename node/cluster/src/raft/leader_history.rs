@@ -46,7 +46,7 @@ impl LeaderHistory {
         for id in sent.take_while(|id| id.index() <= self.log.applied()) {
             if !self.has(&id) {
                 let why = self.log.ahead_from(id.index());
-                tracing::error!(group = %self.log.group(), why, "this node ends");
+                tracing::error!(group = %self.log.group(), why, "this node is stopping");
                 self.machine.end(&why);
                 return false;
             }

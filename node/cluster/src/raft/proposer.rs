@@ -246,7 +246,7 @@ impl ProposerTask {
         let given = self.raft.client_write_ff(proposal, Some(answer)).await;
         steps::reach(CrashPoint::Proposed);
         if let Err(error) = given {
-            tracing::warn!(%group, %error, commands = count, "a group takes no proposals");
+            tracing::warn!(%group, %error, commands = count, "a Raft group is not accepting proposals");
             // After this error Raft has not got the proposal and never will, so nothing is changed.
             send_error(std::mem::take(&mut *waiting.lock()), &CatalogError::Stopped);
         }
@@ -255,7 +255,7 @@ impl ProposerTask {
     /// Refuses an entry that the journal would refuse too, which openraft takes for a failed disk.
     fn refuse(&self, bytes: usize, replies: Vec<Reply>) {
         let (group, commands) = (self.forward.group, replies.len());
-        tracing::error!(%group, bytes, commands, "commands larger than a log entry may be are refused");
+        tracing::error!(%group, bytes, commands, "commands that exceed the maximum size of a log entry were rejected");
         for reply in replies {
             let _ = reply.send(Ok(Response::Rejected(Rejection::Malformed)));
         }

@@ -38,7 +38,7 @@ impl Replica {
             .map(messages::read_append_request)
             .take_while(move |request| {
                 if let Err(error) = request {
-                    tracing::warn!(%group, %error, "a stream of entries is cut off");
+                    tracing::warn!(%group, %error, "a log replication stream was interrupted");
                 }
                 std::future::ready(request.is_ok())
             })

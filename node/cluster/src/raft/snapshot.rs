@@ -142,7 +142,7 @@ impl SnapshotReceiver {
         let meta = stream::verify(chunks_of(&*received.disk, &received.path)?)?;
         let found = describe(&meta).map_err(|error| broken(error.to_string()))?;
         if found != *described {
-            let why = "it holds another state than its leader announced; fetch it again";
+            let why = "its content differs from what the leader announced; fetch it again";
             return Err(broken(why.to_owned()));
         }
         Ok(received)

@@ -195,7 +195,9 @@ impl Startup {
         let Some(cluster) = state::cluster(&control.table.view()) else {
             return Err(Error::Engine {
                 what: "the control group",
-                why: "it was founded, yet says nothing of its cluster; this is a bug, please report it".to_owned(),
+                why:
+                    "it was initialized, but has no cluster record; this is a bug, please report it"
+                        .to_owned(),
             });
         };
         if cluster.cluster == self.config.cluster {
@@ -322,7 +324,7 @@ impl Startup {
 
 /// The error of a node that must end, because the cluster has gone on without it.
 pub fn superseded(why: String) -> Error {
-    Error::Engine { what: "this node ends", why }
+    Error::Engine { what: "this node is stopping", why }
 }
 
 fn open(
@@ -366,10 +368,10 @@ pub fn cluster_id(data_dir: &Path, origin: &Origin) -> Result<ClusterId, Error> 
 /// The lost log held this node's votes: under its old id it could vote twice in one term.
 fn wiped(path: &Path) -> Error {
     Error::Engine {
-        what: "this node's log and tables are gone",
+        what: "this node's log and tables are missing",
         why: format!(
             "{} is missing; restore the data directory, or remove this node with `vaultaire \
-             cluster remove` on another one and let it join again, with a new directory for \
+             cluster remove` on another one and join it again, with a new directory for \
              `data_dir` and a new token",
             path.display()
         ),
@@ -378,7 +380,7 @@ fn wiped(path: &Path) -> Error {
 
 fn not_founded(path: &Path) -> Error {
     Error::Engine {
-        what: "no cluster has been founded in this data directory",
+        what: "no cluster has been initialized in this data directory",
         why: format!(
             "{} is missing; if a node ran here before, its files were lost: restore them; else start it with `vaultaire dev` once",
             path.display()

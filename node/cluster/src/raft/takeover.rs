@@ -49,7 +49,7 @@ pub async fn claim(journal: &Arc<Journal>, table: &Table, node: NodeId) -> Resul
 
 fn nothing(group: GroupId) -> Error {
     Error::Found(format!(
-        "this node has received nothing of group {group} yet, so it cannot be used for quorum \
+        "this node has received no data of group {group} yet, so it cannot be used for quorum \
          recovery: recover another node"
     ))
 }

@@ -346,7 +346,7 @@ impl ClockState {
                  change until NTP confirms the clock. Correct it if it is wrong, or run \
                  `vaultaire cluster confirm-time` with today's date if it is right"
             ),
-            ClockFault::None => tracing::info!("this node's time is right again"),
+            ClockFault::None => tracing::info!("this node's time is correct again"),
         }
     }
 }

@@ -155,7 +155,7 @@ impl Table {
     /// Computes a digest of the current rows in the background, unless another is in progress.
     pub fn digest(&self, request: RequestId, index: u64) {
         if !self.digests.begin(request) {
-            return tracing::debug!(group = %self.group, index, "rows are or were being digested");
+            return tracing::debug!(group = %self.group, index, "a metadata checksum is or was being computed");
         }
         let (view, place, digests) = (self.view(), self.place.clone(), Arc::clone(&self.digests));
         tokio::spawn(async move {

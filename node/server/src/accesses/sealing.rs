@@ -54,7 +54,7 @@ async fn key(catalog: &dyn Catalog, keys: &KeyRing) -> Result<Option<MasterKey>,
 }
 
 fn unknown(error: vaultaire_router::error::Error) -> Error {
-    Error::engine("the keys of the ring", error.message())
+    Error::engine("the master keys", error.message())
 }
 
 /// The bytes of an object from what is stored of it.

@@ -70,7 +70,7 @@ impl AccessLogWriter {
             Ok(bucket) => bucket,
             // Lines wait in the buffers until every node runs a release that supports the bucket.
             Err(error) => {
-                tracing::debug!(%error, "the access log waits for its bucket");
+                tracing::debug!(%error, "the access log cannot be stored until its bucket exists");
                 return;
             }
         };

@@ -257,7 +257,7 @@ pub async fn explain(
                     .to_owned()
             }
             (None, Some(holdback)) => format!("no plan moves objects {}", holdback.in_words()),
-            (None, None) => "no plan sends it elsewhere".to_owned(),
+            (None, None) => "no plan moves it to another tier".to_owned(),
         },
     })
 }

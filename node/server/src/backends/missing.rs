@@ -212,7 +212,7 @@ mod tests {
         absent.open(&disk(&path), ours, &registry).await.unwrap();
         let why = absent.why(BackendId(1)).unwrap();
         assert!(
-            why.contains("mount the right one") && why.contains("remove hot@3 --lost"),
+            why.contains("mount the correct disk") && why.contains("remove hot@3 --lost"),
             "{why}"
         );
         assert!(matches!(absent.refuse("hot"), Err(Error::BackendAbsent { .. })));

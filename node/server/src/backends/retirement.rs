@@ -177,7 +177,7 @@ pub async fn ensure_lost(
     let name = short_backend(row, all);
     let answering = losses::answering(ctx).await;
     let answers = || {
-        format!("answers, so it is not lost: move its data with `vaultaire backend drain {name}`")
+        format!("responds, so it is not lost: move its data with `vaultaire backend drain {name}`")
     };
     let mut doubt = match (answering.contains(&row.id), can_judge_silence(ctx, row)) {
         (true, _) => Some(answers()),

@@ -107,7 +107,7 @@ impl BackendSync {
 
     fn add(&self, row: &BackendRow) {
         let Some(kind) = BackendKind::parse(&row.kind) else {
-            tracing::warn!(backend = row.name, kind = row.kind, node = ?row.node, "a backend of a kind that this release does not know");
+            tracing::warn!(backend = row.name, kind = row.kind, node = ?row.node, "a backend has a kind that this release does not support; upgrade this node");
             return;
         };
         let (id, pool) = (row.id, Arc::clone(&self.pool));

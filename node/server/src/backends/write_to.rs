@@ -43,7 +43,7 @@ impl WriteTo {
     pub fn advice(&self, rows: &[BackendRow]) -> String {
         let back = "or reactivate one with `vaultaire backend activate NAME`";
         if self.configured.is_empty() {
-            return format!("no backend takes new objects: add a node with a disk, {back}");
+            return format!("no backend accepts new objects: add a node with a disk, {back}");
         }
         let said = self.configured.join(", ");
         let others: BTreeSet<&str> = active(rows).map(|row| row.name.as_str()).collect();
@@ -53,7 +53,7 @@ impl WriteTo {
             false => format!(", or name another one in `write_to`, such as {}", others.join(", ")),
         };
         format!(
-            "no backend called {said} takes new objects: add a node with a disk of that name, {back}{other}"
+            "no backend called {said} accepts new objects: add a node with a disk of that name, {back}{other}"
         )
     }
 }

@@ -89,6 +89,6 @@ impl BackupFile {
     }
 
     pub fn damaged(&self, why: impl std::fmt::Display) -> Error {
-        Error::Found(format!("{} is damaged: {why}; use another backup", self.path.display()))
+        Error::Found(format!("{} is corrupt: {why}; use another backup", self.path.display()))
     }
 }

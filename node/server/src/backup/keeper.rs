@@ -131,7 +131,7 @@ impl BackupKeeper {
         }
         let passphrase = self.settings.passphrase.clone();
         let taken_at = stored::store(&self.source, backend, passphrase).await?;
-        tracing::info!(backend = name, "a backup of the catalog is stored");
+        tracing::info!(backend = name, "a metadata backup was stored");
         self.note(name, taken_at);
         if let Some(logged) = self.logged.get_mut(name) {
             logged.backup_within = None;

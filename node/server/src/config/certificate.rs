@@ -118,11 +118,11 @@ impl Loaded {
         let fail = |why: String| Error::Tls { why: format!("{}: {why}", cert_file.display()) };
         let leaf = chain.first().ok_or_else(|| fail("holds no certificate in PEM".to_owned()))?;
         let (_, leaf) = parse_x509_certificate(leaf)
-            .map_err(|error| fail(format!("its first certificate is damaged ({error})")))?;
+            .map_err(|error| fail(format!("its first certificate is invalid ({error})")))?;
         let expires = u64::try_from(leaf.validity().not_after.timestamp()).unwrap_or_default();
         let key = CertifiedKey::from_der(chain, read_key(key_file)?, provider()?);
         let key = key.map_err(|error| {
-            fail(format!("does not fit the key in {} ({error})", key_file.display()))
+            fail(format!("does not match the key in {} ({error})", key_file.display()))
         })?;
         let expires = SystemTime::UNIX_EPOCH + Duration::from_secs(expires);
         Ok(Self { key: Arc::new(key), expires })
@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(certificate.problem(), None, "the key may follow in a moment");
         certificate.renew();
         let problem = certificate.problem().unwrap();
-        assert!(problem.contains("does not fit the key"), "{problem}");
+        assert!(problem.contains("does not match the key"), "{problem}");
         assert_eq!(certificate.expires(), first);
 
         std::fs::write(&key_file, key).unwrap();

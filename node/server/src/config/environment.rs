@@ -133,3 +133,33 @@ fn text(name: &str, variables: Variables<'_>) -> Result<Option<String>, Error> {
     let decoded = value.map(OsString::into_string).transpose();
     decoded.map_err(|_| Error::setting(name, "is not valid UTF-8: set a text value"))
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    fn check(secret: &str, s3_addr: &str) -> Result<(), Error> {
+        let mut settings = default_config(Path::new("/srv/data")).settle().unwrap();
+        settings.s3_addr = s3_addr.parse().unwrap();
+
+        let variables = |name: &str| match name {
+            ACCESS_KEY => Some(OsString::from("operator")),
+            SECRET_KEY => Some(OsString::from(secret)),
+            _ => None,
+        };
+        override_first(&mut settings.first, None, &variables)?;
+        settings.check()
+    }
+
+    #[test]
+    fn a_well_known_root_secret_needs_a_loopback_address_with_any_access_key() {
+        for secret in ["minioadmin", "password"] {
+            let refusal = check(secret, "0.0.0.0:9000").unwrap_err().to_string();
+            assert!(refusal.contains("well-known"), "{refusal}");
+            check(secret, "127.0.0.1:9000").unwrap();
+        }
+        check("a-secret-of-our-own", "0.0.0.0:9000").unwrap();
+    }
+}

@@ -85,7 +85,8 @@ impl Gc {
 
 fn check(garbage: &GcSettings) -> Result<(), Error> {
     if !garbage.resweep_ms.is_sorted() {
-        let why = "must ascend: each time counts from the close of the epoch";
+        let why =
+            "must be in ascending order: each time is measured from the end of the write epoch";
         return Err(Error::setting("gc.resweep", why));
     }
     if garbage.deletes_per_second == 0 {

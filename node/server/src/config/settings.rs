@@ -266,6 +266,12 @@ pub fn is_well_known(credentials: &Credentials) -> bool {
     WELL_KNOWN.contains(&(credentials.access_key.as_str(), credentials.secret_key.expose()))
 }
 
+/// The stricter rule for root credentials from the environment. `[first]` is checked by pairs, so
+/// that the configuration files of earlier releases still start.
+fn has_well_known_secret(credentials: &Credentials) -> bool {
+    WELL_KNOWN.iter().any(|(_, secret)| *secret == credentials.secret_key.expose())
+}
+
 impl Settings {
     /// The file that opens all secrets and keys.
     pub fn secrets_path(&self) -> PathBuf {
@@ -275,7 +281,8 @@ impl Settings {
     /// Refuses settings with which a node would start and then fail or be unsafe.
     pub fn check(&self) -> Result<(), Error> {
         if let Some(FirstUser { credentials, .. }) = &self.first.user
-            && is_well_known(credentials)
+            && (is_well_known(credentials)
+                || self.first.is_root && has_well_known_secret(credentials))
             && !self.s3_addr.ip().is_loopback()
         {
             let access_key = credentials.access_key.clone();

@@ -47,7 +47,11 @@ impl FunctionCaller {
     }
 
     async fn module(&self, function: &Function) -> Result<Bytes, Failure> {
-        let gone = || Error::Unmet("it is gone; put the function again".to_owned());
+        let gone = || {
+            Error::Unmet(
+                "its module is missing; upload it again with `vaultaire function put`".to_owned(),
+            )
+        };
         let read = async {
             let bucket = self.objects.bucket().await?.ok_or_else(gone)?;
             self.objects.get(&bucket, &parse_key(&function.module)?).await?.ok_or_else(gone)

@@ -49,6 +49,8 @@ pub struct AdminContext {
     pub backend_sync: Arc<BackendSync>,
     pub planner: Arc<Planner>,
     pub has_access_log: bool,
+    /// Whether this node's configuration retains deleted data for backups.
+    pub has_backup_retention: bool,
     /// Held while an inventory is written or a database is loaded.
     pub nightly_work: Mutex<()>,
     /// As nobody so far.

@@ -104,7 +104,7 @@ pub fn tier(ctx: &AdminContext, name: &str) -> Result<String, Error> {
     match known.iter().any(|tier| tier == own) {
         true => Ok(own.to_owned()),
         false => Err(Error::Usage(format!(
-            "there is no tier {own}: tiers are names of backends, and there are {}",
+            "there is no tier {own}; the tiers are the backend names: {}",
             known.join(", ")
         ))),
     }

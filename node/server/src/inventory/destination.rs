@@ -93,7 +93,7 @@ impl<'a> Destination<'a> {
         let bucket = names::find_bucket_with_rows(ctx, &format!("{BUCKETS}{name}")).await?;
         if bucket.owner != inventory.destination.owner {
             return Err(Error::Unmet(format!(
-                "bucket {name} belongs to somebody else now: set the inventory again to confirm this destination"
+                "bucket {name} has a different owner now: set the inventory again to confirm this destination"
             )));
         }
         let s3 = ctx.s3.clone().with_rights_of(source.unwrap_or(&bucket).owner).await?;

@@ -106,11 +106,11 @@ pub async fn observed(
         NightlyRun { tried: Some(ctx.proposer.clock().now()), ..NightlyRun::since(configured) };
     match outcome {
         Ok(rows) => {
-            tracing::info!(subject, rows, "nightly work is done");
+            tracing::info!(subject, rows, "a nightly export is complete");
             NightlyRun { completed: Some(began), rows, ..run }
         }
         Err(error) => {
-            tracing::warn!(subject, %error, "nightly work has failed; will retry");
+            tracing::warn!(subject, %error, "a nightly export failed; will retry");
             NightlyRun { problem: problem(&error), ..run }
         }
     }

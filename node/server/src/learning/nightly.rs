@@ -104,7 +104,7 @@ impl NightlyPlan<'_> {
         renewals::ask(objects, buckets, &planned.renewals).await?;
         let failures = &planned.savings.rule_failures;
         for (bucket, why) in failures {
-            tracing::warn!(bucket, why, "objects stay where they are");
+            tracing::warn!(bucket, why, "objects remain in their current tiers");
         }
         if sends::carry_out(planner, (buckets, &book), &planned).await? && failures.is_empty() {
             objects

@@ -59,7 +59,7 @@ impl DailyPlanner {
             }
             Err(error) => {
                 self.rests_until_s.store(self.now_s() + RECHECK_AFTER_S, Ordering::Relaxed);
-                tracing::debug!(%error, "whether a plan is due is not known");
+                tracing::debug!(%error, "the tiering schedule could not be checked; will retry");
             }
         }
     }

@@ -137,7 +137,7 @@ async fn savings(State(state): State<HttpState>, version: Version, headers: Head
         Some(planner) => {
             savings_page(planner, savings::html).await.map_err(|error| error.to_string())
         }
-        None => Err("the node starts".to_owned()),
+        None => Err("the node is starting".to_owned()),
     };
     page.map_or_else(try_later, |html| Html(html).into_response())
 }

@@ -379,10 +379,10 @@ impl Metrics {
     pub fn tier_problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         if let moves @ 1.. = self.parked_moves.get() {
-            problems.push(format!("{moves} move(s) between tiers are parked after repeated failures: fix the cause that this node's log gives with \"is parked\", then run `vaultaire tier resume`"));
+            problems.push(format!("{moves} move(s) between tiers are suspended after repeated failures: fix the cause that this node's log gives with \"is suspended\", then run `vaultaire tier resume`"));
         }
         if let packs @ 1.. = self.overdue_packs.get() {
-            problems.push(format!("{packs} pack(s) keep deleted bytes for longer than their buckets allow: this node's log says why with \"erasure is overdue\""));
+            problems.push(format!("{packs} pack(s) retain deleted data for longer than their buckets allow: this node's log says why with \"erasure is overdue\""));
         }
         problems
     }

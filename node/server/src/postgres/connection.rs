@@ -170,7 +170,7 @@ fn config(text: &str, authority: &str) -> Result<Config, Error> {
         None if outside::is_loopback(&url) && authority.is_empty() => SslMode::Disable,
         Some("disable") => SslMode::Disable,
         None | Some("require" | "verify-ca" | "verify-full") => SslMode::Require,
-        Some(_) => return Err(wrong("may say sslmode=verify-full or sslmode=disable")),
+        Some(_) => return Err(wrong("supports only sslmode=verify-full or sslmode=disable")),
     };
     url.set_query(Some(&others.join("&")));
     let mut config: Config = url
@@ -223,7 +223,7 @@ fn told(error: tokio_postgres::Error) -> Error {
         }
         Some(&SqlState::READ_ONLY_SQL_TRANSACTION) => "; name the primary, not a standby",
         Some(&SqlState::UNDEFINED_TABLE) => "; `vaultaire postgres load` recreates the tables",
-        None if why.contains("UnknownIssuer") => "; name its authority with --ca-file",
+        None if why.contains("UnknownIssuer") => "; specify its CA certificate with --ca-file",
         None if why.contains("not support TLS") => {
             "; turn that on, or add ?sslmode=disable to the address"
         }

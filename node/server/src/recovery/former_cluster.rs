@@ -41,7 +41,7 @@ impl FormerCluster {
             let view = store.table(shard)?.view();
             if state::cluster(&view).is_none() {
                 return Err(Error::Found(format!(
-                    "this node has received nothing of group {shard} yet, so it cannot be used \
+                    "this node has received no data of group {shard} yet, so it cannot be used \
                      for quorum recovery: recover another node"
                 )));
             }
@@ -97,7 +97,7 @@ impl FormerCluster {
             true => Ok(()),
             false => Err(Error::Unmet(format!(
                 "still running: {}. If the cluster has a quorum, it needs no recovery; otherwise \
-                 stop what is left of it first",
+                 stop its remaining nodes first",
                 running.join(", ")
             ))),
         }
@@ -137,7 +137,7 @@ impl FormerCluster {
             // A disk that is lost has no other user. The start says what to do about it.
             Err(_) if named.kind().is_of_node() => Ok(ours),
             Err(error) => Err(Error::Unmet(format!(
-                "backend {} does not say whether another node has already been recovered: {error}",
+                "backend {} cannot be checked for an earlier recovery of another node: {error}",
                 named.name
             ))),
         }

@@ -52,7 +52,7 @@ pub async fn replay(
     if let Some((since, ..)) = waiting.first() {
         tracing::warn!(
             since_ms = since.0,
-            "some changes before these are missing on all backends, so not all could be applied"
+            "an earlier incremental backup is missing on all backends, so later changes could not be applied"
         );
     }
     Ok(replayed)
@@ -67,11 +67,11 @@ async fn apply_stored(
     let groups = match changes::load(backend, key).await {
         Ok(Some(changes)) => changes.groups,
         Ok(None) => {
-            tracing::warn!(backend = backend.name(), %key, "changes since the backup are damaged");
+            tracing::warn!(backend = backend.name(), %key, "an incremental backup is corrupt");
             return Ok((0, true));
         }
         Err(error) => {
-            tracing::warn!(backend = backend.name(), %key, %error, "changes since the backup cannot be read");
+            tracing::warn!(backend = backend.name(), %key, %error, "an incremental backup cannot be read");
             return Ok((0, false));
         }
     };
@@ -115,7 +115,7 @@ async fn found(former: &FormerCluster, settings: &Settings, node: NodeId) -> Vec
                 stored.into_iter().map(|one| (one.taken_at, Arc::clone(&backend), one.key)),
             ),
             Err(error) => {
-                tracing::warn!(backend = named.name, %error, "it is not known whether it has changes since the backup");
+                tracing::warn!(backend = named.name, %error, "the incremental backups on a backend could not be listed");
             }
         }
     }
@@ -124,7 +124,7 @@ async fn found(former: &FormerCluster, settings: &Settings, node: NodeId) -> Vec
 }
 
 fn foreign() -> Error {
-    Error::Found("the stored changes are of a cluster with other groups".to_owned())
+    Error::Found("the incremental backup is from a cluster with different Raft groups".to_owned())
 }
 
 /// Whether a group has everything that came before these changes.

@@ -64,7 +64,7 @@ pub async fn restore(settings: &Settings, request: &RestoreRequest) -> Result<Re
         && matches!(data_dir.identity(), Ok(None))
         && let Err(error) = data_dir.discard_founding()
     {
-        tracing::warn!(%error, "what was restored is removed by the next attempt");
+        tracing::warn!(%error, "the partial restore could not be removed; the next attempt removes it");
     }
     restored
 }

@@ -12,10 +12,15 @@ use vaultaire_proto::state::{key, rows};
 use vaultaire_proto::{BackendKey, BlobKey, GroupId, NodeId};
 use vaultaire_storage::backend::{Backend, LIST_PAGE_MAX};
 use vaultaire_storage::backends::identity::ANY_GENERATION;
+use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry;
 
+use crate::backends::existing;
 use crate::config::settings::Settings;
 use crate::recovery::former_cluster::FormerCluster;
+
+const REPLACED: &str = "holds another backend of this cluster, such as a replacement made after the \
+    backup; keep its data, and follow the steps that `vaultaire server` prints";
 
 /// What a backend has of what the rows say.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,6 +51,11 @@ pub async fn of(
         let survey = BackendSurvey { name: named.name.clone(), ..BackendSurvey::default() };
         surveys.push(match registry::open(&named.config, opening).await {
             Ok(backend) => look_through(&backend, former, &shards, survey).await,
+            Err(StorageError::IdentityMismatch { .. })
+                if existing::stored_identity(named, former.cluster.cluster).await?.is_some() =>
+            {
+                BackendSurvey { problem: REPLACED.to_owned(), ..survey }
+            }
             Err(error) => BackendSurvey { problem: error.to_string(), ..survey },
         });
     }

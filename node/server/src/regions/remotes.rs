@@ -150,7 +150,7 @@ async fn greet(ctx: &AdminContext, remote: &Remote) -> Result<admin::PutRemoteRe
             Ok(RegionAnswer::Greeting { cluster, .. })
                 if cluster == ctx.proposer.catalog().cluster().cluster =>
             {
-                return Err(refused("is this very cluster, or a copy of it".to_owned()));
+                return Err(refused("is this cluster, or a copy of it".to_owned()));
             }
             Ok(RegionAnswer::Greeting { now, .. }) => {
                 let own = ctx.proposer.clock().now().0.saturating_sub(answer.round_trip_ms / 2);

@@ -91,7 +91,7 @@ async fn inspect(
     if would_mix && has_own && had_versions(catalog, bucket.id).await? {
         return Err(S3Error::with(
             Code::InvalidRequest,
-            "Both buckets hold versions from before replication, and nothing says which are newer. Copy the objects of one into the other with `aws s3 sync`, then begin with one of them empty.",
+            "Both buckets hold versions from before replication, and their order is unknown. Copy the objects of one into the other with `aws s3 sync`, then begin with one of them empty.",
         ));
     }
     Ok(())

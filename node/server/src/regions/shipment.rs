@@ -137,7 +137,7 @@ impl Shipment {
     /// Tells the remote that no link is left, so that it shows no mark that never moves again.
     pub async fn take_leave(self) {
         if let Err(error) = self.note(Occasion::Progress).await {
-            tracing::debug!(shard = %self.shard, remote = self.remote, %error, "a remote keeps an outdated recovery point");
+            tracing::debug!(shard = %self.shard, remote = self.remote, %error, "the recovery point could not be updated on a remote");
         }
     }
 

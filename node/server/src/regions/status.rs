@@ -158,7 +158,8 @@ async fn notes(
         false => notes.extend(problems.into_iter().find(|problem| !problem.is_empty()).cloned()),
     }
     if contacts().any(|contact| contact.heard.is_some_and(|heard| heard.is_mending)) {
-        notes.push(format!("{remote} has lost a backend, and not yet replaced all that was on it"));
+        notes
+            .push(format!("{remote} has lost a backend, and has not yet repaired all of its data"));
     }
     if *held > 0 {
         notes.push(format!(

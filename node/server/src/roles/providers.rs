@@ -59,7 +59,7 @@ impl OpenIdProviders {
         let found: Discovery = self.get(trusted, &url).await?;
         if found.issuer != trusted.issuer {
             return Err(Failure::Invalid(format!(
-                "it calls itself {:?}",
+                "its issuer is {:?}",
                 outside::one_line(&found.issuer)
             )));
         }

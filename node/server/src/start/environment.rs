@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use vaultaire_cluster::data_dir::files::{self, Readers};
-use vaultaire_cluster::data_dir::identity::DataDir;
+use vaultaire_cluster::data_dir::identity::{DataDir, LOCK};
 use vaultaire_cluster::error::Error;
 
 use crate::config::environment::{ACCESS_KEY, BACKEND_FOLDER};
@@ -18,7 +18,9 @@ const NO_CONFIG: &str = "no-config";
 const ROOT_ACCESS_KEY: &str = "root-access-key";
 
 /// The entries of a locked directory that no server has used.
-const UNUSED: [&str; 2] = ["vaultaire.lock", "lost+found"];
+const UNUSED: [&str; 2] = [LOCK, "lost+found"];
+
+const ONLY_OBJECT_DATA: [&str; 2] = [BACKEND_FOLDER, "lost+found"];
 
 /// Entries that show that a cluster exists, even if its identity file is lost.
 const CLUSTER_DATA: [&str; 3] = ["journal", "tables", BACKEND_FOLDER];
@@ -31,13 +33,30 @@ pub fn claim_without_config(data_dir: &DataDir) -> Result<(), Error> {
         return ensure_identity_is_kept(data_dir);
     }
 
-    if !is_unused(data_dir.path())? {
+    if !holds_only(data_dir.path(), &UNUSED)? {
         return Err(Error::Usage(format!(
             "the data directory {} was last used with a configuration file or by `vaultaire dev`; pass that file with --config, or choose an empty directory",
             data_dir.path().display()
         )));
     }
-    files::write(&marker, b"", Readers::Everyone)
+    allow_no_config(data_dir.path())
+}
+
+/// Records that the server in this directory runs without a configuration file.
+pub fn allow_no_config(data_dir: &Path) -> Result<(), Error> {
+    files::write(&data_dir.join(NO_CONFIG), b"", Readers::Everyone)
+}
+
+/// Lets a restore use a directory that holds only the object data of a server without a
+/// configuration file. Without a lock file, that directory would be refused as foreign.
+pub fn accept_backend_folder(data_dir: &Path) -> Result<(), Error> {
+    if !data_dir.join(BACKEND_FOLDER).is_dir() || !holds_only(data_dir, &ONLY_OBJECT_DATA)? {
+        return Ok(());
+    }
+
+    let lock = data_dir.join(LOCK);
+    let created = fs::OpenOptions::new().create(true).append(true).open(&lock);
+    created.map(drop).map_err(|source| Error::file("create", &lock, source))
 }
 
 /// Records that the server has started with a configuration file, which it needs from now on.
@@ -51,11 +70,11 @@ pub fn require_config(data_dir: &Path) -> Result<(), Error> {
     }
 }
 
-fn is_unused(path: &Path) -> Result<bool, Error> {
+fn holds_only(path: &Path, allowed: &[&str]) -> Result<bool, Error> {
     let fail = |source| Error::file("read", path, source);
     for entry in fs::read_dir(path).map_err(fail)? {
         let name = entry.map_err(fail)?.file_name();
-        if !UNUSED.iter().any(|unused| name == *unused) {
+        if !allowed.iter().any(|allowed| name == *allowed) {
             return Ok(false);
         }
     }

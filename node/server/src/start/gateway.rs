@@ -122,7 +122,7 @@ async fn fetch_cluster(
             let asked: Vec<&str> = nodes.iter().map(|row| row.address.as_str()).collect();
             tracing::warn!(
                 waited_s = began.elapsed().as_secs(), nodes = ?asked,
-                "no node answers this gateway: they are down, or they have removed it"
+                "no node responds to this gateway: the nodes are down, or the gateway was removed"
             );
         }
         tokio::time::sleep(PAUSE).await;

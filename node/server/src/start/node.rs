@@ -312,6 +312,7 @@ impl Node {
             backend_sync: Arc::clone(&engine.watch),
             planner: Arc::clone(&planner),
             has_access_log: notes.is_some(),
+            has_backup_retention: settings.backup.as_ref().is_some_and(|backup| backup.kept_ms > 0),
             key_health: Arc::clone(&self.ready.key_health),
             nightly_work: Mutex::default(),
             s3: LocalClient::of_cluster(service.clone()),
@@ -419,7 +420,7 @@ impl Node {
         }
         if tokio::time::timeout(CLOSE_MAX, self.epochs.close_all()).await.is_err() {
             tracing::info!(
-                "write epochs are left to be closed by the next start: there is no quorum"
+                "there is no quorum, so this node closes its write epochs at the next start"
             );
         }
         self.workers.stop().await;

@@ -37,7 +37,7 @@ pub fn allocate(settings: &Settings) -> Result<usize, Error> {
             "S3 connections are capped to what the limit of open files allows; idle ones are closed for new ones. Raise the hard limit for {CONNECTIONS_MAX}"
         );
     } else {
-        tracing::debug!(files, connections, "the limit of open files is enough");
+        tracing::debug!(files, connections, "the open file limit is sufficient");
     }
     Ok(connections)
 }
@@ -49,7 +49,7 @@ fn raise_limit() -> usize {
     if raised != before
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
-        tracing::warn!(%error, "the limit of open files could not be raised to the hard one");
+        tracing::warn!(%error, "the limit of open files could not be raised to the hard limit");
     }
     machine::open_files_max()
 }

@@ -74,7 +74,7 @@ pub async fn record(
 
         commit(proposer, shard, moves).await?;
         for (Transition { bucket, key, tier, .. }, error) in parked {
-            tracing::warn!(%bucket, %key, tier, %error, "a move is parked");
+            tracing::warn!(%bucket, %key, tier, %error, "a move is suspended");
         }
     }
     Ok(())
@@ -115,7 +115,7 @@ pub fn ensure_not_parked(row: &Transition) -> Result<(), Error> {
     }
 
     Err(Error::Unmet(format!(
-        "the move of {key} to {tier} is parked after {} attempts: {}; fix that, then run `vaultaire tier resume`",
+        "the move of {key} to {tier} is suspended after {} attempts: {}; fix that, then run `vaultaire tier resume`",
         failures.attempts, failures.reason
     )))
 }

@@ -65,7 +65,7 @@ impl Verifier {
                     }
                     Some(_) | None => {
                         let why =
-                            "no node of this cluster writes such keys: somebody else put it here";
+                            "no node of this cluster writes such keys: another program wrote it";
                         let (kind, key) = (FindingKind::Orphan, listed.key.to_string());
                         self.report_backend(kind, backend, key, why.to_owned()).await?;
                     }
@@ -245,8 +245,8 @@ impl Verifier {
             Some(obstacle) => format!("the blob is unexamined: {obstacle}"),
             None if is_unrecovered => "the object is NOT SALVAGED".to_owned(),
             None if self.keeps_unknown => "they are kept until they are discarded".to_owned(),
-            None if awaits_sweep => "a sweep deletes them".to_owned(),
-            None => "no further sweep is scheduled".to_owned(),
+            None if awaits_sweep => "garbage collection will delete them".to_owned(),
+            None => "no further garbage collection is scheduled for them".to_owned(),
         };
         self.report(Finding {
             kind: if awaits_sweep { FindingKind::Unswept } else { FindingKind::Orphan },

@@ -51,7 +51,7 @@ pub fn check_is_another(ctx: &Context, sender: Sender<'_>) -> Result<(), Error> 
     match sender.cluster == ctx.catalog.cluster().cluster {
         true => Err(Error::with(
             Code::InvalidBucketState,
-            "The destination is this very cluster, or a copy of it.",
+            "The destination is this cluster, or a copy of it.",
         )),
         false => Ok(()),
     }

@@ -285,7 +285,7 @@ async fn commit(
     if let Some(tier) = tier.filter(|_| bytes != ReplicaBytes::Absent)
         && let Err(error) = tiers::note_archive(to, (&replica.key, entry.selector()), &tier).await
     {
-        tracing::debug!(%error, "it is left to the mover to note that a replica is archived");
+        tracing::debug!(%error, "a replica could not be marked as archived; the tier mover will mark it");
     }
     Ok(())
 }

@@ -46,10 +46,10 @@ impl ExportBucket {
                 google::clients(name, config, Http::connect(name, config.allow_http)?)?
             }
             BackendConfig::Disk(_) | BackendConfig::Memory(_) => {
-                return Err(refuse("it is no bucket"));
+                return Err(refuse("it is not a bucket"));
             }
         };
-        let settings = config.store().ok_or_else(|| refuse("it is no bucket"))?;
+        let settings = config.store().ok_or_else(|| refuse("it is not a bucket"))?;
         Ok(Self {
             name: name.to_owned(),
             kind: config.kind(),

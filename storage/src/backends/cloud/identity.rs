@@ -43,7 +43,10 @@ pub async fn establish(cloud: &Cloud, expect: ExpectedIdentity) -> Result<(), Er
         settled => {
             if settled.is_ok() {
                 for rule in visible_harmful_rules(cloud).await.unwrap_or_default() {
-                    error!(backend = cloud.name, rule, "the bucket will lose what is stored in it");
+                    error!(
+                        backend = cloud.name,
+                        rule, "the bucket's own rules may delete or archive stored data"
+                    );
                 }
             }
             return settled;
@@ -126,7 +129,7 @@ async fn read_and_verify(cloud: &Cloud) -> Result<(), Error> {
         backend: cloud.id,
         operation: "replace",
         subject: KEY.to_string(),
-        source: "other nodes go on replacing it".into(),
+        source: "other nodes keep replacing it".into(),
     })
 }
 
@@ -137,7 +140,8 @@ async fn read(cloud: &Cloud) -> Result<(Bytes, UpdateVersion), Error> {
     let getting = cloud.clients.store.get_opts(&path, GetOptions::default());
     let got = watch(getting).await.map_err(failed)?;
     if got.meta.size > IDENTITY_BYTES_MAX {
-        let reason = format!("it has {} bytes, which no identity has", got.meta.size);
+        let reason =
+            format!("it has {} bytes, which is too large for an identity file", got.meta.size);
         return Err(Error::Corrupt { subject: format!("{}/{NAME}", cloud.address), reason });
     }
     let version =

@@ -41,7 +41,7 @@ pub fn verify(identity: &Identity, path: &Path) -> Result<(), Error> {
             }
         },
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            Err(identity.missing(&place(path), "it was there before"))
+            Err(identity.missing(&place(path), "the file existed earlier"))
         }
         Err(error) => Err(failed(identity, "read", path, error)),
     }
@@ -110,7 +110,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let lost = establish(&ours(), folder.path(), ExpectedIdentity::Ours).unwrap_err();
         assert!(matches!(lost, Error::IdentityMissing { .. }), "{lost:?}");
-        assert!(lost.to_string().contains("lost, not empty"));
+        assert!(lost.to_string().contains("unmounted or have failed"));
         fs::write(folder.path().join("holiday.jpg"), "x").unwrap();
         let foreign = establish(&ours(), folder.path(), ExpectedIdentity::FreshOrOurs).unwrap_err();
         assert!(matches!(foreign, Error::IdentityMissing { .. }), "{foreign:?}");

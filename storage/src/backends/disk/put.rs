@@ -115,9 +115,9 @@ impl Drop for AbandonGuard {
             return;
         }
         let key = self.key.clone();
-        self.root.aside("an abandoned blob stays until its epoch is swept", move |root| {
+        self.root.aside("an abandoned blob is left to garbage collection", move |root| {
             if let Err(error) = root.remove(&key) {
-                tracing::warn!(%key, %error, "an abandoned blob stays until its epoch is swept");
+                tracing::warn!(%key, %error, "an abandoned blob is left to garbage collection");
             }
         });
     }

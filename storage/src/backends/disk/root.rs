@@ -321,11 +321,11 @@ fn remove_leftovers(incoming: &OwnedFd, id: BackendId) -> io::Result<u64> {
     })?;
     for name in &names {
         if let Err(error) = rustix::fs::unlinkat(incoming, name, AtFlags::empty()) {
-            warn!(backend = %id, name, %error, "an unfinished body stays, since it cannot be removed");
+            warn!(backend = %id, name, %error, "a partial upload file could not be removed");
         }
     }
     if !names.is_empty() {
-        info!(backend = %id, count = names.len(), "found bodies that a crash left unfinished");
+        info!(backend = %id, count = names.len(), "found partial upload files from before a crash");
     }
     Ok(free)
 }

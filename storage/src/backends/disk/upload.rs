@@ -166,7 +166,7 @@ impl Upload {
         self.is_gone = true;
         if let Err(error) = rustix::fs::unlinkat(&self.root.incoming, &self.name, AtFlags::empty())
         {
-            warn!(backend = %self.root.id, name = self.name, %error, "an unfinished body stays until the next start");
+            warn!(backend = %self.root.id, name = self.name, %error, "a partial upload file remains until the next start");
         }
     }
 
@@ -183,9 +183,9 @@ impl Drop for Upload {
             return;
         }
         let name = std::mem::take(&mut self.name);
-        self.root.aside("an abandoned body stays until the next start", move |root| {
+        self.root.aside("an abandoned upload file remains until the next start", move |root| {
             if let Err(error) = rustix::fs::unlinkat(&root.incoming, &name, AtFlags::empty()) {
-                warn!(backend = %root.id, name, %error, "an abandoned body stays until the next start");
+                warn!(backend = %root.id, name, %error, "an abandoned upload file remains until the next start");
             }
         });
     }
@@ -211,7 +211,7 @@ impl CommitRace {
 /// Removes a name that was just given. Only the writer that won the name does this.
 fn withdraw(folder: &Folder, location: &BlobLocation) {
     if let Err(error) = rustix::fs::unlinkat(&folder.descriptor, &location.file, AtFlags::empty()) {
-        warn!(file = location.file, %error, "an unacknowledged blob stays until its epoch is swept");
+        warn!(file = location.file, %error, "an unacknowledged blob is left to garbage collection");
     }
 }
 

@@ -64,7 +64,7 @@ impl Journal {
             return Err(Error::Config {
                 name: self.backend.to_string(),
                 reason: format!(
-                    "the journal {} of this archive for trials is full; begin another trial in an empty folder",
+                    "the journal {} of this emulated archive is full; start again with an empty directory",
                     self.path.display()
                 ),
             });

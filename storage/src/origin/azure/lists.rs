@@ -99,7 +99,7 @@ pub(super) async fn answer(
     let (Ok(count), Some(mut position), false) =
         (count, asked.position(), asked.get("prefix").contains('\\'))
     else {
-        let why = "max-keys is no number, the continuation token is none of this bucket, or the prefix has a backslash.";
+        let why = "max-keys is not a number, the continuation token is not from this bucket, or the prefix has a backslash.";
         return Ok(error(StatusCode::BAD_REQUEST, "InvalidArgument", why));
     };
     asked.count = count.min(KEYS_MAX);
@@ -128,7 +128,7 @@ pub(super) async fn answer(
         return Ok(error(
             StatusCode::NOT_IMPLEMENTED,
             "NotImplemented",
-            "This store cannot begin a list so far in; use ListObjectsV2.",
+            "The source cannot start a listing at this marker; use ListObjectsV2.",
         ));
     }
     Ok(document(result(

@@ -104,7 +104,7 @@ pub(super) async fn answer(
                 return Ok(error(
                     StatusCode::RANGE_NOT_SATISFIABLE,
                     "InvalidRange",
-                    "The range has no byte.",
+                    "The requested range is empty.",
                 ));
             }
             headers = HeaderMap::from_iter([(IF_MATCH, etag.clone())]);

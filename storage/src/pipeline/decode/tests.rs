@@ -178,5 +178,5 @@ fn cut_blobs_and_false_promises_are_refused() {
     let mut bytes = stored.bytes.to_vec();
     bytes[table + 16..table + 20].fill(0xff);
     let read = StoredBlob { bytes: bytes.into(), ..stored }.read(5..10, 1000);
-    assert_eq!(read, Err(Damage("its table of frames is damaged")));
+    assert_eq!(read, Err(Damage("its frame table is corrupt")));
 }

@@ -80,7 +80,7 @@ impl ForeignStore {
             if understood.trim() != key.as_str().trim() {
                 return Err(refused(
                     "InvalidArgument",
-                    format!("it would take the key for {understood:?}"),
+                    format!("it would interpret the key as {understood:?}"),
                 ));
             }
         }

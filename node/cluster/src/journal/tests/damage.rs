@@ -121,7 +121,7 @@ fn flip_every_bit(
             Err(error) => {
                 refused += 1;
                 let message = error.to_string();
-                assert!(message.contains("log is damaged at segment"), "bit {bit}: {message}");
+                assert!(message.contains("log is corrupt at segment"), "bit {bit}: {message}");
                 assert!(message.contains("do not delete anything"), "bit {bit}: {message}");
             }
         }
@@ -162,7 +162,7 @@ fn a_missing_or_resized_segment_is_damage() {
         let mut missing = image.clone();
         missing.0.remove(&path(number));
         let error = open_image(&missing).err().unwrap().to_string();
-        assert!(error.contains("damaged") && error.contains("missing"), "{error}");
+        assert!(error.contains("corrupt") && error.contains("missing"), "{error}");
         for len in [0, 10, 4096, SEGMENT_BYTES as usize - 1, SEGMENT_BYTES as usize + 4096] {
             let mut resized = image.clone();
             resized.0.get_mut(&path(number)).unwrap().resize(len, 0);

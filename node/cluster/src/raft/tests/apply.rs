@@ -152,7 +152,7 @@ async fn a_crash_between_an_install_and_its_purge_is_no_damage() {
     // From here on the log must hold what is applied.
     apply(&mut follower.machine, blank(2, 42)).await.unwrap();
     let error = check().unwrap_err().to_string();
-    assert!(error.contains("log is damaged") && error.contains(recovery_hints::REJOIN), "{error}");
+    assert!(error.contains("log is corrupt") && error.contains(recovery_hints::REJOIN), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -97,7 +97,7 @@ async fn a_start_reports_and_a_second_one_does_not_found_again() {
 async fn an_empty_directory_is_not_founded_by_accident() {
     let folder = tempfile::tempdir().unwrap();
     let error = try_start(folder.path(), None).await.unwrap_err().to_string();
-    assert!(error.contains("no cluster has been founded"), "{error}");
+    assert!(error.contains("no cluster has been initialized"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -232,7 +232,7 @@ async fn a_lost_journal_is_not_taken_for_a_new_one() {
     fs::remove_dir_all(folder.path().join("journal")).unwrap();
     for offered in [None, Some(foundation())] {
         let error = try_start(folder.path(), offered).await.unwrap_err().to_string();
-        assert!(error.contains("log is gone"), "{error}");
+        assert!(error.contains("log is missing"), "{error}");
         assert!(error.contains(recovery_hints::RESTORE), "{error}");
     }
 }

@@ -260,9 +260,7 @@ impl Errand<'_> {
                 Standing::Overwritten => Some(
                     "a later object under this key, which somebody else has written; delete that, or write the key here again",
                 ),
-                Standing::Itself => {
-                    Some("this very version: it is this cluster, or one of its regions")
-                }
+                Standing::Itself => Some("this version: it is this cluster, or one of its regions"),
             };
             if let Some(why) = why {
                 return Err(Outcome::Refused(format!("{remote} has {why}")).into());

@@ -12,7 +12,9 @@ pub struct Document(Map<String, Value>);
 
 impl Document {
     pub fn parse(text: &str) -> Result<Self, String> {
-        serde_json::from_str(text).map(Self).map_err(|_| "the answer is no JSON object".to_owned())
+        serde_json::from_str(text)
+            .map(Self)
+            .map_err(|_| "the response is not a JSON object".to_owned())
     }
 
     /// The credentials of a `credential_process`, which need not expire.
@@ -62,5 +64,5 @@ impl Document {
 
 pub fn expiration(text: &str) -> Result<SystemTime, String> {
     let time = chrono::DateTime::parse_from_rfc3339(text);
-    time.map(SystemTime::from).map_err(|_| "`Expiration` is no time as in RFC 3339".to_owned())
+    time.map(SystemTime::from).map_err(|_| "`Expiration` is not an RFC 3339 time".to_owned())
 }

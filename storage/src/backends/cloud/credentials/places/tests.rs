@@ -367,7 +367,7 @@ async fn a_program_gives_credentials() {
         (answer.replace(": 1", ": 2"), "`Version` is not 1"),
         (answer.replace("AccessKeyId", "Key"), "`AccessKeyId` is missing"),
         (answer.replace(EXPIRATION, "hush"), "RFC 3339"),
-        ("\"hush\"".to_owned(), "no JSON object"),
+        ("\"hush\"".to_owned(), "not a JSON object"),
     ] {
         world.write("an answer", &wrong);
         world.refuses(Unavailable, says).await;
@@ -530,7 +530,7 @@ async fn an_agent_that_fails_ends_the_search() {
     for (status, body, attempts, says) in [
         (HANG_UP, "", 3, "error sending request"),
         (500, "hush", 3, "status 500"),
-        (200, "hush", 3, "no JSON object"),
+        (200, "hush", 3, "not a JSON object"),
         (200, &large, 3, "more than 262144 bytes"),
         (403, "hush", 1, "status 403"),
         (200, r#"{"Code": "Denied", "Message": "no"}"#, 1, "Denied: no"),
