@@ -20,6 +20,7 @@ use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
 use crate::row::inventory::Inventory;
 use crate::row::link::{Lane, Links, Taken, Unsent};
+use crate::row::move_source::{MoveSource, Successor};
 use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
 use crate::row::role::Role;
@@ -215,6 +216,10 @@ pub enum Query {
     Transitions { shard: GroupId, after: u64, limit: usize },
     /// The live blob that has this copy, with all its copies.
     BlobOf { shard: GroupId, copy: Location },
+    /// The live blobs of which this garbage holds a source.
+    Successors { shard: GroupId, garbage: Vec<Location> },
+    /// The sources of the live blob that has this copy.
+    SourcesOf { shard: GroupId, copy: Location },
     /// Restores under way after a number, oldest first. 0 starts at the first.
     Restores { shard: GroupId, after: u64, limit: usize },
     /// Restored copies that have expired.
@@ -370,6 +375,12 @@ pub enum Answer {
     ShardBucket(Option<ShardBucket>),
     ShardBackends(Vec<(BackendId, ShardBackend)>),
     BlobOf(Option<Blob>),
+    Successors {
+        /// Whether the shard records the sources of moves.
+        is_tracked: bool,
+        rows: Vec<Successor>,
+    },
+    MoveSources(Vec<MoveSource>),
     Tiers {
         /// The text of the price book, or empty.
         price_book: String,
@@ -474,6 +485,8 @@ impl Query {
             | Self::Deviations { shard, .. }
             | Self::Remnants { shard, .. }
             | Self::Strays { shard, .. }
+            | Self::Successors { shard, .. }
+            | Self::SourcesOf { shard, .. }
             | Self::BlobOf { shard, .. } => *shard,
             Self::List(list) => return QueryScope::Objects(list.clone()),
             Self::ListVersions(list) => return QueryScope::Versions(list.clone()),

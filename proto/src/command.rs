@@ -469,6 +469,18 @@ pub enum Operation {
         copy: Location,
         block_checksums: Vec<u8>,
     },
+    /// From this entry on, the shard records the sources of moves.
+    TrackMoveSources,
+    /// Records in the sources of a blob whether one of its live copies is corrupt.
+    NoteCopyCondition {
+        copy: Location,
+        is_corrupt: bool,
+    },
+    /// Garbage that must not be deleted before `ready_at`.
+    PostponeGarbage {
+        blobs: Vec<Location>,
+        ready_at: TimeMs,
+    },
     /// Starts the move of a version to a tier, for an operator, a plan or a lifecycle `rule`.
     SendToTier {
         send: SendToTier,

@@ -11,6 +11,7 @@ pub mod identity;
 pub mod inventory;
 pub mod lifecycle;
 pub mod link;
+pub mod move_source;
 pub mod named_key;
 pub mod origin;
 pub mod pack;

@@ -34,6 +34,7 @@ pub mod link;
 pub mod lock;
 pub mod manifest;
 pub mod member;
+pub mod move_source;
 pub mod object;
 pub mod order;
 pub mod origin;
@@ -171,9 +172,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::SetBucketTags { bucket, tags } => {
             bucket::set_extras(context, *bucket, |extras| extras.tags.clone_from(tags))
         }
-        Operation::SetPolicy { bucket, policy } => {
-            bucket::set_access(context, *bucket, |extras| extras.policy.clone_from(policy))
-        }
+        Operation::SetPolicy { bucket, policy } => bucket::set_policy(context, *bucket, policy),
         Operation::SetPublicAccess { bucket, block } => {
             bucket::set_access(context, *bucket, |extras| extras.public_access = Some(*block))
         }
@@ -328,6 +327,13 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             pack::drop_empty(context, *copy)
         }
         Operation::DropCopy { copy } => copy::drop_copy(context, *copy),
+        Operation::TrackMoveSources => Ok(move_source::track(context)),
+        Operation::NoteCopyCondition { copy, is_corrupt } => {
+            Ok(move_source::note_condition(context, *copy, *is_corrupt))
+        }
+        Operation::PostponeGarbage { blobs, ready_at } => {
+            Ok(blob::postpone(context, blobs, *ready_at))
+        }
         Operation::SetBlockChecksums { copy, block_checksums } => {
             copy::set_block_checksums(context, *copy, block_checksums)
         }

@@ -174,7 +174,7 @@ fn existing_bucket(row: Option<Bucket>, name: &BucketName) -> Result<Bucket, Err
 /// Checks that the sender may do everything that is wanted. What denies it wins over all that allows
 /// it; which statement that was is logged, and never told to the client.
 pub async fn check(ctx: &Context, bucket: &Bucket, wanted: Wanted<'_>) -> Result<(), Error> {
-    refusal(ctx, bucket, wanted).await?.map_or(Ok(()), |_| Err(denied(wanted.call)))
+    refusal(ctx, bucket, wanted).await?.map_or(Ok(()), |_| Err(denied(wanted)))
 }
 
 /// Why the sender may not do what is wanted. None: it may.
@@ -288,7 +288,7 @@ async fn allows_resource(
     }
 
     let signer = SignerPolicies::of(ctx, identity).await?;
-    let principal = Principal::of(ctx, identity).await?;
+    let principal = Principal::for_policies(ctx, identity, &signer, None).await?;
     let asker = Asker { principal: Some(&principal), owner: None };
     let facts = facts::of(ctx, call, asker, signer.all().flat_map(Policy::keys));
     let request = Request { principal: principal.in_policies(), action, resource, facts: &facts };
@@ -313,18 +313,32 @@ pub async fn hide_absence(ctx: &Context, call: &Call, bucket: &Bucket, error: Er
         return error;
     }
     let key = error.details().find(|(name, _)| *name == "Key").map(|(_, key)| key.to_owned());
-    match check(ctx, bucket, Wanted::listing(call, key.as_deref())).await {
-        Ok(()) => error,
-        Err(denied) => denied,
+    match refusal(ctx, bucket, Wanted::listing(call, key.as_deref())).await {
+        Ok(None) => error,
+        // The message must be the one for an object that exists.
+        Ok(Some(_)) => denied(Wanted::of(call)),
+        Err(failure) => failure,
     }
 }
 
-fn denied(call: &Call) -> Error {
-    let message = match call.identity.user {
-        Some(_) => {
-            "Access Denied: the bucket belongs to another user, or its policy does not allow this."
+fn denied(wanted: Wanted<'_>) -> Error {
+    if wanted.call.identity.user.is_none() {
+        return Error::with(
+            Code::AccessDenied,
+            "Access Denied: sign the request with an access key.",
+        );
+    }
+
+    let actions: Vec<&str> = wanted.with_headers().collect();
+    let message = match actions.as_slice() {
+        [] => "Access Denied: only the bucket owner can perform this operation.".to_owned(),
+        [action] => {
+            format!("Access Denied: you are not authorized to perform {action} on this resource.")
         }
-        None => "Access Denied: sign the request with an access key.",
+        several => format!(
+            "Access Denied: you are not authorized to perform one or more of {} on this resource.",
+            several.join(", ")
+        ),
     };
     Error::with(Code::AccessDenied, message)
 }

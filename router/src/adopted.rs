@@ -36,7 +36,7 @@ use crate::error::code::Code;
 use crate::operation::Operation;
 use crate::ops::get_acl;
 use crate::reply::Reply;
-use crate::{access, custody, functions, s3};
+use crate::{access, custody, functions, object_lock, s3};
 
 /// False for most requests to other buckets, which so pay nothing for adoption.
 pub fn may_concern(call: &Call) -> bool {
@@ -100,7 +100,13 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
     {
         ctx.log_access(&bucket.name, call.object_key()?, read);
     }
-    Ok(answer::reply(call, &origin, answer))
+
+    let mut reply = answer::reply(call, &origin, answer);
+    if object_lock::may_need_hiding(call, &bucket, &reply) {
+        let existing = access::Existing::Unread;
+        Box::pin(object_lock::hide_unpermitted(ctx, call, &bucket, existing, &mut reply)).await?;
+    }
+    Ok(reply)
 }
 
 async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {

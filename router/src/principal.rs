@@ -3,11 +3,13 @@
 
 use std::sync::Arc;
 
-use vaultaire_proto::UserId;
-use vaultaire_proto::policy::{self, account_text};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::policy::{self, Policy, account_text};
+use vaultaire_proto::row::identity::SsoAccount;
 use vaultaire_proto::row::role::{self, Session};
+use vaultaire_proto::{Consistency, UserId};
 
-use crate::access::rules;
+use crate::access::rules::{self, SignerPolicies};
 use crate::auth::Identity;
 use crate::call::Context;
 use crate::error::Error;
@@ -18,17 +20,46 @@ pub struct Principal<'a> {
     user: UserId,
     name: Arc<str>,
     session: Option<&'a Session>,
+    /// Read only where it is needed, by [`Self::with_sso_account`].
+    sso_account: Option<SsoAccount>,
 }
 
 impl<'a> Principal<'a> {
     pub fn new(user: UserId, name: Arc<str>, session: Option<&'a Session>) -> Self {
-        Self { user, name, session }
+        Self { user, name, session, sso_account: None }
     }
 
     /// Refuses an anonymous request.
     pub async fn of(ctx: &Context, identity: &'a Identity) -> Result<Self, Error> {
         let user = identity.signer()?;
         Ok(Self::new(user, rules::user_name(ctx, user).await?, identity.session.as_deref()))
+    }
+
+    /// Like [`Self::of`], with all that the conditions and variables of these policies need.
+    pub async fn for_policies(
+        ctx: &Context,
+        identity: &'a Identity,
+        signer: &SignerPolicies,
+        of_bucket: Option<&Policy>,
+    ) -> Result<Self, Error> {
+        let principal = Self::of(ctx, identity).await?;
+        if !signer.all().chain(of_bucket).flat_map(Policy::keys).any(is_of_web_identity) {
+            return Ok(principal);
+        }
+        Box::pin(principal.with_sso_account(ctx)).await
+    }
+
+    /// Every credential of an SSO user has its web identity: console sessions, keys and share links.
+    /// Otherwise the user could evade a Deny on `jwt:sub` by creating one of them.
+    pub async fn with_sso_account(self, ctx: &Context) -> Result<Self, Error> {
+        if self.web_identity().is_some() || self.role().is_some() {
+            return Ok(self);
+        }
+
+        let fresh = Consistency::Linearizable;
+        let (rules, _) = queries::user_rules(&*ctx.catalog, fresh, self.user).await?;
+        let account = SsoAccount { issuer: rules.sso_issuer, subject: rules.sso_subject };
+        Ok(Self { sso_account: (!account.subject.is_empty()).then_some(account), ..self })
     }
 
     /// The name of the user, which is `role/NAME` for a role.
@@ -69,8 +100,12 @@ impl<'a> Principal<'a> {
         [self.user_id()].into_iter().chain(of_role).collect()
     }
 
-    /// The issuer and subject of the token that the session began with.
+    /// The issuer and subject of the token that the session began with, or of the user's SSO account.
     pub fn web_identity(&self) -> Option<(&str, &str)> {
+        if let Some(account) = &self.sso_account {
+            return Some((&account.issuer, &account.subject));
+        }
+
         let session = self.session.filter(|session| !session.web_subject.is_empty())?;
         Some((&session.web_issuer, &session.web_subject))
     }
@@ -95,4 +130,8 @@ impl<'a> Principal<'a> {
             None => String::new(),
         }
     }
+}
+
+fn is_of_web_identity(key: &str) -> bool {
+    key.starts_with("jwt:")
 }

@@ -27,6 +27,8 @@ use crate::s3::lists::Listed;
 /// The names of a ZIP are in memory until its end.
 pub const ZIPPED_MAX: usize = 10_000;
 
+const ARCHIVE_CLASSES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
+
 /// What is shown in place, with the usual endings. None of these types can hold a script.
 const SHOWN: [(&str, &[&str]); 11] = [
     ("image/png", &["png"]),
@@ -104,6 +106,7 @@ pub async fn zip(
     }
     objects.retain(|object| !(object.key.ends_with('/') && object.size_bytes == 0));
     Permissions::on(request, s3, bucket).await?.require_readable(&objects).await?;
+    require_restored(s3, bucket, &objects).await?;
 
     let length = layout::length(
         objects.iter().map(|object| (entry_name(prefix, object).len(), object.size_bytes)),
@@ -135,6 +138,25 @@ pub async fn zip(
     let mut reply = attachment(&format!("{name}.zip"), body);
     set_header(&mut reply, "content-length", length.to_string());
     Ok(reply)
+}
+
+/// An archived object would abort the download, and browsers show no reason for that.
+async fn require_restored(s3: &S3, bucket: &str, objects: &[Listed]) -> Outcome<()> {
+    let is_archived = |object: &&Listed| ARCHIVE_CLASSES.contains(&object.class.as_str());
+
+    for object in objects.iter().filter(is_archived) {
+        let range = if object.size_bytes == 0 { "" } else { "bytes=0-0" };
+        let read = s3.object(Method::GET, bucket, &object.key, "").header("range", range);
+
+        read.send().await.map_err(|problem| {
+            let message = format!(
+                "The archived object {:?} cannot be read, so nothing was downloaded. {}",
+                object.key, problem.message
+            );
+            Problem { message, ..problem }
+        })?;
+    }
+    Ok(())
 }
 
 fn attachment(name: &str, body: Payload) -> Reply {

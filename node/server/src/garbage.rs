@@ -1,13 +1,15 @@
 //! The deletion of bytes that nothing refers to, and how operators stop it or let it go on.
 //!
 //! The `collector` deletes what rows call garbage. Uploads belong to write `epochs`, whose `sweep`
-//! deletes what was never committed. The `brake` limits both.
+//! deletes what was never committed. The `brake` limits both. The source of a move is deleted only
+//! after a check of its `successors`.
 
 pub mod collector;
 pub mod epochs;
 pub mod sweep;
 pub mod brake;
 pub mod deletions;
+pub mod successors;
 
 #[cfg(test)]
 mod hanging_backend;

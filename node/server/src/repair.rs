@@ -12,7 +12,7 @@
 mod blob_repair;
 mod condition;
 mod damaged;
-mod move_sources;
+pub mod move_sources;
 mod fetch;
 mod originals;
 pub mod scrub;
@@ -229,15 +229,20 @@ impl Repairer {
                 | BlobState::Spent => None,
             }
         });
-        let runs: Vec<_> =
-            repairs.map(|repair| async move { (repair.copy, repair.run().await) }).collect();
+        let sources = &self.damaged.move_sources;
+        let runs = repairs.map(|repair| async move {
+            match repair.run().await {
+                RepairOutcome::Unreadable => {
+                    Box::pin(sources.repair(&repair)).await.unwrap_or(RepairOutcome::Unreadable)
+                }
+                outcome => outcome,
+            }
+        });
+        let runs: Vec<_> = runs.collect();
         let outcomes: Vec<_> =
             stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT).collect().await;
 
-        for (copy, mut outcome) in outcomes {
-            if outcome == RepairOutcome::Unreadable {
-                outcome = self.damaged.repair_from_move_source(context, throttle, copy).await;
-            }
+        for outcome in outcomes {
             progress.tally.count(outcome);
         }
         match last {

@@ -19,6 +19,7 @@ use crate::row::custody::{Deviation, OriginTotals, Stray};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::inventory::Inventory;
 use crate::row::link::{Lane, Links, Taken, Unsent};
+use crate::row::move_source::{MoveSource, Successor};
 use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
 use crate::row::role::Role;
@@ -86,6 +87,10 @@ typed_queries! {
         = Query::ShardBackends { shard };
     /// The live blob that a location is a copy of.
     blob_of(shard: GroupId, copy: Location) -> BlobOf(Option<Blob>) = Query::BlobOf { shard, copy };
+    successors(shard: GroupId, garbage: Vec<Location>)
+        -> Successors { is_tracked: bool, rows: Vec<Successor> } = Query::Successors { shard, garbage };
+    sources_of(shard: GroupId, copy: Location) -> MoveSources(Vec<MoveSource>)
+        = Query::SourcesOf { shard, copy };
     access_key(access_key: String) -> AccessKey(Option<AccessKey>) = Query::AccessKey(access_key);
     access_keys(user: Option<UserId>, after: Option<String>, limit: usize) -> AccessKeys(Vec<AccessKey>)
         = Query::AccessKeys { user, after, limit };

@@ -2,7 +2,7 @@
 
 use crate::command::Operation;
 use crate::command::changes::UserRulesChange;
-use crate::id::UserId;
+use crate::id::{BucketId, UserId};
 use crate::row::AccessKey;
 use crate::row::identity::{Entity, SsoAccount};
 use crate::row::share::{Share, ShareSettings};
@@ -37,6 +37,11 @@ pub enum IdentityChange {
     /// `Operation::ChangeUserRules`, recorded with its time in another region.
     ImportRules {
         rules: UserRulesChange,
+    },
+    /// `Operation::SetPolicy`, recorded with its time in another region.
+    ImportBucketPolicy {
+        bucket: BucketId,
+        policy: String,
     },
     /// Disabling blocks the user's keys, and ends its sessions and links for good.
     SetUserStatus {

@@ -35,6 +35,9 @@ pub const ENVELOPE_LEVEL: u32 = 21;
 /// From this level on, users and keys can be disabled, and changes of access have revisions.
 pub const IDENTITY_LEVEL: u32 = 22;
 
+/// From this level on, shards can record the sources of moves.
+pub const MOVE_SOURCES_LEVEL: u32 = 22;
+
 /// The kinds that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;
 

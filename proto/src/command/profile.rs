@@ -229,6 +229,10 @@ impl Operation {
             Self::DropCopy { .. }          => row(1, Shards, Harmless),
             Self::SetBlockChecksums { block_checksums, .. } => row(21, Shards, Harmless)
                 .with_bytes(block_checksums.len()),
+            Self::TrackMoveSources         => row(22, Shards, Harmless),
+            Self::NoteCopyCondition { .. } => row(22, Shards, Harmless),
+            Self::PostponeGarbage { blobs, .. } => row(22, Shards, Harmless)
+                .with_bytes(blobs.len() * LISTED_PART_BYTES),
             // A repeat is answered with the transition that the first command began.
             Self::SendToTier { send, rule: None } => row(5, ShardOf(&send.target), Harmless)
                 .with_bytes(send.target.key.as_str().len()),
@@ -360,7 +364,8 @@ fn profile_of_identity(change: &IdentityChange) -> CommandProfile<'_> {
         IdentityChange::CreateKey { key } => (ByDigest(&[1; 16]), key.limits.policy.len()),
         IdentityChange::CreateShare { share } => (ByDigest(&[2; 16]), share.key.len()),
         IdentityChange::ImportRules { rules } => (Remembered, rules_bytes(rules)),
-        IdentityChange::CreateUser { policy, .. } => (Remembered, policy.len()),
+        IdentityChange::CreateUser { policy, .. }
+        | IdentityChange::ImportBucketPolicy { policy, .. } => (Remembered, policy.len()),
         _ => (Remembered, 0),
     };
     row(22, Control, repeat).with_bytes(bytes)

@@ -28,7 +28,7 @@ record!(Command, "command", { group, request, operation }, renamed { not_after: 
 
 choice!(
     Operation => Kind in wire, "operation",
-    units [CompareRows, CreateLogBucket, LetUnknownGo, KeepUnknown],
+    units [CompareRows, CreateLogBucket, LetUnknownGo, KeepUnknown, TrackMoveSources],
     messages [
         InitCluster, PutSettings, ConfigureBucket, CompleteUpload, ChangeMembers, PutCopy, PutTier,
         PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
@@ -89,6 +89,7 @@ choice!(
         PruneEpoch { generation, node, epoch, limit },
         Collected { blobs },
         DropCopy { copy },
+        NoteCopyCondition { copy, is_corrupt },
         SetBlockChecksums { copy, block_checksums },
         SetTags { target, version, tags },
         IfUnchanged { version, access_digest, operation },
@@ -108,7 +109,10 @@ choice!(
         RewrapNamedKey { number, former, sealed_key },
         RecoverBackend { backend, name, kind, node },
     },
-    renamed { ConfirmTime in ConfirmTime { since: since_ms, now: now_ms } },
+    renamed {
+        ConfirmTime in ConfirmTime { since: since_ms, now: now_ms },
+        PostponeGarbage in PostponeGarbage { blobs: blobs, ready_at: ready_at_ms },
+    },
     envelopes [Leveled],
     twins {
         write {

@@ -97,7 +97,7 @@ record!(RoutingRule, "routing rule", { prefix, error_status, redirect });
 record!(Redirect, "redirect", { protocol, host, key, prefix, status });
 record!(
     UserRules, "rules of a user",
-    { policy, groups, changed, quota, sessions, sessions_revoked, is_disabled, is_restricted }
+    { policy, groups, changed, quota, sessions, sessions_revoked, is_disabled, is_restricted, sso_issuer, sso_subject }
 );
 record!(Role, "role", { name, user, trusted_users, trusted_tokens, duration_max_s });
 record!(TrustedTokens, "trusted tokens", { issuer, audience, subjects, authority, sealed_token, key_set });

@@ -33,6 +33,7 @@ choice!(
         Role in Named { name },
         Key in Named { name },
         Bucket in Bucket { bucket },
+        BucketPolicy in Named { name },
     },
 );
 wrapped!(Entity in wire::Entity, entity);
@@ -52,6 +53,7 @@ choice!(
         CreateUser { name, policy, groups, is_restricted },
         ImportUser { name, account, is_restricted, is_disabled },
         ImportRules { rules },
+        ImportBucketPolicy { bucket, policy },
         SetUserStatus { user, is_disabled },
         DeleteUser { user },
         SetRestricted { user, is_restricted },

@@ -3,6 +3,7 @@
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::row::archive::ArchiveRules;
 use crate::row::function::Function;
+use crate::row::move_source::{MoveSource, Successor};
 use crate::row::time_gap::TimeGap;
 use crate::row::{
     AccessKey, BackendRow, BlobOwner, BlobRow, BlobState, Bucket, BucketExtras, ClusterRow,
@@ -120,6 +121,13 @@ choice!(
     },
 );
 wrapped!(BlobOwner in wire::BlobOwner, owner);
+
+record!(
+    MoveSource, "source of a move",
+    { location, bucket, key, version, place, size_bytes, crc64nvme, corrupt_copies },
+    renamed { released: released_ms }
+);
+record!(Successor, "successor of a source", { source, blob });
 
 record!(Upload, "upload row", { owner, attributes, checksum }, renamed { created: created_ms });
 record!(UploadPart, "part row", { part }, renamed { modified: modified_ms });

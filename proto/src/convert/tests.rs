@@ -7,6 +7,7 @@ mod golden;
 mod identity;
 mod inventory;
 mod blocks;
+mod move_sources;
 mod compression;
 mod origins;
 mod packs;

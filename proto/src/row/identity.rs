@@ -46,6 +46,8 @@ pub enum Entity {
     Bucket(BucketId),
     /// The cluster's settings for share links.
     Sharing,
+    /// The policy of the bucket with this name.
+    BucketPolicy(String),
 }
 
 /// When an entity changed. The record outlives it as a tombstone, so that another region can tell

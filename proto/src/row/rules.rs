@@ -98,6 +98,9 @@ pub struct UserRules {
     pub is_disabled: bool,
     /// Whether the user needs an Allow for everything, even without a policy or group.
     pub is_restricted: bool,
+    /// The SSO account that signs in as the user, from level 22 on. Empty: none.
+    pub sso_issuer: String,
+    pub sso_subject: String,
 }
 
 impl UserRules {

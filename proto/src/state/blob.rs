@@ -7,8 +7,9 @@ use crate::planted::{self, PlantedFault};
 use crate::response::Response;
 use crate::row::{BlobOwner, BlobRow, BlobState, ShardBackend};
 use crate::state::context::Context;
-use crate::state::{epoch, key, pack, rows};
+use crate::state::{epoch, key, move_source, pack, rows};
 use crate::tables::{Reader, Tables};
+use crate::time::TimeMs;
 
 /// Whether any copy of these bytes has a row: then the same command was applied before.
 pub fn is_known(reader: &(impl Reader + ?Sized), blob: &Blob) -> bool {
@@ -99,11 +100,31 @@ pub(super) fn make_garbage(
     };
     if is_gone(tables, location.backend) {
         tables.delete(&key::blob(location));
+        move_source::forget(tables, location);
         return;
     }
     let row = BlobRow { size_bytes: blob.size_bytes, crc64nvme: blob.crc64nvme, state };
     rows::put(tables, key::blob(location), &row);
     tables.put(key::garbage(ready_at, location), Vec::new());
+}
+
+/// Delays the deletion of garbage, and never advances it. Other locations are skipped.
+pub(crate) fn postpone(
+    context: &mut Context<'_>,
+    locations: &[Location],
+    until: TimeMs,
+) -> Response {
+    for location in locations {
+        let row_key = key::blob(*location);
+        let Some(mut row) = rows::get::<BlobRow>(context.tables, &row_key) else { continue };
+        let BlobState::Garbage { ready_at, .. } = &mut row.state else { continue };
+
+        context.tables.delete(&key::garbage(*ready_at, *location));
+        *ready_at = until.max(*ready_at);
+        context.tables.put(key::garbage(*ready_at, *location), Vec::new());
+        rows::put(context.tables, row_key, &row);
+    }
+    Response::Done
 }
 
 /// Records that garbage was deleted from its backend, or that the backend is gone. Locations that
@@ -118,6 +139,8 @@ pub(crate) fn collected(context: &mut Context<'_>, locations: &[Location]) -> Re
             continue;
         };
         context.tables.delete(&key::garbage(ready_at, *location));
+        move_source::forget(context.tables, *location);
+
         let gone = is_gone(context.tables, location.backend);
         if gone || epoch::is_swept(context.tables, &location.key) {
             context.tables.delete(&row_key);

@@ -10,6 +10,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::events::EventRule;
 use crate::row::function::FUNCTIONS_MAX;
+use crate::row::identity::Entity;
 use crate::row::lifecycle::LifecycleState;
 use crate::row::quota::Quota;
 use crate::row::replication::ReplicationRule;
@@ -17,6 +18,7 @@ use crate::row::rules::{BucketRules, EncryptionRule};
 use crate::row::{Bucket, BucketExtras, BucketPhase, CopyPolicy, User, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
+use crate::state::revision::{self, Event};
 use crate::state::{cluster_status, generation, inventory, named_key, origin, rows, user_rules};
 use crate::tables::{Reader, scan};
 
@@ -238,6 +240,17 @@ pub(crate) fn set_access(
     let row = open_bucket(context, id)?;
     let extras = change_extras(context, id, change);
     Ok(put_changed(context, Bucket { has_policy: !extras.policy.is_empty(), ..row }))
+}
+
+/// Records the time of a change, so that an import of an older export does not undo it.
+pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) -> Outcome {
+    let name = open_bucket(context, id)?.name.to_string();
+    if extras(context.tables, id).policy != policy {
+        let event = if policy.is_empty() { Event::Deleted } else { Event::Changed };
+        revision::note(context, Entity::BucketPolicy(name), event);
+    }
+
+    set_access(context, id, |extras| policy.clone_into(&mut extras.policy))
 }
 
 pub(super) fn change_extras(

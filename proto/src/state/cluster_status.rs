@@ -1,12 +1,13 @@
 //! Facts and switches of the whole cluster, in the control group.
 
+use crate::command::level::IDENTITY_LEVEL;
 use crate::id::BucketId;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::ClusterStatus;
 use crate::row::time_gap::TimeGap;
 use crate::state::context::{Context, Outcome};
-use crate::state::{dedupe, key, remote, rows};
+use crate::state::{dedupe, key, remote, rows, sso};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -23,7 +24,13 @@ pub fn get(reader: &(impl Reader + ?Sized)) -> ClusterStatus {
 /// Records that every node can apply these kinds of commands. The number never falls.
 pub(crate) fn raise_kinds(context: &mut Context<'_>, kinds: u32) -> Response {
     let status = get(context.tables);
-    put(context, ClusterStatus { kinds: status.kinds.max(kinds), ..status })
+    let enables_identities = status.kinds < IDENTITY_LEVEL && kinds >= IDENTITY_LEVEL;
+    let response = put(context, ClusterStatus { kinds: status.kinds.max(kinds), ..status });
+
+    if enables_identities {
+        sso::copy_all_to_rules(context);
+    }
+    response
 }
 
 /// Pauses or resumes deletions. A repeated pause keeps the time of the first.

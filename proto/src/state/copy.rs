@@ -8,7 +8,7 @@ use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::{BlobOwner, BlobRow, BlobState, UploadPart};
 use crate::state::context::{Context, Outcome};
-use crate::state::{blob, guard, key, manifest, rows, version};
+use crate::state::{blob, guard, key, manifest, move_source, rows, version};
 use crate::tables::Reader;
 
 /// Adds a copy to the blob that has the copy `beside`, or replaces `beside`.
@@ -45,10 +45,11 @@ pub(super) fn add_copy(
     {
         return Err(Rejection::BadDigest);
     }
+    let position = move_source::position(context.tables, put.beside).filter(|_| put.replaces);
     let owner = edit_copies(context, put.beside, &|blob| add_or_replace(blob, put, new))?;
     blob::make_live(context, &put.blob, &owner);
     if put.replaces {
-        blob::release(context, &Blob { copies: vec![put.beside], ..put.blob.clone() });
+        release_source(context, &Blob { copies: vec![put.beside], ..put.blob.clone() }, position);
     }
     Ok(owner)
 }
@@ -65,9 +66,18 @@ pub(crate) fn drop_copy(context: &mut Context<'_>, copy: Location) -> Outcome {
         blob.copies.retain(|other| *other != copy);
         Ok(())
     };
+    let position = move_source::position(context.tables, copy);
     edit_copies(context, copy, &without)?;
-    blob::release(context, &Blob { copies: vec![copy], ..blob });
+    release_source(context, &Blob { copies: vec![copy], ..blob }, position);
     Ok(Response::Done)
+}
+
+/// Releases a copy of a blob that stays live, at this position in its version.
+fn release_source(context: &mut Context<'_>, former: &Blob, position: Option<(BlobOwner, u32)>) {
+    if let Some((owner, place)) = position {
+        move_source::record(context, former, &owner, place);
+    }
+    blob::release(context, former);
 }
 
 /// A key is written once, so the copy still has the bytes that the proposer read.

@@ -5,7 +5,7 @@ use crate::rejection::Rejection;
 use crate::row::identity::KeyLimits;
 use crate::row::rules::UserRules;
 use crate::state::context::{Context, Outcome};
-use crate::state::{access_key, share, sso, user, user_rules};
+use crate::state::{access_key, bucket, share, sso, user, user_rules};
 
 /// Users who have this many keys cannot create more for themselves.
 pub const OWN_KEYS_MAX: usize = 100;
@@ -35,6 +35,9 @@ pub(crate) fn change(context: &mut Context<'_>, request: &ChangeIdentity) -> Out
             user::create_with(context, name, rules, account.as_ref())
         }
         IdentityChange::ImportRules { rules } => user_rules::change(context, rules),
+        IdentityChange::ImportBucketPolicy { bucket, policy } => {
+            bucket::set_policy(context, *bucket, policy)
+        }
         IdentityChange::SetUserStatus { user, is_disabled } => {
             user::set_status(context, *user, *is_disabled)
         }
@@ -88,6 +91,7 @@ fn check_caller(
         IdentityChange::CreateUser { .. }
         | IdentityChange::ImportUser { .. }
         | IdentityChange::ImportRules { .. }
+        | IdentityChange::ImportBucketPolicy { .. }
         | IdentityChange::SetUserStatus { .. }
         | IdentityChange::DeleteUser { .. }
         | IdentityChange::SetRestricted { .. }

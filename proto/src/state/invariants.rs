@@ -12,6 +12,7 @@ use crate::name::ObjectKey;
 use crate::object::{Blob, Location, Version, VersionEntry};
 use crate::row::custody::{Deviation, OriginTotals};
 use crate::row::link::{LANES, Unsent, UnsentPlace, UnsentPlaces};
+use crate::row::move_source::MoveSource;
 use crate::row::{
     BlobOwner, BlobRow, BlobState, Epoch, EpochState, ShardBucket, TransitionTotals, UploadPart,
 };
@@ -37,6 +38,7 @@ pub fn check(reader: &dyn Reader) -> Vec<Violation> {
         i10_objects_have_their_bucket(reader),
         i11_deviations_are_exact(reader),
         i12_packs_count_their_members(reader),
+        move_sources_are_stored_and_indexed(reader),
         heads_are_the_newest(reader),
         counters_are_exact(reader),
         bucket_counters_are_exact(reader),
@@ -168,6 +170,26 @@ pub fn i4_garbage_index_is_exact(reader: &dyn Reader) -> Result<(), Violation> {
         Some(odd) => Err(format!("I4: garbage index and blob rows differ at {odd:?}")),
         None => Ok(()),
     }
+}
+
+/// A source lies in garbage or in a live pack, so its rows are deleted with those bytes.
+pub fn move_sources_are_stored_and_indexed(reader: &dyn Reader) -> Result<(), Violation> {
+    let sources: Vec<MoveSource> = rows::all(reader, &key::all(Prefix::MoveSource));
+    for source in &sources {
+        let stored: Option<BlobRow> = rows::get(reader, &key::blob(source.location.stored()));
+        let state = stored.map(|row| row.state);
+        if !matches!(state, Some(BlobState::Garbage { .. } | BlobState::Pack(_))) {
+            return Err(format!("the source {:?} is stored as {state:?}", source.location));
+        }
+    }
+
+    let expected: BTreeSet<Vec<u8>> = sources.iter().map(key::move_source_by_blob).collect();
+    let index = scan(reader, &key::all(Prefix::MoveSourceByBlob));
+    let indexed: BTreeSet<Vec<u8>> = index.map(|(row_key, _)| row_key.to_vec()).collect();
+    if indexed != expected {
+        return Err("the index of the sources of moves differs from their rows".to_owned());
+    }
+    Ok(())
 }
 
 /// I7: when an epoch's row is gone, so are its spent blob rows, which nothing else would delete.

@@ -1,6 +1,7 @@
 //! The keys of all rows: a prefix for each kind, then fields encoded so that bytes sort as the
 //! fields do. No other module builds row keys. Values are encoded in `convert/`.
 
+use crate::id::form::BlobForm;
 use crate::id::{
     BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, RequestId, UploadId, UserId,
     VersionId,
@@ -10,6 +11,7 @@ use crate::object::Location;
 use crate::row::Epoch;
 use crate::row::identity::Entity;
 use crate::row::link::{Lane, UnsentPlace};
+use crate::row::move_source::MoveSource;
 use crate::time::TimeMs;
 
 /// The first byte of every row key. A discriminant is never reused. `0x00` belongs to the tables
@@ -145,6 +147,12 @@ pub enum Prefix {
     ChangeRecord = 0x4d,
     /// Id -> a deleted user, whom audit records and objects still name.
     DeletedUser = 0x4e,
+    /// (backend, blob) -> the version of which this released copy is a source.
+    MoveSource = 0x4f,
+    /// (bucket, version, place, backend, blob): an index of those rows.
+    MoveSourceByBlob = 0x50,
+    /// One row, in shards that record the sources of moves.
+    MoveSourcesTracked = 0x51,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -328,6 +336,7 @@ pub fn change_record(entity: &Entity) -> Vec<u8> {
         Entity::Key(name) => of(6, name.as_bytes()),
         Entity::Bucket(id) => of(7, &id.0.to_be_bytes()),
         Entity::Sharing => of(8, &[]),
+        Entity::BucketPolicy(name) => of(9, name.as_bytes()),
     }
 }
 
@@ -618,6 +627,26 @@ pub fn split_garbage(key: &[u8]) -> Option<(TimeMs, Location)> {
         key: BlobKey::from_bytes(rest)?,
     };
     Some((TimeMs(u64::from_be_bytes(*ready)), location))
+}
+
+pub fn move_source(location: Location) -> Vec<u8> {
+    location.key.append_to(joined(Prefix::MoveSource, &[&location.backend.0.to_be_bytes()]))
+}
+
+/// The prefix of the sources in a stored blob: the blob itself, or the former members of a pack.
+pub fn move_sources_in(stored: Location) -> Vec<u8> {
+    move_source(stored.with_form(BlobForm::Single))
+}
+
+/// The prefix of the index rows of one blob's sources.
+pub fn move_sources_of(bucket: BucketId, version: VersionId, place: u32) -> Vec<u8> {
+    let fields = [&bucket.0.to_be_bytes()[..], &version.to_bytes(), &place.to_be_bytes()];
+    joined(Prefix::MoveSourceByBlob, &fields)
+}
+
+pub fn move_source_by_blob(source: &MoveSource) -> Vec<u8> {
+    let blob = move_sources_of(source.bucket, source.version, source.place);
+    [blob, move_source(source.location)].concat()
 }
 
 pub fn epoch(generation: u32, node: NodeId, epoch: EpochId) -> Vec<u8> {

@@ -18,8 +18,8 @@ use crate::state::key::Prefix;
 use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
     audit, backend, bucket, cluster_status, copy, deviation, events, inventory, key, key_ring,
-    link, member, named_key, remote, restore, revision, role, rows, share, sso, tier, tiering,
-    underway, unsent, user, user_rules, version,
+    link, member, move_source, named_key, remote, restore, revision, role, rows, share, sso, tier,
+    tiering, underway, unsent, user, user_rules, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -144,6 +144,11 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::Strays { bucket, from, limit, .. } => {
             Answer::Strays(deviation::page(reader, (Prefix::Stray, *bucket), from, *limit))
         }
+        Query::Successors { garbage, .. } => Answer::Successors {
+            is_tracked: move_source::is_tracked(reader),
+            rows: move_source::successors(reader, garbage),
+        },
+        Query::SourcesOf { copy, .. } => Answer::MoveSources(move_source::of_copy(reader, *copy)),
         Query::BlobOf { copy, .. } => Answer::BlobOf(copy::blob_of(reader, *copy)),
     }
 }

@@ -34,7 +34,7 @@ pub fn of(reader: &dyn Reader, entity: &Entity) -> u64 {
         Entity::Key(id) => reader.get(&key::access_key(id)).map(|_| 1),
         Entity::Bucket(id) => rows::get(reader, &key::bucket(*id))
             .map(|row| bucket_revision(&row, &bucket::extras(reader, *id))),
-        Entity::Sharing => Some(1),
+        Entity::Sharing | Entity::BucketPolicy(_) => Some(1),
     };
     let Some(unrecorded) = unrecorded else { return 0 };
 
@@ -62,8 +62,10 @@ pub(crate) fn note(context: &mut Context<'_>, entity: Entity, event: Event) {
         return;
     }
 
-    let is_grant =
-        matches!(entity, Entity::UserPolicy(_) | Entity::UserGroups(_) | Entity::Group(_));
+    let is_grant = matches!(
+        entity,
+        Entity::UserPolicy(_) | Entity::UserGroups(_) | Entity::Group(_) | Entity::BucketPolicy(_)
+    );
     let mut row = record(context.tables, &entity).unwrap_or(ChangeRecord {
         entity,
         revision: 0,

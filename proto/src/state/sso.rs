@@ -44,7 +44,7 @@ pub(crate) fn enrol(
         let policy = NO_RIGHTS.to_owned();
         let changed = context.position_number();
         user_rules::put(context, row.id, |former| UserRules { policy, changed, ..former })?;
-        rows::put(context.tables, row_key, row);
+        bind(context, &SsoAccount { issuer: issuer.to_owned(), subject: subject.to_owned() }, row);
     }
     Ok(created)
 }
@@ -62,6 +62,7 @@ pub(crate) fn link(context: &mut Context<'_>, id: UserId, account: Option<&SsoAc
     if let Some(former) = bindings.iter().find(|binding| binding.user == id) {
         context.tables.delete(&key_of(&former.account));
         role::forget_account(context, &former.account);
+        copy_to_rules(context, id, None);
         role::revoke_sessions(context, id)?;
     }
     if let Some(account) = account {
@@ -77,6 +78,27 @@ pub(crate) fn bind(context: &mut Context<'_>, account: &SsoAccount, user: &User)
         role::forget_account(context, account);
     }
     rows::put(context.tables, key_of(account), user);
+    copy_to_rules(context, user.id, Some(account));
+}
+
+/// Catches up on the accounts that were bound before level 22.
+pub(crate) fn copy_all_to_rules(context: &mut Context<'_>) {
+    for binding in page(context.tables, None, usize::MAX) {
+        copy_to_rules(context, binding.user, Some(&binding.account));
+    }
+}
+
+/// Policies identify the account behind any credential of its user, and find it in the user's rules.
+fn copy_to_rules(context: &mut Context<'_>, user: UserId, account: Option<&SsoAccount>) {
+    if !revision::is_enabled(context.tables) {
+        return;
+    }
+
+    let sso_issuer = account.map(|account| account.issuer.clone()).unwrap_or_default();
+    let sso_subject = account.map(|account| account.subject.clone()).unwrap_or_default();
+    // It fails only for a deleted user, who has no credentials.
+    let _ =
+        user_rules::put(context, user, |former| UserRules { sso_issuer, sso_subject, ..former });
 }
 
 /// The user of an account, unless it was deleted.

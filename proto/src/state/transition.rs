@@ -14,7 +14,9 @@ use crate::row::{BlobOwner, MoveFailures, Transition};
 use crate::state::context::{Context, Outcome};
 use crate::state::guard::{self, Intent};
 use crate::state::placement::{self, Placement};
-use crate::state::{blob, key, manifest, original, rows, tiering, underway, unsent, version};
+use crate::state::{
+    blob, key, manifest, move_source, original, rows, tiering, underway, unsent, version,
+};
 
 /// Starts a transition, unless another one of the version began since the proposer read it.
 pub(crate) fn send(context: &mut Context<'_>, send: &SendToTier) -> Outcome {
@@ -115,7 +117,9 @@ pub(super) fn apply_moves(
         let of = |copies: Vec<Location>| Blob { copies, ..one.blob.clone() };
         blob::make_live(context, &of(one.new_copies().collect()), &owner);
         if !planted::is(PlantedFault::MovedKept) {
-            blob::release_copies(context, &of(one.former_copies().collect()), true);
+            let former = of(one.former_copies().collect());
+            move_source::record(context, &former, &owner, one.place);
+            blob::release_copies(context, &former, true);
         }
     }
     if moved.finished {

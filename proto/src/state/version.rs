@@ -8,7 +8,7 @@ use crate::command::{Target, VersionSelector};
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::replication::ReplicationStatus;
-use crate::object::{Blob, Body, INLINE_PARTS_MAX, Part, Version, VersionEntry};
+use crate::object::{Blob, Body, INLINE_PARTS_MAX, Manifest, Part, Version, VersionEntry};
 use crate::row::{ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::key::Prefix;
@@ -146,6 +146,17 @@ pub fn blobs(reader: &dyn Reader, version: &Version) -> Vec<Blob> {
         Body::Parts(parts) => parts.iter().map(|part| part.blob.clone()).collect(),
         Body::Manifest { .. } => parts(reader, version).into_iter().map(|part| part.blob).collect(),
     }
+}
+
+/// One of [`blobs`]. Of a split manifest, only one row is read.
+pub fn blob_at(reader: &dyn Reader, version: &Version, place: usize) -> Option<Blob> {
+    if matches!(version.body, Body::Manifest { .. }) {
+        let (row_key, index) = manifest::locate(version.manifest_id(), place);
+        if let Some(Manifest(parts)) = rows::get(reader, &row_key) {
+            return parts.into_iter().nth(index).map(|part| part.blob);
+        }
+    }
+    blobs(reader, version).into_iter().nth(place)
 }
 
 /// The parts of a version, those in manifest rows included. Empty if it was put whole.

@@ -86,7 +86,10 @@ impl<'a> Evaluation<'a> {
         let rules = rules::of(ctx, bucket).await?;
         let signer = SignerPolicies::of(ctx, wanted.identity).await?;
         let principal = match wanted.identity.user {
-            Some(_) => Some(Principal::of(ctx, wanted.identity).await?),
+            Some(_) => Some(
+                Principal::for_policies(ctx, wanted.identity, &signer, rules.policy.as_ref())
+                    .await?,
+            ),
             None => None,
         };
 

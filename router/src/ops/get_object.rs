@@ -9,7 +9,7 @@ use vaultaire_proto::object::{Body as VersionBody, Version};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::Versioning;
 
-use crate::access::Wanted;
+use crate::access::{Existing, Wanted};
 use crate::accesses::AccessKind;
 use crate::body::outgoing;
 use crate::body::outgoing::excerpt::Excerpt;
@@ -107,6 +107,11 @@ pub async fn answer(
         let encryption = version.attributes.guards.encryption.as_ref();
         encryption::describe(answer.headers_mut(), &call.headers, encryption);
         object_lock::describe(answer.headers_mut(), &version.attributes.guards);
+        if object_lock::may_need_hiding(call, &bucket, &answer) {
+            let existing = Existing::Version(Some(&version));
+            Box::pin(object_lock::hide_unpermitted(ctx, call, &bucket, existing, &mut answer))
+                .await?;
+        }
         archive::describe(answer.headers_mut(), &version, ctx.clock.now());
         regions::describe(answer.headers_mut(), &version);
         if !call.query.has("versionId") {

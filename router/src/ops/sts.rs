@@ -129,7 +129,7 @@ async fn assume(
     asked: &Parameters,
     answer: &mut Answer,
 ) -> Result<(), Error> {
-    let principal = Principal::of(ctx, &call.identity).await?;
+    let principal = Principal::of(ctx, &call.identity).await?.with_sso_account(ctx).await?;
     let caller = principal.name();
     let (name, session) = (asked.role()?, call.identity.session.as_ref());
     // A key or session must not gain permissions beyond its own policy.

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use vaultaire_proto::{Clock, TimeMs};
 
 use crate::http_date;
+use crate::object_lock::{HOLD, MODE, UNTIL};
+use crate::test_support::access::statement;
 use crate::test_support::world::{HeldClock, RealClock, World};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
@@ -132,4 +134,28 @@ async fn a_default_retention_is_not_shorter_while_the_time_is_held() {
     let head = world.head("/vault/k").await.expect(200);
     let until = http_date::parse_any(head.header("x-amz-object-lock-retain-until-date")).unwrap();
     assert_eq!((until.since_ms(RealClock.now()) + DAY_MS / 2) / DAY_MS, 32);
+}
+
+#[tokio::test]
+async fn reads_show_only_the_locks_that_the_user_may_read() {
+    let world = world().await;
+    let locks = [(MODE, "GOVERNANCE"), (UNTIL, &in_days(1)), (HOLD, "ON")];
+    world.put("/vault/k").with_headers(&locks).body("x").await.expect(200);
+
+    let allow = |action| statement("Allow", action, "vault/*", "");
+    let deny = |action| statement("Deny", action, "vault/*", "");
+    for (statements, retention, hold) in [
+        (vec![allow("s3:GetObject")], false, false),
+        (vec![allow("s3:*")], true, true),
+        (vec![allow("s3:*"), deny("s3:GetObjectLegalHold")], true, false),
+        (vec![allow("s3:*"), deny("s3:GetObjectRetention")], false, true),
+    ] {
+        world.set_user_policy(&world.bob, &statements).await;
+
+        for read in [world.head("/vault/k"), world.get("/vault/k")] {
+            let response = read.by(&world.bob).await.expect(200);
+            let shown = [MODE, UNTIL, HOLD].map(|name| response.headers.contains_key(name));
+            assert_eq!(shown, [retention, retention, hold], "{statements:?}");
+        }
+    }
 }

@@ -8,8 +8,12 @@ use http_body::Frame;
 use http_body_util::StreamBody;
 use s3s::{Body, StdError};
 use vaultaire_proto::command::changes::UserRulesChange;
+use vaultaire_proto::command::identity::IdentityChange;
+use vaultaire_proto::command::level::IDENTITY_LEVEL;
+use vaultaire_proto::row::identity::SsoAccount;
 use vaultaire_proto::{Operation, Response, UserId};
 
+use crate::test_support::access::statement;
 use crate::test_support::world::{TestResponse, World};
 
 async fn change(world: &World, change: UserRulesChange) {
@@ -148,5 +152,44 @@ async fn a_new_bucket_needs_the_rights_to_what_its_headers_set() {
             policy("Allow", &format!(r#""s3:CreateBucket", {actions}"#), r#""arn:aws:s3:::*""#);
         change(&world, UserRulesChange::UserPolicy { user, policy: all }).await;
         create(name).with_headers(headers).await.expect(200);
+    }
+}
+
+#[tokio::test]
+async fn a_deny_on_an_sso_subject_applies_to_the_keys_of_its_user() {
+    let world = World::with_photos().await;
+    world.put("/photos/k").body("x").await.expect(200);
+    world.control(Operation::RaiseKinds { kinds: IDENTITY_LEVEL }).await;
+
+    let of_subject = r#""StringEquals": {"jwt:sub": "bob-7"}"#;
+    let statements = [
+        statement("Allow", "s3:*", "photos/*", ""),
+        statement("Deny", "s3:*", "photos/*", of_subject),
+    ];
+    world.set_user_policy(&world.bob, &statements).await;
+
+    let user = world.key_row(&world.bob).await.user;
+    for (subject, status) in [(Some("bob-7"), 403), (None, 200), (Some("bob-8"), 200)] {
+        let issuer = "https://sso.example".to_owned();
+        let account = subject.map(|subject| SsoAccount { issuer, subject: subject.to_owned() });
+        let link = IdentityChange::LinkAccount { user, account };
+        assert_eq!(world.control(link.into()).await, Response::Done);
+
+        world.get("/photos/k").by(&world.bob).await.expect(status);
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_names_the_action_and_does_not_reveal_whether_the_object_exists() {
+    let world = World::with_photos().await;
+    world.put("/photos/k").header("x-amz-tagging", "level=secret").body("x").await.expect(200);
+
+    let is_secret = r#""StringEquals": {"s3:ExistingObjectTag/level": "secret"}"#;
+    let read = |effect, condition| statement(effect, "s3:GetObject", "photos/*", condition);
+    world.set_user_policy(&world.bob, &[read("Allow", ""), read("Deny", is_secret)]).await;
+
+    for uri in ["/photos/k", "/photos/absent"] {
+        let refusal = world.get(uri).by(&world.bob).await.refused(403, "AccessDenied");
+        assert!(refusal.tag("Message").unwrap().contains("to perform s3:GetObject on"), "{uri}");
     }
 }

@@ -46,6 +46,62 @@ def lost_after_move(case):
         same(here.s3.get_object(Bucket=BUCKET, Key=key)["Body"].read(), CONTENT, key)
 
 
+def unreachable_source(case):
+    """A cloud copy is corrupt while its source cannot be read. After a restart, collection still keeps the source."""
+    here = case.region("here")
+    store = add_cloud(case, here, "\n[gc]\ndrain = \"1s\"\n")
+    put(here, "object", CONTENT)
+    here.cli("gc", "pause")
+    here.cli("tier", "move", URL, "--to", "cloud", "--wait")
+    corrupt_blob(store)
+
+    # A corrupt source stands in for one that cannot be read at the moment.
+    (source,) = pathlib.Path(here.folder).glob("disk-1/blobs/w/**/@*")
+    source.write_bytes(bytes(len(CONTENT)))
+    here.refuses("verify")
+    here.run_worker("repair")
+
+    here.kill()
+    here.start()
+    here.cli("gc", "resume")
+    log = pathlib.Path(here.data_dir + ".log")
+    eventually(lambda: "keeps the former copies" in log.read_text(), "the check of the new copy")
+    source.write_bytes(CONTENT)
+
+    here.kill()
+    here.start()
+    eventually(lambda: not source.exists(), "the collection of the source")
+    same(here.s3.get_object(Bucket=BUCKET, Key="object")["Body"].read(), CONTENT, "the object")
+
+
+def source_in_a_pack(case):
+    """Objects have left a pack in a cloud for a disk that loses them, before anything has read them there."""
+    here = case.region("here")
+    store = add_cloud(case, here, "\n[gc]\ndrain = \"1s\"\n")
+    here.cli("bucket", "packing", BUCKET, "--on")
+    keys = ("object-1", "object-2")
+    for key in keys:
+        put(here, key, CONTENT)
+    here.cli("tier", "move", URL, "--prefix", "--to", "cloud", "--wait")
+
+    def has_pack():
+        return any(one["Key"].endswith(".pack") for one in store.list_objects_v2(Bucket="blobs")["Contents"])
+
+    def disk_files():
+        return list(pathlib.Path(here.folder).glob("disk-1/blobs/w/**/@*"))
+
+    eventually(lambda: has_pack() and not disk_files(), "the collection of the first copies")
+    here.cli("gc", "pause")
+    here.cli("tier", "move", URL, "--prefix", "--to", "hot", "--wait")
+    for path in disk_files():
+        path.unlink()
+
+    here.cli("gc", "resume")
+    eventually(lambda: not has_pack(), "the collection of the pack")
+    for key in keys:
+        same(here.s3.get_object(Bucket=BUCKET, Key=key)["Body"].read(), CONTENT, key)
+
+
 def corrupt_relinked_copy(case):
     """Reconcile relinks a moved copy by its label. The intact copy on a disk must not be dropped for it."""
     here = case.region("here", count=2)
@@ -81,11 +137,11 @@ def corrupt_relinked_copy(case):
     same(here.s3.get_object(Bucket=BUCKET, Key="object")["Body"].read(), CONTENT, "the object")
 
 
-def add_cloud(case, region):
+def add_cloud(case, region, sections=""):
     minio = start_minio(case)
     region.kill()
     with open(region.nodes[0].config, "a") as file:
-        file.write(CLOUD.format(port=urllib.parse.urlsplit(minio.url).port, access_key=ACCESS_KEY))
+        file.write(CLOUD.format(port=urllib.parse.urlsplit(minio.url).port, access_key=ACCESS_KEY) + sections)
     region.start()
     return client(minio)
 

@@ -253,6 +253,8 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Transitions { .. }
         | Query::Restores { .. }
         | Query::ExpiredRestores { .. }
+        | Query::Successors { .. }
+        | Query::SourcesOf { .. }
         | Query::BlobOf { .. } => false,
     }
 }

@@ -5,10 +5,10 @@ use axum::http::{Method, StatusCode};
 use vaultaire_router::attributes::url_encode;
 use vaultaire_router::encryption::{ALGORITHM, KMS_KEY};
 use vaultaire_router::http_date;
-use vaultaire_router::object_lock::{HOLD, MODE, UNTIL};
+use vaultaire_router::object_lock::{HOLD, LocksHidden, MODE, UNTIL};
 
 use crate::html::parts::link;
-use crate::problem::Outcome;
+use crate::problem::{Outcome, Problem};
 use crate::s3::{S3, S3Request};
 
 const KMS: &str = "aws:kms";
@@ -30,6 +30,13 @@ impl S3 {
         purpose: CopyPurpose,
     ) -> Outcome<S3Request<'_>> {
         let head = self.object(Method::HEAD, bucket, key, "").version(version).send().await?;
+        let has_hidden_locks = head.extensions().get::<LocksHidden>().is_some();
+        if has_hidden_locks && matches!(purpose, CopyPurpose::Replace { .. }) {
+            return Err(Problem::forbidden(
+                "The copy must keep the Object Lock settings of its source. Reading them needs `s3:GetObjectRetention` and `s3:GetObjectLegalHold`.",
+            ));
+        }
+
         let headers = head.into_parts().0.headers;
         let value = |name: &str| {
             headers

@@ -23,6 +23,7 @@ use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
 use crate::regions::holders::{Holders, Holding, SharedBlob};
 use crate::repair::first_location;
+use crate::repair::move_sources::sources_of;
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -38,6 +39,8 @@ const EXAMPLES_MAX: usize = 3;
 
 /// How long a backend may take to identify itself before it counts as unreachable.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
+
+const SOURCE_MAY_EXIST: &str = "the source of a recent move may still exist, and repair uses it once the backend is removed with --lost";
 
 handlers! {
     ListLossesRequest => list, reads;
@@ -237,7 +240,11 @@ async fn losses(
                 _,
             ) => None,
         };
-        let Some(loss) = loss(proposer, row).await? else { return Ok::<_, Error>(None) };
+        let Some(mut loss) = loss(proposer, row).await? else { return Ok::<_, Error>(None) };
+        if has_source_elsewhere(proposer, &blob).await? {
+            SOURCE_MAY_EXIST.clone_into(&mut loss.doubt);
+        }
+
         let Some(shared) = shared else { return Ok(Some(loss)) };
         Ok(Some(match holders.find(&shared).await {
             Holding::Has(remote) => admin::Loss { remote, ..loss },
@@ -247,6 +254,14 @@ async fn losses(
     });
     let found = stream::iter(lookups.collect::<Vec<_>>()).buffered(LOOKUPS_IN_FLIGHT);
     Ok(found.try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
+}
+
+async fn has_source_elsewhere(proposer: &Proposer, blob: &Blob) -> Result<bool, Error> {
+    let Some(copy) = blob.copies.first() else { return Ok(false) };
+    let sources = sources_of(proposer.catalog(), *copy).await?;
+
+    let holds_copy = |backend| blob.copies.iter().any(|copy| copy.backend == backend);
+    Ok(sources.iter().any(|source| !holds_copy(source.location.backend)))
 }
 
 /// The object or part that a live blob belongs to.

@@ -1,7 +1,8 @@
 //! Deletes the bytes of garbage, which are blobs that nothing refers to any more. A node does this
 //! only for shards that it leads, at a limited rate, and within what the safety brake (`brake.rs`)
 //! allows. Which garbage is due comes from a linearizable read. Garbage never becomes live again,
-//! so the answer still holds when the bytes are deleted.
+//! so the answer still holds when the bytes are deleted. Garbage that may be the last intact copy of
+//! a moved blob is postponed (`successors.rs`).
 //!
 //! Each backend has its own rounds and its own rate limit, so a slow or silent one delays no other.
 
@@ -20,6 +21,7 @@ use vaultaire_proto::{BackendId, Consistency, GroupId, Operation};
 use vaultaire_storage::backend::Backend;
 
 use crate::garbage::deletions::{DELETES_IN_FLIGHT, Unreferenced, delete_all};
+use crate::garbage::successors::{Dispensable, SuccessorCheck, track_sources};
 use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
@@ -38,6 +40,8 @@ pub struct Collector {
     deletes_per_second: u32,
     /// The rate limit of each backend, kept between rounds.
     throttles: BTreeMap<BackendId, Arc<Throttle>>,
+    /// Limits the bytes that are read to check moved blobs.
+    reads: Option<Arc<Throttle>>,
     /// The running round of each backend. Dropping the collector aborts them.
     rounds: BTreeMap<BackendId, AbortOnDropHandle<()>>,
 }
@@ -45,7 +49,16 @@ pub struct Collector {
 impl Collector {
     /// `deletes_per_second` applies to each backend separately.
     pub fn new(deletes_per_second: u32) -> Self {
-        Self { deletes_per_second, throttles: BTreeMap::new(), rounds: BTreeMap::new() }
+        Self {
+            deletes_per_second,
+            throttles: BTreeMap::new(),
+            reads: None,
+            rounds: BTreeMap::new(),
+        }
+    }
+
+    pub fn with_read_limit(self, reads: Arc<Throttle>) -> Self {
+        Self { reads: Some(reads), ..self }
     }
 
     /// Starts a round on every backend without one, then waits up to `ROUND_WAIT_MAX` for all.
@@ -57,14 +70,16 @@ impl Collector {
             }
             let fresh = || Arc::new(Throttle::new(self.deletes_per_second.into()));
             let throttle = Arc::clone(self.throttles.entry(id).or_insert_with(fresh));
+            let limits = Limits { deletes: throttle, reads: self.reads.clone() };
             let context = context.clone();
             let round =
-                tokio::spawn(async move { collect_backend(&context, &backend, &throttle).await });
+                tokio::spawn(async move { collect_backend(&context, &backend, &limits).await });
             self.rounds.insert(id, AbortOnDropHandle::new(round));
         }
         let all = futures::future::join_all(self.rounds.values_mut());
         // Longer rounds continue in the background. The panic hook has logged any panic.
-        let _ = tokio::time::timeout(ROUND_WAIT_MAX, all).await;
+        let work = futures::future::join(all, track_led_shards(context));
+        let _ = tokio::time::timeout(ROUND_WAIT_MAX, work).await;
         self.rounds.retain(|_, round| !round.is_finished());
         for backend in context.registry.all() {
             let hold = context.brake.hold(backend.id(), |shard| (context.leads)(shard));
@@ -73,10 +88,24 @@ impl Collector {
     }
 }
 
-/// Runs one round on a backend, over all shards that this node leads.
-async fn collect_backend(context: &WorkerContext, backend: &Arc<dyn Backend>, throttle: &Throttle) {
+/// The rate limits of one backend's round.
+struct Limits {
+    deletes: Arc<Throttle>,
+    reads: Option<Arc<Throttle>>,
+}
+
+async fn track_led_shards(context: &WorkerContext) {
     for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
-        match collect_shard(context, backend, throttle, shard).await {
+        if let Err(error) = track_sources(context, shard).await {
+            tracing::debug!(%shard, %error, "the sources of moves are not recorded yet");
+        }
+    }
+}
+
+/// Runs one round on a backend, over all shards that this node leads.
+async fn collect_backend(context: &WorkerContext, backend: &Arc<dyn Backend>, limits: &Limits) {
+    for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
+        match collect_shard(context, backend, limits, shard).await {
             Ok(()) => {}
             // `vaultaire info` and the metrics show a pause, so it is not logged every second.
             Err(Error::DeletionsPaused) => return,
@@ -87,11 +116,11 @@ async fn collect_backend(context: &WorkerContext, backend: &Arc<dyn Backend>, th
     }
 }
 
-/// Deletes until a page is not full, nothing of a page could be deleted, or the brake holds.
+/// Deletes until a page is not full, nothing of a page was deleted or postponed, or the brake holds.
 async fn collect_shard(
     context: &WorkerContext,
     backend: &Arc<dyn Backend>,
-    throttle: &Throttle,
+    limits: &Limits,
     shard: GroupId,
 ) -> Result<(), Error> {
     while !context.brake.is_held(shard, backend.id()) {
@@ -107,17 +136,22 @@ async fn collect_shard(
         if !due.is_empty() {
             steps::reach(CrashPoint::GarbageFound);
         }
-        let (blobs, result) = delete_page(context, backend, throttle, shard, &due).await;
-        let collected = blobs.len();
+
+        let mut check = SuccessorCheck::new(context, limits.reads.as_ref(), shard);
+        let (deleted, result) =
+            delete_page(context, backend, &limits.deletes, shard, &due, &mut check).await;
+        let collected = deleted.len();
         if collected > 0 {
             steps::reach(CrashPoint::GarbageDeleted);
-            let operation = Operation::Collected { blobs };
+            let operation = Operation::Collected { blobs: deleted.clone() };
             context.proposer.commit_accepted("garbage", shard, operation).await?;
             steps::reach(CrashPoint::GarbageCollected);
             context.metrics.garbage_collected(collected);
         }
+
+        let postponed = check.postpone_rest(&deleted, context.collected_until().await?).await?;
         result?;
-        if due.len() < PAGE || collected == 0 {
+        if due.len() < PAGE || collected + postponed == 0 {
             break;
         }
     }
@@ -132,14 +166,21 @@ async fn delete_page(
     throttle: &Throttle,
     shard: GroupId,
     due: &[Garbage],
+    check: &mut SuccessorCheck<'_>,
 ) -> (Vec<Location>, Result<(), Error>) {
     let catalog = context.proposer.catalog();
     let cluster = catalog.cluster().cluster;
     let mut deleted = Vec::new();
     for chunk in due.chunks(DELETES_IN_FLIGHT) {
+        let chunk = match check.dispensable(chunk).await {
+            Ok(dispensable) if dispensable.is_empty() => continue,
+            Ok(dispensable) => dispensable,
+            Err(error) => return (deleted, Err(error)),
+        };
+
         // Moved blobs live on in another tier, so the brake does not count them.
         let charged_bytes = |row: &Garbage| if row.moved { 0 } else { row.size_bytes };
-        let sizes: Vec<u64> = chunk.iter().map(charged_bytes).collect();
+        let sizes: Vec<u64> = chunk.iter().map(Dispensable::row).map(charged_bytes).collect();
         let admitted = match context.brake.admit(catalog, shard, backend.as_ref(), &sizes).await {
             Ok(admitted) => admitted,
             Err(error) => {
@@ -156,7 +197,7 @@ async fn delete_page(
             context.brake.give_back(&admitted, sizes);
             return (deleted, Err(paused));
         }
-        let keyed = chunk.iter().map(|row| (*row, Unreferenced::garbage(row, cluster)));
+        let keyed = chunk.iter().map(|one| (*one.row(), Unreferenced::garbage(one, cluster)));
         let batch = delete_all(backend, keyed.collect());
         let Ok(outcomes) = tokio::time::timeout(BATCH_TIMEOUT, batch).await else {
             // Some blobs may be deleted already. The retry counts them again, as their rows remain.

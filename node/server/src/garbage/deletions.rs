@@ -6,10 +6,12 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream;
 use vaultaire_proto::catalog::queries::SweepView;
-use vaultaire_proto::row::{EpochState, Garbage};
+use vaultaire_proto::row::EpochState;
 use vaultaire_proto::{BackendKey, BlobKey, ClusterId};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::error::Error;
+
+use crate::garbage::successors::Dispensable;
 
 /// How many blobs of a backend are deleted at the same time.
 pub const DELETES_IN_FLIGHT: usize = 16;
@@ -20,8 +22,8 @@ pub struct Unreferenced(BackendKey);
 
 impl Unreferenced {
     /// Garbage never becomes live again.
-    pub fn garbage(row: &Garbage, cluster: ClusterId) -> Self {
-        Self(row.location.key.backend_key(cluster))
+    pub fn garbage(garbage: &Dispensable, cluster: ClusterId) -> Self {
+        Self(garbage.row().location.key.backend_key(cluster))
     }
 
     /// A blob of a closed epoch that has no row. `view` is the answer to a query that named it.

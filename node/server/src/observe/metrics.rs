@@ -116,6 +116,8 @@ macro_rules! metrics {
 metrics! {
     collected_blobs: Counter = "garbage_collected_blobs",
         "Unreferenced blobs deleted by garbage collection";
+    move_sources_kept: Counter = "move_sources_kept",
+        "Times that garbage collection kept a former copy, because no new copy was known to be intact";
     swept_orphans: Counter = "swept_orphans",
         "Orphaned blobs deleted by sweeps: written, but never committed";
     expired_versions: Counter = "lifecycle_expired",
@@ -227,6 +229,10 @@ metrics! {
 }
 
 impl Metrics {
+    pub fn move_sources_kept(&self, sources: usize) {
+        self.move_sources_kept.inc_by(u64::try_from(sources).unwrap_or(u64::MAX));
+    }
+
     pub fn garbage_collected(&self, blobs: usize) {
         self.collected_blobs.inc_by(u64::try_from(blobs).unwrap_or(u64::MAX));
     }

@@ -69,7 +69,7 @@ pub enum RepairOutcome {
 }
 
 impl BlobRepair<'_> {
-    pub async fn run(self) -> RepairOutcome {
+    pub async fn run(&self) -> RepairOutcome {
         self.attempt().await.unwrap_or_else(|error| {
             tracing::warn!(copy = ?self.copy, %error, "a copy could not be moved");
             RepairOutcome::Failed

@@ -1,7 +1,8 @@
 //! Replaces damaged copies. Reads, `vaultaire verify` and the scrub report them, on whichever node they
 //! run. Each report is checked against the rows and the bytes first. The new copy takes the place of
 //! the damaged one on the same backend, after a good one was read: where every node has a copy already,
-//! there is no other place for it. If no copy is good and no other region has the bytes, all of them stay.
+//! there is no other place for it. Without a good copy, the bytes come from another region or from the
+//! source of a move. Otherwise all copies stay.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,7 +24,7 @@ use crate::regions::holders::Holding;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::repair::fetch::Fetcher;
-use crate::repair::move_sources::MoveSources;
+use crate::repair::move_sources::{MoveSources, note_condition, sources_of};
 use crate::repair::{COPIES_IN_FLIGHT, PAGE, backend_states, originals};
 use crate::workers::WorkerContext;
 
@@ -56,7 +57,7 @@ pub struct DamagedCopyQueue {
     postponed: BTreeMap<Location, (Instant, u32)>,
     /// Copies in clouds that are beyond repair, and until when they are not read again.
     ignored: BTreeMap<Location, Instant>,
-    move_sources: MoveSources,
+    pub move_sources: MoveSources,
     /// How many copies of a backend were replaced, and since when they are counted.
     replaced: BTreeMap<BackendId, (Instant, u64)>,
 }
@@ -85,8 +86,9 @@ impl DamagedCopyQueue {
         let page: Vec<_> =
             self.waiting.iter().take(PAGE).map(|(copy, attempts)| (*copy, *attempts)).collect();
         let custodian = &self.custodian.clone();
+        let sources = &self.move_sources;
         let replaced = page.into_iter().map(|(copy, attempts)| async move {
-            let outcome = replace(context, throttle, fetcher, copy, attempts).await;
+            let outcome = replace(context, throttle, (fetcher, sources), copy, attempts).await;
             if matches!(outcome, Ok(RepairOutcome::Unreadable | RepairOutcome::Failed))
                 && let Some(custodian) = custodian
                 && let Err(error) = originals::revert(context, custodian, copy).await
@@ -105,12 +107,7 @@ impl DamagedCopyQueue {
         let outcomes: Vec<_> =
             stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT).collect().await;
 
-        self.move_sources.forget_outdated();
-        for (copy, attempts, mut outcome) in outcomes {
-            if outcome == RepairOutcome::Unreadable {
-                outcome = self.repair_from_move_source(context, throttle, copy).await;
-            }
-
+        for (copy, attempts, outcome) in outcomes {
             self.waiting.remove(&copy);
             let is_paid = outcome != RepairOutcome::Moved && has_copy_in_cloud(context, copy).await;
 
@@ -133,47 +130,6 @@ impl DamagedCopyQueue {
                 | RepairOutcome::Unreadable => {}
             }
         }
-    }
-
-    /// The last resort for a blob that has no readable copy.
-    pub async fn repair_from_move_source(
-        &mut self,
-        context: &WorkerContext,
-        throttle: &Throttle,
-        copy: Location,
-    ) -> RepairOutcome {
-        self.try_move_sources(context, throttle, copy).await.unwrap_or_else(|error| {
-            tracing::warn!(?copy, %error, "repair from the source of a move failed; will retry");
-            RepairOutcome::Failed
-        })
-    }
-
-    async fn try_move_sources(
-        &mut self,
-        context: &WorkerContext,
-        throttle: &Throttle,
-        copy: Location,
-    ) -> Result<RepairOutcome, Error> {
-        let catalog = context.proposer.catalog();
-        let row = queries::blob_row(catalog, Consistency::Stale, copy).await?;
-        let Some(BlobState::Live(owner)) = row.map(|row| row.state) else {
-            return Ok(RepairOutcome::Superseded);
-        };
-
-        let shard = copy.key.shard;
-        let states =
-            &backend_states(&queries::shard_backends(catalog, Consistency::Stale, shard).await?);
-        let repair = BlobRepair {
-            context,
-            throttle,
-            fetcher: None,
-            paid_drops: None,
-            shard,
-            copy,
-            owner,
-            states,
-        };
-        self.move_sources.repair(&repair).await
     }
 
     fn count(&mut self, context: &WorkerContext, backend: BackendId) {
@@ -208,7 +164,7 @@ fn paid_retry_after(attempts: u32) -> Duration {
 async fn replace(
     context: &WorkerContext,
     throttle: &Throttle,
-    fetcher: Option<&Fetcher>,
+    (fetcher, sources): (Option<&Fetcher>, &MoveSources),
     copy: Location,
     attempts: u32,
 ) -> Result<RepairOutcome, Error> {
@@ -216,21 +172,32 @@ async fn replace(
     let shard = copy.key.shard;
     let rows = queries::shard_backends(catalog, Consistency::Stale, shard).await?;
     let states = backend_states(&rows);
-    // What has to leave its backend is copied from a good copy anyway.
-    if states.leaving.contains(&copy.backend) {
+
+    // A copy that has to leave its backend is replaced from a good copy anyway. Only a source of
+    // its move adds a way to repair it.
+    let is_leaving = states.leaving.contains(&copy.backend);
+    if states.gone.contains(&copy.backend)
+        || is_leaving && sources_of(catalog, copy).await?.is_empty()
+    {
         return Ok(RepairOutcome::NothingToDo);
     }
+
     let Some(blob) = queries::blob_of(catalog, fresh, shard, copy).await? else {
         return Ok(RepairOutcome::Superseded);
     };
     let why = match inspect(context, throttle, &blob, copy).await {
-        CopyCondition::Good => return Ok(RepairOutcome::NothingToDo),
+        CopyCondition::Good => {
+            note_condition(context, copy, false).await?;
+            return Ok(RepairOutcome::NothingToDo);
+        }
         CopyCondition::Damaged(why) => why,
         CopyCondition::Unreadable(why) if attempts >= UNREADABLE_MIN => why,
         CopyCondition::Unreadable(why) | CopyCondition::Unknown(why) => {
             return Err(Error::Found(why));
         }
     };
+    note_condition(context, copy, true).await?;
+
     // It may have been replaced and collected while its bytes were looked at.
     let row = queries::blob_row(catalog, fresh, copy).await?;
     let Some(BlobState::Live(owner)) = row.map(|row| row.state) else {
@@ -246,7 +213,13 @@ async fn replace(
         owner,
         states: &states,
     };
-    repair.replace(blob, &why).await
+
+    let outcome =
+        if is_leaving { Ok(RepairOutcome::NothingToDo) } else { repair.replace(blob, &why).await };
+    if matches!(outcome, Ok(RepairOutcome::Moved | RepairOutcome::Superseded)) {
+        return outcome;
+    }
+    sources.repair(&repair).await.map_or(outcome, Ok)
 }
 
 impl BlobRepair<'_> {

@@ -137,7 +137,7 @@ pub fn spawn_all(
         "epochs", epochs::PAUSE, () => |(), WorkerParts { engine, .. }| {
             epochs::step(Arc::clone(&engine.epochs), engine.proposer.shared_clock())
         };
-        "garbage", collector::PAUSE, Collector::new(rate)
+        "garbage", collector::PAUSE, Collector::new(rate).with_read_limit(Arc::clone(&live.repair))
             => |collector, node| collector.step(&node.context);
         "sweep", sweep::pause(&settings.garbage), Sweeper::new(rate)
             => |sweeper, node| sweeper.step(&node.context);

@@ -28,6 +28,7 @@ use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_router::custody::Custodian;
 
 use crate::config::settings::TieringSettings;
+use crate::garbage::successors::track_sources;
 use crate::observe::metrics::GaugeShare;
 use crate::packs::PackTiers;
 use crate::packs::gathering::{Gathering, PlannedPack};
@@ -160,6 +161,8 @@ impl ShardProgress {
                 self.end(shard);
                 return Ok(());
             };
+
+            track_sources(context, shard).await?;
             let (_, tiers) = queries::tiers(catalog, stale).await?;
             let archives = tiers.into_iter().filter_map(|tier| {
                 let class = tier.archive_class()?;

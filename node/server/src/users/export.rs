@@ -124,6 +124,8 @@ pub struct History {
     pub memberships: BTreeMap<String, Times>,
     pub groups: BTreeMap<String, Times>,
     pub keys: BTreeMap<String, Times>,
+    #[serde(default)]
+    pub bucket_policies: BTreeMap<String, Times>,
     /// The SSO accounts of deleted users, which must not sign in again.
     pub deleted_accounts: BTreeMap<String, Account>,
 }
@@ -148,6 +150,7 @@ impl History {
         self.user_policies.clear();
         self.memberships.clear();
         self.groups.clear();
+        self.bucket_policies.clear();
     }
 
     fn add(&mut self, record: ChangeRecord) {
@@ -157,6 +160,7 @@ impl History {
             Entity::UserGroups(name) => (&mut self.memberships, name),
             Entity::Group(name) => (&mut self.groups, name),
             Entity::Key(id) => (&mut self.keys, id),
+            Entity::BucketPolicy(name) => (&mut self.bucket_policies, name),
             Entity::Role(_) | Entity::Bucket(_) | Entity::Sharing => return,
         };
         let times = Times {

@@ -122,9 +122,15 @@ async fn carry_out(
         Step::UserQuota { name, quota } => {
             quotas::replace(ctx, &QuotaOwner::User(user(&name).await?), quota).await
         }
-        Step::BucketPolicy { name, policy } => {
+        Step::BucketPolicy { name, policy, at_ms } => {
             let bucket = bucket(ctx, &name).await?.id;
-            ctx.propose(subject, Operation::SetPolicy { bucket, policy }).await?;
+            let operation = if is_upgraded && grant_time == GrantTime::OfFile {
+                imported(IdentityChange::ImportBucketPolicy { bucket, policy }, at_ms)
+            } else {
+                Operation::SetPolicy { bucket, policy }
+            };
+            ctx.propose(subject, operation).await?;
+
             let catalog = ctx.proposer.catalog();
             let row = queries::bucket_by_id(catalog, Consistency::Linearizable, bucket).await?;
             if let Some(row) = row {

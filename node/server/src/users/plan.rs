@@ -4,6 +4,7 @@
 
 mod deletions;
 mod accounts;
+mod bucket_policies;
 mod grants;
 mod withholding;
 mod permissions;
@@ -33,10 +34,6 @@ use crate::users::lifecycle::names_user;
 /// How many conflicts a refusal names.
 const CONFLICTS_NAMED_MAX: usize = 10;
 
-/// Changes of bucket policies have no recorded time, so the import cannot tell which is later.
-const BUCKET_POLICY_WINS: &str =
-    "the export's policy applies even if it was changed or deleted here later";
-
 #[derive(Debug, Default)]
 pub struct Plan {
     /// Each with its subject. Revocations come first, so that no other failure blocks them.
@@ -57,7 +54,7 @@ pub enum Step {
     UserPolicy { name: String, policy: String, at_ms: u64 },
     UserGroups { name: String, groups: Vec<String>, at_ms: u64 },
     UserQuota { name: String, quota: Quota },
-    BucketPolicy { name: String, policy: String },
+    BucketPolicy { name: String, policy: String, at_ms: u64 },
     BucketCors { name: String, rules: Vec<CorsRule> },
     BucketQuota { name: String, quota: Quota },
     Key { name: String, credentials: Credentials, row: Box<AccessKey>, at_ms: u64 },
@@ -99,7 +96,7 @@ impl Plan {
             self.tell(format!("user {name}"), Outcome::OnlyHere, "");
         }
         for (name, wanted) in &file.buckets {
-            self.bucket(name, wanted, here.buckets.get(name));
+            self.bucket(name, wanted, &file, here);
         }
 
         // A name is reused only after the bucket policies that named its last holder are replaced.
@@ -260,7 +257,8 @@ impl Plan {
         Ok(())
     }
 
-    fn bucket(&mut self, bucket: &str, wanted: &BucketRights, found: Option<&BucketRights>) {
+    fn bucket(&mut self, bucket: &str, wanted: &BucketRights, file: &Rights, here: &Rights) {
+        let found = here.buckets.get(bucket);
         // The rules of one owner are not for the bucket of another.
         let Some(found) = found.filter(|found| found.owner == wanted.owner) else {
             let why = found.map_or("there is no such bucket here".to_owned(), |found| {
@@ -272,16 +270,9 @@ impl Plan {
             }
             return;
         };
+
         let name = || bucket.to_owned();
-        if let Some(outcome) = compare(&wanted.policy, &found.policy) {
-            let subject = format!("policy of bucket {bucket}");
-            let step = Step::BucketPolicy { name: name(), policy: wanted.policy.clone() };
-            match unfit(bucket, &wanted.policy, found) {
-                Some(why) => self.tell(subject, Outcome::LeftOut, &why),
-                None if outcome == Outcome::OnlyHere => self.tell(subject, outcome, ""),
-                None => self.change(subject, outcome, BUCKET_POLICY_WINS, step),
-            }
-        }
+        self.bucket_policy(bucket, (&wanted.policy, &file.history), (found, &here.history));
         if let Some(outcome) = compare(&wanted.cors, &found.cors) {
             let rules = wanted.cors.iter().cloned().map(CorsRule::from).collect();
             let step = Step::BucketCors { name: name(), rules };
@@ -488,22 +479,4 @@ fn asks_for_number(policy: &Policy) -> bool {
     policy
         .keys()
         .any(|key| ["aws:userid", "aws:principalaccount", "s3:resourceaccount"].contains(&key))
-}
-
-/// Why a policy is not for the bucket here.
-fn unfit(bucket: &str, text: &str, found: &BucketRights) -> Option<String> {
-    if text.is_empty() {
-        return None;
-    }
-    let why = match Policy::parse(text, bucket) {
-        Err(error) => return Some(format!("this release cannot read it: {error}")),
-        Ok(policy) if asks_for_number(&policy) || policy.numbers().next().is_some() => {
-            "it names users by number, and numbers differ here: name them by ARN"
-        }
-        Ok(policy) if policy.is_public() && !found.may_be_public => {
-            "it is public: allow that here with PutPublicAccessBlock first"
-        }
-        Ok(_) => return None,
-    };
-    Some(why.to_owned())
 }

@@ -119,7 +119,7 @@ async fn unrecorded(ctx: &AdminContext, entity: &Entity) -> Result<Option<u64>, 
             let extras = queries::bucket_extras(catalog, FRESH, *id).await?;
             return Ok(row.map(|row| bucket_revision(&row, &extras)));
         }
-        Entity::Sharing => return Ok(Some(1)),
+        Entity::Sharing | Entity::BucketPolicy(_) => return Ok(Some(1)),
     };
 
     let Some(user) = queries::user_by_name(catalog, &user).await? else { return Ok(None) };

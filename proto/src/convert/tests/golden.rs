@@ -78,6 +78,7 @@ fn stored_bytes_never_change() {
     super::inventory::check(&mut golden);
     super::compression::check(&mut golden);
     super::blocks::check(&mut golden);
+    super::move_sources::check(&mut golden);
     super::packs::check(&mut golden);
     super::origins::check(&mut golden, bucket());
 
@@ -269,11 +270,7 @@ fn control_rows(golden: &mut Golden) {
         policy: policy.clone(),
         groups: vec![name.clone()],
         changed,
-        quota: Quota::default(),
-        sessions: 0,
-        sessions_revoked: 0,
-        is_disabled: false,
-        is_restricted: false,
+        ..UserRules::default()
     };
     golden.check("user_rules", &rules);
     golden.check("user_rules.with_quota", &UserRules { quota: quota(), ..rules });

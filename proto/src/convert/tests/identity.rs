@@ -31,6 +31,10 @@ pub fn check(golden: &mut Golden) {
         &UserRules { is_disabled: true, is_restricted: true, ..UserRules::default() },
     );
     golden.check(
+        "user_rules.with_sso_account",
+        &UserRules { sso_issuer: "i".into(), sso_subject: "s".into(), ..UserRules::default() },
+    );
+    golden.check(
         "bucket_extras.sharing",
         &BucketExtras { sharing: SHARING, ..BucketExtras::default() },
     );
@@ -101,6 +105,10 @@ fn changes() -> Vec<(&'static str, IdentityChange)> {
         ),
         ("create_share", IdentityChange::CreateShare { share }),
         ("restore_share", IdentityChange::RestoreShare { user: USER, id: "1f".into() }),
+        (
+            "import_bucket_policy",
+            IdentityChange::ImportBucketPolicy { bucket: BUCKET, policy: "{}".into() },
+        ),
         ("set_sharing", IdentityChange::SetSharing { settings: SHARING }),
     ]
 }

@@ -32,7 +32,7 @@ impl Shard {
         PutCopy { blob, beside, replaces }
     }
 
-    fn moved(&mut self, beside: Location, backend: BackendId) -> Location {
+    pub fn moved(&mut self, beside: Location, backend: BackendId) -> Location {
         let put = self.copy_of(beside, backend, true);
         let new = put.blob.copies[0];
         assert_eq!(self.apply(Operation::PutCopy(put)), Response::Done);
@@ -81,7 +81,7 @@ impl Shard {
     }
 }
 
-fn shard(versioning: Versioning) -> Shard {
+pub fn shard(versioning: Versioning) -> Shard {
     let mut shard = Shard::new(versioning);
     shard.backend(OTHER, BackendState::Active);
     shard.backend(THIRD, BackendState::Active);

@@ -11,7 +11,7 @@ use crate::state::tests::shard::{BUCKET, NODE, Shard};
 use crate::state::{invariants, key, rows};
 
 /// A shard with the objects a and b, and the command that would pack them.
-fn unpacked() -> (Shard, PackBlobs, Location) {
+pub fn unpacked() -> (Shard, PackBlobs, Location) {
     let mut shard = Shard::new(Versioning::Off);
     let members = [("a", 50), ("b", 70)].map(|(key, offset)| {
         let from = shard.put(key);

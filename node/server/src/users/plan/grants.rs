@@ -6,7 +6,7 @@ use super::{Plan, Step, times};
 use crate::admin::import_users_response::Outcome;
 use crate::users::export::{Rights, Times};
 
-const CHANGED_HERE: &str = "it was changed here later; --restore-deleted replaces it";
+pub(super) const CHANGED_HERE: &str = "it was changed here later; --restore-deleted replaces it";
 
 impl Plan {
     /// Plans the deletions of grants, and takes out of the file what was superseded here.

@@ -124,10 +124,17 @@ impl Permissions<'_> {
                 cluster.includes(allow) && !lost.iter().any(|deny| deny.may_overlap(allow))
             })
         })?;
-        Some(format!(
-            "{} would permit requests that neither cluster permits. If that is intended, make the withheld changes here yourself, and import again",
-            excess.describe()
-        ))
+        Some(excess.describe_excess())
+    }
+
+    /// Describes an Allow that a Deny of the user or of its groups limited `before`, and no longer does.
+    pub fn released_allow(&self, before: &Self) -> Option<String> {
+        let lost = before.denies_missing_in(self).filter(|deny| deny.bucket().is_none());
+        let lost: Vec<_> = lost.collect();
+
+        let released =
+            self.allows().find(|allow| lost.iter().any(|deny| deny.may_overlap(allow)))?;
+        Some(released.describe_excess())
     }
 
     fn allows(&self) -> impl Iterator<Item = &Rule<'_>> {
@@ -158,6 +165,13 @@ impl Rule<'_> {
     fn may_overlap(&self, other: &Rule<'_>) -> bool {
         self.bucket().zip(other.bucket()).is_none_or(|(own, theirs)| own == theirs)
             && self.statement.may_overlap(other.statement)
+    }
+
+    fn describe_excess(&self) -> String {
+        format!(
+            "{} would permit requests that neither cluster permits. If that is intended, make the withheld changes here yourself, and import again",
+            self.describe()
+        )
     }
 
     fn describe(&self) -> String {
@@ -202,7 +216,7 @@ pub fn after_steps(before: &Rights, steps: &[(String, Step)]) -> Rights {
             Step::UserGroups { name, groups, .. } => {
                 restricted(&mut after, name).groups.clone_from(groups);
             }
-            Step::BucketPolicy { name, policy } => {
+            Step::BucketPolicy { name, policy, .. } => {
                 after.buckets.entry(name.clone()).or_default().policy.clone_from(policy);
             }
             Step::UserStatus { name, is_disabled, .. } => {

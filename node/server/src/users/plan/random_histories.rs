@@ -97,7 +97,10 @@ impl Generator {
                 rights.groups.insert(group.to_owned(), policy);
                 record(&mut rights.history.groups, group, false);
             }
-            _ => rights.buckets.get_mut("photos").unwrap().policy = policy,
+            _ => {
+                rights.buckets.get_mut("photos").unwrap().policy = policy;
+                record(&mut rights.history.bucket_policies, "photos", is_deletion);
+            }
         }
     }
 }

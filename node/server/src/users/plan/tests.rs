@@ -327,11 +327,49 @@ fn a_deny_stays_while_it_limits_an_allow_that_only_this_cluster_has() {
     assert_eq!(needing_action(&plan), ["group limited", "new permissions of user ann"]);
 }
 
+fn with_bucket_policy(principal: &Value, changed_ms: u64) -> Rights {
+    let mut rights = with_bucket("ann", principal);
+    let deleted_ms = if principal.is_null() { changed_ms } else { 0 };
+
+    rights.history.is_recorded = true;
+    let times = Times { changed_ms, deleted_ms, ..Times::default() };
+    rights.history.bucket_policies.insert("photos".into(), times);
+    rights
+}
+
 #[test]
-fn a_bucket_policy_is_reported_to_override_local_changes() {
-    let file = with_bucket("ann", &json!({ "AWS": "arn:aws:iam::1:user/bob" }));
-    let plan = Plan::new(&file, &with_bucket("ann", &Value::Null)).unwrap();
-    assert!(plan.differences[0].note.contains("deleted here later"), "{plan:?}");
+fn the_later_change_of_a_bucket_policy_wins() {
+    let for_bob = json!({ "AWS": "arn:aws:iam::1:user/bob" });
+    let for_cay = json!({ "AWS": "arn:aws:iam::1:user/cay" });
+    let earlier = with_bucket_policy(&for_bob, 10);
+
+    for (revocation, outcome) in [(Value::Null, Outcome::Deleted), (for_cay, Outcome::Replaced)] {
+        let later = with_bucket_policy(&revocation, 20);
+
+        let outdated = Plan::new(&earlier, &later).unwrap();
+        assert!(outdated.steps.is_empty(), "{outdated:?}");
+        assert_eq!(told(&outdated), [("policy of bucket photos", Outcome::LeftOut)]);
+
+        let plan = Plan::new(&later, &earlier).unwrap();
+        assert_eq!(told(&plan), [("policy of bucket photos", outcome)]);
+        assert!(matches!(plan.steps[..], [(_, Step::BucketPolicy { at_ms: 20, .. })]), "{plan:?}");
+    }
+}
+
+#[test]
+fn a_user_who_exists_only_here_keeps_the_deny_that_limits_a_public_bucket() {
+    let mut here = with_grants("", "limited", 10);
+    here.groups.insert("limited".into(), READ.replace("Allow", "Deny"));
+    here.buckets = with_bucket("bob", &json!("*")).buckets;
+
+    let mut file = here.clone();
+    file.users.clear();
+    file.groups.insert("limited".into(), String::new());
+    file.history.groups.insert("limited".into(), changed_at(20));
+
+    let plan = Plan::new(&file, &here).unwrap();
+    assert!(plan.steps.is_empty(), "{plan:?}");
+    assert_eq!(needing_action(&plan), ["group limited", "new permissions of user ann"]);
 }
 
 fn with_sso_user(name: &str, created_ms: u64) -> Rights {

@@ -18,6 +18,8 @@ use crate::users::export::Rights;
 struct Check<'a> {
     before: Policies<'a>,
     after: Policies<'a>,
+    /// Also with the bucket policies that are equal in both clusters.
+    after_in_full: Policies<'a>,
     /// The users at risk, each with the reason.
     at_risk: BTreeMap<&'a str, String>,
     /// Those of them who are enabled here, and lose a Deny of the export.
@@ -125,10 +127,12 @@ impl Plan {
 impl<'a> Check<'a> {
     fn new(file: &'a Rights, here: &'a Rights, after: &'a Rights) -> Self {
         let buckets = differing_buckets(file, here);
+        let all_buckets: Vec<&str> = here.buckets.keys().map(String::as_str).collect();
         let exported = Policies::new(file, &buckets);
         let mut check = Self {
             before: Policies::new(here, &buckets),
             after: Policies::new(after, &buckets),
+            after_in_full: Policies::new(after, &all_buckets),
             at_risk: BTreeMap::new(),
             without_deny: Vec::new(),
         };
@@ -158,7 +162,15 @@ impl<'a> Check<'a> {
         let there =
             if is_enabled_here_only { Permissions::default() } else { exported.permissions(user) };
 
-        self.after.permissions(user).excess_allow([&there, &self.before.permissions(user)])
+        let before = self.before.permissions(user);
+        let excess = self.after.permissions(user).excess_allow([&there, &before]);
+
+        // A bucket policy of the source may allow everyone, but not a user who cannot sign in there.
+        let acts_only_here = is_enabled_here_only || !exported.rights.users.contains_key(user);
+        if excess.is_some() || !acts_only_here {
+            return excess;
+        }
+        self.after_in_full.permissions(user).released_allow(&before)
     }
 
     /// None: the step gives nothing to a user at risk. `new_keys` has the user of each new key.
@@ -168,7 +180,7 @@ impl<'a> Check<'a> {
             Step::UserPolicy { name, at_ms, .. } => self.reduce_user_policy(name, *at_ms),
             Step::UserGroups { name, at_ms, .. } => self.reduce_memberships(name, *at_ms),
             Step::Group { name, at_ms, .. } => self.reduce_group(name, *at_ms),
-            Step::BucketPolicy { name, .. } => self.reduce_bucket_policy(name),
+            Step::BucketPolicy { name, at_ms, .. } => self.reduce_bucket_policy(name, *at_ms),
             Step::DeleteGroup { name, .. } => self.withhold_from(|user| self.stays_in(user, name)),
             Step::Key { name, .. } => self.withhold_from_user(name),
             Step::UserStatus { name, is_disabled: false, .. } => {
@@ -247,14 +259,17 @@ impl<'a> Check<'a> {
         Some(reduction)
     }
 
-    fn reduce_bucket_policy(&self, bucket: &str) -> Option<Reduction<'a>> {
+    fn reduce_bucket_policy(&self, bucket: &str, at_ms: u64) -> Option<Reduction<'a>> {
         let mut reduction = self.withhold_from(|user| {
             let old = self.before.permissions_in(bucket, user);
             !self.after.permissions_in(bucket, user).is_within(&old)
         })?;
 
         let policy = with_revocations(self.before.of_bucket(bucket), self.after.of_bucket(bucket));
-        let step = policy.map(|policy| Step::BucketPolicy { name: bucket.to_owned(), policy });
+        let at_ms =
+            times(&self.before.rights.history.bucket_policies, bucket).changed_ms.min(at_ms);
+        let step =
+            policy.map(|policy| Step::BucketPolicy { name: bucket.to_owned(), policy, at_ms });
         reduction.revocations.extend(step);
         Some(reduction)
     }

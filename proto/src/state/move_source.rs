@@ -1,0 +1,138 @@
+//! Links the source of a move to its blob. Garbage collection checks the blob before it deletes the
+//! source, and repair copies the source if the blob has no intact copy.
+//!
+//! Sources are recorded from `TrackMoveSources` on, so replicas of all releases apply the entries
+//! before it alike.
+
+use crate::object::{Blob, Location};
+use crate::response::Response;
+use crate::row::move_source::{MoveSource, Successor};
+use crate::row::{BlobOwner, BlobRow, BlobState};
+use crate::state::context::Context;
+use crate::state::key::{self, Prefix};
+use crate::state::{blob, rows, version};
+use crate::tables::{Reader, Tables, scan};
+
+pub fn is_tracked(reader: &dyn Reader) -> bool {
+    reader.get(&key::all(Prefix::MoveSourcesTracked)).is_some()
+}
+
+pub(crate) fn track(context: &mut Context<'_>) -> Response {
+    context.tables.put(key::all(Prefix::MoveSourcesTracked), Vec::new());
+    Response::Done
+}
+
+/// Records the copies of `former` as sources of the blob at `place`. Call this before they are
+/// released, because the release of a pack's last member can forget the sources in that pack.
+pub(super) fn record(context: &mut Context<'_>, former: &Blob, owner: &BlobOwner, place: u32) {
+    let BlobOwner::Version { bucket, key, version } = owner else { return };
+    if !is_tracked(context.tables) {
+        return;
+    }
+
+    for location in former.copies.iter().copied() {
+        if blob::is_gone(context.tables, location.backend) {
+            continue;
+        }
+
+        // A member of a pack that was found after a recovery can be released twice.
+        if let Some(earlier) = rows::get(context.tables, &key::move_source(location)) {
+            remove(context.tables, &earlier);
+        }
+
+        let source = MoveSource {
+            location,
+            bucket: *bucket,
+            key: key.clone(),
+            version: *version,
+            place,
+            size_bytes: former.size_bytes,
+            crc64nvme: former.crc64nvme,
+            released: context.now,
+            corrupt_copies: Vec::new(),
+        };
+        context.tables.put(key::move_source_by_blob(&source), Vec::new());
+        rows::put(context.tables, key::move_source(location), &source);
+    }
+}
+
+/// Forgets the sources in a stored blob that no longer exists.
+pub(super) fn forget(tables: &mut dyn Tables, stored: Location) {
+    if !is_tracked(tables) {
+        return;
+    }
+
+    for source in rows::all::<MoveSource>(tables, &key::move_sources_in(stored)) {
+        remove(tables, &source);
+    }
+}
+
+fn remove(tables: &mut dyn Tables, source: &MoveSource) {
+    tables.delete(&key::move_source(source.location));
+    tables.delete(&key::move_source_by_blob(source));
+}
+
+/// The version of a live copy, and the index of its blob there. `None` also if sources are not
+/// recorded, and for the parts of an open upload.
+pub(super) fn position(reader: &dyn Reader, copy: Location) -> Option<(BlobOwner, u32)> {
+    if !is_tracked(reader) {
+        return None;
+    }
+
+    let row: BlobRow = rows::get(reader, &key::blob(copy))?;
+    let BlobState::Live(owner) = row.state else { return None };
+    let BlobOwner::Version { bucket, key, version } = &owner else { return None };
+
+    let blobs = version::blobs(reader, &version::by_id(reader, *bucket, key, *version)?);
+    let place = blobs.iter().position(|blob| blob.copies.contains(&copy))?;
+    Some((owner, u32::try_from(place).ok()?))
+}
+
+/// The live blobs of which this garbage holds a source. A source of a deleted version has none.
+pub fn successors(reader: &dyn Reader, garbage: &[Location]) -> Vec<Successor> {
+    let sources_in = |stored: &Location| rows::all(reader, &key::move_sources_in(*stored));
+    let with_blob = |source| Some(Successor { blob: live_blob(reader, &source)?, source });
+
+    garbage.iter().flat_map(sources_in).filter_map(with_blob).collect()
+}
+
+fn live_blob(reader: &dyn Reader, source: &MoveSource) -> Option<Blob> {
+    let version = version::by_id(reader, source.bucket, &source.key, source.version)?;
+    let blob = version::blob_at(reader, &version, usize::try_from(source.place).ok()?)?;
+
+    let is_same = (blob.size_bytes, blob.crc64nvme) == (source.size_bytes, source.crc64nvme);
+    is_same.then_some(blob)
+}
+
+/// The sources of the blob that has this live copy, except those on lost backends.
+pub fn of_copy(reader: &dyn Reader, copy: Location) -> Vec<MoveSource> {
+    let Some((BlobOwner::Version { bucket, key, version }, place)) = position(reader, copy) else {
+        return Vec::new();
+    };
+
+    let prefix = key::move_sources_of(bucket, version, place);
+    scan(reader, &prefix)
+        .filter_map(|(index_key, _)| {
+            rows::get::<MoveSource>(reader, index_key.get(prefix.len()..)?)
+        })
+        .filter(|source| source.key == key && !blob::is_gone(reader, source.location.backend))
+        .filter(|source| live_blob(reader, source).is_some())
+        .collect()
+}
+
+pub(crate) fn note_condition(
+    context: &mut Context<'_>,
+    copy: Location,
+    is_corrupt: bool,
+) -> Response {
+    for mut source in of_copy(context.tables, copy) {
+        let live = live_blob(context.tables, &source).unwrap_or_default().copies;
+        source.corrupt_copies.retain(|other| *other != copy && live.contains(other));
+        if is_corrupt {
+            source.corrupt_copies.push(copy);
+        }
+
+        rows::put(context.tables, key::move_source(source.location), &source);
+    }
+    Response::Done
+}
