@@ -89,6 +89,11 @@ impl Salvager {
         Ok(digests.finish().crc64nvme)
     }
 
+    /// Fails as creating the object would because of its bucket, key or lock. Reads no content.
+    pub async fn check(&self, to: Destination<'_>, copies: &[FoundBlob]) -> Result<(), Error> {
+        decide(&self.0, to, copies).await.map(drop)
+    }
+
     /// Stores the bytes of the first intact copy once more, as the current version.
     pub async fn make_object(
         &self,

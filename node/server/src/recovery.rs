@@ -6,6 +6,7 @@
 
 pub mod former_cluster;
 pub mod put_back;
+pub mod relink;
 pub mod replay;
 pub mod restored;
 pub mod survey;
@@ -38,7 +39,10 @@ async fn let_unknown_go(
 ) -> Result<admin::LetUnknownGoResponse, Error> {
     ctx.ensure_groups()?;
     ctx.refresh_targets().await?;
-    reconcile(ctx, request.read_clouds).await?.ensure_accepted(&request)?;
+
+    // The server examines every blob itself: the caller's list may be outdated, or may not exist.
+    let options = Options { reads_clouds: request.read_clouds, ..Options::default() };
+    reconcile(ctx, options).await?.ensure_accepted(&request)?;
 
     let options = Options { adopts: true, ..Options::default() };
     // Nobody waits for single findings here.
@@ -50,9 +54,9 @@ async fn let_unknown_go(
     Ok(admin::LetUnknownGoResponse {})
 }
 
-/// The server examines every blob itself: the caller's list may be outdated, or may not exist.
-async fn reconcile(ctx: &AdminContext, reads_clouds: bool) -> Result<Tally, Error> {
-    let options = Options { unswept: true, reunites: true, reads_clouds, ..Options::default() };
+/// Relinks the blobs that have moved, and counts the other findings.
+async fn reconcile(ctx: &AdminContext, options: Options) -> Result<Tally, Error> {
+    let options = Options { unswept: true, reunites: true, ..options };
     let (events, mut received) = mpsc::channel(EVENTS_MAX);
     let checking = Verifier::of_admin(ctx, options, events).run();
 

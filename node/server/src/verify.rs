@@ -63,6 +63,8 @@ pub struct Options {
     pub reunites: bool,
     /// Whether plain bytes in clouds are read to find out whose they are.
     pub reads_clouds: bool,
+    /// How many more of those bytes may be read even without `reads_clouds`.
+    pub cloud_read_bytes: u64,
     /// Whether archives are asked to restore the blobs that cannot be examined there.
     pub restores_archived: bool,
     pub adds_block_checksums: bool,

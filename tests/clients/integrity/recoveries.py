@@ -187,6 +187,7 @@ def salvaged_settings(case):
     site.lose_catalog()
     site.restore()
     s3.create_bucket(Bucket="locked")
+    equal(site.here.cli("catalog", "salvage", "s3://locked/", "--dry-run")["unrecovered"], 2, "the preview")
     site.here.refuses("catalog", "salvage", "s3://locked/", saying=["enable Object Lock", "2 object(s) were not"])
 
     s3.put_bucket_versioning(Bucket="locked", VersioningConfiguration={"Status": "Enabled"})
@@ -228,6 +229,8 @@ def salvaged_parts(case):
 
     report = json.loads(site.here.attempt(*salvage, "--assemble-parts").stdout)
     equal([one["key"] for one in report["listed"] if one["is_unrecovered"]], ["corrupt", "gap"], "the skipped keys")
+    gaps = [one["contents"][0]["gap"] for one in report["listed"]]
+    equal(gaps, ["", "part 2 of its multipart upload was not found", ""], "the gaps")
     equal([one["Key"] for one in s3.list_objects_v2(Bucket=BUCKET)["Contents"]], ["whole"], "the objects")
     equal(s3.list_multipart_uploads(Bucket=BUCKET).get("Uploads", []), [], "the open uploads")
 
@@ -324,6 +327,26 @@ def lost_last_part(case):
     site.restore()
     site.here.cli("backend", "remove", "cold", "--lost", "--accept-loss", 1)
     site.here.refuses("catalog", "salvage", f"s3://{BUCKET}/", "--assemble-parts", saying=["were not recovered"])
+
+
+def moved_off_a_lost_disk(case):
+    """The backup knows an object only on a disk that is lost. It is relinked without `catalog reconcile`."""
+    site = Site(case)
+    config = pathlib.Path(site.node.config)
+    site.configure(COLD)
+    site.write("moved")
+    site.move("moved", "cold")
+    site.here.cli("backup", "create", *site.backup)
+    site.move("moved", "hot")
+
+    site.lose_catalog()
+    config.write_text(config.read_text().replace(COLD, ""))
+    min(site.hot_files(), key=lambda path: path.stat().st_mtime_ns).unlink()
+    site.restore()
+    site.here.cli("backend", "remove", "cold", "--lost", "--accept-loss", 1)
+
+    eventually(lambda: site.here.attempt("verify").returncode == 0, "the relinking")
+    site.check_identical()
 
 
 def lost_destination(case):

@@ -150,6 +150,9 @@ fn object_text(bucket: &str, object: &admin::TakeBackResponse) -> String {
         if object.is_unverified {
             notes.push("NOT VERIFIED, its label has no checksum".to_owned());
         }
+        if let Some(content) = chosen(object).filter(|content| !content.gap.is_empty()) {
+            notes.push(format!("INCOMPLETE unless its client skipped the number: {}", content.gap));
+        }
         let last_begun = object.contents.iter().max_by_key(|one| (one.began_ms, one.written_ms));
         if last_begun.is_some_and(|newest| newest.id != object.content_id) {
             notes.push("a LATER content exists, which now counts as superseded".to_owned());
@@ -174,16 +177,23 @@ fn object_text(bucket: &str, object: &admin::TakeBackResponse) -> String {
 }
 
 fn content_text(content: &admin::SalvageContent) -> String {
-    let admin::SalvageContent { id, size_bytes, written_ms, parts, began_ms } = content;
+    let admin::SalvageContent { id, size_bytes, written_ms, parts, began_ms, gap } = content;
     let form = if *parts > 0 { format!(" in {parts} part(s)") } else { String::new() };
     let began = if *began_ms > 0 { format!(", begun {}", time(*began_ms)) } else { String::new() };
-    format!("\n    content {id}: {size_bytes} bytes{form}{began}, stored {}", time(*written_ms))
+    let gap = if gap.is_empty() { String::new() } else { format!("; {gap}") };
+    format!(
+        "\n    content {id}: {size_bytes} bytes{form}{began}, stored {}{gap}",
+        time(*written_ms)
+    )
 }
 
-/// The number of parts of the content that was salvaged or skipped.
+/// The content that was salvaged or skipped.
+fn chosen(object: &admin::TakeBackResponse) -> Option<&admin::SalvageContent> {
+    object.contents.iter().find(|content| content.id == object.content_id)
+}
+
 fn parts(object: &admin::TakeBackResponse) -> u64 {
-    let content = object.contents.iter().find(|content| content.id == object.content_id);
-    content.map_or(0, |content| content.parts)
+    chosen(object).map_or(0, |content| content.parts)
 }
 
 fn content_json(content: &admin::SalvageContent) -> Value {
@@ -193,6 +203,7 @@ fn content_json(content: &admin::SalvageContent) -> Value {
         "written_ms": content.written_ms,
         "parts": content.parts,
         "began_ms": content.began_ms,
+        "gap": content.gap,
     })
 }
 

@@ -38,6 +38,7 @@ use crate::postgres::changes::{self, ChangeSenders};
 use crate::quotas::warnings::{self, QuotaWatch};
 use crate::recovery::generations;
 use crate::recovery::marks::{self, MarkFolder, Marker};
+use crate::recovery::relink::{self, Relinker};
 use crate::regions::sender::ReplicaSender;
 use crate::regions::{self, RegionClients, homecoming};
 use crate::repair::scrub::{self, Scrubber};
@@ -143,6 +144,8 @@ pub fn spawn_all(
             => |sweeper, node| sweeper.step(&node.context);
         "repair", repair::PAUSE, Repairer::new(Arc::clone(&live.repair)).with_regions(Arc::clone(&parts.regions), Arc::clone(&planner.objects.keys)).with_origins(parts.custodian.clone())
             => |repairer, node| repairer.step(&node.context);
+        "relink", relink::PAUSE, Relinker::default()
+            => |relinker, node| relinker.step(&node.admin, &node.context);
         "scrub", scrub::PAUSE, Scrubber::new(settings.repair.scrub_every, data_dir)
             => |scrubber, node| scrubber.step(&node.context);
 

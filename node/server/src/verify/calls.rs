@@ -50,6 +50,7 @@ async fn stream(
         adopts: false,
         reunites: request.reunite,
         reads_clouds: request.read_clouds,
+        cloud_read_bytes: 0,
         restores_archived: request.restore_archived,
         adds_block_checksums: request.add_block_checksums,
     };

@@ -31,6 +31,9 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// The missing copies that are remembered. The next run finds the places of the others.
 const MISSING_MAX: usize = 1_000_000;
 
+/// What the read of a small blob counts against `Options::cloud_read_bytes`.
+const READ_BYTES_MIN: u64 = 4096;
+
 const UNREAD: Obstacle =
     Obstacle::Undecided("it may be a missing copy, and only --read-clouds can tell");
 const UNPROVED: Obstacle =
@@ -241,8 +244,14 @@ impl Verifier {
 
         let backend = self.registry.get(unknown.location.backend)?;
         if !backend.kind().is_of_node() && !self.options.reads_clouds {
-            self.summary.unread_bytes += unknown.size_bytes;
-            return Err(UNREAD);
+            // An empty blob costs a request too.
+            let left =
+                self.options.cloud_read_bytes.checked_sub(unknown.size_bytes.max(READ_BYTES_MIN));
+            let Some(left) = left else {
+                self.summary.unread_bytes += unknown.size_bytes;
+                return Err(UNREAD);
+            };
+            self.options.cloud_read_bytes = left;
         }
 
         let key = unknown.location.key.backend_key(self.proposer.catalog().cluster().cluster);

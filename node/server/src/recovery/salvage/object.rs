@@ -65,6 +65,7 @@ impl Salvage<'_> {
             written_ms: one.newest().written_ms,
             parts: one.parts(),
             began_ms: one.began_ms(),
+            gap: one.gap.clone().unwrap_or_default(),
         });
 
         Ok(Some(admin::TakeBackResponse {
@@ -107,9 +108,6 @@ impl Salvage<'_> {
         {
             let why = format!("newer content may be in {place}; --allow-stale salvages this one");
             return Ok(Outcome::Unrecovered(why));
-        }
-        if request.validate_only {
-            return Ok(Outcome::Salvaged);
         }
 
         let replaced = current.and_then(VersionEntry::object).map(|current| current.etag);
@@ -199,7 +197,11 @@ impl Salvage<'_> {
     ) -> Result<Outcome, Error> {
         let mut trusted = Vec::new();
         for copies in pieces {
-            let copies = self.trusted(copies).await;
+            let copies = if self.request.validate_only {
+                copies.into_iter().map(found_blob).collect()
+            } else {
+                self.trusted(copies).await
+            };
             if copies.is_empty() {
                 let why = "its copies differ or cannot be read, and no checksum tells which one is intact";
                 return Ok(Outcome::Unrecovered(why.to_owned()));
@@ -208,6 +210,7 @@ impl Salvage<'_> {
         }
 
         let created = match content.form {
+            _ if self.request.validate_only => self.ctx.salvager.check(to, &trusted[0]).await,
             Form::Whole => self.ctx.salvager.make_object(to, &trusted.concat()).await,
             Form::CompletedUpload | Form::Upload => self.ctx.salvager.assemble(to, &trusted).await,
         };
@@ -225,16 +228,14 @@ impl Salvage<'_> {
 
     /// Without a checksum, only the copies whose bytes a majority of the readable ones have.
     async fn trusted(&self, copies: Vec<&Candidate>) -> Vec<FoundBlob> {
-        let to_blob =
-            |copy: &Candidate| FoundBlob { location: copy.location, stored_bytes: copy.size_bytes };
         if copies.len() == 1 || copies.iter().all(|copy| copy.has_checksum()) {
-            return copies.into_iter().map(to_blob).collect();
+            return copies.into_iter().map(found_blob).collect();
         }
 
         let mut by_checksum = BTreeMap::<_, Vec<_>>::new();
         for copy in copies {
             match self.ctx.salvager.checksum(copy.location).await {
-                Ok(checksum) => by_checksum.entry(checksum).or_default().push(to_blob(copy)),
+                Ok(checksum) => by_checksum.entry(checksum).or_default().push(found_blob(copy)),
                 Err(error) => tracing::warn!(%error, "a copy cannot be read, and is not salvaged"),
             }
         }
@@ -257,4 +258,8 @@ impl Salvage<'_> {
         let row = queries::shard_bucket(catalog, Consistency::Stale, shard, self.bucket.id).await?;
         Ok(row.and_then(|row| row.shared).map(|_| "another region"))
     }
+}
+
+fn found_blob(copy: &Candidate) -> FoundBlob {
+    FoundBlob { location: copy.location, stored_bytes: copy.size_bytes }
 }
