@@ -306,17 +306,23 @@ async fn allows_resource(
 
 /// Hides whether an object exists from those who may not list its key. Visitors of a website learn it of
 /// every key that they may read.
-pub async fn hide_absence(ctx: &Context, call: &Call, bucket: &Bucket, error: Error) -> Error {
+pub async fn hide_absence(
+    ctx: &Context,
+    bucket: &Bucket,
+    wanted: Wanted<'_>,
+    error: Error,
+) -> Error {
+    let call = wanted.call;
     let tells = error.is(Code::NoSuchKey) || error.is(Code::NoSuchVersion);
     let may_list = call.identity.user == Some(bucket.owner) && !call.identity.is_narrowed();
     if !tells || call.address.is_website || may_list {
         return error;
     }
-    let key = error.details().find(|(name, _)| *name == "Key").map(|(_, key)| key.to_owned());
-    match refusal(ctx, bucket, Wanted::listing(call, key.as_deref())).await {
+
+    match refusal(ctx, bucket, Wanted::listing(call, wanted.key.map(ObjectKey::as_str))).await {
         Ok(None) => error,
         // The message must be the one for an object that exists.
-        Ok(Some(_)) => denied(Wanted::of(call)),
+        Ok(Some(_)) => denied(wanted),
         Err(failure) => failure,
     }
 }

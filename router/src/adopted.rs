@@ -90,7 +90,15 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
     let origin = ctx.origins.of(ctx, &bucket).await?;
     let answer = match pinned::read(ctx, call, &bucket, &origin, row).await {
         Ok(answer) => answer,
-        Err(error) => return Err(Box::pin(access::hide_absence(ctx, call, &bucket, error)).await),
+        Err(error) => {
+            return Err(Box::pin(access::hide_absence(
+                ctx,
+                &bucket,
+                access::Wanted::of(call),
+                error,
+            ))
+            .await);
+        }
     };
     if call.operation == Operation::GetObjectAcl {
         return get_acl::show(ctx, bucket.owner, &Acl::private(bucket.owner)).await;
@@ -102,6 +110,9 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
     }
 
     let mut reply = answer::reply(call, &origin, answer);
+    if call.identity.is_local {
+        reply.extensions_mut().insert(object_lock::LocksUnconfirmed);
+    }
     if object_lock::may_need_hiding(call, &bucket, &reply) {
         let existing = access::Existing::Unread;
         Box::pin(object_lock::hide_unpermitted(ctx, call, &bucket, existing, &mut reply)).await?;
@@ -124,7 +135,13 @@ async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
         Operation::CreateMultipartUpload => origin.send(request::of(&call, Method::POST)).await,
         _ => origin.send(documents::request(ctx, &mut call, retention?).await?).await,
     };
-    let answer = forwarded::confirm(ctx, &call, bucket.id, answer).await?;
+    let answer = match forwarded::confirm(ctx, &call, bucket.id, answer).await {
+        Ok(answer) => answer,
+        Err(error) => {
+            let wanted = access::Wanted::of(&call);
+            return Err(Box::pin(access::hide_absence(ctx, &bucket, wanted, error)).await);
+        }
+    };
     if call.operation == Operation::DeleteObject {
         ctx.log_access(&bucket.name, call.object_key()?, AccessKind::Delete);
     }

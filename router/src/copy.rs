@@ -98,7 +98,13 @@ pub async fn find(ctx: &Context, call: &Call, own: &Bucket) -> Result<CopySource
     };
     access::check_source_owner(call, &bucket)?;
     let found = access::object::find(ctx, &bucket, wanted, Manifest::Include).await;
-    let mut version = found.map_err(explain_delete_marker)?.into_version();
+    let mut version = match found {
+        Ok(version) => version.into_version(),
+        Err(error) => {
+            let error = access::hide_absence(ctx, &bucket, wanted, error).await;
+            return Err(explain_delete_marker(error));
+        }
+    };
     condition::check_copy_source(
         &call.headers,
         Validators { etag: version.etag, modified: version.modified },

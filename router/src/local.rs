@@ -96,6 +96,10 @@ impl LocalClient {
         &self.identity
     }
 
+    pub fn acls_apply(&self, bucket: &Bucket) -> bool {
+        crate::acl::counts(self.service.context(), bucket)
+    }
+
     pub fn key_usage(&self) -> &KeyUsage {
         self.service.key_usage()
     }

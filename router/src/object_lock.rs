@@ -149,6 +149,10 @@ pub fn describe(headers: &mut HeaderMap, guards: &Guards) {
 #[derive(Clone, Copy, Debug)]
 pub struct LocksHidden;
 
+/// Marks a response of a source bucket, which omits the locks that the cluster's key may not read.
+#[derive(Clone, Copy, Debug)]
+pub struct LocksUnconfirmed;
+
 /// Whether [`hide_unpermitted`] has anything to decide about a response to GET or HEAD.
 pub fn may_need_hiding(call: &Call, bucket: &Bucket, reply: &Reply) -> bool {
     let has_locks = [MODE, UNTIL, HOLD].iter().any(|name| reply.headers().contains_key(*name));

@@ -5,7 +5,7 @@ mod layout;
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use axum::http::Method;
+use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use chrono::{Datelike, Timelike};
 use futures::StreamExt;
@@ -153,7 +153,7 @@ async fn require_restored(s3: &S3, bucket: &str, objects: &[Listed]) -> Outcome<
                 "The archived object {:?} cannot be read, so nothing was downloaded. {}",
                 object.key, problem.message
             );
-            Problem { message, ..problem }
+            Problem::new(StatusCode::CONFLICT, message)
         })?;
     }
     Ok(())

@@ -245,10 +245,8 @@ pub(crate) fn set_access(
 /// Records the time of a change, so that an import of an older export does not undo it.
 pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) -> Outcome {
     let name = open_bucket(context, id)?.name.to_string();
-    if extras(context.tables, id).policy != policy {
-        let event = if policy.is_empty() { Event::Deleted } else { Event::Changed };
-        revision::note(context, Entity::BucketPolicy(name), event);
-    }
+    let event = if policy.is_empty() { Event::Deleted } else { Event::Changed };
+    revision::note(context, Entity::BucketPolicy(name), event);
 
     set_access(context, id, |extras| policy.clone_into(&mut extras.policy))
 }
@@ -379,6 +377,7 @@ pub(crate) fn settle(
     }
     Ok(match row.phase {
         BucketPhase::Deleting if empty => {
+            note_deletion_of_policy(context, &row);
             context.tables.delete(&key::bucket_by_name(row.name.as_str()));
             context.tables.delete(&key::bucket_by_owner(row.owner, row.name.as_str()));
             context.tables.delete(&key::bucket_extras(id));
@@ -393,6 +392,15 @@ pub(crate) fn settle(
             Response::Bucket(row)
         }
     })
+}
+
+/// An import must not give the policy to a new bucket with this name. This is a change of status and
+/// not a deletion, so the same bucket in another region keeps its policy.
+fn note_deletion_of_policy(context: &mut Context<'_>, bucket: &Bucket) {
+    let entity = Entity::BucketPolicy(bucket.name.to_string());
+    if bucket.has_policy || revision::record(context.tables, &entity).is_some() {
+        revision::note(context, entity, Event::StatusChanged);
+    }
 }
 
 /// Lets every shard learn the configuration of each bucket anew, though it may know a later one.

@@ -11,7 +11,7 @@ use crate::row::rules::UserRules;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{role, rows, user, user_rules};
+use crate::state::{access_key, role, rows, user, user_rules};
 use crate::tables::Reader;
 
 pub fn page(reader: &dyn Reader, after: Option<&SsoAccount>, limit: usize) -> Vec<SsoBinding> {
@@ -49,7 +49,7 @@ pub(crate) fn enrol(
     Ok(created)
 }
 
-/// Replaces the account of a user. The sessions of the former one end.
+/// Replaces the account of a user. Its sessions end, because each has recorded the former account.
 pub(crate) fn link(context: &mut Context<'_>, id: UserId, account: Option<&SsoAccount>) -> Outcome {
     let user = user::get(context.tables, id)?;
     match account.and_then(|account| holder(context.tables, account)) {
@@ -59,14 +59,21 @@ pub(crate) fn link(context: &mut Context<'_>, id: UserId, account: Option<&SsoAc
     }
 
     let bindings = page(context.tables, None, usize::MAX);
-    if let Some(former) = bindings.iter().find(|binding| binding.user == id) {
+    let former = bindings.iter().find(|binding| binding.user == id);
+    if let Some(former) = former {
         context.tables.delete(&key_of(&former.account));
         role::forget_account(context, &former.account);
         copy_to_rules(context, id, None);
-        role::revoke_sessions(context, id)?;
     }
     if let Some(account) = account {
         bind(context, account, &user);
+    }
+
+    if former.is_some() || account.is_some() {
+        role::revoke_sessions(context, id)?;
+        for row in access_key::of_user(context.tables, id) {
+            access_key::revoke_sessions(context, &row.access_key);
+        }
     }
 
     revision::note(context, Entity::User(user.name), Event::Changed);

@@ -58,7 +58,9 @@ pub async fn with_bucket(
     };
     match found {
         Ok(version) => Ok((bucket, version)),
-        Err(error) => Err(Box::pin(super::hide_absence(ctx, call, &bucket, error)).await),
+        Err(error) => {
+            Err(Box::pin(super::hide_absence(ctx, &bucket, Wanted::of(call), error)).await)
+        }
     }
 }
 
@@ -70,7 +72,7 @@ pub async fn named(
     manifest: Manifest,
 ) -> Result<AuthorizedVersion, Error> {
     match find(ctx, bucket, Wanted::of(call), manifest).await {
-        Err(error) => Err(super::hide_absence(ctx, call, bucket, error).await),
+        Err(error) => Err(super::hide_absence(ctx, bucket, Wanted::of(call), error).await),
         found => found,
     }
 }

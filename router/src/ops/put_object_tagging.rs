@@ -5,6 +5,7 @@ use s3s::dto;
 use vaultaire_proto::Operation;
 use vaultaire_proto::row::Bucket;
 
+use crate::access::Wanted;
 use crate::body::xml;
 use crate::call::{Call, Context};
 use crate::commit::{self, ObjectCommand};
@@ -30,11 +31,14 @@ pub async fn set(
     let version = query::version(call.query.get("versionId"))?;
     let key = call.object_key()?;
     let command = ObjectCommand::of(call, bucket, key);
-    commit::on_object(ctx, command, |target| Operation::SetTags {
+    let committed = commit::on_object(ctx, command, |target| Operation::SetTags {
         target,
         version,
         tags: tags.clone(),
-    })
-    .await?;
-    Ok(())
+    });
+
+    match committed.await {
+        Ok(_) => Ok(()),
+        Err(error) => Err(access::hide_absence(ctx, bucket, Wanted::of(call), error).await),
+    }
 }

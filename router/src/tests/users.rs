@@ -186,10 +186,17 @@ async fn a_refusal_names_the_action_and_does_not_reveal_whether_the_object_exist
 
     let is_secret = r#""StringEquals": {"s3:ExistingObjectTag/level": "secret"}"#;
     let read = |effect, condition| statement(effect, "s3:GetObject", "photos/*", condition);
-    world.set_user_policy(&world.bob, &[read("Allow", ""), read("Deny", is_secret)]).await;
+    let write = statement("Allow", "s3:PutObject", "photos/*", "");
+    world.set_user_policy(&world.bob, &[write, read("Allow", ""), read("Deny", is_secret)]).await;
 
     for uri in ["/photos/k", "/photos/absent"] {
-        let refusal = world.get(uri).by(&world.bob).await.refused(403, "AccessDenied");
-        assert!(refusal.tag("Message").unwrap().contains("to perform s3:GetObject on"), "{uri}");
+        for request in [world.get(uri), world.put("/photos/copy").header("x-amz-copy-source", uri)]
+        {
+            let refusal = request.by(&world.bob).await.refused(403, "AccessDenied");
+            assert!(
+                refusal.tag("Message").unwrap().contains("to perform s3:GetObject on"),
+                "{uri}"
+            );
+        }
     }
 }

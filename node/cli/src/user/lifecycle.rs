@@ -102,11 +102,14 @@ pub async fn run(client: &Client, command: Command, output: Output) -> Result<()
         }
         Command::Link { name, issuer, subject } => {
             link(&name, Some(admin::SsoAccount { issuer, subject })).await?;
-            done(&name, "is linked to this SSO account")
+            done(&name, "is linked to this SSO account, and must sign in again")
         }
         Command::Unlink { name } => {
             link(&name, None).await?;
-            done(&name, "has no SSO account")
+            done(
+                &name,
+                "has no SSO account; a Deny on jwt:sub or jwt:iss no longer applies to its access keys and share links",
+            )
         }
     }
 }

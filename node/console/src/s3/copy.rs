@@ -1,17 +1,20 @@
 //! Copies that keep the settings of their source. CopyObject inherits only metadata and tags, so the
 //! rest is sent as headers. Policies then judge them, and S3 refuses a copy that cannot have them.
 
+use axum::http::response::Parts;
 use axum::http::{Method, StatusCode};
 use vaultaire_router::attributes::url_encode;
 use vaultaire_router::encryption::{ALGORITHM, KMS_KEY};
 use vaultaire_router::http_date;
-use vaultaire_router::object_lock::{HOLD, LocksHidden, MODE, UNTIL};
+use vaultaire_router::object_lock::{HOLD, LocksHidden, LocksUnconfirmed, MODE, UNTIL};
 
 use crate::html::parts::link;
 use crate::problem::{Outcome, Problem};
 use crate::s3::{S3, S3Request};
 
 const KMS: &str = "aws:kms";
+
+const LOCKS_UNREADABLE: &str = "The copy must keep the Object Lock settings of its source. Reading them needs `s3:GetObjectRetention` and `s3:GetObjectLegalHold`, in an adopted bucket also for the access key of the source bucket.";
 
 #[derive(Clone, Copy, Debug)]
 pub enum CopyPurpose {
@@ -30,14 +33,14 @@ impl S3 {
         purpose: CopyPurpose,
     ) -> Outcome<S3Request<'_>> {
         let head = self.object(Method::HEAD, bucket, key, "").version(version).send().await?;
-        let has_hidden_locks = head.extensions().get::<LocksHidden>().is_some();
-        if has_hidden_locks && matches!(purpose, CopyPurpose::Replace { .. }) {
-            return Err(Problem::forbidden(
-                "The copy must keep the Object Lock settings of its source. Reading them needs `s3:GetObjectRetention` and `s3:GetObjectLegalHold`.",
-            ));
+        let head = head.into_parts().0;
+        if matches!(purpose, CopyPurpose::Replace { .. })
+            && !self.shows_all_locks(&head, (bucket, key, version)).await?
+        {
+            return Err(Problem::forbidden(LOCKS_UNREADABLE));
         }
 
-        let headers = head.into_parts().0.headers;
+        let headers = head.headers;
         let value = |name: &str| {
             headers
                 .get(name)
@@ -63,6 +66,33 @@ impl S3 {
         let copy =
             self.object(Method::PUT, to_bucket, to_key, "").header("x-amz-copy-source", &source);
         Ok(inherited.into_iter().fold(copy, |copy, name| copy.header(name, &value(name))))
+    }
+
+    /// A response to HEAD omits the locks that its sender may not read, and does not say so.
+    async fn shows_all_locks(
+        &self,
+        head: &Parts,
+        (bucket, key, version): (&str, &str, &str),
+    ) -> Outcome<bool> {
+        if head.extensions.get::<LocksHidden>().is_some() {
+            return Ok(false);
+        }
+
+        // Only a version can be locked.
+        let is_version = head.headers.contains_key("x-amz-version-id");
+        if !is_version || head.extensions.get::<LocksUnconfirmed>().is_none() {
+            return Ok(true);
+        }
+
+        let no_lock = [StatusCode::BAD_REQUEST, StatusCode::NOT_FOUND, StatusCode::NOT_IMPLEMENTED];
+        for lock in ["retention", "legal-hold"] {
+            match self.object(Method::GET, bucket, key, lock).version(version).send().await {
+                Err(problem) if problem.status == StatusCode::FORBIDDEN => return Ok(false),
+                Err(problem) if !no_lock.contains(&problem.status) => return Err(problem),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(true)
     }
 
     /// False also for a user who may not read the default. The copy then keeps its source's encryption.

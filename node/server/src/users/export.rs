@@ -104,6 +104,9 @@ pub struct BucketRights {
     /// Whether its own public access block lets a policy make it public. That is for each cluster to say.
     #[serde(skip)]
     pub may_be_public: bool,
+    /// Whether ACLs grant access to it here. They are not exported.
+    #[serde(skip)]
+    pub has_acls: bool,
 }
 
 /// An [`SsoAccount`] in the file.
@@ -124,6 +127,7 @@ pub struct History {
     pub memberships: BTreeMap<String, Times>,
     pub groups: BTreeMap<String, Times>,
     pub keys: BTreeMap<String, Times>,
+    /// The status of a bucket's policy changes when the bucket is deleted.
     #[serde(default)]
     pub bucket_policies: BTreeMap<String, Times>,
     /// The SSO accounts of deleted users, which must not sign in again.
@@ -289,7 +293,7 @@ impl Rights {
 
         let names = rights.read_users(catalog).await?;
         rights.read_keys(ctx, &names).await?;
-        rights.read_buckets(catalog, &names).await?;
+        rights.read_buckets(ctx, &names).await?;
         Ok(rights)
     }
 
@@ -357,7 +361,8 @@ impl Rights {
         Ok(())
     }
 
-    async fn read_buckets(&mut self, catalog: &dyn Catalog, names: &Names) -> Result<(), Error> {
+    async fn read_buckets(&mut self, ctx: &AdminContext, names: &Names) -> Result<(), Error> {
+        let catalog = ctx.proposer.catalog();
         let mut after = None;
         for _ in 0..PAGES_MAX {
             let page = queries::buckets(catalog, FRESH, after, String::new(), PAGE).await?;
@@ -371,6 +376,7 @@ impl Rights {
                     policy: extras.policy,
                     cors: extras.cors.into_iter().map(Cors::from).collect(),
                     quota: extras.quota.into(),
+                    has_acls: ctx.s3.acls_apply(&row),
                     may_be_public: extras.public_access.is_some_and(|block| !block.block_policies),
                 };
                 self.buckets.insert(row.name.to_string(), rights);
@@ -384,6 +390,7 @@ impl Rights {
         self.users.retain(|name, _| !is_local(name));
         self.history.users.retain(|name, _| !is_local(name));
         self.keys.retain(|_, key| !is_local(&key.user));
+        self.history.bucket_policies.retain(|name, _| self.buckets.contains_key(name));
         self
     }
 }

@@ -105,7 +105,7 @@ impl Plan {
                 let why = format!(
                     "the policy of bucket {bucket} still names the deleted user: remove the name, and import again"
                 );
-                self.tell(format!("user {name}"), Outcome::LeftOut, &why);
+                self.require_action(format!("user {name}"), &why);
                 file.keys.retain(|_, key| key.user != name);
             } else {
                 self.user(&name, &wanted, &file, here)?;
@@ -392,10 +392,12 @@ fn refuse_conflicts(file: &Rights, here: &Rights) -> Result<(), Error> {
     });
     refuse(conflicts.collect(), "Delete it on one side with `vaultaire access-key delete`")?;
 
-    refuse(
-        account_conflicts(file, here),
-        "If they are the same person, use `vaultaire user link` or `unlink` and export again; otherwise delete one of the users",
-    )
+    let advice = if file.history.is_recorded {
+        "If they are the same person, use `vaultaire user link` and export again; otherwise delete one of the users"
+    } else {
+        "Exports of earlier releases contain no SSO accounts: upgrade all nodes of the source, and export again"
+    };
+    refuse(account_conflicts(file, here), advice)
 }
 
 /// An SSO user is identified by its account. A namesake must not get its permissions, nor the reverse.

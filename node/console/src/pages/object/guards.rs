@@ -31,7 +31,9 @@ pub async fn section(
     };
     let may_tag = permissions.on_object(tag_actions, key).await?;
     let may_retain = permissions.on_object(&["s3:PutObjectRetention"], key).await?;
-    let may_hold = permissions.on_object(&["s3:PutObjectLegalHold"], key).await?;
+    // The button depends on the present state, which only those who may read it are told.
+    let may_hold =
+        permissions.on_object(&["s3:PutObjectLegalHold", "s3:GetObjectLegalHold"], key).await?;
 
     let tagging = on_object(visit, Method::GET, "tagging").xml().await;
     let can_lock = visit.s3.bucket(Method::GET, visit.bucket(), "object-lock").send().await.is_ok();

@@ -4,9 +4,14 @@ use vaultaire_proto::policy::Policy;
 
 use super::deletions::{DELETED_HERE, supersedes};
 use super::grants::CHANGED_HERE;
+use super::statements::Statements;
 use super::{Plan, Step, asks_for_number, compare, times};
 use crate::admin::import_users_response::Outcome;
-use crate::users::export::{BucketRights, History};
+use crate::users::export::{BucketRights, History, Times};
+
+const BUCKET_DELETED_HERE: &str = "it is the policy of a bucket that was deleted here; --restore-deleted applies it to the new one";
+
+const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of this cluster: review them, and change the policy here yourself";
 
 impl Plan {
     pub(super) fn bucket_policy(
@@ -15,29 +20,59 @@ impl Plan {
         (wanted, exported): (&String, &History),
         (found, own): (&BucketRights, &History),
     ) {
-        let Some(outcome) = compare(wanted, &found.policy) else { return };
         let subject = format!("policy of bucket {bucket}");
         let there = times(&exported.bucket_policies, bucket);
         let local = times(&own.bucket_policies, bucket);
-
         let at_ms = if wanted.is_empty() { there.deleted_ms } else { there.changed_ms };
-        let step = Step::BucketPolicy { name: bucket.to_owned(), policy: wanted.clone(), at_ms };
+        let is_later = at_ms > local.changed_ms;
+        let step = |policy, at_ms| Step::BucketPolicy { name: bucket.to_owned(), policy, at_ms };
 
-        match outcome {
-            Outcome::OnlyHere if supersedes(there, local) => {
-                self.change(subject, Outcome::Deleted, "", step);
-            }
-            Outcome::Added if supersedes(local, there) => {
-                self.tell(subject, Outcome::LeftOut, DELETED_HERE);
-            }
-            Outcome::Replaced if exported.is_recorded && local.changed_ms > there.changed_ms => {
-                self.tell(subject, Outcome::LeftOut, CHANGED_HERE);
-            }
-            _ => match unfit(bucket, wanted, found) {
-                Some(why) => self.tell(subject, Outcome::LeftOut, &why),
-                None => self.change(subject, outcome, "", step),
-            },
+        let outcome = match compare(wanted, &found.policy) {
+            // The time is stored even if nothing changes, so that an older export cannot undo it.
+            None if is_later => return self.steps.push((subject, step(wanted.clone(), at_ms))),
+            None => return,
+            Some(Outcome::OnlyHere) if is_later => Outcome::Deleted,
+            Some(Outcome::OnlyHere) => return self.tell(subject, Outcome::OnlyHere, ""),
+            Some(outcome) => outcome,
+        };
+        if let Some(why) = superseded(outcome, (there, exported.is_recorded), local) {
+            return self.tell(subject, Outcome::LeftOut, why);
         }
+
+        let old = Statements::parse(&found.policy);
+        let new = Statements::parse(wanted);
+        if let Some(why) = unfit(bucket, wanted, found) {
+            let is_revocation =
+                is_later && old.iter().any(|one| !one.is_deny() && !new.includes(one));
+            if is_revocation {
+                let note = format!(
+                    "{why}; it revokes an Allow that stays in effect until you change the policy here"
+                );
+                return self.require_action(subject, &note);
+            }
+            return self.tell(subject, Outcome::LeftOut, &why);
+        }
+
+        if found.has_acls && old.iter().any(|one| one.is_deny() && !new.includes(one)) {
+            return self.require_action(subject, LIMITS_ACLS);
+        }
+        self.change(subject, outcome, "", step(wanted.clone(), at_ms));
+    }
+}
+
+/// Why a later event in this cluster keeps the policy of the export out.
+fn superseded(
+    outcome: Outcome,
+    (there, is_recorded): (Times, bool),
+    local: Times,
+) -> Option<&'static str> {
+    match outcome {
+        Outcome::Added if local.status_changed_ms > there.changed_ms => Some(BUCKET_DELETED_HERE),
+        Outcome::Added if supersedes(local, there) => Some(DELETED_HERE),
+        Outcome::Replaced if is_recorded && local.changed_ms > there.changed_ms => {
+            Some(CHANGED_HERE)
+        }
+        _ => None,
     }
 }
 

@@ -68,7 +68,7 @@ impl Statements {
         to_json(&Document { version: Some(VERSION.to_owned()), statement })
     }
 
-    fn includes(&self, other: &Statement) -> bool {
+    pub fn includes(&self, other: &Statement) -> bool {
         self.iter().any(|one| one.covers(other) && one.written.has_principals_of(&other.written))
     }
 }

@@ -357,6 +357,40 @@ fn the_later_change_of_a_bucket_policy_wins() {
 }
 
 #[test]
+fn a_new_bucket_does_not_get_the_policy_of_a_deleted_one() {
+    let file = with_bucket_policy(&json!({ "AWS": "arn:aws:iam::1:user/bob" }), 10);
+    let mut here = with_bucket("ann", &Value::Null);
+    let recreated = Times { changed_ms: 20, status_changed_ms: 20, ..Times::default() };
+    here.history.bucket_policies.insert("photos".into(), recreated);
+
+    assert!(order(&file, &here).is_empty());
+    assert!(order(&here, &file).is_empty(), "the surviving bucket loses its policy");
+}
+
+#[test]
+fn a_deletion_of_a_bucket_policy_is_stored_where_there_is_none() {
+    let deleted = with_bucket_policy(&Value::Null, 20);
+    let plan = Plan::new(&deleted, &with_bucket("ann", &Value::Null)).unwrap();
+
+    assert!(plan.differences.is_empty(), "{plan:?}");
+    assert!(matches!(plan.steps[..], [(_, Step::BucketPolicy { at_ms: 20, .. })]), "{plan:?}");
+}
+
+#[test]
+fn a_skipped_revocation_and_a_deny_that_limits_acls_need_action() {
+    let mut here = with_bucket_policy(&json!({ "AWS": "arn:aws:iam::1:user/bob" }), 10);
+    let by_number = with_bucket_policy(&json!({ "AWS": "17" }), 20);
+    assert_eq!(needing_action(&Plan::new(&by_number, &here).unwrap()), ["policy of bucket photos"]);
+
+    let bucket = here.buckets.get_mut("photos").unwrap();
+    bucket.policy = bucket.policy.replace("Allow", "Deny");
+    bucket.has_acls = true;
+    let plan = Plan::new(&with_bucket_policy(&Value::Null, 20), &here).unwrap();
+    assert!(plan.steps.is_empty(), "{plan:?}");
+    assert_eq!(needing_action(&plan), ["policy of bucket photos"]);
+}
+
+#[test]
 fn a_user_who_exists_only_here_keeps_the_deny_that_limits_a_public_bucket() {
     let mut here = with_grants("", "limited", 10);
     here.groups.insert("limited".into(), READ.replace("Allow", "Deny"));
