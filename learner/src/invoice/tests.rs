@@ -316,10 +316,7 @@ fn what_cannot_be_compared_says_why() {
     assert_has(&told(&bill[..bill.len() - 12]), "column count");
     assert_has(&told("Service,Total\nS3,5\n"), "is not a bill");
     assert_has(&told("PK\x03\x04"), "`unzip`");
-    assert_has(
-        &compared(&bill, "azure-eastus", &[]).unwrap_err().to_string(),
-        "is one of Amazon S3",
-    );
+    assert_has(&compared(&bill, "azure-eastus", &[]).unwrap_err().to_string(), "is from Amazon S3");
     let mixed = read(&[("a", bill.as_bytes()), ("b", include_bytes!("samples/azure.parquet"))]);
     assert_has(&mixed.unwrap_err().to_string(), "of one provider");
 }

@@ -84,7 +84,7 @@ fn a_quote_without_an_end_hides_no_lines() {
     let log = read(&rows(20, 5, 20)).unwrap();
     assert_eq!((log.accesses.len(), log.stats.garbage), (40, 7));
     let wanted =
-        "7 of 47 lines are not accesses and were skipped, because a quote in it has no end";
+        "7 of 47 lines are not accesses and were skipped, because it has an unclosed quote";
     assert!(warnings(&log).contains(wanted), "{}", warnings(&log));
     let found = told(&rows(20, 90, 0));
     assert!(found.contains("92 of 112 lines cannot be read"), "{found}");
