@@ -44,7 +44,7 @@ pub fn html(findings: Findings<'_>) -> String {
     };
     let policies = report.map(policies::html).unwrap_or_default();
     document(
-        "What would you save?",
+        "Savings estimate",
         &(advice::html(advice).into_string() + &policies + &footer.into_string()),
     )
 }

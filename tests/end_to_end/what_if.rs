@@ -41,7 +41,7 @@ fn a_log_is_simulated_and_its_decisions_are_written() {
     let found =
         json(&["simulate", "--log", &log, "--json", "--decisions", &decisions, "--report", &page]);
     let page = fs::read_to_string(page).expect("it was written");
-    assert!(page.contains("<h2>What to do</h2>") && page.contains("<svg"), "{page}");
+    assert!(page.contains("<h2>Recommendations</h2>") && page.contains("<svg"), "{page}");
     let guarded = &found["policies"]["guarded"];
     for told in ["budget_nanousd", "excess_nanousd", "switching_nanousd"] {
         assert!(guarded[told].is_object(), "{told}: {guarded}");

@@ -15,7 +15,7 @@ pub fn html(advice: &Advice) -> Markup {
     html! {
         (header(advice))
         section {
-            h2 { "What to do" }
+            h2 { "Recommendations" }
             @if advice.actions.is_empty() { p { (advice.nothing_to_do()) } }
             ol.actions {
                 @for (place, one) in advice.actions.iter().enumerate() { (action(advice, one, place)) }
@@ -35,23 +35,23 @@ fn header(advice: &Advice) -> Markup {
         header {
             @if saving > 0 {
                 h1.headline {
-                    b { (rounded(saving)) } " a month less in the coming year"
-                    @if advice.logged.is_none() { ", if nobody reads" }
+                    b { (rounded(saving)) } " estimated monthly savings over the next 12 months"
+                    @if advice.logged.is_none() { ", assuming no reads" }
                 }
             } @else {
-                h1 { "What would you save?" }
+                h1 { "Savings estimate" }
             }
             p.lead {
                 (grouped(advice.objects.into())) " objects in "
                 @match &buckets[..] { [only] => { bdi { (only) } }, _ => { (buckets.len()) " buckets" } }
-                " cost " (money(advice.paid.month_nanousd)) " a month at " (advice.provider)
+                " cost " (money(advice.paid.month_nanousd)) " per month at " (advice.provider)
                 @if let Some(logged) = &advice.logged {
                     ", on average from " (Date::of_day(logged.charge_from / DAY_S))
                     " until " (Date::of_day(logged.until.saturating_sub(1) / DAY_S))
                 }
                 "."
                 @let besides: i128 = advice.besides.iter().map(|beside| beside.month_nanousd).sum();
-                @if besides > 0 { " Up to " (money(besides)) " a month is spent on other charges." }
+                @if besides > 0 { " Up to " (money(besides)) " per month is spent on other charges." }
             }
         }
     }
@@ -64,9 +64,9 @@ fn action(advice: &Advice, action: &Action, place: usize) -> Markup {
             h3 {
                 span {
                     (place + 1) ". " bdi { (action.title) }
-                    small { @if action.needs_vaultaire { "Needs Vaultaire" } @else { "Requires only " (advice.provider) } }
+                    small { @if action.needs_vaultaire { "Requires Vaultaire" } @else { "Requires only " (advice.provider) } }
                 }
-                b { (action.amount_in_words()) small { "a month" } }
+                b { (action.amount_in_words()) small { "per month" } }
             }
             p { (action.details) }
             details open[place == 0] {
@@ -81,11 +81,11 @@ fn rules(advice: &Advice) -> Markup {
     let Some(file) = advice.rules_json() else { return html! {} };
     html! {
         section {
-            h2 { "The lifecycle rules" }
-            p { "The provider applies them automatically. Amounts are per month over the coming year." }
+            h2 { "Recommended lifecycle rules" }
+            p { "The provider applies them automatically. Amounts are monthly averages over the next 12 months." }
             @if !advice.rules.is_empty() {
                 table.named.folded.worded {
-                    tr { th { "Prefix" } th { "New rule" } th { "Costs" } th { "Saves" } }
+                    tr { th { "Prefix" } th { "New rule" } th { "Cost" } th { "Savings" } }
                     @for row in advice.rules.iter().take(RULES_MAX) {
                         tr {
                             th { bdi { (row.rule.bucket) "/" (row.rule.prefix) } }
@@ -98,7 +98,7 @@ fn rules(advice: &Advice) -> Markup {
             }
             @if advice.rules.len() > RULES_MAX { p { "And " (advice.rules.len() - RULES_MAX) " more." } }
             details {
-                summary { "The file, as --rules writes it" }
+                summary { "Lifecycle configuration (the output of --rules)" }
                 @if !advice.change.present.is_given { p { "This file replaces the existing rules. Pass those with --lifecycle to keep them." } }
                 pre { code { (file) } }
             }
@@ -110,11 +110,11 @@ fn unread(advice: &Advice) -> Markup {
     html! {
         @if !advice.unread.is_empty() {
             section {
-                h2 { "If nobody reads" }
-                p { "An inventory does not show reads. The table shows what moving everything \
-                    would save, and the reads that would cancel the saving." }
+                h2 { "Savings assuming no reads" }
+                p { "An inventory does not show reads. The table shows the savings from transitioning \
+                    all objects, and the read volume at which retrieval fees cancel those savings." }
                 table.named.folded.worded {
-                    tr { th { "Storage class" } th { "Break-even at" } th { "Saves a month" } th { "Costs once" } }
+                    tr { th { "Storage class" } th { "Break-even at" } th { "Monthly savings" } th { "One-time cost" } }
                     @for tier in &advice.unread {
                         tr {
                             th { (tier.storage_class) }
@@ -128,8 +128,8 @@ fn unread(advice: &Advice) -> Markup {
         }
         @if let Some(command) = advice.log_command() {
             section {
-                h2 { "Find out what is read" }
-                p { "This writes an access log into LOGS, which the provider must be allowed to write to. After a month, run the same with --log." }
+                h2 { "Enable access logging" }
+                p { "This command enables server access logging to the bucket LOGS, which must allow log delivery. After a month, repeat the estimate with --log." }
                 pre { code { (command) } }
             }
         }
@@ -141,10 +141,10 @@ fn paid(advice: &Advice) -> Markup {
         section {
             h2 { "Current costs" }
             table.named {
-                tr { th { "For" } th { "A month" } }
+                tr { th { "Charge type" } th { "Monthly cost" } }
                 tr {
                     th {
-                        @if advice.logged.is_some() { "storing, writing, reading and moving objects" } @else { "storing objects" }
+                        @if advice.logged.is_some() { "Storage, requests, retrievals and transitions" } @else { "Storage" }
                         @if let Some(assumed) = advice.assumed_classes() { small { (assumed) } }
                     }
                     td { (money(advice.paid.month_nanousd)) }
@@ -163,7 +163,7 @@ fn bill(comparison: &Comparison) -> Markup {
             h2 { "Comparison with the actual bill" }
             p { "From " (Date::of_day(comparison.from / DAY_S)) " until " (Date::of_day(comparison.until.saturating_sub(1) / DAY_S)) ", with the largest difference first." }
             table.named {
-                tr { th { "For" } th { "Billed" } th { "Computed" } }
+                tr { th { "Charge type" } th { "Billed" } th { "Estimated" } }
                 @for line in &comparison.lines {
                     tr {
                         th { bdi { (line.what) } @if let Some(why) = &line.why { small { (why) } } }
@@ -171,7 +171,7 @@ fn bill(comparison: &Comparison) -> Markup {
                         td { (money(line.computed_nanousd)) }
                     }
                 }
-                tr { th { "everything" } td { (money(comparison.billed_nanousd)) } td { (money(comparison.computed_nanousd)) } }
+                tr { th { "Total" } td { (money(comparison.billed_nanousd)) } td { (money(comparison.computed_nanousd)) } }
             }
             @for note in &comparison.notes { p { (note) } }
         }

@@ -24,7 +24,7 @@ const OPTIMUM: &str = "optimum";
 pub fn html(report: &Report) -> String {
     let bills = bills(report);
     let mut page =
-        section("What other policies would have saved", &escaped(&report.in_words().join(" ")), "");
+        section("Comparison of tiering policies", &escaped(&report.in_words().join(" ")), "");
     let costs = over_time(report, &bills);
     page += &section(
         "Cost over time",
@@ -32,19 +32,19 @@ pub fn html(report: &Report) -> String {
         &costs,
     );
     page += &section(
-        "Saving over time",
-        "Compared with current costs. Savings start below zero, because moves are paid for first. \
+        "Savings over time",
+        "Compared with current costs. Savings start below zero, because transitions are charged first. \
          A policy has broken even where its line stays above zero.",
         &savings(report, &bills),
     );
     page += &section(
-        "Where the money goes",
-        "Cost by type of charge; the most expensive is as wide as the page.",
+        "Cost by charge type",
+        "Bars are scaled to the most expensive policy.",
         &kinds(report, &bills),
     );
     if report.today.by_bucket.len() > 1 {
         page += &section(
-            "Where the saving comes from",
+            "Savings by bucket",
             "Each bucket's cost under the best policy shown, compared with its current cost.",
             &buckets(report),
         );
@@ -57,7 +57,7 @@ pub fn html(report: &Report) -> String {
             &calibration,
         );
     }
-    page += &section("All figures", "", &table(report, &bills).into_string());
+    page += &section("Summary by policy", "", &table(report, &bills).into_string());
     page
 }
 
@@ -92,9 +92,9 @@ fn bills(report: &Report) -> Vec<(&str, usize, &Bill)> {
 /// When moves have paid for themselves.
 fn paid_back(saving: Saving) -> String {
     match saving.pays_back_after_days {
-        Some(0) => "saves from the first day on".to_owned(),
-        Some(after) => format!("has paid for itself after {}", days(after)),
-        None => "has not paid for itself by the end".to_owned(),
+        Some(0) => "breaks even on the first day".to_owned(),
+        Some(after) => format!("breaks even after {}", days(after)),
+        None => "does not break even in this period".to_owned(),
     }
 }
 
@@ -153,11 +153,14 @@ fn buckets(report: &Report) -> String {
         }
     });
     let names = ["cost of the optimum", "missed savings", "saved"];
-    let mut text = format!("<p>Under {}.</p>\n", escaped(name));
+    let mut text = format!("<p>Policy: {}.</p>\n", escaped(name));
     text += &bars::stacked(&names, &rows.collect::<Vec<_>>());
     if buckets.len() > BUCKETS_MAX {
         let others = buckets.len() - BUCKETS_MAX;
-        let _ = writeln!(text, "<p>And {others} smaller buckets: --json has them all.</p>");
+        let _ = writeln!(
+            text,
+            "<p>Not shown: {others} smaller buckets. The output of --json includes them.</p>"
+        );
     }
     text
 }
@@ -188,15 +191,15 @@ fn table(report: &Report, bills: &[(&str, usize, &Bill)]) -> Markup {
         table.named.folded {
             tr {
                 th { "Policy" }
-                th { "Cost of " (days(report.days())) }
-                th { "Saved a month" }
-                th { "Saved" }
-                th { "Of the optimum" }
+                th { "Cost over " (days(report.days())) }
+                th { "Monthly savings" }
+                th { "Savings" }
+                th { "Ratio to optimum" }
             }
             @for (name, _, bill) in bills {
                 @let saving = report.saving(bill);
                 tr {
-                    th { (name) small { (in_words(name)) @if policies::needs_vaultaire(name) { " It needs Vaultaire." } } }
+                    th { (name) small { (in_words(name)) @if policies::needs_vaultaire(name) { " Requires Vaultaire." } } }
                     td { (dollars(bill.total_nanousd)) }
                     td { (money(saving.month_nanousd)) }
                     td { (share(saving.total_nanousd, today)) }
@@ -210,9 +213,9 @@ fn table(report: &Report, bills: &[(&str, usize, &Bill)]) -> Markup {
 /// What a line of the plots stands for.
 fn in_words(name: &str) -> &'static str {
     match name {
-        TODAY => "Objects stay where they are, or move as they do today.",
-        ALL_HOT => "As if everything were in the hot tier.",
-        OPTIMUM => "The lowest possible cost, with perfect foresight.",
+        TODAY => "The current storage classes and lifecycle rules.",
+        ALL_HOT => "All data is stored in the hot tier.",
+        OPTIMUM => "The lowest possible cost if all future requests were known.",
         policy => policies::in_words(policy),
     }
 }

@@ -68,12 +68,14 @@ pub fn content(page: &SavingsPage<'_>) -> String {
     let savings = page.savings.map(|savings| savings.clone().enlarged(Demonstration::SCALE));
     let moving_bytes = page.moving_bytes.saturating_mul(Demonstration::SCALE.into());
     let enlarged = SavingsPage { savings: savings.as_ref(), moving_bytes, ..*page };
-    let waiting = html! { header { h1 { "No data yet" } p { "The first figures come after the first day." } } };
+    let waiting =
+        html! { header { h1 { "No data yet" } p { "Savings appear after the first day." } } };
     made_up(demonstration).into_string() + &body(&enlarged, waiting)
 }
 
 fn body(page: &SavingsPage<'_>, without_figures: Markup) -> String {
-    let in_progress = section("Moves in progress", "", &moves::in_progress(page).into_string());
+    let in_progress =
+        section("Transitions in progress", "", &moves::in_progress(page).into_string());
     match page.savings.filter(|savings| !savings.days.is_empty()) {
         Some(savings) => figures(savings) + &in_progress + &footer(savings).into_string(),
         None => without_figures.into_string() + &in_progress,
@@ -83,9 +85,9 @@ fn body(page: &SavingsPage<'_>, without_figures: Markup) -> String {
 fn made_up(demonstration: Demonstration) -> Markup {
     html! {
         p.warning {
-            "This is a " b { (demonstration) } ". Time and amounts are simulated: a day takes \
-                seconds, and sizes and amounts are shown "
-            (grouped(Demonstration::SCALE.into())) " times as large as they are."
+            "This is a " b { (demonstration) } ". The workload and the clock are simulated. \
+                Sizes and costs are multiplied by "
+            (grouped(Demonstration::SCALE.into())) "."
         }
     }
 }
@@ -93,8 +95,8 @@ fn made_up(demonstration: Demonstration) -> Markup {
 fn figures(savings: &Savings) -> String {
     let mut text = headline(savings).into_string();
     text += &section(
-        "Over time",
-        "Actual cost, compared with keeping everything in the hot tier.",
+        "Cumulative cost",
+        "Cost with tiering, compared with the baseline of storing all data in the hot tier.",
         &over_time(savings),
     );
     if !savings.tiers.is_empty() {
@@ -102,17 +104,18 @@ fn figures(savings: &Savings) -> String {
     }
     if !savings.buckets.is_empty() {
         text += &section(
-            "Buckets",
-            "In live buckets, objects move within the risk budget. In watched buckets (shadow mode), nothing moves.",
+            "Savings by bucket",
+            "In live mode, objects transition between tiers, and the risk budget limits the extra cost if \
+             forecasts are wrong. In shadow mode, no objects transition, and savings are estimates.",
             &buckets(savings).into_string(),
         );
     }
-    text += &section("Planned moves", "", &moves::best(savings).into_string());
+    text += &section("Planned transitions", "", &moves::best(savings).into_string());
     if !savings.moved.is_empty() {
         text += &section(
-            "Moved last",
-            "Each object moved to the tier with the lowest expected cost. The command vaultaire \
-             explain shows the forecast.",
+            "Recent transitions",
+            "Each object moved to the tier with the lowest expected cost. To see an object's forecast, \
+             run <code>vaultaire explain</code>.",
             &moves::table(savings, &savings.moved).into_string(),
         );
     }
@@ -130,26 +133,37 @@ fn headline(savings: &Savings) -> Markup {
         header {
             h1.headline { b { (rounded(of_month.abs())) } " " (outcome(of_month)) " in " (month_in_words(month)) }
             @if of_month < 0 {
-                p.warning { "Moves have cost more than they saved: they are paid at once, and save with time." }
+                p.warning { "Fees exceeded storage savings in this month. Transitions are charged immediately, and savings accrue over time." }
             }
             p {
                 (money(all.abs())) " " (outcome(all)) " since " (Date::of_day(savings.from / DAY_S))
-                ", every fee counted. That is " (share(all.abs(), all_hot))
-                " of what everything would have cost in the hot tier."
+                ", net of request, transition and retrieval fees. That is " (share(all.abs(), all_hot))
+                " of the cost of storing all data in the hot tier. " (earlier_net_cost(of_month, all))
             }
             @if savings.owed > 0 {
                 @let left = all - i128::from(savings.owed);
                 p {
-                    (money(savings.owed.into())) " is still owed for minimum storage durations. If everything were deleted now, "
-                    (money(left.abs())) " would be " (outcome(left)) ", or " (share(left.abs(), all_hot)) "."
+                    "Deleting all objects now would incur " (money(savings.owed.into()))
+                    " in early deletion fees for minimum storage durations. The result would be "
+                    (money(left.abs())) " " (outcome(left)) " (" (share(left.abs(), all_hot)) ")."
                 }
             }
             @if savings.unpriced_objects > 0 {
                 p.warning {
-                    "Sent to a tier without a price, and counted in the tier before it: "
+                    "In a tier without a price, and therefore priced as in the previous tier: "
                     (number_of(savings.unpriced_objects, "object")) "."
                 }
             }
+        }
+    }
+}
+
+/// Explains why the last month's savings exceed the total. Empty if they do not.
+pub fn earlier_net_cost(of_month: i128, total: i128) -> Markup {
+    html! {
+        @if of_month > 0 && total < of_month {
+            "The total includes " (rounded(of_month - total))
+            " of extra cost in earlier months, when fees exceeded storage savings."
         }
     }
 }
@@ -160,7 +174,7 @@ fn saved<'a>(days: impl IntoIterator<Item = &'a Day>) -> i128 {
 }
 
 fn outcome(saved: i128) -> &'static str {
-    if saved < 0 { "lost" } else { "saved" }
+    if saved < 0 { "extra cost" } else { "saved" }
 }
 
 /// For example `December 2026` for `2026-12`.
@@ -183,14 +197,14 @@ fn over_time(savings: &Savings) -> String {
         Line { name: format!("{name}: {}", money(total)), colour, points: series.points() }
     };
     let mut lines = vec![
-        line("everything hot", ALL_HOT_COLOUR, |day| day.all_hot),
-        line("paid", PAID_COLOUR, |day| day.paid),
+        line("Baseline (hot tier only)", ALL_HOT_COLOUR, |day| day.all_hot),
+        line("With tiering", PAID_COLOUR, |day| day.paid),
     ];
     // The optimum is known only for the whole period, so it is drawn as a dot at its end.
     let last = (savings.compared / DAY_S).saturating_sub(savings.from / DAY_S) as f64;
     let until = Date::of_day(savings.compared / DAY_S);
     lines.extend(savings.least.map(|least| Line {
-        name: format!("the optimum until {until}: {}", money(least.into())),
+        name: format!("Optimum through {until}: {}", money(least.into())),
         colour: LEAST_COLOUR,
         points: vec![(last, least as f64 / 1e9)],
     }));
@@ -203,11 +217,11 @@ fn buckets(savings: &Savings) -> Markup {
     buckets.sort_by_key(|(_, bucket)| Reverse(bucket.all_hot));
     html! {
         table.named.folded {
-            tr { th { "Bucket" } th { "Moves" } th { "Saved" } th { "Risked" } th { "Budget" } }
+            tr { th { "Bucket" } th { "Mode" } th { "Net savings" } th { "Risk budget used" } th { "Risk budget" } }
             @for (name, bucket) in buckets.iter().take(BUCKETS_MAX) {
                 tr {
                     th { bdi { (name) } }
-                    td { @if bucket.live { "live" } @else { "watched" } }
+                    td { @if bucket.live { "Live" } @else { "Shadow" } }
                     td { (money(i128::from(bucket.all_hot) - i128::from(bucket.paid))) }
                     @if bucket.live {
                         td { (money(bucket.risked.into())) }
@@ -225,7 +239,7 @@ fn buckets(savings: &Savings) -> Markup {
 
 /// Says how many rows a table leaves out.
 fn omitted(all: usize, shown: usize, what: &str) -> Markup {
-    html! { @if all > shown { p { "And " (number_of((all - shown) as u64, what)) "." } } }
+    html! { @if all > shown { p { "Not shown: " (number_of((all - shown) as u64, what)) "." } } }
 }
 
 fn number_of(number: u64, what: &str) -> String {
@@ -244,11 +258,11 @@ fn getting_started() -> Markup {
             pre { code { "vaultaire tier prices " span { "aws-us-east-1" } } }
             pre { code { "vaultaire tier price " span { "hot STANDARD" } } }
             pre { code { "vaultaire tier price " span { "cold GLACIER_IR" } } }
-            h2 { "Watch a bucket" }
-            p { "Shadow mode estimates what tiering would save, and moves nothing." }
+            h2 { "Enable shadow mode" }
+            p { "Shadow mode estimates savings without moving objects." }
             // The span keeps an option and its value on one line on phones.
             pre { code { "vaultaire tier bucket BUCKET " span { "--tiers hot,cold" } } }
-            h2 { "Plan now" }
+            h2 { "Run the tiering planner" }
             p { "Otherwise the tiering planner runs on its schedule." }
             pre { code { "vaultaire tier plan" } }
         }
@@ -260,10 +274,10 @@ fn footer(savings: &Savings) -> Markup {
     html! {
         footer {
             p {
-                "Charged until " (last) " by the price book " (savings.book)
+                "Costs through " (last) " are calculated from the price book " (savings.book)
                 ". Free tier allowances are not included."
                 @if savings.least.is_some() {
-                    " The optimum assumes perfect foresight."
+                    " The optimum is the lowest possible cost if all future requests were known."
                 }
             }
         }

@@ -82,12 +82,12 @@ fn a_page_needs_nothing_else_and_believes_no_name() {
     }
     assert!(page.contains("a&lt;b&gt;&amp;&quot;c&quot;") && !page.contains("a<b>"));
     for there in [
-        "<b>$42.00</b> a month less",
+        "<b>$42.00</b> estimated monthly savings",
         "from 2026-01-01 until 2026-01-04",
         "get &gt; a&lt;b&gt;",
-        "It needs Vaultaire.",
-        "learned has paid for itself after 2 days",
-        "adaptive-ttl saves from the first day on",
+        "Requires Vaultaire.",
+        "learned breaks even after 2 days",
+        "adaptive-ttl breaks even on the first day",
         "predicted 0.76 %, observed 0.90 %, 1,000 times",
         "prefers-color-scheme: dark",
     ] {

@@ -24,6 +24,8 @@ pub mod protection;
 pub mod properties;
 pub mod documents;
 pub mod lifecycle;
+pub mod notifications;
+pub mod replication;
 
 // Users.
 pub mod people;

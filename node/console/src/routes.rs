@@ -5,9 +5,9 @@ use futures::future::BoxFuture;
 
 use crate::pages::{
     access_keys, account, activity, adopted, ask, audit, backend, buckets, costs, documents,
-    folder, groups, home, inventories, keys, lifecycle, links, moves, nodes, object, past, people,
-    properties, protection, regions, search, selection, settings, share, storage, tiers, traffic,
-    transfer, upload, urls, user, why,
+    folder, groups, home, inventories, keys, lifecycle, links, moves, nodes, notifications, object,
+    past, people, properties, protection, regions, replication, search, selection, settings, share,
+    storage, tiers, traffic, transfer, upload, urls, user, why,
 };
 use crate::problem::Outcome;
 use crate::request::PageRequest;
@@ -118,6 +118,12 @@ routes! {
         POST "/settings/document" documents::save;
         POST "/settings/lifecycle" lifecycle::add;
         POST "/settings/lifecycle/remove" lifecycle::remove;
+        GET  "/settings/notifications" notifications::show_form;
+        POST "/settings/notifications" notifications::add;
+        POST "/settings/notifications/remove" notifications::remove;
+        GET  "/settings/replication" replication::show_form;
+        POST "/settings/replication" replication::add;
+        POST "/settings/replication/remove" replication::remove;
         POST "/settings/inventory" inventories::add;
         POST "/settings/inventory/end" inventories::end;
 

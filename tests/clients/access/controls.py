@@ -39,6 +39,8 @@ def offered_controls(case):
         ("/settings/ownership", {"ownership": "ObjectWriter"}),
         ("/settings/tags", {"tag": "team", "value": "web"}),
         ("/settings/website", {"enabled": "yes", "index": "index.html"}),
+        ("/settings/notifications", {"webhook": "hook", "events": "s3:ObjectCreated:*"}),
+        ("/settings/replication", {"remote": "us", "to": BUCKET}),
         ("/folder/rename", {"chosen": "a", "to_name": "b"}),
     ):
         viewer.post(path, bucket=BUCKET, seen=seen, confirmed="yes", **fields).says(status=403)

@@ -43,7 +43,7 @@ def offered_tabs(case):
     check(bob.find("Save tags").is_disabled(), "a reader can submit tags")
 
     tabs_with("s3:GetBucketCORS")
-    same(sections(), ["Policy and other configuration", "Delete bucket"], "the sections")
+    same(sections(), ["Bucket policy and CORS", "Delete bucket"], "the sections")
     same(bob.page.locator("tbody th").all_inner_texts(), ["CORS"], "the documents")
 
 

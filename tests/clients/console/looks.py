@@ -14,8 +14,9 @@ PLAIN = """/ /sign-in /account /buckets /links /people /people/groups /storage /
 HERE = {"bucket": BUCKET}
 PAGES = {
     **{path: {} for path in PLAIN}, "/folder": HERE, "/folder/past": HERE, "/object": {**HERE, "key": "notes.txt", "preview": "yes"},
-    "/search": {"text": "IMG_004"}, "/settings": HERE, "/settings/document": {**HERE, "name": "policy", "example": "Another user may read"},
+    "/search": {"text": "IMG_004"}, "/settings": HERE, "/settings/document": {**HERE, "name": "policy", "example": "Read access for another user"},
     "/people/user": {"name": "admin"}, "/people/why": {**HERE, "key": "notes.txt"}, "/storage/backend": {"name": "hot"},
+    "/settings/notifications": HERE, "/settings/replication": HERE,
 }
 TABS_MAX = 120
 FOCUS = """() => {
@@ -39,6 +40,8 @@ def every_page(case):
     region.cli("inventory", "all", "--to", f"s3://{BUCKET}/inventory")
     region.cli("inventory", "now")
     region.cli("gc", "pause")
+    region.cli("webhook", "set", "thumbnails", "--url", region.endpoint.url)
+    case.connect(region, case.region("us"))
     person, faults = Person(case, region).as_operator(), []
     page = person.page
     page.on("console", lambda message: message.type == "error" and faults.append(f"{page.url}: {message.text}"))
@@ -77,7 +80,7 @@ def without_script(case):
     person.click("Copy URL").sees(f"/{BUCKET}/").click("Back to the folder")
     same(region.s3.get_object_tagging(Bucket=BUCKET, Key="new/b.txt")["TagSet"], [{"Key": "team", "Value": "a b"}], "its tags")
     person.click("Settings").fill({"Size limit": "5 GiB"})
-    for form in ("Size limit", "Tiering planner", "Retrieval speed"):
+    for form in ("Size limit", "Tiering planner", "Retrieval tier"):
         person.click("Save", row=form).sees("Saved.")
     same(region.cli("bucket", "quota", BUCKET)["size_bytes_max"], 5 << 30, "the quota")
     for name in ("publicAccessBlock", "ownershipControls", "cors", "encryption", "object-lock", "website", "tagging", "policy"):

@@ -40,10 +40,11 @@ def other_places(case):
     person.click("Home").click(BUCKET).click("k").click("Restore version").click("Delete version…", row="5 B").click("Delete version")
     same([row["Size"] for row in eu.s3.list_object_versions(Bucket=BUCKET)["Versions"]], [3, 3], "the versions")
     person.click("Users").click("Groups and roles")
-    for kind, fields in (("group", {"name": "team"}), ("role", {"name": "team", "users": "admin"})):
+    for kind in ("group", "role"):
         person.page.get_by_text(f"New {kind}").click()
-        for name, text in fields.items():
-            person.page.locator(f"details[open] [name={name}]").fill(text)
+        person.page.locator("details[open] [name=name]").fill("team")
+        if kind == "role":
+            person.field("admin").check()
         person.click(f"Create {kind}").page.get_by_text("team", exact=True).click()
         person.click("Delete…").click("Delete").sees(f"The {kind} is deleted")
     person.click("Activity").fill({"Name": "hook", "URL": us.endpoint.url}).click("Save webhook").click("Delete…").click("Delete").sees("is deleted")

@@ -21,16 +21,16 @@ pub fn best(savings: &Savings) -> Markup {
     html! {
         @if savings.until < savings.decides {
             p {
-                "Access is watched until " (Date::of_day(savings.decides / DAY_S))
-                ". Nothing moves before that."
+                "Access patterns are being recorded until " (Date::of_day(savings.decides / DAY_S))
+                ". No transitions are planned before that date."
             }
         } @else if savings.moves.is_empty() {
-            p { "The last plan moves nothing. A plan covers only objects for which something has changed." }
+            p { "The latest plan has no transitions. A plan evaluates only objects whose state or forecast has changed." }
         } @else {
             p {
-                (number_of(planned.objects, "object")) " of " (size(planned.size_bytes.into()))
-                " should move to another tier. That saves " (money(planned.saves.into())) " a year, and loses "
-                (money(planned.risk.into())) " at most, if all of it is read again."
+                "The latest plan transitions " (number_of(planned.objects, "object")) " (" (size(planned.size_bytes.into()))
+                "). Estimated annual savings: " (money(planned.saves.into()))
+                ". Maximum extra cost if all these objects are read again: " (money(planned.risk.into())) "."
             }
             (table(savings, &savings.moves))
             (omitted(planned.objects as usize, savings.moves.len().min(MOVES_MAX), "more object"))
@@ -41,7 +41,7 @@ pub fn best(savings: &Savings) -> Markup {
 pub fn table(savings: &Savings, moves: &[Move]) -> Markup {
     html! {
         table.named.folded {
-            tr { th { "Object" } th { "From, to" } th { "Saves a year" } th { "Risk" } th { "Payback" } }
+            tr { th { "Object" } th { "Transition" } th { "Annual savings" } th { "Cost at risk" } th { "Break-even" } }
             @for planned_move in moves.iter().take(MOVES_MAX) { (row(savings, planned_move)) }
         }
     }
@@ -55,7 +55,7 @@ fn row(savings: &Savings, planned_move: &Move) -> Markup {
                 bdi { (shortened(&planned_move.key)) }
                 small {
                     bdi { (planned_move.bucket) } ", " (size(planned_move.size_bytes.into())) ", " (Date::of_day(planned_move.at / DAY_S))
-                    @if is_watched { ", only watched" }
+                    @if is_watched { ", shadow mode" }
                 }
             }
             td { (planned_move.from) " → " (planned_move.to) }
@@ -72,8 +72,8 @@ fn pays_back(planned_move: &Move) -> String {
     // The fee was taken off what the move saves in a year.
     let in_a_year = i128::from(planned_move.saves) + fee;
     match fee {
-        ..=0 => "at once".to_owned(),
-        _ if in_a_year <= 0 => "never".to_owned(),
+        ..=0 => "Immediate".to_owned(),
+        _ if in_a_year <= 0 => "Never".to_owned(),
         _ => number_of(((fee * YEAR_DAYS + in_a_year - 1) / in_a_year) as u64, "day"),
     }
 }
@@ -91,15 +91,15 @@ fn shortened(key: &str) -> String {
 /// All present moves, including those made by hand.
 pub fn in_progress(page: &SavingsPage<'_>) -> Markup {
     let moving = number_of(page.moving_objects, "object");
-    let moving = format!("{moving} of {}", size(page.moving_bytes.into()));
+    let moving = format!("{moving} ({})", size(page.moving_bytes.into()));
     html! {
         @if page.paused {
-            p.warning { "Moves are paused" @if page.moving_objects > 0 { ", with " (moving) " waiting" } ". To resume:" }
+            p.warning { "Transitions are paused" @if page.moving_objects > 0 { ", with " (moving) " pending" } ". To resume:" }
             pre { code { "vaultaire tier resume" } }
         } @else if page.moving_objects > 0 {
-            p { (moving) " on the way to another tier." }
+            p { "Transitioning " (moving) "." }
         } @else {
-            p { "Nothing moves right now." }
+            p { "No transitions are in progress." }
         }
     }
 }

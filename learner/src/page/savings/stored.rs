@@ -50,10 +50,10 @@ fn shares(tiers: &[Vec<&OfTier>]) -> String {
     let months: Vec<i128> = sums().map(|sum| sum.month).collect();
     let names: Vec<&str> = tiers.iter().map(|tier| tier[0].tier.as_str()).collect();
     let row = |name: &str, label, unit, parts| Row { name: name.to_owned(), label, unit, parts };
-    let paid = format!("{} a month", money(months.iter().sum()));
+    let paid = format!("{} per month", money(months.iter().sum()));
     let rows = [
-        row("Stored", size(sizes.iter().sum()), Unit::Bytes, sizes),
-        row("Paid for it", paid, Unit::Dollars, months),
+        row("Size", size(sizes.iter().sum()), Unit::Bytes, sizes),
+        row("Storage cost", paid, Unit::Dollars, months),
     ];
     bars::stacked(&names, &rows)
 }
@@ -71,7 +71,7 @@ fn table(tiers: &[Vec<&OfTier>]) -> Markup {
     buckets.sort_by_key(|(_, parts)| Reverse(sum(parts).month));
     html! {
         table.named {
-            tr { th { "Bucket" } th { "Stored" } th { "A month" } th { "Share" } }
+            tr { th { "Bucket" } th { "Size" } th { "Monthly cost" } th { "% of cost" } }
             @for (bucket, parts) in buckets.iter().take(BUCKETS_MAX) {
                 tr.whole { th { bdi { (bucket) } } (cells(sum(parts), all)) }
                 @for (index, part) in parts {

@@ -123,10 +123,12 @@ fn the_first_number_is_what_the_last_month_saved() {
     ];
     let gain = page(&savings);
     assert_has(&gain, &["<b>$15.00</b> saved in December 2026", "$11.00 saved since", "36.7 %"]);
-    assert!(!gain.contains("more than they saved"));
+    assert!(!gain.contains("Fees exceeded"));
+    assert_has(&gain, &["The total includes $4.00 of extra cost in earlier months"]);
     savings.days.truncate(1);
     let loss = page(&savings);
-    let texts = ["<b>$4.00</b> lost in November 2026", "more than they saved", "$4.00 lost"];
+    assert!(!loss.contains("earlier months"));
+    let texts = ["<b>$4.00</b> extra cost in November 2026", "Fees exceeded", "$4.00 extra cost"];
     assert_has(&loss, &texts);
 }
 
@@ -138,15 +140,22 @@ fn every_move_has_its_reason() {
     savings.planned.objects = 5;
     assert_has(
         &page(&savings),
-        &["cool → cold", "$355.00", "<td>10 days", "at once", "never", "And 2 more objects."],
+        &[
+            "cool → cold",
+            "$355.00",
+            "<td>10 days",
+            "Immediate",
+            "Never",
+            "Not shown: 2 more objects.",
+        ],
     );
-    assert_has(&page(&savings), &["Moved last"]);
+    assert_has(&page(&savings), &["Recent transitions"]);
     savings.moves.clear();
     savings.moved.clear();
-    assert!(!page(&savings).contains("Moved last"));
-    assert_has(&page(&savings), &["The last plan moves nothing"]);
+    assert!(!page(&savings).contains("Recent transitions"));
+    assert_has(&page(&savings), &["The latest plan has no transitions"]);
     savings.decides = savings.until + 1;
-    assert_has(&page(&savings), &["is watched until 2"]);
+    assert_has(&page(&savings), &["being recorded until 2"]);
 }
 
 #[test]
@@ -186,11 +195,11 @@ fn without_figures_it_says_what_to_do() {
     };
     let commands = ["vaultaire tier bucket BUCKET ", "--tiers hot,cold", "vaultaire tier plan"];
     assert_has(&html(&nothing), &commands);
-    assert_has(&html(&nothing), &["1 object of 2.0 GiB on the way"]);
+    assert_has(&html(&nothing), &["Transitioning 1 object (2.0 GiB)"]);
     let empty = Savings::default();
     let paused = SavingsPage { savings: Some(&empty), paused: true, ..nothing };
     assert_has(&html(&paused), &commands);
-    assert_has(&html(&paused), &["1 object of 2.0 GiB waiting", "vaultaire tier resume"]);
+    assert_has(&html(&paused), &["1 object (2.0 GiB) pending", "vaultaire tier resume"]);
 }
 
 #[test]
@@ -207,11 +216,11 @@ fn what_is_owed_stands_beside_the_headline() {
     let mut savings = savings();
     savings.days =
         vec![Day { day: "2026-12-01".to_owned(), all_hot: 10 * DOLLAR, paid: 6 * DOLLAR }];
-    assert!(!page(&savings).contains("owed"));
+    assert!(!page(&savings).contains("early deletion"));
     savings.owed = DOLLAR;
     let page = page(&savings);
     let (header, _) = page.split_once("</header>").expect("a header");
-    assert_has(header, &["$1.00 is still owed", "$3.00 would be saved, or 30.0 %"]);
+    assert_has(header, &["$1.00 in early deletion fees", "$3.00 saved (30.0 %)"]);
 }
 
 #[test]
@@ -232,7 +241,7 @@ fn a_demonstration_says_so_and_reloads_while_it_runs() {
         paused: false,
         running,
     };
-    let said = [RELOADS, "demonstration, day 23 of 60", "are simulated", "1 object of 1.9 GiB"];
+    let said = [RELOADS, "demonstration, day 23 of 60", "are simulated", "1 object (1.9 GiB)"];
     assert_has(&html(&nothing), &said);
     assert!(!html(&nothing).contains("vaultaire tier prices"));
     let days = vec![Day { day: "2026-12-01".to_owned(), all_hot: 9_000, paid: 2_000 }];

@@ -85,7 +85,7 @@ impl<'a> BucketNode<'a> {
     fn require(&self, operation: Operation, key: Option<&ObjectKey>) -> Outcome<()> {
         let refused = || {
             Problem::forbidden(format!(
-                "Access denied: this needs the right to {}.",
+                "Access denied: you need permission for {}.",
                 operation.name()
             ))
         };
@@ -103,7 +103,7 @@ impl<'a> BucketNode<'a> {
         match self.ctx.wait(refusal)? {
             None => Ok(()),
             Some(_) => {
-                Err(Problem::forbidden("Access denied: this needs the right to ListObjectsV2."))
+                Err(Problem::forbidden("Access denied: you need permission for ListObjectsV2."))
             }
         }
     }
@@ -143,7 +143,7 @@ impl<'a> BucketNode<'a> {
         self.require_listing(prefix, first)?;
         if self.row.rules.is_forwarded() {
             return Err(Problem::input(
-                "This bucket is adopted, and only its store knows its objects.",
+                "This bucket is adopted, so only the source bucket has its object metadata.",
             ));
         }
         let asks_for_tags = filter.tag.is_some();
@@ -297,7 +297,7 @@ impl ObjectNode<'_> {
 fn filter(field: &ResolveInfo<'_>) -> Outcome<ObjectFilter> {
     let given = serde_json::from_value::<Option<_>>(json!(field.arguments().get("where")));
     Ok(given
-        .map_err(|_| Problem::input("Sizes and days in `where` must be whole numbers from 0 up."))?
+        .map_err(|_| Problem::input("Sizes and days in `where` must be non-negative integers."))?
         .unwrap_or_default())
 }
 
@@ -307,7 +307,7 @@ fn position(cursor: &str) -> Outcome<String> {
         .filter(|key| key.len() <= ObjectKey::LEN_MAX)
         .or(cursor.is_empty().then_some(""));
     key.map(str::to_owned)
-        .ok_or_else(|| Problem::input("`after` must be the `endCursor` of the page before."))
+        .ok_or_else(|| Problem::input("`after` must be the `endCursor` of the previous page."))
 }
 
 fn key_of(prefix: &str) -> Outcome<Option<ObjectKey>> {

@@ -46,7 +46,7 @@ impl<'a> QueryContext<'a> {
     ) -> Outcome<T> {
         let late = || {
             Problem::input(format!(
-                "The question took more than {} seconds. Ask for less at a time.",
+                "The query took more than {} seconds. Request less data at a time.",
                 TIME_MAX.as_secs()
             ))
         };

@@ -27,7 +27,7 @@ const SHORT_LIST: u64 = 4;
 
 pub fn check_text(parser: &Parser) -> Result<(), String> {
     if parser.tokens_reached() > TOKENS_MAX {
-        return Err(format!("The question has more than {TOKENS_MAX} tokens."));
+        return Err(format!("The query has more than {TOKENS_MAX} tokens."));
     }
     check_nesting(parser.recursion_reached())
 }
@@ -64,7 +64,7 @@ impl Scales<'_> {
                 times * selection.as_field().map_or(1, |field| weight_of(&set.ty, &field.name));
             if self.weight > COMPLEXITY_MAX {
                 return Err(format!(
-                    "The complexity of the question is above {COMPLEXITY_MAX}. Ask for fewer fields, or a smaller `first`."
+                    "The complexity of the query is above {COMPLEXITY_MAX}. Request fewer fields, or a smaller `first`."
                 ));
             }
             match selection {
@@ -138,7 +138,7 @@ fn check_nesting(depth: usize) -> Result<(), String> {
     match depth <= NESTING_MAX {
         true => Ok(()),
         false => Err(format!(
-            "The question is nested more than {NESTING_MAX} times, or a fragment names itself."
+            "The query is nested more than {NESTING_MAX} times, or a fragment refers to itself."
         )),
     }
 }

@@ -36,8 +36,8 @@ pub fn banner(demonstration: Option<Demonstration>) -> Markup {
         @if let Some(Demonstration { day, days }) = demonstration {
             p.demo {
                 b { "Demo, day " (day) " of " (days) ". " }
-                "The workload is simulated, and a day takes seconds. Home and Costs show stored sizes and amounts "
-                (grouped(Demonstration::SCALE.into())) " times as large as they are."
+                "The workload and the clock are simulated. Home and Costs multiply sizes and costs by "
+                (grouped(Demonstration::SCALE.into())) "."
             }
         }
     }

@@ -146,6 +146,11 @@ pub fn table(columns: &[&str], without_rows: &str, rows: Markup) -> Markup {
     }
 }
 
+/// Follows a value in a table. It is visible only on narrow screens, which hide the column headings.
+pub fn unit(words: &str) -> Markup {
+    html! { span.unit { " " (words) } }
+}
+
 /// Names with their values, of which empty ones are left out.
 pub fn facts(pairs: &[(&str, &str)]) -> Markup {
     html! { dl { @for (name, value) in pairs.iter().filter(|(_, value)| !value.is_empty()) { dt { (name) } dd { bdi { (value) } } } } }

@@ -66,6 +66,17 @@ pub fn lifetime(ms: u64) -> String {
     }
 }
 
+/// For display only: a whole number of years is not exact, because leap days vary.
+pub fn rounded_lifetime(ms: u64) -> String {
+    let days = ms / DAY_MS;
+    let years = days / 365;
+    let leap_days = days % 365;
+    if years > 0 && leap_days <= years.div_ceil(4) {
+        return counted(years, "year");
+    }
+    lifetime(ms)
+}
+
 /// `photos` for `buckets/photos`.
 pub fn bare(resource: &str) -> &str {
     resource.split_once('/').map_or(resource, |(_, name)| name)
@@ -104,6 +115,14 @@ mod tests {
         assert_eq!(
             [0, 7, 23_400, 4_000_000, 1_250_000_000].map(money),
             ["$0.00", "$0.000000007", "$0.000023", "$0.0040", "$1.25"]
+        );
+    }
+
+    #[test]
+    fn only_whole_years_are_shown_as_years() {
+        assert_eq!(
+            [7, 365, 400, 3653].map(|days| rounded_lifetime(days * DAY_MS)),
+            ["7 days", "1 year", "400 days", "10 years"]
         );
     }
 

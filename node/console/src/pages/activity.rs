@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use vaultaire_server::admin;
 
-use crate::html::parts::{button, form, input, named_link, table, tabs};
+use crate::html::parts::{button, form, input, named_link, table, tabs, unit};
 use crate::html::words::{counted, grouped, size, variant};
 use crate::problem::Outcome;
 use crate::visit::Visit;
@@ -31,14 +31,14 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     visit.page("Activity", "vaultaire operations list\nvaultaire webhook list", html! {
         (heading(visit))
         div data-refresh="5" { @if underway.0.is_empty() { p { "No operations are in progress." } } (underway) }
-        div.row { (visit.for_operators(switch("moves", "moves", tiers.paused_since_ms))) (visit.for_operators(switch("deletions", "garbage collection", info.deletions_paused_since_ms))) }
+        div.row { (visit.for_operators(switch("moves", "transitions", tiers.paused_since_ms))) (visit.for_operators(switch("deletions", "garbage collection", info.deletions_paused_since_ms))) }
         h2 { "Webhooks" }
         (table(&["Webhook", "Queued", "Dropped", ""], "No webhooks.", html! {
             @for webhook in &webhooks {
                 tr {
                     // An address may hold a secret.
                     th { (webhook.name) @if visit.may_operate() { small { (webhook.url) } } }
-                    td { (grouped(webhook.waiting)) " queued" } td { (grouped(webhook.lost)) " dropped" }
+                    td { (grouped(webhook.waiting)) (unit("queued")) } td { (grouped(webhook.lost)) (unit("dropped")) }
                     td { (visit.for_operators(button(&named_link("/activity/webhooks/delete", &webhook.name), "Delete…"))) }
                 }
             }
@@ -54,11 +54,11 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
 pub async fn underway(visit: &Visit<'_>, tiers: &admin::ListTiersResponse) -> Outcome<Markup> {
     let operations = visit.ask(admin::ListOperationsRequest {}).await?.operations;
     Ok(html! {
-        @if tiers.moving_objects > 0 { p { "Moving between tiers: " (counted(tiers.moving_objects, "object")) " (" (size(tiers.moving_bytes)) ")." } }
+        @if tiers.moving_objects > 0 { p { "Transitions in progress: " (counted(tiers.moving_objects, "object")) " (" (size(tiers.moving_bytes)) ")." } }
         @for operation in &operations {
             p {
                 "In progress: " (operation_name(operation.kind())) " " (operation.subject.replacen("s/", " ", 1))
-                @if let Some(left) = operation.left { ", " (grouped(left)) " " (variant(operation.unit().as_str_name())) " left" } "."
+                @if let Some(left) = operation.left { ", " (grouped(left)) " " (variant(operation.unit().as_str_name())) " remaining" } "."
             }
         }
     })
@@ -76,9 +76,9 @@ pub async fn pause_moves(visit: &Visit<'_>) -> Outcome {
     visit.done(
         "/activity",
         if visit.has("paused") {
-            "No object moves between tiers until you resume."
+            "Transitions are paused. No object changes its tier until you resume them."
         } else {
-            "Moves between tiers are resumed."
+            "Transitions are resumed."
         },
     )
 }

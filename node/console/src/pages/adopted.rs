@@ -36,11 +36,11 @@ fn section(visit: &Visit<'_>, adoption: &admin::Adoption, tiering: Markup) -> Ma
         (facts(&[("Endpoint", &adoption.url), ("Source bucket", &adoption.origin), ("Mode", &variant(adoption.mode().as_str_name())), ("Migration stage", &custody.unwrap_or_default())]))
         @if let Some(saving) = adoption.saving.as_ref().filter(|saving| saving.listed_ms > 0) {
             div.figures {
-                (figure(&money(saving.month_nano_usd), &format!("a month for {}", size(saving.size_bytes))))
-                (figure(&money(saving.year_saving_nano_usd), "projected savings in a year"))
-                (figure(&money(saving.saved_nano_usd), "saved so far"))
+                (figure(&money(saving.month_nano_usd), &format!("Monthly cost of {}", size(saving.size_bytes))))
+                (figure(&money(saving.year_saving_nano_usd), "Estimated annual savings"))
+                (figure(&money(saving.saved_nano_usd), "Savings to date"))
             }
-            @if saving.decides_ms > 0 { p { "The access log is too short for a tiering plan until " (time(saving.decides_ms)) "." } }
+            @if saving.decides_ms > 0 { p { "Access patterns are being recorded. Tiering starts after " (time(saving.decides_ms)) "." } }
         }
         (tiering)
         (visit.for_operators(button(&link("/storage/adopted/give-back", &[("bucket", name)]), "End adoption…")))

@@ -149,8 +149,8 @@ async fn add_services(
     }
 
     if let Some(since_ms) = tiers.as_ref().map_err(Problem::clone)?.paused_since_ms {
-        let title = format!("Moves between tiers have been paused since {}", time(since_ms));
-        let action = for_operator(visit, "/activity/moves", "Resume moves");
+        let title = format!("Transitions between tiers have been paused since {}", time(since_ms));
+        let action = for_operator(visit, "/activity/moves", "Resume transitions");
         alarms.push(Alarm::new(title, Impact::Unaffected, action));
     }
 

@@ -6,7 +6,7 @@ use vaultaire_server::grpc::names::USERS;
 
 use crate::html::parts::{input, next_page, question, table};
 use crate::html::words::{bare, quoted, time};
-use crate::pages::activity;
+use crate::pages::{activity, pickers};
 use crate::problem::Outcome;
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
@@ -22,9 +22,11 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
             text: text.clone(),
         })
         .await?;
+    let users = pickers::user_names(visit).await.unwrap_or_default();
+
     visit.page("Audit log", &format!("vaultaire audit {}", if text.is_empty() { String::new() } else { quoted(&text) }), html! {
         (activity::heading(visit))
-        (question("/activity/audit", "Search", html! { (input("Key, name or action", "text", &text)) (input("User", "name", &name)) }))
+        (question("/activity/audit", "Search", html! { (input("Key, name or action", "text", &text)) (pickers::suggesting("User", "name", &name, &users)) }))
         (table(&["Action", "User", "Time"], "No records match. Lifecycle actions and deletions that are forwarded to a source bucket are not recorded.", html! {
             @for record in &page.records {
                 tr {

@@ -27,11 +27,11 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
             @if !backend.problem.is_empty() { p.problem { (prose(&backend.problem)) } }
             @if let Some(brake) = backend.held_deletions {
                 div.problem {
-                    p { (size(brake.deleted_bytes)) " were deleted within an hour, so the mass-deletion guard holds further deletions until " (time(brake.until_ms)) "." }
+                    p { (size(brake.deleted_bytes)) " was deleted within an hour, so the mass-deletion guard holds further deletions until " (time(brake.until_ms)) "." }
                     (visit.for_operators(button(&visit.sibling("/storage/backend/release"), "Allow deletions…")))
                 }
             }
-            (facts(&[("Type", &backend.kind), ("Status", &variant(backend.state().as_str_name())), ("Used", &held), ("Free", &storage::room(&backend))]))
+            (facts(&[("Type", &backend.kind), ("Status", &variant(backend.state().as_str_name())), ("Object data", &held), ("File system", &storage::room(&backend))]))
         }
         (visit.for_operators(button(&visit.sibling("/storage/backend/check"), "Run health check")))
         h2 { "Repair or replace" }

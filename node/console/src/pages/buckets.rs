@@ -7,9 +7,9 @@ use vaultaire_server::grpc::names::BUCKETS;
 
 use crate::html::parts::{
     breadcrumbs, card, checkbox, enabled_if, folder_link, form, hidden, input, link, next_page,
-    or_why_not, question, table, tabs,
+    or_why_not, question, table, tabs, unit,
 };
-use crate::html::words::{bare, counted, size};
+use crate::html::words::{bare, counted, grouped, size};
 use crate::pages::{batch, settings};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem, optional};
@@ -77,7 +77,7 @@ fn row(bucket: &admin::Bucket, scale: u32) -> Markup {
             @if bucket.is_adopted && !bucket.is_owned {
                 td colspan="3" { "Adopted: the objects are in the source bucket" }
             } @else {
-                td { (counted(bucket.objects, "object")) }
+                td { (grouped(bucket.objects)) (unit(if bucket.objects == 1 { "object" } else { "objects" })) }
                 td { (size(bucket.size_bytes.saturating_mul(scale.into()))) }
                 td { (versioning_state(bucket)) }
             }

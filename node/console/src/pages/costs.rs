@@ -7,7 +7,7 @@ use vaultaire_server::learning::month_nano_usd;
 use vaultaire_server::observe::http::savings_page;
 
 use crate::html::demo;
-use crate::html::parts::{button, link, object_link, table, tabs};
+use crate::html::parts::{button, link, object_link, table, tabs, unit};
 use crate::html::words::{money, s3_url, size};
 use crate::pages::{buckets, tiers};
 use crate::problem::Outcome;
@@ -43,13 +43,13 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         (heading)
         p { "Monthly storage cost of all versions and copies, most expensive first. Request charges are not included." }
         @if costs.iter().any(|cost| cost.month_nano_usd.is_none()) { p.problem { a href="/storage/tiers" { "Set tier prices" } " to see costs." } }
-        @if !stopped_at.is_empty() { p.problem { "This counts only keys up to " bdi { (stopped_at) } ". Open a smaller folder." } }
-        (table(&["Name", "Size", "Cost"], "Nothing is stored.", html! {
+        @if !stopped_at.is_empty() { p.problem { "The totals include only keys up to " bdi { (stopped_at) } ". Open a smaller folder." } }
+        (table(&["Name", "Size", "Monthly cost"], "No objects.", html! {
             @for cost in &costs {
                 tr {
                     th { a href=(below(&cost.name)) { bdi { @if cost.name.is_empty() { "(the folder itself)" } (cost.name) } } }
                     td { (size(cost.size_bytes.saturating_mul(scale.into()))) }
-                    td { @if let Some(month) = cost.month_nano_usd { @if cost.is_estimate { "about " } (money(month.saturating_mul(scale.into()))) " a month" } }
+                    td { @if let Some(month) = cost.month_nano_usd { @if cost.is_estimate { "about " } (money(month.saturating_mul(scale.into()))) (unit("per month")) } }
                 }
             }
         }))

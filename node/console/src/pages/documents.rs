@@ -6,7 +6,7 @@ use vaultaire_router::operation::Operation;
 
 use crate::html::parts::{enabled_if, form, link, table};
 use crate::pages::edit::StoredText;
-use crate::pages::{buckets, edit, lifecycle, settings, why};
+use crate::pages::{buckets, edit, lifecycle, replication, settings, why};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem, optional};
 use crate::s3::cors;
@@ -27,13 +27,13 @@ struct Document {
 #[rustfmt::skip]
 const DOCUMENTS: [Document; 11] = [
     Document { part: "policy", put: Operation::PutBucketPolicy, title: "Bucket policy", command: "bucket-policy", examples: &[
-        ("Another user may read", r#"{"Version": "2012-10-17", "Statement": [{
+        ("Read access for another user", r#"{"Version": "2012-10-17", "Statement": [{
   "Effect": "Allow",
   "Principal": {"AWS": "arn:aws:iam:::user/NAME"},
   "Action": ["s3:ListBucket", "s3:GetObject"],
   "Resource": ["arn:aws:s3:::BUCKET", "arn:aws:s3:::BUCKET/*"]
 }]}"#),
-        ("Another user may share", r#"{"Version": "2012-10-17", "Statement": [{
+        ("Share access for another user", r#"{"Version": "2012-10-17", "Statement": [{
   "Effect": "Allow",
   "Principal": {"AWS": "arn:aws:iam:::user/NAME"},
   "Action": ["s3:ListBucket", "s3:GetObject", "vaultaire:Share"],
@@ -61,7 +61,7 @@ const DOCUMENTS: [Document; 11] = [
         ("Bucket owner enforced", "<OwnershipControls><Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule></OwnershipControls>"),
     ] },
     Document { part: "cors", put: Operation::PutBucketCors, title: "CORS", command: "bucket-cors", examples: &[
-        ("One website may read", r#"[{
+        ("Read access for one origin", r#"[{
   "AllowedOrigins": ["https://app.example.com"],
   "AllowedMethods": ["GET"],
   "AllowedHeaders": ["*"]
@@ -88,14 +88,19 @@ const DOCUMENTS: [Document; 11] = [
     Document { part: "lifecycle", put: Operation::PutBucketLifecycleConfiguration, title: "Lifecycle configuration", command: "bucket-lifecycle-configuration", examples: &[] },
 ];
 
-/// The settings page has forms for these, so they are not listed. Their editors still work.
-const UNLISTED: [&str; 3] = ["ownershipControls", "tagging", "website"];
+/// The settings page has forms for the other documents, and links to their editors where a form has limits.
+const LISTED: [&str; 2] = ["policy", "cors"];
+
+/// The editor of a document of the page's bucket.
+pub fn address(visit: &Visit<'_>, part: &str) -> String {
+    link("/settings/document", &[("bucket", visit.bucket()), ("name", part)])
+}
 
 /// None if the user may read no document.
 pub async fn list(visit: &Visit<'_>) -> Option<Markup> {
     let mut states = Vec::new();
     for document in &DOCUMENTS {
-        if UNLISTED.contains(&document.part) {
+        if !LISTED.contains(&document.part) {
             continue;
         }
 
@@ -113,7 +118,7 @@ pub async fn list(visit: &Visit<'_>) -> Option<Markup> {
 
     let rows = html! {
         @for (document, state) in states {
-            tr { th { a href=(link("/settings/document", &[("bucket", visit.bucket()), ("name", document.part)])) { (document.title) } } td { (state) } }
+            tr { th { a href=(address(visit, document.part)) { (document.title) } } td { (state) } }
         }
     };
     Some(table(&["Configuration", "Status"], "", rows))
@@ -138,10 +143,17 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         None
     };
 
+    let side_effects = if document.part == replication::PART && may_change {
+        replication::Configuration::load(visit).await?.side_effects()
+    } else {
+        html! {}
+    };
+
     let heading = buckets::heading(visit).await?;
     visit.page(document.title, &format!("aws s3api get-{} --bucket {}", document.command, visit.bucket()), html! {
         (heading)
         h2 { (document.title) }
+        (side_effects)
         div.row { @for (name, _) in document.examples { a href=(link(&target, &[("example", name)])) { "Example: " (name) } } }
         (enabled_if(may_change, form(&target, "Save", edit::fields(&label, revision, example.as_ref().unwrap_or(&stored)))))
         @if example.is_some() && !stored.is_empty() { h2 { "Current configuration" } pre { (stored) } }
@@ -179,6 +191,11 @@ async fn replace(visit: &Visit<'_>, document: &Document) -> Outcome {
 }
 
 async fn stored(visit: &Visit<'_>, document: &Document) -> Outcome<String> {
+    if document.part == replication::PART {
+        let root = replication::Configuration::load(visit).await?.document;
+        return Ok(if root.children.is_empty() { String::new() } else { root.indented(0) });
+    }
+
     let text = optional(visit.s3.bucket(Method::GET, visit.bucket(), document.part).text().await)?;
     let text = text.unwrap_or_default();
 

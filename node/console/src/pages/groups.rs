@@ -6,13 +6,16 @@ use maud::{Markup, html};
 use vaultaire_server::admin;
 use vaultaire_server::roles::ROLES;
 
-use crate::html::parts::{button, button_at, facts, form, hidden, input, named_link};
+use crate::html::parts::{button, button_at, checkbox, facts, form, hidden, input, named_link};
 use crate::pages::edit::StoredText;
-use crate::pages::{edit, people};
+use crate::pages::{edit, people, pickers};
 use crate::problem::Outcome;
 use crate::visit::Visit;
 
 const HERE: &str = "/people/groups";
+
+/// Every role repeats the list of users.
+const CHECKBOXES_MAX: usize = 25;
 
 const EXAMPLE: &str = r#"{"Version": "2012-10-17", "Statement": [{
   "Effect": "Allow",
@@ -23,6 +26,7 @@ const EXAMPLE: &str = r#"{"Version": "2012-10-17", "Statement": [{
 pub async fn show(visit: &Visit<'_>) -> Outcome {
     let groups = visit.ask(admin::ListUserGroupsRequest {}).await?;
     let roles = visit.ask(admin::ListRolesRequest {}).await?;
+    let all_users = pickers::user_names(visit).await;
 
     visit.page("Groups and roles", "vaultaire group list\nvaultaire role list", html! {
         (people::heading(visit, "Groups and roles"))
@@ -44,7 +48,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
             details {
                 summary { (role.name) }
                 (facts(&[("ARN", &role.arn), ("Trusted issuer", role.trusted_tokens.as_ref().map_or("", |tokens| &tokens.issuer))]))
-                (visit.for_operators(form(&named_link("/people/roles", &role.name), "Save", html! { (trusted(&role.trusted_users)) (edit::fields("Policy", revision, &role.policy)) })))
+                (visit.for_operators(form(&named_link("/people/roles", &role.name), "Save", html! { (trusted(&role.trusted_users, all_users.as_deref())) (edit::fields("Policy", revision, &role.policy)) })))
                 div.row {
                     (visit.for_operators(button(&named_link("/people/sessions/end", &format!("{ROLES}{}", role.name)), "Revoke sessions")))
                     (visit.for_operators(button_at(revision, &named_link("/people/roles/delete", &role.name), "Delete…")))
@@ -53,13 +57,23 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         }
         details {
             summary { "New role" }
-            (visit.for_operators(form("/people/roles", "Create role", html! { (input("Name", "name", "")) (trusted(&[])) (edit::fields("Policy", 0, EXAMPLE)) })))
+            (visit.for_operators(form("/people/roles", "Create role", html! { (input("Name", "name", "")) (trusted(&[], all_users.as_deref())) (edit::fields("Policy", 0, EXAMPLE)) })))
         }
     })
 }
 
-fn trusted(users: &[String]) -> Markup {
-    input("Trusted users", "users", &users.join(", "))
+fn trusted(chosen: &[String], all_users: Option<&[String]>) -> Markup {
+    let Some(all_users) = all_users.filter(|users| users.len() <= CHECKBOXES_MAX) else {
+        return input("Trusted users, separated by commas", "users", &chosen.join(", "));
+    };
+
+    html! {
+        div.row.whole role="group" aria-label="Trusted users" {
+            "Trusted users:"
+            @for user in chosen { (checkbox(user, "users", user, true)) }
+            @for user in all_users.iter().filter(|user| !chosen.contains(user)) { (checkbox(user, "users", user, false)) }
+        }
+    }
 }
 
 /// What does not exist has revision 0.
@@ -84,8 +98,9 @@ pub async fn save(visit: &Visit<'_>) -> Outcome {
 pub async fn save_role(visit: &Visit<'_>) -> Outcome {
     let name = visit.text("name");
     let users: Vec<_> = visit
-        .field("users")
-        .split([',', ' '])
+        .fields("users")
+        .into_iter()
+        .flat_map(|names| names.split([',', ' ']))
         .filter(|name| !name.is_empty())
         .map(str::to_owned)
         .collect();
@@ -104,11 +119,12 @@ pub async fn save_role(visit: &Visit<'_>) -> Outcome {
 
     let (role, revision) = find_role(visit, &name).await?;
     let text = format!("Trusted users: {}\n\n{}", role.trusted_users.join(", "), role.policy);
+    let all_users = pickers::user_names(visit).await;
     edit::again(
         visit,
         &StoredText { revision, text },
         &problem,
-        html! { (hidden("name", &name)) (trusted(&users)) },
+        html! { (hidden("name", &name)) (trusted(&users, all_users.as_deref())) },
     )
 }
 

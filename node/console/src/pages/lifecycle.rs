@@ -1,6 +1,6 @@
 //! Lifecycle rules. None is saved before its effect was shown.
 
-mod summary;
+pub mod summary;
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::html::parts::{
     button, button_at, enabled_if, facts, form, input, link, revision, select, table,
 };
 use crate::html::words::{counted, grouped, money, size};
-use crate::pages::settings;
+use crate::pages::{documents, settings};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem, optional};
 use crate::request::header;
@@ -60,7 +60,10 @@ pub async fn section(visit: &Visit<'_>) -> Outcome<Markup> {
                 }
             }
         }))
-        @if may_change { (rule_form(visit, Some(seen))) }
+        @if may_change {
+            (rule_form(visit, Some(seen)))
+            p { "For tag and size filters, " a href=(documents::address(visit, "lifecycle")) { "edit the lifecycle rules as XML" } "." }
+        }
     })
 }
 
@@ -186,7 +189,7 @@ async fn effects(visit: &Visit<'_>, rules_xml: &str) -> Outcome<Markup> {
             (facts(&[
                 ("Permanently deleted", &amount(preview.removed)),
                 ("Monthly savings", &preview.month_nano_usd.map(money).unwrap_or_default()),
-                ("Made noncurrent", &amount(preview.hidden)),
+                ("Become noncurrent", &amount(preview.hidden)),
                 ("Transitioned", &amount(preview.moved)),
                 ("Uploads aborted", &grouped(preview.uploads)),
             ]))

@@ -8,7 +8,7 @@ use crate::html::parts::{
     button, checkbox, enabled_if, folder_link, form, input, link, object_link, prose, revision,
     table,
 };
-use crate::html::words::{bare, lifetime, quoted, time};
+use crate::html::words::{bare, lifetime, quoted, rounded_lifetime, time};
 use crate::pages::{buckets, user};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
@@ -175,7 +175,7 @@ fn settings_form(visit: &Visit<'_>, stored: &admin::GetShareSettingsResponse) ->
         if own.lifetime_max_ms == 0 { String::new() } else { lifetime(own.lifetime_max_ms) };
 
     html! {
-        p { "Links expire after " (lifetime(stored.effective.unwrap_or_default().lifetime_max_ms)) " at most. Turning links off also suspends existing ones." }
+        p { "Links expire after " (rounded_lifetime(stored.effective.unwrap_or_default().lifetime_max_ms)) " at most. Turning links off also suspends existing ones." }
         (form(&visit.sibling("/links/settings"), "Save", html! {
             (revision(stored.revision))
             (input("Maximum lifetime, such as 7d (optional)", "lifetime", &maximum))

@@ -1,9 +1,9 @@
-//! A form field for choosing a bucket.
+//! Form fields for choosing a bucket, a user or another named resource.
 
 use maud::{Markup, html};
 use vaultaire_server::admin;
 
-use crate::html::parts::select;
+use crate::html::parts::{input, select};
 use crate::html::words::bare;
 use crate::s3::lists::SHOWN_MAX;
 use crate::visit::Visit;
@@ -42,10 +42,34 @@ impl BucketPicker {
             return select(label, name, chosen, &options);
         }
 
-        let id = format!("{name}-suggestions");
-        html! {
-            label { (label) input name=(name) value=(chosen) list=(id) autocapitalize="off" spellcheck="false"; }
-            datalist id=(id) { @for name in &self.names { option value=(name) {} } }
-        }
+        suggesting(label, name, chosen, &self.names)
+    }
+}
+
+/// All users of the cluster. None if they cannot be listed, or are too many for a form.
+pub async fn user_names(visit: &Visit<'_>) -> Option<Vec<String>> {
+    let request = admin::ListUsersRequest { page_size: SHOWN_MAX as u32, ..Default::default() };
+    let page = visit.ask(request).await.ok()?;
+    let names = page.users.iter().map(|user| bare(&user.name).to_owned());
+
+    page.next_page_token.is_empty().then(|| names.collect())
+}
+
+/// A list to choose from, or a text field if the names are not known.
+pub fn name_field(label: &str, name: &str, chosen: &str, names: Option<&[String]>) -> Markup {
+    let Some(names) = names else { return input(label, name, chosen) };
+
+    // A single option needs no choice.
+    let prompt = (names.len() != 1).then_some(("", "Choose…"));
+    let options = prompt.into_iter().chain(names.iter().map(|name| (name.as_str(), name.as_str())));
+    select(label, name, chosen, &options.collect::<Vec<_>>())
+}
+
+/// A text field that also accepts a name that is not suggested.
+pub fn suggesting(label: &str, name: &str, value: &str, suggestions: &[String]) -> Markup {
+    let id = format!("{name}-suggestions");
+    html! {
+        label { (label) input name=(name) value=(value) list=(id) autocapitalize="off" spellcheck="false"; }
+        datalist id=(id) { @for suggestion in suggestions { option value=(suggestion) {} } }
     }
 }

@@ -5,10 +5,10 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
 
-use crate::html::parts::{enabled_if, form, hidden, input, link, revision, select, switch};
+use crate::html::parts::{enabled_if, form, hidden, input, revision, select, switch};
 use crate::pages::object::guards::{submitted_tags, tag_fields, tagging_document};
 use crate::pages::protection::{delete, put, stored};
-use crate::pages::settings;
+use crate::pages::{documents, settings};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::s3::xml::Element;
@@ -73,7 +73,7 @@ pub async fn set_tags(visit: &Visit<'_>) -> Outcome {
 pub async fn website(visit: &Visit<'_>) -> Outcome<Markup> {
     let seen = settings::revision(visit).await?;
     let stored = stored(visit, "website").await?;
-    let editor = link("/settings/document", &[("bucket", visit.bucket()), ("name", "website")]);
+    let editor = documents::address(visit, "website");
     if has_redirects(&stored) {
         return Ok(html! {
             p { "Enabled, with redirect rules. " a href=(editor) { "Open the XML editor" } " to view or change the configuration." }

@@ -16,7 +16,9 @@ use crate::html::parts::{
     select_name, switch,
 };
 use crate::html::words::{bare, counted, money, quoted, size};
-use crate::pages::{buckets, documents, inventories, lifecycle, properties, protection};
+use crate::pages::{
+    buckets, documents, inventories, lifecycle, notifications, properties, protection, replication,
+};
 use crate::permissions::Permissions;
 use crate::problem::{Outcome, Problem};
 use crate::visit::Visit;
@@ -90,11 +92,13 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         ("Object Ownership", properties::ownership(visit).await),
         ("Object Lock", protection::object_lock(visit).await),
         ("Lifecycle rules", lifecycle::section(visit).await),
+        ("Replication rules", replication::section(visit).await),
+        ("Event notifications", notifications::section(visit).await),
         ("Tags", properties::tags(visit).await),
         ("Static website hosting", properties::website(visit).await),
     ];
     if let Some(list) = documents::list(visit).await {
-        sections.push(("Policy and other configuration", Ok(list)));
+        sections.push(("Bucket policy and CORS", Ok(list)));
     }
     sections.push(("Inventory", inventories::section(visit).await));
     sections.retain(|(_, section)| !section.as_ref().is_err_and(Problem::is_denial));
@@ -177,12 +181,16 @@ pub async fn tiering(visit: &Visit<'_>, bucket: &str) -> Outcome<Markup> {
     } else {
         "watch"
     };
-    let modes = [("off", "Off"), ("watch", "Estimate savings only"), ("live", "Move objects")];
+    let modes = [
+        ("off", "Off"),
+        ("watch", "Shadow (estimate savings only)"),
+        ("live", "Live (move objects)"),
+    ];
     let all_tiers = visit.ask(admin::ListTiersRequest {}).await?.tiers;
     let others = all_tiers.iter().map(|tier| bare(&tier.name)).filter(|name| !tiers.contains(name));
     let amount = |nano_usd: u64| money(nano_usd.try_into().unwrap_or(i64::MAX));
     Ok(html! {
-        @if now.live { p { "Moves have risked " (amount(now.risked_nano_usd)) ". The risk budget is " (amount(now.budget_nano_usd)) "." } }
+        @if now.live { p { "Transitions have used " (amount(now.risked_nano_usd)) " of the risk budget of " (amount(now.budget_nano_usd)) ". The budget limits the extra cost if forecasts are wrong." } }
         (visit.for_operators(form(&link("/settings/tiering", &[("bucket", bucket)]), "Save", html! {
             div.row.whole role="group" aria-label="Tiers" {
                 @for tier in &tiers { (checkbox(tier, "tiers", tier, true)) }
@@ -242,7 +250,7 @@ async fn archives(visit: &Visit<'_>) -> Outcome<Markup> {
         "Save",
         html! {
             (select("Archive tiers", "mode", mode, &modes))
-            (select_name("Retrieval speed", "speed", &rules.speed, ["bulk", "standard", "expedited"]))
+            (select_name("Retrieval tier", "speed", &rules.speed, ["bulk", "standard", "expedited"]))
             (input("Keep restored copies (days)", "days", &rules.days.to_string()))
             (hidden("wait", &rules.wait_s.to_string()))
         },
@@ -319,7 +327,7 @@ pub async fn quota(visit: &Visit<'_>) -> Outcome<Markup> {
             .unwrap_or_else(|| format!("{bytes} B"))
     };
     Ok(html! {
-        p { (size(quota.size_bytes)) " in " (counted(quota.objects, "object")) " are stored. Leave a field empty for no limit." }
+        p { "Current usage: " (size(quota.size_bytes)) " in " (counted(quota.objects, "object")) ". Leave a field empty for no limit." }
         (visit.for_operators(form(&visit.sibling("/settings/quota"), "Save", html! {
             (input("Size limit, such as 500 GiB", "size", &quota.size_bytes_max.map(exact).unwrap_or_default()))
             (input("Object limit", "objects", &quota.objects_max.map(|count| count.to_string()).unwrap_or_default()))
@@ -345,6 +353,21 @@ fn quota_holder(visit: &Visit<'_>) -> String {
     } else {
         format!("{USERS}{}", visit.field("name"))
     }
+}
+
+/// The name that the form gives to a new rule, or else the first free one of `rule-1`, `rule-2` and so on.
+pub fn new_rule_id<'a>(visit: &Visit<'_>, taken: impl Iterator<Item = &'a str>) -> Outcome<String> {
+    let taken: Vec<_> = taken.collect();
+    let id = visit.text("id");
+    if taken.contains(&id.as_str()) {
+        return Err(Problem::input("A rule with this name already exists. Choose another name."));
+    }
+    if !id.is_empty() {
+        return Ok(id);
+    }
+
+    let mut names = (1..=taken.len() + 1).map(|number| format!("rule-{number}"));
+    Ok(names.find(|name| !taken.contains(&name.as_str())).unwrap_or_default())
 }
 
 pub fn saved(visit: &Visit<'_>) -> Outcome {

@@ -11,7 +11,7 @@ use vaultaire_router::access::links::LinkRefusal;
 use vaultaire_server::admin;
 
 use crate::html::parts::{copyable, enabled_if, form, prose};
-use crate::html::words::{DAY_MS, folder_of, lifetime, s3_url, time};
+use crate::html::words::{DAY_MS, folder_of, rounded_lifetime, s3_url, time};
 use crate::pages::batch::{self, COUNTED_MAX};
 use crate::pages::links;
 use crate::pages::selection::Selection;
@@ -256,7 +256,7 @@ fn lifetime_field(settings: &admin::ShareSettings, longest_ms: u64) -> Markup {
             select name="hours" {
                 @for (hours, label) in HOURS { @if is_offered(hours) { option value=(hours) selected[hours * HOUR_MS == default_ms] { (label) } } }
                 @if longest_ms == settings.lifetime_max_ms {
-                    option value=(LONGEST) selected[longest_ms == default_ms] { (lifetime(longest_ms)) " (maximum)" }
+                    option value=(LONGEST) selected[longest_ms == default_ms] { (rounded_lifetime(longest_ms)) " (maximum)" }
                 }
             }
         }

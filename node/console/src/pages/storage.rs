@@ -28,7 +28,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         h2 { "Nodes" }
         (nodes)
         h2 { "Backends" }
-        (or_why_not(backends.map(|all| table(&["Backend", "Type", "Status", "Used", "Free"], "No backends.", html! {
+        (or_why_not(backends.map(|all| table(&["Backend", "Type", "Status", "Object data", "File system"], "No backends.", html! {
             @for backend in &all {
                 tr {
                     th { a href=(named_link("/storage/backend", bare(&backend.name))) { (bare(&backend.name)) } small { (prose(&backend.problem)) } }

@@ -16,7 +16,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
     let (listed, book) = (visit.ask(admin::ListTiersRequest {}).await?, book(visit).await?);
     visit.page("Tiers and prices", "vaultaire tier list", html! {
         (storage::heading(visit))
-        (table(&["Tier", "Used", "Priced as", "Storage price"], "No tiers.", html! {
+        (table(&["Tier", "Object data", "Price class", "Storage price"], "No tiers.", html! {
             @for tier in &listed.tiers {
                 tr {
                     th { (bare(&tier.name)) @if tier.takes_new_objects { small { "Default for new objects" } } }
@@ -30,7 +30,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         @if let Some(book) = &book {
             (visit.for_operators(form("/storage/tiers/price", "Set price", html! {
                 (select_name("Tier", "name", "", listed.tiers.iter().map(|tier| bare(&tier.name))))
-                (select_name("Priced as", "price", "", book.tiers.iter().map(|tier| tier.name.as_str())))
+                (select_name("Price class", "price", "", book.tiers.iter().map(|tier| tier.name.as_str())))
             })))
         }
         (visit.for_operators(form("/storage/tiers/book", "Use price book…", select_name("Price book", "name", &listed.price_book, books::names()))))

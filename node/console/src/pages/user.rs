@@ -85,9 +85,9 @@ async fn permissions(visit: &Visit<'_>) -> Outcome<Markup> {
 
     Ok(html! {
         @if rules.is_restricted {
-            p { "This user is restricted to what policies allow, and stays restricted without a policy or group." }
+            p { "This user has only the permissions that policies grant. Removing all policies and groups does not restore the default permissions." }
         } @else {
-            p { "This user can create buckets and has full access to them. A policy or group restricts the user to what policies allow." }
+            p { "This user can create buckets and has full access to them. With a policy or group, the user has only the permissions that policies grant." }
         }
         (form(&visit.sibling("/people/user/policy"), "Save policy", edit::fields("Policy", rules.revision, &rules.policy)))
         @if !groups.is_empty() {

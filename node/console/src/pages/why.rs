@@ -14,7 +14,7 @@ use vaultaire_server::grpc::names::USERS;
 
 use crate::html::parts::{checkbox, input, link, named_link, or_why_not, question, select};
 use crate::html::words::bare;
-use crate::pages::pickers::BucketPicker;
+use crate::pages::pickers::{self, BucketPicker};
 use crate::pages::{people, traffic};
 use crate::problem::{Outcome, Problem};
 use crate::visit::{ClusterRight, Visit};
@@ -29,11 +29,13 @@ pub const OPERATIONS: [(Operation, &str); 4] = [
 pub async fn field(visit: &Visit<'_>) -> Markup {
     let buckets = BucketPicker::load(visit).await;
     let name = if visit.path() == "/people/why" { visit.field("name") } else { "" };
+    let user = user_field(visit, name).await;
+
     question(
         "/people/why",
         "Check",
         html! {
-            (input("User (empty for anonymous)", "name", name))
+            (user)
             (select("Action", "operation", visit.field("operation"), &OPERATIONS.map(|(operation, verb)| (operation.name(), verb))))
             (buckets.field("Bucket", "bucket", visit.bucket()))
             (input("Key or prefix", "key", visit.field("key")))
@@ -41,6 +43,16 @@ pub async fn field(visit: &Visit<'_>) -> Markup {
             (checkbox("Without TLS", "plain", "yes", visit.has("plain")))
         },
     )
+}
+
+async fn user_field(visit: &Visit<'_>, chosen: &str) -> Markup {
+    let Some(users) = pickers::user_names(visit).await else {
+        return input("User (empty for anonymous)", "name", chosen);
+    };
+
+    let mut options = vec![("", "Anonymous")];
+    options.extend(users.iter().map(|user| (user.as_str(), user.as_str())));
+    select("User", "name", chosen, &options)
 }
 
 pub async fn show(visit: &Visit<'_>) -> Outcome {
@@ -105,7 +117,7 @@ async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
                     Some(Refusal::PublicAccessBlocked) => "Denied: Block Public Access refuses anonymous requests to this bucket.",
                     Some(Refusal::NotAllowed | Refusal::BySession) => {
                         "Denied: no policy allows " (who) " to " (verb) " this. The bucket belongs to " (bare(&owner)) "."
-                        @if client.identity().policies_changed > 0 { " A restricted user may do only what policies allow." }
+                        @if client.identity().policies_changed > 0 { " This user has only the permissions that policies grant." }
                     }
                 }
             }

@@ -1,4 +1,4 @@
-//! The used and free space of each tier.
+//! The object data in each tier, and how full the file systems of its disks are.
 
 use maud::{Markup, html};
 use vaultaire_learner::page::text::share;
@@ -14,38 +14,61 @@ pub fn by_tier(tiers: &[admin::Tier], backends: &[admin::Backend], scale: u32) -
         @for tier in tiers {
             div.capacity {
                 b { (bare(&tier.name)) }
-                span { (size(tier.live_bytes.saturating_mul(scale.into()))) " used" }
+                span { (size(tier.live_bytes.saturating_mul(scale.into()))) " of object data" }
                 @if scale == 1 {
-                    (free_space(bare(&tier.name), backends))
+                    (disk_usage(bare(&tier.name), backends))
                 } @else if stored > 0 {
-                    small { (share(tier.live_bytes.into(), stored.into())) " of stored data" }
-                    meter value=(tier.live_bytes) max=(stored) aria-label={ "Share of " (bare(&tier.name)) } {}
+                    small { (share(tier.live_bytes.into(), stored.into())) " of all tiers" }
+                    (bar(tier.live_bytes, 0, stored))
                 }
             }
         }
     }
 }
 
-fn free_space(tier: &str, backends: &[admin::Backend]) -> Markup {
+fn disk_usage(tier: &str, backends: &[admin::Backend]) -> Markup {
     let own: Vec<_> = backends
         .iter()
         .filter(|backend| backend.state() != admin::BackendState::Lost)
         .filter(|backend| bare(&backend.name).split('@').next() == Some(tier))
         .collect();
-    let measured: Vec<_> =
-        own.iter().filter_map(|backend| backend.free_bytes.zip(backend.total_bytes)).collect();
+    let measured: Vec<_> = own
+        .iter()
+        .filter_map(|backend| Some((backend.live_bytes, backend.free_bytes?, backend.total_bytes?)))
+        .collect();
 
-    let free = measured.iter().map(|(free, _)| *free).fold(0, u64::saturating_add);
-    let total = measured.iter().map(|(_, total)| *total).fold(0, u64::saturating_add);
+    let free = measured.iter().map(|(_, free, _)| *free).fold(0, u64::saturating_add);
+    let total = measured.iter().map(|(_, _, total)| *total).fold(0, u64::saturating_add);
     if total == 0 {
         return html! { small { "No capacity limit reported" } };
     }
 
+    let used = total.saturating_sub(free);
+    let objects = measured.iter().map(|(live, _, _)| *live).fold(0, u64::saturating_add).min(used);
+    let other = used - objects;
+
     html! {
         small {
-            (size(free)) " of " (size(total)) " free on disk"
+            "File system: " (size(total))
             @if measured.len() < own.len() { " (" (measured.len()) " of " (own.len()) " backends)" }
         }
-        meter value=(total.saturating_sub(free)) max=(total) aria-label={ "Disk usage of " (tier) } {}
+        (bar(objects, other, total))
+        ul.legend {
+            li { i.k2 {} "Object data" }
+            li { i.k5 {} "Other usage: " (size(other)) }
+            li { i.free {} "Free: " (size(free)) }
+        }
+    }
+}
+
+/// The text beside the bar has the same figures, so screen readers skip it.
+fn bar(object_bytes: u64, other_bytes: u64, total_bytes: u64) -> Markup {
+    let percent = |bytes: u64| format!("{:.2}%", bytes as f64 / total_bytes as f64 * 100.0);
+
+    html! {
+        svg.bar aria-hidden="true" {
+            rect.k2 width=(percent(object_bytes)) height="100%" {}
+            rect.k5 x=(percent(object_bytes)) width=(percent(other_bytes)) height="100%" {}
+        }
     }
 }

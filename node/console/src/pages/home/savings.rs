@@ -7,6 +7,7 @@ use maud::{Markup, PreEscaped, html};
 use vaultaire_learner::bill::series::Series;
 use vaultaire_learner::live::savings::{Day, Savings};
 use vaultaire_learner::page::plot::{self, Line};
+use vaultaire_learner::page::savings::earlier_net_cost;
 use vaultaire_learner::page::text::rounded;
 use vaultaire_proto::prices::calendar::DAY_S;
 
@@ -34,12 +35,12 @@ pub fn summary(ledger: Option<Savings>) -> Markup {
 
     html! {
         p.amount { b { (rounded(of_month.abs())) } " " (outcome(of_month)) " in " (month_name) }
-        p { (rounded(total.abs())) " " (outcome(total)) " in total, compared with keeping everything in the hot tier." }
+        p { (rounded(total.abs())) " " (outcome(total)) " in total, compared with storing all data in the hot tier. " (earlier_net_cost(of_month, total)) }
         @if ledger.days.iter().map(|day| saved(day).abs()).sum::<i128>() >= CHARTED_MIN_NANO_USD { (chart(&ledger)) }
         @if ledger.buckets.values().any(|bucket| !bucket.live) {
-            p { small { "This includes estimates for buckets whose objects are not moved." } }
+            p { small { "This includes estimates for buckets in shadow mode." } }
         }
-        small { "All fees are included. " a href="/costs/savings" { "Savings details" } }
+        small { "Net of request, transition and retrieval fees. " a href="/costs/savings" { "Savings details" } }
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::html::words::counted;
 use crate::s3::xml::Element;
 
-/// The objects that a rule applies to.
+/// The objects that a lifecycle or replication rule applies to.
 pub fn scope(rule: &Element) -> String {
     let filters = rule.all("Filter").flat_map(|filter| &filter.children);
     let conditions: Vec<_> = rule.all("Prefix").chain(filters).flat_map(conditions).collect();

@@ -6,7 +6,7 @@ use vaultaire_learner::page::text::likely_spans;
 use vaultaire_learner::planner::record::Record;
 use vaultaire_server::admin;
 
-use crate::html::parts::{or_why_not, prose, table};
+use crate::html::parts::{or_why_not, prose, table, unit};
 use crate::html::words::{bare, formatted, money, time};
 use crate::pages::moves;
 use crate::visit::Visit;
@@ -34,20 +34,20 @@ fn explanation(found: &admin::ExplainObjectResponse) -> Markup {
             }
             @match serde_json::from_str::<Record>(&found.record_json) {
                 Ok(record) => {
-                    "The tiering plan of " (formatted(record.timestamp * 1000, "%Y-%m-%d")) " found " b { (record.to) } " cheapest. "
+                    "The tiering plan of " (formatted(record.timestamp * 1000, "%Y-%m-%d")) " selected " b { (record.to) } " as the tier with the lowest expected cost. "
                     "Predicted next read: " (likely_spans(&record.read)) ". Predicted deletion: " (likely_spans(&record.end)) "."
                 }
                 Err(_) if found.without_record.is_empty() => "No tiering plan chose this tier: the object was written there, or moved manually or by a lifecycle rule.",
                 Err(_) => (prose(&found.without_record)),
             }
         }
-        (table(&["Tier", "Storage cost", "Transition cost", "Retrieval cost"], "No tier prices are set.", html! {
+        (table(&["Tier", "Monthly storage cost", "Transition cost", "Retrieval cost"], "No tier prices are set.", html! {
             @for cost in &found.costs {
                 tr {
                     th { (bare(&cost.tier)) }
-                    td { (money(cost.month_nano_usd)) " a month" }
-                    td { @if found.tiers.contains(&cost.tier) { "Current tier" } @else { (money(cost.move_nano_usd)) " to move" } }
-                    td { (money(cost.read_nano_usd)) " a read" }
+                    td { (money(cost.month_nano_usd)) (unit("per month")) }
+                    td { @if found.tiers.contains(&cost.tier) { "Current tier" } @else { (money(cost.move_nano_usd)) (unit("per transition")) } }
+                    td { (money(cost.read_nano_usd)) (unit("per read")) }
                 }
             }
         }))
