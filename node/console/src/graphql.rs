@@ -125,7 +125,7 @@ mod tests {
             (0..25).map(|at| format!("fragment f{at} on Query {{ ...f{0} ...f{0} }}", at + 1)),
         );
         for (query, why) in [
-            ("{ ...a } fragment a on Query { ...a }", "names itself"),
+            ("{ ...a } fragment a on Query { ...a }", "refers to itself"),
             (&format!("{{ ...f0 }} {doubling} fragment f25 on Query {{ __typename }}"), "10000"),
             (&format!("{{ {} }}", "a: __typename ".repeat(10_000)), "5000"),
             (&"{ a ".repeat(100), "32"),

@@ -66,7 +66,7 @@ def answers(case):
     unused = "".join(f"fragment f{at} on Query {{ ...f{at + 1} ...f{at + 1} }} " for at in range(60)) + "fragment f60 on Query { __typename }"
     for query, variables, words in (
         (" " * 70_000, {}, "64 KiB"), ("{ buckets { colour } }", {}, "colour"), ("{ __typename } " + unused, {}, "must be used"),
-        (FIND, {"where": {"largerThan": "big"}}, "whole numbers"), (FIND, {"after": "x"}, "endCursor"),
+        (FIND, {"where": {"largerThan": "big"}}, "non-negative integers"), (FIND, {"after": "x"}, "endCursor"),
     ):
         check(words in str(ask(region, query, **variables)["errors"]), f"nothing says {words}")
 
