@@ -19,7 +19,6 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date};
 
 use crate::bill::series::Series;
 use crate::live::savings::{Day, Demonstration, Savings};
-use crate::live::terms::COPIES_COUNTED;
 use crate::page::bars::legend;
 use crate::page::plot::{self, Line};
 use crate::page::text::{grouped, money, rounded, share};
@@ -100,7 +99,11 @@ fn figures(savings: &Savings) -> String {
         &over_time(savings),
     );
     if !savings.tiers.is_empty() {
-        text += &section("Storage by tier", COPIES_COUNTED, &stored::html(&savings.tiers));
+        text += &section(
+            "Storage by tier",
+            "Sizes and costs include all copies of each object.",
+            &stored::html(&savings.tiers),
+        );
     }
     if !savings.buckets.is_empty() {
         text += &section(
@@ -204,7 +207,7 @@ fn over_time(savings: &Savings) -> String {
     let last = (savings.compared / DAY_S).saturating_sub(savings.from / DAY_S) as f64;
     let until = Date::of_day(savings.compared / DAY_S);
     lines.extend(savings.least.map(|least| Line {
-        name: format!("Optimum through {until}: {}", money(least.into())),
+        name: format!("Optimum until {until}: {}", money(least.into())),
         colour: LEAST_COLOUR,
         points: vec![(last, least as f64 / 1e9)],
     }));

@@ -227,7 +227,7 @@ fn what_is_owed_stands_beside_the_headline() {
 fn every_copy_is_shown() {
     let mut savings = savings();
     savings.tiers = vec![OfTier { size_bytes: 3 * GIB, copies: 2, ..savings.tiers[0].clone() }];
-    assert_has(&page(&savings), &["hot, 2 copies", "<td>6.0 GiB", "Every copy counts"]);
+    assert_has(&page(&savings), &["hot, 2 copies", "<td>6.0 GiB", "include all copies"]);
 }
 
 #[test]

@@ -116,7 +116,8 @@ pub async fn heading(visit: &Visit<'_>) -> Outcome<Markup> {
         .map(|(name, address, _)| (*name, address.as_str()))
         .collect();
 
-    Ok(html! { (breadcrumbs(visit.bucket(), prefix)) (tabs(visit.path(), &offered)) })
+    let current = if visit.path().starts_with("/settings/") { "/settings" } else { visit.path() };
+    Ok(html! { (breadcrumbs(visit.bucket(), prefix)) (tabs(current, &offered)) })
 }
 
 fn creation_form(visit: &Visit<'_>) -> Markup {

@@ -41,7 +41,7 @@ const EVENT_TYPES: [(&str, &[(&str, &str)]); 4] = [
         ],
     ),
     (
-        "Lifecycle, restore and replication",
+        "Data management",
         &[
             ("s3:LifecycleExpiration:*", "Lifecycle expiration"),
             ("s3:LifecycleTransition", "Lifecycle transition"),

@@ -28,7 +28,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         }))
         div data-refresh="5" {
             h2 { "Outgoing replication" }
-            (table(&["Bucket", "Backlog", "Recovery point", ""], "No bucket is replicated. `vaultaire bucket replicate` sets up replication.", html! { @for sent in &status.links { (row(visit, sent)) } }))
+            (table(&["Bucket", "Backlog", "Recovery point", ""], "No bucket is replicated. Create a replication rule in a bucket's settings, or run `vaultaire bucket replicate`.", html! { @for sent in &status.links { (row(visit, sent)) } }))
             h2 { "Incoming replication" }
             (table(&["Bucket", "Recovery point"], "No bucket receives replicas.", html! {
                 @for mark in &status.received { tr { th { (bare(&mark.bucket)) " from " (mark.sender) } td { (arrived(mark.complete_until_ms, mark.except)) } } }

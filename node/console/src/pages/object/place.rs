@@ -1,7 +1,6 @@
 //! Where an object lies, why, and what each tier would cost.
 
 use maud::{Markup, html};
-use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_learner::page::text::likely_spans;
 use vaultaire_learner::planner::record::Record;
 use vaultaire_server::admin;
@@ -51,6 +50,6 @@ fn explanation(found: &admin::ExplainObjectResponse) -> Markup {
                 }
             }
         }))
-        @if !found.costs.is_empty() { p { small { (COPIES_COUNTED) } } }
+        @if !found.costs.is_empty() { p { small { "Costs include all copies of the object." } } }
     }
 }
