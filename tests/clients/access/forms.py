@@ -20,7 +20,7 @@ def offboarding(case):
     s3.create_bucket(Bucket="project")
 
     page = operator.open("/people/user", name="alice").press("Save groups", group="readers")
-    page = page.press("Save groups", group=[]).says("Saved.", "stays restricted")
+    page = page.press("Save groups", group=[]).says("Saved.", "only the permissions that policies grant. Removing")
     with refused("AccessDenied"):
         s3.create_bucket(Bucket="another")
 

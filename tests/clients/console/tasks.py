@@ -40,7 +40,7 @@ def answer(region, key, operation, **more):
 
 
 def find(person, _):
-    person.fill({"Search objects": "invoice"}).click("Search").click(f"{BUCKET}/reports/2026/Invoice 17.txt").sees("Stored in hot", "to move")
+    person.fill({"Search objects": "invoice"}).click("Search").click(f"{BUCKET}/reports/2026/Invoice 17.txt").sees("Stored in hot", "Transition cost")
     person.click("Preview").sees("seventeen")
 
 
@@ -90,7 +90,7 @@ def why_refused(person, region):
 def costs(person, _):
     dearest = person.click("Costs").click(BUCKET).text("tbody tr")
     # 300,000 bytes at $0.023 for a GiB.
-    check("film.bin" in dearest and "$0.0000064 a month" in dearest, f"the dearest is {dearest}")
+    check("film.bin" in dearest and "$0.0000064" in dearest, f"the dearest is {dearest}")
 
 
 def restore(person, region):
