@@ -71,7 +71,9 @@ def data_at_risk(case):
 def states(case):
     """Home names each versioning state, and paused garbage collection, which its alarm resumes."""
     region = case.region("eu")
-    person = Person(case, region).as_operator().sees("Unversioned", "0 B of object data", "File system: ", "Other usage: ")
+    person = (
+        Person(case, region).as_operator().sees("Unversioned", "0 B of object data", "File system: ", "Other usage: ")
+    )
     same(person.text(f"tr:has-text('{BUCKET}') td"), "0", "the number of objects")
     for status, shown in (("Enabled", "Versioned"), ("Suspended", "Suspended")):
         region.s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": status})
