@@ -110,7 +110,7 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
     }
 
     let mut reply = answer::reply(call, &origin, answer);
-    if call.identity.is_local {
+    if call.identity.is_local && Box::pin(may_have_locks(call, &origin, &reply)).await {
         reply.extensions_mut().insert(object_lock::LocksUnconfirmed);
     }
     if object_lock::may_need_hiding(call, &bucket, &reply) {
@@ -118,6 +118,18 @@ async fn read(ctx: &Context, call: &mut Call, row: Option<&Version>) -> Result<R
         Box::pin(object_lock::hide_unpermitted(ctx, call, &bucket, existing, &mut reply)).await?;
     }
     Ok(reply)
+}
+
+/// Asks the origin only for the HEAD of a version, which is what precedes a rename.
+async fn may_have_locks(call: &Call, origin: &Origin, reply: &Reply) -> bool {
+    if call.operation != Operation::HeadObject || !reply.headers().contains_key("x-amz-version-id")
+    {
+        return false;
+    }
+
+    let request = OriginRequest { query: vec![("object-lock", "")], ..OriginRequest::default() };
+    let no_lock = [StatusCode::NOT_FOUND, StatusCode::NOT_IMPLEMENTED];
+    !origin.send(request).await.is_err_and(|error| no_lock.contains(&error.status()))
 }
 
 async fn write(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {

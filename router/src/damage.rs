@@ -12,13 +12,32 @@ const REPORTS_MAX: usize = 10_000;
 #[derive(Debug, Default)]
 pub struct DamagedCopies {
     reported: Mutex<BTreeSet<Location>>,
+    /// The reports that the catalog does not have yet. Repair may get to them much later.
+    unrecorded: Mutex<BTreeSet<Location>>,
 }
 
 impl DamagedCopies {
     /// Reports a copy. Returns whether it is news.
     pub fn report(&self, copy: Location) -> bool {
-        let mut reported = self.reported.lock();
-        reported.len() < REPORTS_MAX && reported.insert(copy)
+        insert_bounded(&self.unrecorded, copy);
+        self.request_repair(copy)
+    }
+
+    /// Like [`Self::report`], for a copy that garbage collection already distrusts.
+    pub fn request_repair(&self, copy: Location) -> bool {
+        insert_bounded(&self.reported, copy)
+    }
+
+    pub fn unrecorded(&self) -> BTreeSet<Location> {
+        self.unrecorded.lock().clone()
+    }
+
+    pub fn is_unrecorded(&self, copy: Location) -> bool {
+        self.unrecorded.lock().contains(&copy)
+    }
+
+    pub fn set_recorded(&self, copy: Location) {
+        self.unrecorded.lock().remove(&copy);
     }
 
     /// Whether a copy was reported, and the repair worker has not taken it yet.
@@ -30,6 +49,11 @@ impl DamagedCopies {
     pub fn take(&self) -> BTreeSet<Location> {
         std::mem::take(&mut self.reported.lock())
     }
+}
+
+fn insert_bounded(reports: &Mutex<BTreeSet<Location>>, copy: Location) -> bool {
+    let mut reports = reports.lock();
+    reports.len() < REPORTS_MAX && reports.insert(copy)
 }
 
 #[cfg(test)]

@@ -149,7 +149,7 @@ pub fn describe(headers: &mut HeaderMap, guards: &Guards) {
 #[derive(Clone, Copy, Debug)]
 pub struct LocksHidden;
 
-/// Marks a response of a source bucket, which omits the locks that the cluster's key may not read.
+/// Marks a response of a source bucket that may have Object Lock. It omits the locks that the cluster's key may not read.
 #[derive(Clone, Copy, Debug)]
 pub struct LocksUnconfirmed;
 

@@ -16,6 +16,7 @@ pub mod move_sources;
 mod fetch;
 mod originals;
 pub mod scrub;
+pub mod suspects;
 
 #[cfg(test)]
 mod tests;

@@ -245,8 +245,12 @@ pub(crate) fn set_access(
 /// Records the time of a change, so that an import of an older export does not undo it.
 pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) -> Outcome {
     let name = open_bucket(context, id)?.name.to_string();
-    let event = if policy.is_empty() { Event::Deleted } else { Event::Changed };
-    revision::note(context, Entity::BucketPolicy(name), event);
+
+    // A request that changes nothing must not supersede the changes of another region.
+    if context.origin_time.is_some() || extras(context.tables, id).policy != policy {
+        let event = if policy.is_empty() { Event::Deleted } else { Event::Changed };
+        revision::note(context, Entity::BucketPolicy(name), event);
+    }
 
     set_access(context, id, |extras| policy.clone_into(&mut extras.policy))
 }

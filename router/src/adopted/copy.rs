@@ -64,8 +64,11 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             request
                 .headers
                 .insert(SOURCE, place.try_into().map_err(|_| Error::new(Code::InvalidArgument))?);
-            let answer = forwarded::confirm(ctx, &call, bucket.id, to.send(request).await).await?;
-            return Ok(answer::reply(&call, &to, answer));
+
+            return match forwarded::confirm(ctx, &call, bucket.id, to.send(request).await).await {
+                Ok(answer) => Ok(answer::reply(&call, &to, answer)),
+                Err(error) => Err(access::hide_absence(ctx, &source, wanted, error).await),
+            };
         }
     }
 

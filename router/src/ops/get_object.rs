@@ -107,7 +107,7 @@ pub async fn answer(
         let encryption = version.attributes.guards.encryption.as_ref();
         encryption::describe(answer.headers_mut(), &call.headers, encryption);
         object_lock::describe(answer.headers_mut(), &version.attributes.guards);
-        if object_lock::may_need_hiding(call, &bucket, &answer) {
+        if bucket.rules.lock.is_some() && object_lock::may_need_hiding(call, &bucket, &answer) {
             let existing = Existing::Version(Some(&version));
             Box::pin(object_lock::hide_unpermitted(ctx, call, &bucket, existing, &mut answer))
                 .await?;

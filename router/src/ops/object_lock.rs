@@ -82,11 +82,14 @@ async fn set(ctx: &Context, call: &Call, bucket: &Bucket, guard: Guard) -> Resul
     let bypasses_governance =
         object_lock::bypasses_governance(ctx, bucket, Wanted::of(call)).await?;
     let command = ObjectCommand::of(call, bucket, call.object_key()?);
-    commit::on_object(ctx, command, |target| {
+    let committed = commit::on_object(ctx, command, |target| {
         Command::SetGuard(SetGuard { target, version, bypasses_governance, guard: guard.clone() })
-    })
-    .await?;
-    Ok(reply::empty(StatusCode::OK))
+    });
+
+    match committed.await {
+        Ok(_) => Ok(reply::empty(StatusCode::OK)),
+        Err(error) => Err(access::hide_absence(ctx, bucket, Wanted::of(call), error).await),
+    }
 }
 
 async fn shown(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<Reply, Error> {

@@ -46,6 +46,26 @@ def lost_after_move(case):
         same(here.s3.get_object(Bucket=BUCKET, Key=key)["Body"].read(), CONTENT, key)
 
 
+def repair_backlog(case):
+    """Collection keeps the sources of corrupt cloud copies that a slow repair has not examined yet."""
+    here = case.region("here")
+    store = add_cloud(case, here, '\n[gc]\ndrain = "1s"\n[repair]\nbytes_per_second = "256KiB"\n')
+    keys = [f"object-{number}" for number in range(6)]
+    for key in keys:
+        put(here, key, CONTENT)
+    here.cli("gc", "pause")
+    here.cli("tier", "move", URL, "--prefix", "--to", "cloud", "--wait")
+
+    for key in blobs(store):
+        corrupt(store, key)
+    here.refuses("verify")
+    here.cli("gc", "resume")
+
+    eventually(lambda: list(blobs(store).values()) == [CONTENT] * len(keys), "the repair")
+    for key in keys:
+        same(here.s3.get_object(Bucket=BUCKET, Key=key)["Body"].read(), CONTENT, key)
+
+
 def unreachable_source(case):
     """A cloud copy is corrupt while its source cannot be read. After a restart, collection still keeps the source."""
     here = case.region("here")
@@ -153,5 +173,9 @@ def blobs(store):
 
 def corrupt_blob(store):
     (key,) = blobs(store)
+    corrupt(store, key)
+
+
+def corrupt(store, key):
     label = store.head_object(Bucket="blobs", Key=key)["Metadata"]
     store.put_object(Bucket="blobs", Key=key, Body=bytes([CONTENT[0] ^ 1]) + CONTENT[1:], Metadata=label)

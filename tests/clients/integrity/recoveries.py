@@ -349,6 +349,24 @@ def moved_off_a_lost_disk(case):
     site.check_identical()
 
 
+def corrupt_after_drain(case):
+    """A drained disk is not removed while it holds the last intact copy of an object."""
+    site = Site(case)
+    site.configure(COLD)
+    site.write("object")
+    site.move("object", "cold")
+    for path in site.hot_files():
+        path.unlink()
+
+    site.here.cli("backend", "drain", "cold", "--wait")
+    (drained,) = site.hot_files()
+    flip_bit(drained)
+    site.here.refuses("backend", "remove", "cold", saying=["last intact copy of 1 blob(s)"])
+
+    eventually(lambda: site.here.attempt("backend", "remove", "cold").returncode == 0, "the repair")
+    site.check_identical()
+
+
 def lost_destination(case):
     """The disk that an object has moved to is lost, while the source still awaits garbage collection."""
     site = Site(case)

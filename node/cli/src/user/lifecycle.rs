@@ -102,7 +102,7 @@ pub async fn run(client: &Client, command: Command, output: Output) -> Result<()
         }
         Command::Link { name, issuer, subject } => {
             link(&name, Some(admin::SsoAccount { issuer, subject })).await?;
-            done(&name, "is linked to this SSO account, and must sign in again")
+            done(&name, "is linked to this SSO account")
         }
         Command::Unlink { name } => {
             link(&name, None).await?;

@@ -19,8 +19,9 @@ use crate::peer::about::NodeReporter;
 use crate::peer::pool::PeerPool;
 use crate::raft::kinds::AllowedCommands;
 
-/// How often the leader of the control group checks whether an upgrade is complete.
-pub const PAUSE: Duration = Duration::from_secs(30);
+/// How often the leader of the control group checks whether an upgrade is complete. Some
+/// safeguards begin only then, and afterwards a check reads one local row.
+pub const PAUSE: Duration = Duration::from_secs(2);
 
 /// How long a node may take to answer one question.
 pub const ANSWER_WAIT_MAX: Duration = Duration::from_secs(2);

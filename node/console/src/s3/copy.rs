@@ -77,10 +77,7 @@ impl S3 {
         if head.extensions.get::<LocksHidden>().is_some() {
             return Ok(false);
         }
-
-        // Only a version can be locked.
-        let is_version = head.headers.contains_key("x-amz-version-id");
-        if !is_version || head.extensions.get::<LocksUnconfirmed>().is_none() {
+        if head.extensions.get::<LocksUnconfirmed>().is_none() {
             return Ok(true);
         }
 

@@ -7,6 +7,8 @@ use std::time::{Duration, SystemTime};
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries::{self, live_data_of};
+use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
+use vaultaire_proto::row::move_source::MoveSource;
 use vaultaire_proto::row::{BackendRow, BackendState, Bucket};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{
@@ -15,12 +17,17 @@ use vaultaire_proto::{
 
 use crate::backends::labels::short_backend;
 use crate::backends::losses;
+use crate::garbage::successors::copies::CopyChecker;
 use crate::grpc::context::AdminContext;
+use crate::repair::first_location;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
 /// The most garbage of a shard that is looked at to tell how long backups need it.
 const GARBAGE_MAX: usize = 100_000;
+
+/// Each of these blobs may be a pack with a thousand sources.
+const SOURCES_PAGE: usize = 64;
 
 /// Sets the state of a backend. Returns once every shard knows it.
 pub async fn set_state(
@@ -75,7 +82,7 @@ pub async fn ensure_allowed(
         (BackendState::Removed, BackendState::Draining | BackendState::Lost) => {
             let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
             match blobs {
-                0 if row.state == BackendState::Draining => ensure_unneeded(ctx, row, &name).await,
+                0 if row.state == BackendState::Draining => ensure_dispensable(ctx, row, &name).await,
                 0 => Ok(()),
                 _ if row.state == BackendState::Lost => refuse(format!(
                     "had {blobs} blob(s) that have no copy elsewhere yet; `vaultaire backend \
@@ -132,6 +139,53 @@ async fn ensure_room_for_copies(
             )));
         }
     }
+}
+
+/// Checks that nothing needs the garbage of a backend that has no live blobs.
+async fn ensure_dispensable(ctx: &AdminContext, row: &BackendRow, name: &str) -> Result<(), Error> {
+    ensure_unneeded(ctx, row, name).await?;
+
+    let Some((count, example)) = needed_sources(ctx, row.id).await? else { return Ok(()) };
+    Err(Error::Unmet(format!(
+        "backend {name} may hold the last intact copy of {count} blob(s), such as one of {:?}: their \
+         new copies are corrupt, missing or unreachable. Keep the backend in the configuration so \
+         that repair can read it, and try again once `vaultaire verify` passes. To abandon those \
+         copies, run `vaultaire backend remove {name} --lost --accept-loss 0`",
+        example.key.as_str()
+    )))
+}
+
+/// Checks the blobs that have left a backend, as garbage collection would have. Returns how many
+/// have no intact copy, and one of them.
+async fn needed_sources(
+    ctx: &AdminContext,
+    backend: BackendId,
+) -> Result<Option<(usize, MoveSource)>, Error> {
+    let catalog = ctx.proposer.catalog();
+    if queries::cluster_status(catalog, FRESH).await?.kinds < MOVE_SOURCES_LEVEL {
+        return Ok(None);
+    }
+
+    let mut count = 0;
+    let mut example = None;
+    for shard in ctx.proposer.shards() {
+        let copies = CopyChecker::new(catalog, &ctx.registry, &ctx.targets.damaged, None);
+        let mut after = first_location(backend);
+
+        loop {
+            let page = queries::blobs(catalog, FRESH, shard, Some(after), SOURCES_PAGE).await?;
+            let page = page.into_iter().map(|(location, _)| location);
+            let garbage: Vec<_> = page.take_while(|location| location.backend == backend).collect();
+            let Some(last) = garbage.last() else { break };
+            after = *last;
+
+            let (_, successors) = queries::successors(catalog, FRESH, shard, garbage).await?;
+            let needed = copies.needed_sources(&successors).await;
+            count += needed.len();
+            example = example.or_else(|| needed.first().copied().cloned());
+        }
+    }
+    Ok(example.map(|example| (count, example)))
 }
 
 /// What a drain has copied elsewhere is still where backups look for it.
@@ -210,7 +264,7 @@ pub async fn ensure_lost(
         0 => "use --accept-loss 0 to remove it anyway".to_owned(),
         blobs => format!(
             "{only}; `vaultaire backend losses {name}` lists the affected objects; --accept-loss \
-             {blobs} discards them permanently"
+             {blobs} removes it anyway, and only objects with another source are then repaired"
         ),
     };
     Err(Error::Unmet(format!("backend {name} {seen}; {lost}")))
@@ -280,7 +334,7 @@ async fn ensure_empty(
     let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
     let name = short_backend(row, all);
     if blobs == 0 {
-        return ensure_unneeded(ctx, row, &name).await;
+        return ensure_dispensable(ctx, row, &name).await;
     }
     Err(Error::Unmet(format!(
         "its disk {name} holds {blobs} blob(s): move them with `vaultaire backend drain {name} \

@@ -1,9 +1,7 @@
 //! Checks a moved blob before the source of its move is deleted. Until then the source may be the
 //! last intact copy: the new one can be corrupt, missing or on a backend that has failed.
-//!
-//! A copy on a disk is read whole. A copy in a cloud is checked by its size, because reading it back
-//! can cost more than the move saves; the provider verified its checksum during the upload. A copy
-//! that repair has found to be corrupt never counts.
+
+pub mod copies;
 
 #[cfg(test)]
 mod tests;
@@ -11,21 +9,17 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::{StreamExt, stream};
-use parking_lot::Mutex;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::Garbage;
-use vaultaire_proto::row::move_source::{MoveSource, Successor};
+use vaultaire_proto::row::move_source::Successor;
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 
-use crate::verify::bytes::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
+use self::copies::CopyChecker;
 use crate::workers::WorkerContext;
-
-const CHECKS_IN_FLIGHT: usize = 8;
 
 /// A source that is kept is checked again after this fraction of its age, within these bounds.
 const RECHECK_AGE_DIVISOR: u64 = 8;
@@ -61,12 +55,8 @@ impl Dispensable {
 /// The checks of one page of a shard's garbage.
 pub struct SuccessorCheck<'page> {
     context: &'page WorkerContext,
-    reads: Option<&'page Throttle>,
     shard: GroupId,
-    unresponsive: UnresponsiveBackends,
-    /// The end of the last member that was found in each pack in a cloud. One request serves the
-    /// members before it too.
-    present_bytes: Mutex<BTreeMap<Location, u64>>,
+    copies: CopyChecker<'page>,
     /// The garbage whose successors were checked, and when its newest source was released.
     checked: BTreeMap<Location, TimeMs>,
 }
@@ -77,14 +67,11 @@ impl<'page> SuccessorCheck<'page> {
         reads: Option<&'page Arc<Throttle>>,
         shard: GroupId,
     ) -> Self {
-        Self {
-            context,
-            reads: reads.map(Arc::as_ref),
-            shard,
-            unresponsive: UnresponsiveBackends::default(),
-            present_bytes: Mutex::default(),
-            checked: BTreeMap::new(),
-        }
+        let catalog = context.proposer.catalog();
+        let reads = reads.map(Arc::as_ref);
+        let copies = CopyChecker::new(catalog, &context.registry, &context.targets.damaged, reads);
+
+        Self { context, shard, copies, checked: BTreeMap::new() }
     }
 
     /// The rows that may be deleted now. All of them are on one backend.
@@ -104,7 +91,7 @@ impl<'page> SuccessorCheck<'page> {
             *released = source.released.max(*released);
         }
 
-        let needed = self.needed_sources(&successors).await;
+        let needed = self.copies.needed_sources(&successors).await;
         if let Some(first) = needed.first() {
             self.context.metrics.move_sources_kept(needed.len());
             tracing::warn!(
@@ -140,91 +127,5 @@ impl<'page> SuccessorCheck<'page> {
         let postpone = Operation::PostponeGarbage { blobs, ready_at: until.plus_ms(wait_ms) };
         self.context.proposer.commit_accepted("garbage", self.shard, postpone).await?;
         Ok(count)
-    }
-
-    async fn needed_sources<'a>(&self, successors: &'a [Successor]) -> Vec<&'a MoveSource> {
-        // In reverse order, the last member of a pack is usually checked first.
-        let checks = successors.iter().rev().map(|successor| async move {
-            let is_needed =
-                !self.has_intact_copy(successor).await && !self.is_missing(&successor.source).await;
-            is_needed.then_some(&successor.source)
-        });
-
-        let checks: Vec<_> = checks.collect();
-        let needed: Vec<_> = stream::iter(checks).buffered(CHECKS_IN_FLIGHT).collect().await;
-        needed.into_iter().flatten().collect()
-    }
-
-    async fn has_intact_copy(&self, Successor { source, blob }: &Successor) -> bool {
-        let damaged = &self.context.targets.damaged;
-
-        for copy in blob.copies.iter().copied() {
-            if source.corrupt_copies.contains(&copy) || damaged.is_reported(copy) {
-                // Repair keeps its queue in memory, and this node may have restarted.
-                damaged.report(copy);
-                continue;
-            }
-
-            match self.status(copy, source).await {
-                CopyStatus::Intact { .. } => return true,
-                CopyStatus::NoAnswer { .. } | CopyStatus::NotAsked { .. } => {}
-                CopyStatus::Missing
-                | CopyStatus::WrongSize { .. }
-                | CopyStatus::WrongChecksum { .. }
-                | CopyStatus::Unreadable { .. } => {
-                    damaged.report(copy);
-                }
-            }
-        }
-        false
-    }
-
-    async fn status(&self, copy: Location, source: &MoveSource) -> CopyStatus {
-        let catalog = self.context.proposer.catalog();
-        let states = queries::shard_backends(catalog, Consistency::Stale, self.shard).await;
-        let is_usable = states.is_ok_and(|states| {
-            states.iter().any(|(id, row)| *id == copy.backend && !row.state.is_gone())
-        });
-        let backend = self.context.registry.get(copy.backend).ok().filter(|_| is_usable);
-        let Some(backend) = backend else {
-            return CopyStatus::NotAsked { why: "its backend is lost or not open".to_owned() };
-        };
-
-        if backend.kind().is_of_node() {
-            if let Some(reads) = self.reads {
-                reads.take(source.size_bytes).await;
-            }
-            return self.check(copy, source, true).await;
-        }
-
-        let Some((pack, extent)) = copy.in_pack() else {
-            return self.check(copy, source, false).await;
-        };
-        let end = extent.range().end;
-        if self.present_bytes.lock().get(&pack).is_some_and(|present| *present >= end) {
-            return CopyStatus::Intact { checked_bytes: 0 };
-        }
-
-        let status = self.check(copy, source, false).await;
-        if matches!(status, CopyStatus::Intact { .. }) && extent.size_bytes > 0 {
-            let mut present_bytes = self.present_bytes.lock();
-            let present = present_bytes.entry(pack).or_default();
-            *present = end.max(*present);
-        }
-        status
-    }
-
-    /// After a restore from a backup, the metadata can name a source that was deleted long ago.
-    /// The deletion itself checks the identity of the backend.
-    async fn is_missing(&self, source: &MoveSource) -> bool {
-        self.check(source.location, source, false).await == CopyStatus::Missing
-    }
-
-    async fn check(&self, copy: Location, source: &MoveSource, reads_whole: bool) -> CopyStatus {
-        let recorded = RecordedBlob { size_bytes: source.size_bytes, crc64nvme: source.crc64nvme };
-        let key = copy.key.backend_key(self.context.proposer.catalog().cluster().cluster);
-        let backends = (&*self.context.registry, &self.unresponsive);
-
-        check_copy(backends, copy.backend, &key, recorded, reads_whole).await
     }
 }

@@ -24,7 +24,8 @@ use crate::regions::holders::Holding;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::repair::fetch::Fetcher;
-use crate::repair::move_sources::{MoveSources, note_condition, sources_of};
+use crate::repair::move_sources::{MoveSources, sources_of};
+use crate::repair::suspects::note_condition;
 use crate::repair::{COPIES_IN_FLIGHT, PAGE, backend_states, originals};
 use crate::workers::WorkerContext;
 
@@ -187,7 +188,7 @@ async fn replace(
     };
     let why = match inspect(context, throttle, &blob, copy).await {
         CopyCondition::Good => {
-            note_condition(context, copy, false).await?;
+            note_condition(&context.proposer, copy, false).await?;
             return Ok(RepairOutcome::NothingToDo);
         }
         CopyCondition::Damaged(why) => why,
@@ -196,7 +197,7 @@ async fn replace(
             return Err(Error::Found(why));
         }
     };
-    note_condition(context, copy, true).await?;
+    note_condition(&context.proposer, copy, true).await?;
 
     // It may have been replaced and collected while its bytes were looked at.
     let row = queries::blob_row(catalog, fresh, copy).await?;

@@ -9,7 +9,7 @@ use vaultaire_proto::command::PutCopy;
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::move_source::MoveSource;
-use vaultaire_proto::{BackendId, Catalog, Consistency, Operation};
+use vaultaire_proto::{BackendId, Catalog, Consistency};
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_storage::error::Error as StorageError;
 
@@ -19,7 +19,6 @@ use crate::regions::holders::Rests;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::condition::is_in_cloud;
 use crate::repair::damaged::PAID_RETRY_AFTER_MAX;
-use crate::workers::WorkerContext;
 
 /// The sources of the blob that has this live copy.
 pub async fn sources_of(catalog: &dyn Catalog, copy: Location) -> Result<Vec<MoveSource>, Error> {
@@ -28,22 +27,6 @@ pub async fn sources_of(catalog: &dyn Catalog, copy: Location) -> Result<Vec<Mov
         return Ok(Vec::new());
     }
     Ok(queries::sources_of(catalog, Consistency::Stale, copy.key.shard, copy).await?)
-}
-
-/// Tells garbage collection, which may run on another node and does not read copies in clouds,
-/// whether a copy is corrupt.
-pub async fn note_condition(
-    context: &WorkerContext,
-    copy: Location,
-    is_corrupt: bool,
-) -> Result<(), Error> {
-    let sources = sources_of(context.proposer.catalog(), copy).await?;
-    if sources.iter().all(|source| source.corrupt_copies.contains(&copy) == is_corrupt) {
-        return Ok(());
-    }
-
-    let note = Operation::NoteCopyCondition { copy, is_corrupt };
-    context.proposer.commit_accepted("a copy", copy.key.shard, note).await.map(drop)
 }
 
 #[derive(Debug)]

@@ -42,6 +42,7 @@ use crate::recovery::relink::{self, Relinker};
 use crate::regions::sender::ReplicaSender;
 use crate::regions::{self, RegionClients, homecoming};
 use crate::repair::scrub::{self, Scrubber};
+use crate::repair::suspects;
 use crate::repair::{self, Repairer};
 use crate::start::engine::Engine;
 use crate::start::live_settings::LiveSettings;
@@ -144,6 +145,7 @@ pub fn spawn_all(
             => |sweeper, node| sweeper.step(&node.context);
         "repair", repair::PAUSE, Repairer::new(Arc::clone(&live.repair)).with_regions(Arc::clone(&parts.regions), Arc::clone(&planner.objects.keys)).with_origins(parts.custodian.clone())
             => |repairer, node| repairer.step(&node.context);
+        "corrupt-copies", suspects::PAUSE, () => |(), node| suspects::step(&node.context);
         "relink", relink::PAUSE, Relinker::default()
             => |relinker, node| relinker.step(&node.admin, &node.context);
         "scrub", scrub::PAUSE, Scrubber::new(settings.repair.scrub_every, data_dir)

@@ -155,6 +155,7 @@ impl History {
         self.memberships.clear();
         self.groups.clear();
         self.bucket_policies.clear();
+        self.is_recorded = false;
     }
 
     fn add(&mut self, record: ChangeRecord) {

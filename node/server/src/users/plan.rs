@@ -265,7 +265,9 @@ impl Plan {
                 format!("it belongs to {} here, and to {} there", found.owner, wanted.owner)
             });
             let has_quota = wanted.quota != Limits::default();
-            if has_quota || !wanted.policy.is_empty() || !wanted.cors.is_empty() {
+            let has_policy =
+                !wanted.policy.is_empty() || found.is_some_and(|found| !found.policy.is_empty());
+            if has_quota || has_policy || !wanted.cors.is_empty() {
                 self.tell(format!("rules of bucket {bucket}"), Outcome::LeftOut, &why);
             }
             return;
@@ -393,7 +395,7 @@ fn refuse_conflicts(file: &Rights, here: &Rights) -> Result<(), Error> {
     refuse(conflicts.collect(), "Delete it on one side with `vaultaire access-key delete`")?;
 
     let advice = if file.history.is_recorded {
-        "If they are the same person, use `vaultaire user link` and export again; otherwise delete one of the users"
+        "If they are the same person, make the accounts equal with `vaultaire user link` or `unlink`, and export again; otherwise delete one of the users"
     } else {
         "Exports of earlier releases contain no SSO accounts: upgrade all nodes of the source, and export again"
     };

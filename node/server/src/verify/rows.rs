@@ -17,6 +17,7 @@ use crate::admin::{FindingKind, VerifyPhase};
 use crate::backends::labels::short_backend;
 use crate::regions;
 use crate::regions::holders::SharedBlob;
+use crate::repair::suspects::note_condition;
 use crate::verify::bytes::{CopyStatus, RecordedBlob, check_copy};
 use crate::verify::missing::Loss;
 use crate::verify::{Finding, Verifier};
@@ -162,7 +163,9 @@ impl Verifier {
             return Ok(());
         }
         if kind != FindingKind::Unreadable {
-            self.targets.damaged.report(blob.location);
+            // Collection must keep the sources of the blob before an operator sees the finding.
+            note_condition(&self.proposer, blob.location, true).await?;
+            self.targets.damaged.request_repair(blob.location);
         }
         if kind == FindingKind::Dangling && is_remembered {
             return Ok(());

@@ -5,13 +5,14 @@ use vaultaire_proto::policy::Policy;
 use super::deletions::{DELETED_HERE, supersedes};
 use super::grants::CHANGED_HERE;
 use super::statements::Statements;
+use super::withholding::with_revocations;
 use super::{Plan, Step, asks_for_number, compare, times};
 use crate::admin::import_users_response::Outcome;
 use crate::users::export::{BucketRights, History, Times};
 
 const BUCKET_DELETED_HERE: &str = "it is the policy of a bucket that was deleted here; --restore-deleted applies it to the new one";
 
-const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of this cluster: review them, and change the policy here yourself";
+const LIMITS_ACLS: &str = "its revocations apply, but it would also remove a Deny that may limit the ACLs of this cluster: review them, and set the same policy here yourself";
 
 impl Plan {
     pub(super) fn bucket_policy(
@@ -29,7 +30,9 @@ impl Plan {
 
         let outcome = match compare(wanted, &found.policy) {
             // The time is stored even if nothing changes, so that an older export cannot undo it.
-            None if is_later => return self.steps.push((subject, step(wanted.clone(), at_ms))),
+            None if is_later && own.is_recorded => {
+                return self.steps.push((subject, step(wanted.clone(), at_ms)));
+            }
             None => return,
             Some(Outcome::OnlyHere) if is_later => Outcome::Deleted,
             Some(Outcome::OnlyHere) => return self.tell(subject, Outcome::OnlyHere, ""),
@@ -42,11 +45,9 @@ impl Plan {
         let old = Statements::parse(&found.policy);
         let new = Statements::parse(wanted);
         if let Some(why) = unfit(bucket, wanted, found) {
-            let is_revocation =
-                is_later && old.iter().any(|one| !one.is_deny() && !new.includes(one));
-            if is_revocation {
+            if is_later && !old.is_within(&new) {
                 let note = format!(
-                    "{why}; it revokes an Allow that stays in effect until you change the policy here"
+                    "{why}; its revocations do not apply until you set an equivalent policy here"
                 );
                 return self.require_action(subject, &note);
             }
@@ -54,10 +55,19 @@ impl Plan {
         }
 
         if found.has_acls && old.iter().any(|one| one.is_deny() && !new.includes(one)) {
+            // The reduced policy keeps its time, so that the export can still replace it later.
+            if let Some(policy) = with_revocations(&old, &new) {
+                self.steps.push((subject.clone(), step(policy, local.changed_ms)));
+            }
             return self.require_action(subject, LIMITS_ACLS);
         }
         self.change(subject, outcome, "", step(wanted.clone(), at_ms));
     }
+}
+
+/// Whether this cluster has deleted the bucket since the export's policy was set.
+pub(super) fn is_of_deleted_bucket(there: Times, local: Times) -> bool {
+    local.status_changed_ms > there.changed_ms
 }
 
 /// Why a later event in this cluster keeps the policy of the export out.
@@ -67,7 +77,9 @@ fn superseded(
     local: Times,
 ) -> Option<&'static str> {
     match outcome {
-        Outcome::Added if local.status_changed_ms > there.changed_ms => Some(BUCKET_DELETED_HERE),
+        Outcome::Added | Outcome::Replaced if is_of_deleted_bucket(there, local) => {
+            Some(BUCKET_DELETED_HERE)
+        }
         Outcome::Added if supersedes(local, there) => Some(DELETED_HERE),
         Outcome::Replaced if is_recorded && local.changed_ms > there.changed_ms => {
             Some(CHANGED_HERE)

@@ -370,10 +370,15 @@ fn a_new_bucket_does_not_get_the_policy_of_a_deleted_one() {
 #[test]
 fn a_deletion_of_a_bucket_policy_is_stored_where_there_is_none() {
     let deleted = with_bucket_policy(&Value::Null, 20);
-    let plan = Plan::new(&deleted, &with_bucket("ann", &Value::Null)).unwrap();
+    let mut here = with_bucket_policy(&Value::Null, 0);
+    let plan = Plan::new(&deleted, &here).unwrap();
 
     assert!(plan.differences.is_empty(), "{plan:?}");
     assert!(matches!(plan.steps[..], [(_, Step::BucketPolicy { at_ms: 20, .. })]), "{plan:?}");
+
+    // A rollback gives its changes the present time, which must not go to an unchanged policy.
+    here.history.forget_revocations();
+    assert!(order(&deleted, &here).is_empty());
 }
 
 #[test]
