@@ -246,8 +246,9 @@ pub(crate) fn set_access(
 pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) -> Outcome {
     let name = open_bucket(context, id)?.name.to_string();
 
-    // A request that changes nothing must not supersede the changes of another region.
-    if context.origin_time.is_some() || extras(context.tables, id).policy != policy {
+    // Deleting a policy that does not exist must not delete that of another region.
+    let had_policy = !extras(context.tables, id).policy.is_empty();
+    if had_policy || !policy.is_empty() || context.origin_time.is_some() {
         let event = if policy.is_empty() { Event::Deleted } else { Event::Changed };
         revision::note(context, Entity::BucketPolicy(name), event);
     }

@@ -14,7 +14,7 @@ use crate::s3::{S3, S3Request};
 
 const KMS: &str = "aws:kms";
 
-const LOCKS_UNREADABLE: &str = "The copy must keep the Object Lock settings of its source. Reading them needs `s3:GetObjectRetention` and `s3:GetObjectLegalHold`, in an adopted bucket also for the access key of the source bucket.";
+const LOCKS_UNREADABLE: &str = "The copy must keep the Object Lock settings of its source. Reading them needs `s3:GetObjectRetention` and `s3:GetObjectLegalHold`. In an adopted bucket, the access key of the source needs them too, and `s3:GetBucketObjectLockConfiguration`.";
 
 #[derive(Clone, Copy, Debug)]
 pub enum CopyPurpose {

@@ -1,18 +1,17 @@
-//! Bucket policies in an import: the later change wins, as for the policies of users.
+//! Bucket policies in an import: the later change wins, as for the policies of users. A policy is applied
+//! whole or not at all. Skipping one that may be the later, and that revokes something, needs action.
 
 use vaultaire_proto::policy::Policy;
 
 use super::deletions::{DELETED_HERE, supersedes};
 use super::grants::CHANGED_HERE;
 use super::statements::Statements;
-use super::withholding::with_revocations;
 use super::{Plan, Step, asks_for_number, compare, times};
 use crate::admin::import_users_response::Outcome;
-use crate::users::export::{BucketRights, History, Times};
+use crate::users::export::{BucketRights, History};
 
-const BUCKET_DELETED_HERE: &str = "it is the policy of a bucket that was deleted here; --restore-deleted applies it to the new one";
-
-const LIMITS_ACLS: &str = "its revocations apply, but it would also remove a Deny that may limit the ACLs of this cluster: review them, and set the same policy here yourself";
+const BUCKET_DELETED_HERE: &str = "the bucket was deleted and created again here";
+const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of this cluster";
 
 impl Plan {
     pub(super) fn bucket_policy(
@@ -38,53 +37,39 @@ impl Plan {
             Some(Outcome::OnlyHere) => return self.tell(subject, Outcome::OnlyHere, ""),
             Some(outcome) => outcome,
         };
-        if let Some(why) = superseded(outcome, (there, exported.is_recorded), local) {
-            return self.tell(subject, Outcome::LeftOut, why);
+
+        if outcome == Outcome::Replaced
+            && exported.is_recorded
+            && local.changed_ms > there.changed_ms
+        {
+            return self.tell(subject, Outcome::LeftOut, CHANGED_HERE);
+        }
+        if outcome == Outcome::Added && supersedes(local, there) {
+            return self.tell(subject, Outcome::LeftOut, DELETED_HERE);
         }
 
         let old = Statements::parse(&found.policy);
         let new = Statements::parse(wanted);
-        if let Some(why) = unfit(bucket, wanted, found) {
-            if is_later && !old.is_within(&new) {
-                let note = format!(
-                    "{why}; its revocations do not apply until you set an equivalent policy here"
-                );
-                return self.require_action(subject, &note);
-            }
-            return self.tell(subject, Outcome::LeftOut, &why);
-        }
+        let revokes = !old.is_within(&new);
+        let loses_deny = old.iter().any(|one| one.is_deny() && !new.includes(one));
 
-        if found.has_acls && old.iter().any(|one| one.is_deny() && !new.includes(one)) {
-            // The reduced policy keeps its time, so that the export can still replace it later.
-            if let Some(policy) = with_revocations(&old, &new) {
-                self.steps.push((subject.clone(), step(policy, local.changed_ms)));
-            }
-            return self.require_action(subject, LIMITS_ACLS);
-        }
-        self.change(subject, outcome, "", step(wanted.clone(), at_ms));
-    }
-}
+        let (why, needs_action) = if local.status_changed_ms > there.changed_ms {
+            (BUCKET_DELETED_HERE.to_owned(), revokes)
+        } else if let Some(why) = unfit(bucket, wanted, found) {
+            (why, revokes && is_later)
+        } else if found.has_acls && loses_deny {
+            (LIMITS_ACLS.to_owned(), true)
+        } else {
+            return self.change(subject, outcome, "", step(wanted.clone(), at_ms));
+        };
 
-/// Whether this cluster has deleted the bucket since the export's policy was set.
-pub(super) fn is_of_deleted_bucket(there: Times, local: Times) -> bool {
-    local.status_changed_ms > there.changed_ms
-}
-
-/// Why a later event in this cluster keeps the policy of the export out.
-fn superseded(
-    outcome: Outcome,
-    (there, is_recorded): (Times, bool),
-    local: Times,
-) -> Option<&'static str> {
-    match outcome {
-        Outcome::Added | Outcome::Replaced if is_of_deleted_bucket(there, local) => {
-            Some(BUCKET_DELETED_HERE)
+        if needs_action {
+            let note =
+                format!("{why}. None of its revocations apply until you set the policy here");
+            self.require_action(subject, &note);
+        } else {
+            self.tell(subject, Outcome::LeftOut, &why);
         }
-        Outcome::Added if supersedes(local, there) => Some(DELETED_HERE),
-        Outcome::Replaced if is_recorded && local.changed_ms > there.changed_ms => {
-            Some(CHANGED_HERE)
-        }
-        _ => None,
     }
 }
 

@@ -365,6 +365,11 @@ fn a_new_bucket_does_not_get_the_policy_of_a_deleted_one() {
 
     assert!(order(&file, &here).is_empty());
     assert!(order(&here, &file).is_empty(), "the surviving bucket loses its policy");
+
+    let mut denying = file;
+    let policy = &mut denying.buckets.get_mut("photos").unwrap().policy;
+    *policy = policy.replace("Allow", "Deny");
+    assert_eq!(needing_action(&Plan::new(&denying, &here).unwrap()), ["policy of bucket photos"]);
 }
 
 #[test]

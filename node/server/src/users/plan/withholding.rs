@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use vaultaire_proto::policy::POLICY_BYTES_MAX;
 
-use super::bucket_policies::is_of_deleted_bucket;
 use super::permissions::{Permissions, Policies, after_steps};
 use super::statements::{Statement, Statements};
 use super::{Plan, Step, times};
@@ -38,7 +37,6 @@ impl Plan {
     /// `file` and `here` lack the users that either cluster has deleted.
     pub(super) fn withhold_excess(&mut self, file: &Rights, here: &Rights) {
         let after = after_steps(here, &self.steps);
-        let file = &without_deleted_buckets(file, here);
         let check = Check::new(file, here, &after);
         let new_keys: BTreeMap<String, String> = self
             .steps
@@ -302,19 +300,8 @@ impl<'a> Check<'a> {
 }
 
 /// The old policy with the revocations of the new one. None: there are none.
-pub(super) fn with_revocations(old: &Statements, new: &Statements) -> Option<String> {
+fn with_revocations(old: &Statements, new: &Statements) -> Option<String> {
     (!old.is_within(new)).then(|| old.intersection(new).to_text())
-}
-
-/// The Deny statements of a bucket that was deleted here are not needed in a new one with its name.
-fn without_deleted_buckets(file: &Rights, here: &Rights) -> Rights {
-    let mut file = file.clone();
-    let exported = &file.history.bucket_policies;
-
-    file.buckets.retain(|name, _| {
-        !is_of_deleted_bucket(times(exported, name), times(&here.history.bucket_policies, name))
-    });
-    file
 }
 
 /// The buckets of this cluster, except those whose policy has the same meaning in the export.
