@@ -234,3 +234,10 @@ def test_a_restore_names_a_replaced_backend(server, restore):
 
 def test_quorum_recovery_needs_a_configuration_file(server):
     assert "needs no quorum recovery" in server.run("cluster", "recover", code=2)
+
+
+def test_a_restore_without_the_object_data_asks_for_the_configuration(server, restore, tmp_path):
+    elsewhere = tmp_path / "elsewhere"
+
+    assert "--config" in server.run(*restore, code=2, VAULTAIRE_DATA_DIR=str(elsewhere))
+    assert not elsewhere.exists()

@@ -141,7 +141,19 @@ fn stored((place, queue): (usize, dto::QueueConfiguration)) -> Result<EventRule,
             return Err(invalid("Cannot specify more than one prefix or suffix rule in a filter."));
         }
     }
+
+    // Clients could not parse the configuration any more.
+    let texts = [Some(&rule.id), rule.prefix.as_ref(), rule.suffix.as_ref(), Some(&rule.arn)];
+    if texts.into_iter().flatten().any(|text| text.contains(is_forbidden_in_xml)) {
+        return Err(invalid(
+            "The ID and the filter of a rule must not contain control characters.",
+        ));
+    }
     Ok(rule)
+}
+
+fn is_forbidden_in_xml(character: char) -> bool {
+    matches!(character, '\0'..='\x08' | '\x0b' | '\x0c' | '\x0e'..='\x1f' | '\u{fffe}' | '\u{ffff}')
 }
 
 /// The name in `arn:PARTITION:sqs:REGION:NAME:webhook`, or the same with `postgresql`.

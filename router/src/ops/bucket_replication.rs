@@ -34,7 +34,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let former = rules::extras(ctx, bucket.id).await?.replication;
     let (new, status) = match call.operation {
         Operation::PutBucketReplication => {
-            let new = read(xml::required(ctx, &mut call).await?)?;
+            let mut new = read(xml::required(ctx, &mut call).await?)?;
+            keep_unchanged(&mut new.rules, &former.rules);
             if bucket.versioning != Versioning::Enabled {
                 return Err(Rejection::Unversioned.into());
             }
@@ -56,6 +57,29 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         bucket_policy::set_access(ctx, &call, change).await?;
     }
     Ok(reply::empty(status))
+}
+
+/// Clients change one rule by sending all of them back. The others must keep the state that only
+/// `vaultaire bucket replicate` sets, and that S3's document cannot express.
+fn keep_unchanged(new: &mut [ReplicationRule], former: &[ReplicationRule]) {
+    for rule in new {
+        let Some(same) = former.iter().find(|one| as_s3_shows(one) == as_s3_shows(rule)) else {
+            continue;
+        };
+
+        if same.xml.is_empty() {
+            rule.clone_from(same);
+        } else {
+            rule.restores_archives = same.restores_archives;
+        }
+    }
+}
+
+/// A rule without what differs after GetBucketReplication and PutBucketReplication.
+pub fn as_s3_shows(rule: &ReplicationRule) -> ReplicationRule {
+    let prefix = rule.filter.prefix.clone().filter(|prefix| !prefix.is_empty());
+    let filter = LifecycleFilter { prefix, ..rule.filter.clone() };
+    ReplicationRule { filter, restores_archives: false, xml: String::new(), ..rule.clone() }
 }
 
 /// The role that names a remote.

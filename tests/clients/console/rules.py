@@ -166,7 +166,7 @@ def replication(case):
 
 
 def replication_commands(case):
-    """Saving keeps or names the options of `bucket replicate` that S3's document does not show."""
+    """Saving keeps the options of `bucket replicate` that S3's document does not show."""
     eu, us = case.pair()
     person = Person(case, eu).as_operator().click(BUCKET).click("Settings")
 
@@ -178,11 +178,8 @@ def replication_commands(case):
 
     eu.replicate(us, "--stop")
     eu.replicate(us, "--existing", "--with-archives")
-    person.click("Settings").sees("Archived objects").click("Edit replication as XML").sees("no longer restores")
     person.click("Settings").click("Create replication rule").fill({"Prefix": "a/"}).click("Save")
-    person.sees("no longer restores archived objects", "can no longer change")
-    same(len(stored(eu.s3.get_bucket_replication)["ReplicationConfiguration"]["Rules"]), 1, "the unconfirmed rules")
-    person.click("Save").sees("Saved.", "rule-1", f"us/{BUCKET}")
+    person.sees("Saved.", "rule-1", f"us/{BUCKET}", "Archived objects")
 
     reader = user_with(case, eu, "s3:GetReplicationConfiguration")
     reader.open("/settings", **HERE)

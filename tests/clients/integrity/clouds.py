@@ -69,7 +69,7 @@ def repair_backlog(case):
 def unreachable_source(case):
     """A cloud copy is corrupt while its source cannot be read. After a restart, collection still keeps the source."""
     here = case.region("here")
-    store = add_cloud(case, here, "\n[gc]\ndrain = \"1s\"\n")
+    store = add_cloud(case, here, '\n[gc]\ndrain = "1s"\n')
     put(here, "object", CONTENT)
     here.cli("gc", "pause")
     here.cli("tier", "move", URL, "--to", "cloud", "--wait")
@@ -97,7 +97,7 @@ def unreachable_source(case):
 def source_in_a_pack(case):
     """Objects have left a pack in a cloud for a disk that loses them, before anything has read them there."""
     here = case.region("here")
-    store = add_cloud(case, here, "\n[gc]\ndrain = \"1s\"\n")
+    store = add_cloud(case, here, '\n[gc]\ndrain = "1s"\n')
     here.cli("bucket", "packing", BUCKET, "--on")
     keys = ("object-1", "object-2")
     for key in keys:

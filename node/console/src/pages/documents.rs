@@ -143,17 +143,10 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         None
     };
 
-    let side_effects = if document.part == replication::PART && may_change {
-        replication::Configuration::load(visit).await?.side_effects()
-    } else {
-        html! {}
-    };
-
     let heading = buckets::heading(visit).await?;
     visit.page(document.title, &format!("aws s3api get-{} --bucket {}", document.command, visit.bucket()), html! {
         (heading)
         h2 { (document.title) }
-        (side_effects)
         div.row { @for (name, _) in document.examples { a href=(link(&target, &[("example", name)])) { "Example: " (name) } } }
         (enabled_if(may_change, form(&target, "Save", edit::fields(&label, revision, example.as_ref().unwrap_or(&stored)))))
         @if example.is_some() && !stored.is_empty() { h2 { "Current configuration" } pre { (stored) } }

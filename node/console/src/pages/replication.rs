@@ -1,7 +1,6 @@
 //! The replication rules of a bucket: the list, and the form for a new one.
 //!
 //! A change sends the other rules back as S3 returned them, so it keeps what the form cannot express.
-//! Rules from `vaultaire bucket replicate` have state that S3's document lacks, and the user confirms its loss.
 
 use maud::{Markup, html};
 use vaultaire_proto::Consistency;
@@ -51,26 +50,6 @@ impl Configuration {
             }
         }
         Ok(Self { document, rules })
-    }
-
-    /// What saving the document changes in rules that the user did not edit. Empty if nothing.
-    pub fn side_effects(&self) -> Markup {
-        html! {
-            @for rule in &self.rules {
-                @if rule.xml.is_empty() {
-                    p.problem {
-                        "The rule " bdi { (rule.id) }
-                        (prose(" was created with `vaultaire bucket replicate`. After saving, that command can no longer change the rule's prefix, tier or delete marker replication."))
-                    }
-                }
-                @if rule.restores_archives {
-                    p.problem {
-                        "After saving, the rule " bdi { (rule.id) }
-                        (prose(" no longer restores archived objects to replicate them. To enable that again, run `vaultaire bucket replicate` with `--existing --with-archives`."))
-                    }
-                }
-            }
-        }
     }
 }
 
@@ -141,7 +120,6 @@ pub async fn remove(visit: &Visit<'_>) -> Outcome {
     if !visit.is_confirmed() {
         return visit.confirm(&format!("Delete the replication rule {id}?"), "Delete", html! {
             p { "Existing replicas are kept. If no other rule has the same destination, pending changes are not replicated." }
-            (configuration.side_effects())
         });
     }
 
@@ -155,7 +133,7 @@ async fn rule_form(visit: &Visit<'_>, seen: u64) -> Outcome<Markup> {
     let remotes = remote_names(visit).await;
     if remotes.as_ref().is_some_and(Vec::is_empty) {
         return Ok(html! {
-            p { (prose("Replication needs a remote region, and the cluster has none. An operator can add one with `vaultaire remote set`.")) }
+            p { (prose("Replication needs a remote region, and the cluster has none. An operator can add one with `vaultaire remote set`. Rules for a plain S3 service are set with `vaultaire bucket replicate`.")) }
         });
     }
 
@@ -202,11 +180,6 @@ async fn save_new(visit: &Visit<'_>) -> Outcome {
         role => role.to_owned(),
     };
     let new = new_rule(visit, &configuration.rules, &role)?;
-
-    let side_effects = configuration.side_effects();
-    if !side_effects.0.is_empty() && !visit.is_confirmed() {
-        return visit.confirm("Save the replication rules?", "Save", side_effects);
-    }
 
     let document = html! {
         ReplicationConfiguration {

@@ -24,6 +24,9 @@ use crate::observe::metrics::Metrics;
 /// Pause between two attempts to open them.
 pub const PAUSE: Duration = Duration::from_secs(5);
 
+const NO_BACKEND: &str = "A single node does not start without any backend: first add an empty disk \
+    to the configuration file, and to `write_to`";
+
 /// Backends that are configured and not open.
 #[derive(Debug)]
 pub struct MissingBackends {
@@ -105,12 +108,13 @@ impl MissingBackends {
         self.backends.read().get(&id).map(|missing| missing.why.clone())
     }
 
-    /// Fails if the backend of this name is missing.
+    /// Fails the start of a node whose only backend, with this name, is missing.
     pub fn refuse(&self, name: &str) -> Result<(), Error> {
         let backends = self.backends.read();
         match backends.values().find(|missing| missing.named.name == name) {
             Some(missing) => {
-                Err(Error::BackendAbsent { name: name.to_owned(), why: missing.why.clone() })
+                let why = format!("{}. {NO_BACKEND}", missing.why);
+                Err(Error::BackendAbsent { name: name.to_owned(), why })
             }
             None => Ok(()),
         }

@@ -4,11 +4,11 @@
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::replication::{Remote, ReplicationRule};
 use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
+use vaultaire_router::ops::bucket_replication::as_s3_shows;
 
 use crate::grpc::names::is_plain;
 use crate::regions;
@@ -37,13 +37,6 @@ pub async fn check_rules_of_client(
         bucket.name
     );
     Err(S3Error::with(Code::AccessDenied, message))
-}
-
-/// A rule without what differs after GetBucketReplication and PutBucketReplication.
-fn as_s3_shows(rule: &ReplicationRule) -> ReplicationRule {
-    let prefix = rule.filter.prefix.clone().filter(|prefix| !prefix.is_empty());
-    let filter = LifecycleFilter { prefix, ..rule.filter.clone() };
-    ReplicationRule { filter, restores_archives: false, xml: String::new(), ..rule.clone() }
 }
 
 /// The rules of tenants for a region must not come to lead to a store.

@@ -50,7 +50,14 @@ pub fn allow_no_config(data_dir: &Path) -> Result<(), Error> {
 /// Lets a restore use a directory that holds only the object data of a server without a
 /// configuration file. Without a lock file, that directory would be refused as foreign.
 pub fn accept_backend_folder(data_dir: &Path) -> Result<(), Error> {
-    if !data_dir.join(BACKEND_FOLDER).is_dir() || !holds_only(data_dir, &ONLY_OBJECT_DATA)? {
+    if !data_dir.join(BACKEND_FOLDER).is_dir() {
+        return Err(Error::Usage(format!(
+            "{} has no {BACKEND_FOLDER}, where a server without a configuration file keeps its \
+             objects: move that directory there, or pass the node's configuration with --config",
+            data_dir.display()
+        )));
+    }
+    if !holds_only(data_dir, &ONLY_OBJECT_DATA)? {
         return Ok(());
     }
 
