@@ -12,6 +12,7 @@ pub mod missing;
 pub mod existing;
 pub mod retirement;
 pub mod losses;
+pub mod needed_sources;
 pub mod blob_copy;
 pub mod blob_label;
 

@@ -24,4 +24,6 @@ pub struct PackMember {
     pub from: Vec<Location>,
     /// None: it stays in its tier.
     pub transition: Option<u64>,
+    /// Compaction has carried its corrupt bytes over.
+    pub is_corrupt: bool,
 }

@@ -252,7 +252,7 @@ impl Operation {
             // A late repeat must not park what was resumed.
             Self::SetMoveFailures { moves } => row(21, Shards, Remembered)
                 .with_bytes(moves.iter().map(|one| one.failures.reason.len() + LISTED_PART_BYTES).sum()),
-            Self::PackBlobs(packed)        => row(20, Shards, Harmless)
+            Self::PackBlobs(packed)        => row(if packed.members.iter().any(|member| member.is_corrupt) { 22 } else { 20 }, Shards, Harmless)
                 .with_blob(&packed.pack).with_bytes(packed.members.len() * MOVED_BLOB_BYTES),
 
             Self::CreateUpload(create)     => row(level_of_upload(create), ShardOf(&create.target), Remembered)

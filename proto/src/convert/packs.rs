@@ -24,4 +24,4 @@ record!(
     renamed { written: written_ms, shrunk: shrunk_ms }
 );
 record!(PackBlobs, "packing of blobs", { bucket, pack, members, archive });
-record!(PackMember, "member of a pack", { extent, crc64nvme, from, transition });
+record!(PackMember, "member of a pack", { extent, crc64nvme, from, transition, is_corrupt });

@@ -120,6 +120,14 @@ pub fn of_copy(reader: &dyn Reader, copy: Location) -> Vec<MoveSource> {
         .collect()
 }
 
+/// The former copy is no source, so it does not keep its pack. Earlier sources are still needed.
+pub(super) fn carry_corruption(context: &mut Context<'_>, former: Location, new: Location) {
+    if let Some(source) = rows::get(context.tables, &key::move_source(former)) {
+        remove(context.tables, &source);
+    }
+    note_condition(context, new, true);
+}
+
 pub(crate) fn note_condition(
     context: &mut Context<'_>,
     copy: Location,

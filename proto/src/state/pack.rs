@@ -12,7 +12,7 @@ use crate::response::Response;
 use crate::row::pack::PackUsage;
 use crate::row::{BlobRow, BlobState};
 use crate::state::context::{Context, Outcome};
-use crate::state::{blob, copy, guard, key, rows, transition};
+use crate::state::{blob, copy, guard, key, move_source, rows, transition};
 
 pub(crate) fn fill(context: &mut Context<'_>, packed: &PackBlobs) -> Outcome {
     let PackBlobs { bucket, pack, members, .. } = packed;
@@ -70,7 +70,11 @@ fn seat(
             )
         }
         (None, &[beside], &[new]) => {
-            copy::add_copy(context, &PutCopy { blob, beside, replaces: true }, new).map(drop)
+            copy::add_copy(context, &PutCopy { blob, beside, replaces: true }, new)?;
+            if member.is_corrupt {
+                move_source::carry_corruption(context, beside, new);
+            }
+            Ok(())
         }
         (None, ..) => Err(Rejection::Malformed),
     }

@@ -69,6 +69,10 @@ async fn what_could_not_be_reported_is_refused() {
     for (body, told) in [
         (queue(&other, "s3:ObjectCreated:*", ""), "no such webhook"),
         (queue("arn:aws:sqs:us-east-1:1:queue", "s3:ObjectCreated:*", ""), "names no webhook"),
+        (
+            queue(ARN, "s3:ObjectCreated:*", &PICTURES.replace(".jpg", "\u{1}")),
+            "control characters",
+        ),
         (queue(ARN, "s3:Replication:OperationMissedThreshold", ""), "is not supported"),
         (
             queue(ARN, "s3:ObjectCreated:*", &PICTURES.replace("suffix", "middle")),

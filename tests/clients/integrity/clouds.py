@@ -66,6 +66,19 @@ def repair_backlog(case):
         same(here.s3.get_object(Bucket=BUCKET, Key=key)["Body"].read(), CONTENT, key)
 
 
+def found_by_a_move(case):
+    """A move finds that a cloud copy is corrupt. Repair replaces that copy from its source."""
+    here = case.region("here")
+    store = add_cloud(case, here)
+    put(here, "object", CONTENT)
+    here.cli("tier", "move", URL, "--to", "cloud", "--wait")
+    corrupt_blob(store)
+
+    here.cli("tier", "move", URL, "--to", "hot")
+    eventually(lambda: CONTENT in blobs(store).values(), "the repair")
+    same(here.s3.get_object(Bucket=BUCKET, Key="object")["Body"].read(), CONTENT, "the object")
+
+
 def unreachable_source(case):
     """A cloud copy is corrupt while its source cannot be read. After a restart, collection still keeps the source."""
     here = case.region("here")

@@ -361,7 +361,7 @@ def corrupt_after_drain(case):
     site.here.cli("backend", "drain", "cold", "--wait")
     (drained,) = site.hot_files()
     flip_bit(drained)
-    site.here.refuses("backend", "remove", "cold", saying=["last intact copy of 1 blob(s)"])
+    site.here.refuses("backend", "remove", "cold", "--lost", "--accept-loss", 0, saying=["last intact copy of 1 blob"])
 
     eventually(lambda: site.here.attempt("backend", "remove", "cold").returncode == 0, "the repair")
     site.check_identical()

@@ -64,8 +64,7 @@ impl CopySource<'_> {
             match self.copy_from(from, &target, &lease).await {
                 Ok(()) => return Ok(Some(lease)),
                 Err(CopyError::Source(error)) => {
-                    tracing::warn!(?from, %error, "a copy cannot be read; trying another");
-                    targets.note(from.backend, &error);
+                    self.note_unreadable(from, &error);
                     // The failed attempt has used up its key.
                     lease = reserve_key(&self.context.epochs, self.shard).await?;
                 }
@@ -97,12 +96,21 @@ impl CopySource<'_> {
                     return None;
                 }
                 Err(CopyError::Source(error)) => {
-                    tracing::warn!(?from, %error, "a copy cannot be read; trying another");
-                    targets.note(from.backend, &error);
+                    self.note_unreadable(from, &error);
                 }
             }
         }
         None
+    }
+
+    /// Repair and garbage collection must learn of a bad copy, whichever worker has found it.
+    fn note_unreadable(self, copy: Location, error: &StorageError) {
+        tracing::warn!(from = ?copy, %error, "a copy cannot be read; trying another");
+        self.context.targets.note(copy.backend, error);
+
+        if error.is_not_found() || matches!(error, StorageError::Corrupt { .. }) {
+            self.context.targets.damaged.report(copy);
+        }
     }
 
     /// Reads a whole copy and checks it.

@@ -13,10 +13,12 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::{Blob, Location};
-use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
+use vaultaire_proto::row::move_source::MoveSource;
+use vaultaire_proto::row::{BackendRow, BackendState, BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 
 use crate::backends::labels::full_backend;
+use crate::backends::needed_sources::NeededSources;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::reads;
 use crate::grpc::method::Answers;
@@ -42,6 +44,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 const SOURCE_MAY_EXIST: &str = "the source of a recent move may still exist, and repair uses it once the backend is removed with --lost";
 
+const NEW_COPY_IS_BAD: &str = "the new copy is corrupt, missing or unreachable, and repair can still use the one on this backend";
+
 handlers! {
     ListLossesRequest => list, reads;
 }
@@ -52,14 +56,40 @@ async fn list(
     request: admin::ListLossesRequest,
 ) -> Result<Answers<admin::Loss>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
-    let backend = names::backend(&request.name, &rows)?.id;
+    let row = names::backend(&request.name, &rows)?;
+    let backend = row.id;
+    let sources = if row.state == BackendState::Draining {
+        NeededSources::on(ctx, backend).await?.listed
+    } else {
+        Vec::new()
+    };
+
     let (proposer, holders) = (ctx.proposer.clone(), Holders::new(Arc::clone(&ctx.regions)));
     Ok(streams::start(&ctx.stop, LOSSES_MAX, move |sender| async move {
+        for source in sources {
+            let Some(loss) = loss(&proposer, as_live_row(source)).await? else { continue };
+            if sender
+                .send(Ok(admin::Loss { doubt: NEW_COPY_IS_BAD.to_owned(), ..loss }))
+                .await
+                .is_err()
+            {
+                return Ok(());
+            }
+        }
         for shard in proposer.shards() {
             stream_shard(&proposer, &holders, shard, backend, &sender).await?;
         }
         Ok(())
     }))
+}
+
+fn as_live_row(source: MoveSource) -> BlobRow {
+    let MoveSource { bucket, key, version, size_bytes, crc64nvme, .. } = source;
+    BlobRow {
+        size_bytes,
+        crc64nvme,
+        state: BlobState::Live(BlobOwner::Version { bucket, key, version }),
+    }
 }
 
 async fn stream_shard(

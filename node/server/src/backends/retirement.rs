@@ -7,8 +7,6 @@ use std::time::{Duration, SystemTime};
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries::{self, live_data_of};
-use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
-use vaultaire_proto::row::move_source::MoveSource;
 use vaultaire_proto::row::{BackendRow, BackendState, Bucket};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{
@@ -17,17 +15,13 @@ use vaultaire_proto::{
 
 use crate::backends::labels::short_backend;
 use crate::backends::losses;
-use crate::garbage::successors::copies::CopyChecker;
+use crate::backends::needed_sources::NeededSources;
 use crate::grpc::context::AdminContext;
-use crate::repair::first_location;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
 /// The most garbage of a shard that is looked at to tell how long backups need it.
 const GARBAGE_MAX: usize = 100_000;
-
-/// Each of these blobs may be a pack with a thousand sources.
-const SOURCES_PAGE: usize = 64;
 
 /// Sets the state of a backend. Returns once every shard knows it.
 pub async fn set_state(
@@ -143,49 +137,11 @@ async fn ensure_room_for_copies(
 
 /// Checks that nothing needs the garbage of a backend that has no live blobs.
 async fn ensure_dispensable(ctx: &AdminContext, row: &BackendRow, name: &str) -> Result<(), Error> {
-    ensure_unneeded(ctx, row, name).await?;
-
-    let Some((count, example)) = needed_sources(ctx, row.id).await? else { return Ok(()) };
-    Err(Error::Unmet(format!(
-        "backend {name} may hold the last intact copy of {count} blob(s), such as one of {:?}: their \
-         new copies are corrupt, missing or unreachable. Keep the backend in the configuration so \
-         that repair can read it, and try again once `vaultaire verify` passes. To abandon those \
-         copies, run `vaultaire backend remove {name} --lost --accept-loss 0`",
-        example.key.as_str()
-    )))
-}
-
-/// Checks the blobs that have left a backend, as garbage collection would have. Returns how many
-/// have no intact copy, and one of them.
-async fn needed_sources(
-    ctx: &AdminContext,
-    backend: BackendId,
-) -> Result<Option<(usize, MoveSource)>, Error> {
-    let catalog = ctx.proposer.catalog();
-    if queries::cluster_status(catalog, FRESH).await?.kinds < MOVE_SOURCES_LEVEL {
-        return Ok(None);
+    let needed = NeededSources::on(ctx, row.id).await?;
+    if needed.count > 0 {
+        return Err(Error::Unmet(format!("backend {name} {}", needed.refusal(name))));
     }
-
-    let mut count = 0;
-    let mut example = None;
-    for shard in ctx.proposer.shards() {
-        let copies = CopyChecker::new(catalog, &ctx.registry, &ctx.targets.damaged, None);
-        let mut after = first_location(backend);
-
-        loop {
-            let page = queries::blobs(catalog, FRESH, shard, Some(after), SOURCES_PAGE).await?;
-            let page = page.into_iter().map(|(location, _)| location);
-            let garbage: Vec<_> = page.take_while(|location| location.backend == backend).collect();
-            let Some(last) = garbage.last() else { break };
-            after = *last;
-
-            let (_, successors) = queries::successors(catalog, FRESH, shard, garbage).await?;
-            let needed = copies.needed_sources(&successors).await;
-            count += needed.len();
-            example = example.or_else(|| needed.first().copied().cloned());
-        }
-    }
-    Ok(example.map(|example| (count, example)))
+    ensure_unneeded(ctx, row, name).await
 }
 
 /// What a drain has copied elsewhere is still where backups look for it.
@@ -243,6 +199,7 @@ pub async fn ensure_lost(
         (false, true) => None,
     };
     let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
+    ensure_sources_accepted(ctx, row, &name, accepted_losses.unwrap_or(0)).await?;
     if accepted_losses.is_some_and(|accepted| blobs <= accepted) {
         // A backend cannot lose more than it holds. This saves a scan that may take hours.
         return Ok(());
@@ -268,6 +225,24 @@ pub async fn ensure_lost(
         ),
     };
     Err(Error::Unmet(format!("backend {name} {seen}; {lost}")))
+}
+
+/// A drained backend has no live blobs to lose, but may hold the last intact copy of some.
+async fn ensure_sources_accepted(
+    ctx: &AdminContext,
+    row: &BackendRow,
+    name: &str,
+    accepted_losses: u64,
+) -> Result<(), Error> {
+    if row.state != BackendState::Draining {
+        return Ok(());
+    }
+
+    let needed = NeededSources::on(ctx, row.id).await?;
+    if needed.count > accepted_losses {
+        return Err(Error::Unmet(format!("backend {name} {}", needed.refusal(name))));
+    }
+    Ok(())
 }
 
 /// Whether silence means that a backend is gone: it is this node's disk, or known to it.
@@ -303,6 +278,10 @@ pub async fn give_up_disks(
             }
         }
         DiskRemoval::Lost { accepted_losses } => {
+            for row in &own {
+                let name = short_backend(row, &rows);
+                ensure_sources_accepted(ctx, row, &name, accepted_losses).await?;
+            }
             ensure_copied(ctx, node, &own, accepted_losses).await?;
         }
     }

@@ -19,6 +19,7 @@ use vaultaire_storage::backend::{
 };
 use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pack::TableEntry;
 use vaultaire_storage::pack::index::PackIndex;
 
 use super::compaction::{ERASURE_GRACE_MS, pays};
@@ -28,6 +29,7 @@ use crate::repair::Repairer;
 use crate::tiers::mover::PACK_QUIET;
 use crate::tiers::mover::tests::{BYTES, Tiers};
 use crate::tiers::mover::version_move::blobs_of;
+use crate::verify::bytes::{RecordedBlob, UnresponsiveBackends, check_pack};
 use crate::world::START;
 
 async fn packing() -> Tiers {
@@ -207,6 +209,19 @@ async fn a_damaged_member_is_carried_over_and_stays_damaged() {
     let blob = blobs_of(version).remove(0);
     let read = open_copy(&tiers.world.context.registry, cluster, &blob, blob.copies[0]).await;
     assert!(matches!(collect(read.unwrap()).await, Err(StorageError::Corrupt { .. })));
+
+    // The new pack has the checksum of its corrupt bytes, so only that of the member shows them.
+    let (new_pack, extent) = blob.copies[0].in_pack().unwrap();
+    let catalog = tiers.world.context.proposer.catalog();
+    let row =
+        queries::blob_row(catalog, Consistency::Linearizable, new_pack).await.unwrap().unwrap();
+    let recorded = RecordedBlob { size_bytes: row.size_bytes, crc64nvme: row.crc64nvme };
+    let backends = (&*tiers.world.context.registry, &UnresponsiveBackends::default());
+    let key = new_pack.key.backend_key(cluster);
+
+    let member = TableEntry { extent, crc64nvme: blob.crc64nvme };
+    assert!(check_pack(backends, new_pack.backend, &key, recorded, &[]).await.is_some());
+    assert_eq!(check_pack(backends, new_pack.backend, &key, recorded, &[member]).await, None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -10,6 +10,7 @@ use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::command::packs::{PackBlobs, PackMember};
 use vaultaire_proto::id::form::{BlobForm, Extent, MEMBERS_MAX, PACK_BYTES_MAX};
 use vaultaire_proto::object::{Blob, Location};
@@ -78,7 +79,15 @@ impl PackWriter<'_> {
         let lease = blob_copy::reserve_key(&self.context.epochs, self.shard).await?;
         let pack = self.store(BlobKey { form: BlobForm::Pack, ..lease.key }, bytes).await?;
         steps::reach(CrashPoint::PackWritten);
-        let seated = self.commit(pack, members.iter().zip(&table).map(record).collect()).await;
+
+        let notes_corruption = self.context.proposer.catalog().supports(MOVE_SOURCES_LEVEL);
+        let records =
+            members.iter().zip(&table).zip(&contents).map(|((member, entry), (bytes, _))| {
+                let is_corrupt =
+                    notes_corruption && pack::crc64nvme(bytes) != member.blob.crc64nvme;
+                record(member, entry, is_corrupt)
+            });
+        let seated = self.commit(pack, records.collect()).await;
         let seated = seated.map_err(|error| self.discarded(error))?;
         let arrived =
             members.into_iter().zip(table).filter(|(_, entry)| seated.contains(&entry.extent));
@@ -273,9 +282,15 @@ impl PackWriter<'_> {
     }
 }
 
-fn record((member, entry): (&NewMember, &TableEntry)) -> PackMember {
+fn record(member: &NewMember, entry: &TableEntry, is_corrupt: bool) -> PackMember {
     let crc64nvme = member.blob.crc64nvme;
     let mut extent = entry.extent;
     extent.offset += u32::from(planted::is(PlantedFault::MemberOffByOne));
-    PackMember { extent, crc64nvme, from: member.from.clone(), transition: member.transition }
+    PackMember {
+        extent,
+        crc64nvme,
+        from: member.from.clone(),
+        transition: member.transition,
+        is_corrupt,
+    }
 }

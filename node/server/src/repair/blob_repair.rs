@@ -192,7 +192,7 @@ impl BlobRepair<'_> {
 
         for other in staying {
             match inspect(context, throttle, blob, other).await {
-                CopyCondition::Good => {
+                CopyCondition::Good | CopyCondition::Archived => {
                     has_good = true;
                     break;
                 }

@@ -12,6 +12,8 @@ use crate::workers::WorkerContext;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CopyCondition {
     Good,
+    /// It has the right size, and cannot be read.
+    Archived,
     /// What is wrong with it.
     Damaged(String),
     /// Why its backend, which is there, does not give it out: a bad sector, perhaps, or a moment's fault.
@@ -34,6 +36,9 @@ pub async fn inspect(
     let key = copy.key.backend_key(context.proposer.catalog().cluster().cluster);
     let backends = (&*context.registry, &UnresponsiveBackends::default());
     let status = check_copy(backends, copy.backend, &key, recorded, true).await;
+    if status == (CopyStatus::Intact { checked_bytes: 0 }) && blob.size_bytes > 0 {
+        return CopyCondition::Archived;
+    }
     judge(&context.registry, copy, status).await
 }
 

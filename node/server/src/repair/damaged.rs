@@ -191,6 +191,14 @@ async fn replace(
             note_condition(&context.proposer, copy, false).await?;
             return Ok(RepairOutcome::NothingToDo);
         }
+        CopyCondition::Archived => {
+            // Its size cannot refute what a read has found during a restore.
+            let sources = sources_of(catalog, copy).await?;
+            if !sources.iter().any(|source| source.corrupt_copies.contains(&copy)) {
+                return Ok(RepairOutcome::NothingToDo);
+            }
+            "it was reported as corrupt, and cannot be read again".to_owned()
+        }
         CopyCondition::Damaged(why) => why,
         CopyCondition::Unreadable(why) if attempts >= UNREADABLE_MIN => why,
         CopyCondition::Unreadable(why) | CopyCondition::Unknown(why) => {

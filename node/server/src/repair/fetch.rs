@@ -76,7 +76,9 @@ impl BlobRepair<'_> {
         for copy in &left.copies {
             match inspect(self.context, self.throttle, left, *copy).await {
                 CopyCondition::Damaged(_) | CopyCondition::Unreadable(_) => {}
-                CopyCondition::Good => return Ok(Holding::Unknown("a copy is intact".to_owned())),
+                CopyCondition::Good | CopyCondition::Archived => {
+                    return Ok(Holding::Unknown("a copy is intact".to_owned()));
+                }
                 CopyCondition::Unknown(why) => return Ok(Holding::Unknown(why)),
             }
         }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use vaultaire_proto::{BackendId, BackendKey};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pack::{self, TableEntry};
 use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 use vaultaire_storage::registry::Registry;
 
@@ -69,6 +70,41 @@ pub async fn check_copy(
     let found = check_now(registry, backend, key, recorded, checksums).await;
     unresponsive.note(backend, &found);
     found
+}
+
+/// Reads a pack with one request, and checks it and each of these members. The checksum of the pack
+/// is not enough, because compaction carries corrupt members over. Returns how many bytes were read;
+/// `None`: each member needs its own check.
+pub async fn check_pack(
+    backends: (&Registry, &UnresponsiveBackends),
+    backend: BackendId,
+    key: &BackendKey,
+    recorded: RecordedBlob,
+    members: &[TableEntry],
+) -> Option<u64> {
+    let (registry, unresponsive) = backends;
+    if unresponsive.status(backend).is_some() {
+        return None;
+    }
+
+    let opened = registry.get(backend).ok()?;
+    let read = async { opened.get(key, None).await?.collect(recorded.size_bytes).await };
+    let bytes = match read.await {
+        Ok(bytes) => bytes,
+        Err(StorageError::Archived { .. }) => {
+            let status = check_copy(backends, backend, key, recorded, false).await;
+            return matches!(status, CopyStatus::Intact { .. }).then_some(0);
+        }
+        Err(_) => return None,
+    };
+
+    let is_intact = |member: &TableEntry| {
+        let start = member.extent.offset as usize;
+        let content = bytes.get(start..start + member.extent.size_bytes as usize);
+        content.is_some_and(|content| pack::crc64nvme(content) == member.crc64nvme)
+    };
+    let is_whole = pack::crc64nvme(&bytes) == recorded.crc64nvme;
+    (is_whole && members.iter().all(is_intact)).then_some(recorded.size_bytes)
 }
 
 async fn check_now(

@@ -12,13 +12,14 @@ use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
 use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{Consistency, GroupId};
+use vaultaire_storage::pack::TableEntry;
 
 use crate::admin::{FindingKind, VerifyPhase};
 use crate::backends::labels::short_backend;
 use crate::regions;
 use crate::regions::holders::SharedBlob;
 use crate::repair::suspects::note_condition;
-use crate::verify::bytes::{CopyStatus, RecordedBlob, check_copy};
+use crate::verify::bytes::{CopyStatus, RecordedBlob, check_copy, check_pack};
 use crate::verify::missing::Loss;
 use crate::verify::{Finding, Verifier};
 
@@ -76,7 +77,8 @@ impl Verifier {
 
     /// The packs of a page whose members need no requests of their own, with the bytes that were read of each.
     async fn intact_packs(&self, page: &[(Location, BlobRow)]) -> Vec<(Location, u64)> {
-        let cluster = self.proposer.catalog().cluster().cluster;
+        let catalog = self.proposer.catalog();
+        let cluster = catalog.cluster().cluster;
         let (backends, checksums) =
             ((&*self.registry, &*self.unresponsive), self.options.checksums);
         let packs = page
@@ -84,16 +86,21 @@ impl Verifier {
             .filter(|(_, row)| matches!(row.state, BlobState::Pack(usage) if !usage.is_found));
         let checks = packs.map(|(pack, row)| async move {
             let recorded = RecordedBlob { size_bytes: row.size_bytes, crc64nvme: row.crc64nvme };
-            let status = check_copy(
-                backends,
-                pack.backend,
-                &pack.key.backend_key(cluster),
-                recorded,
-                checksums,
-            )
-            .await;
-            let CopyStatus::Intact { checked_bytes } = status else { return None };
-            Some((*pack, checked_bytes))
+            let key = pack.key.backend_key(cluster);
+            if !checksums {
+                let status = check_copy(backends, pack.backend, &key, recorded, false).await;
+                return matches!(status, CopyStatus::Intact { .. }).then_some((*pack, 0));
+            }
+
+            let rows =
+                queries::pack_members(catalog, Consistency::Linearizable, *pack).await.ok()?;
+            let entry = |(member, row): &(Location, BlobRow)| {
+                Some(TableEntry { extent: member.in_pack()?.1, crc64nvme: row.crc64nvme })
+            };
+            let members: Vec<_> = rows.iter().filter_map(entry).collect();
+
+            let read_bytes = check_pack(backends, pack.backend, &key, recorded, &members).await?;
+            Some((*pack, read_bytes))
         });
         let checks = stream::iter(checks.collect::<Vec<_>>()).buffer_unordered(COPIES_IN_FLIGHT);
         checks.filter_map(std::future::ready).collect().await

@@ -26,8 +26,13 @@ pub fn check(golden: &mut Golden) {
     );
     let extent = Extent { offset: 28, size_bytes: 100 };
     let blob = |form| Blob { copies: vec![location().with_form(form)], ..sealed_blob() };
-    let members =
-        vec![PackMember { extent, crc64nvme: 7, from: vec![location()], transition: Some(8192) }];
+    let members = vec![PackMember {
+        extent,
+        crc64nvme: 7,
+        from: vec![location()],
+        transition: Some(8192),
+        is_corrupt: false,
+    }];
     let packed = PackBlobs {
         bucket: BUCKET,
         pack: blob(BlobForm::Pack),

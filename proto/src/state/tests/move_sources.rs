@@ -118,3 +118,18 @@ fn postponing_never_advances_a_deletion_or_touches_a_live_copy() {
         assert_eq!(due.iter().map(|row| row.ready_at).collect::<Vec<_>>(), [later]);
     }
 }
+
+#[test]
+fn corrupt_bytes_that_compaction_carries_over_stay_noted_and_are_no_source() {
+    let (mut shard, mut packed, pack) = unpacked();
+    shard.backend(OTHER, BackendState::Active);
+    shard.done(Operation::TrackMoveSources);
+    let intact = packed.members[0].from[0];
+    packed.members[0].from[0] = shard.moved(intact, OTHER);
+    packed.members[0].is_corrupt = true;
+    shard.done(Operation::PackBlobs(packed.clone()));
+
+    let member = pack.with_form(BlobForm::Member(packed.members[0].extent));
+    assert_eq!(sources(&shard, member), [intact]);
+    assert_eq!(move_source::of_copy(&shard.tables, member)[0].corrupt_copies, [member]);
+}

@@ -21,6 +21,7 @@ pub fn unpacked() -> (Shard, PackBlobs, Location) {
             crc64nvme: row.crc64nvme,
             from: vec![from],
             transition: None,
+            is_corrupt: false,
         }
     });
     let place = shard.blob().copies[0].with_form(BlobForm::Pack);

@@ -1,0 +1,74 @@
+//! The sources of moves on a drained backend whose new copies are not intact. Garbage collection would
+//! have checked them, but no longer does once the backend is removed.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
+use vaultaire_proto::row::move_source::MoveSource;
+use vaultaire_proto::{BackendId, Consistency};
+
+use crate::garbage::successors::copies::CopyChecker;
+use crate::grpc::context::AdminContext;
+use crate::repair::first_location;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// Each of these blobs may be a pack with a thousand sources.
+const PAGE: usize = 64;
+
+const LISTED_MAX: usize = 10_000;
+
+#[derive(Debug, Default)]
+pub struct NeededSources {
+    pub count: u64,
+    /// The first of them.
+    pub listed: Vec<MoveSource>,
+}
+
+impl NeededSources {
+    /// Reads the new copies that are on disks.
+    pub async fn on(ctx: &AdminContext, backend: BackendId) -> Result<Self, Error> {
+        let catalog = ctx.proposer.catalog();
+        let mut found = Self::default();
+        if queries::cluster_status(catalog, FRESH).await?.kinds < MOVE_SOURCES_LEVEL {
+            return Ok(found);
+        }
+
+        for shard in ctx.proposer.shards() {
+            let copies = CopyChecker::new(catalog, &ctx.registry, &ctx.targets.damaged, None);
+            let mut after = first_location(backend);
+
+            loop {
+                let page = queries::blobs(catalog, FRESH, shard, Some(after), PAGE).await?;
+                let page = page.into_iter().map(|(location, _)| location);
+                let mut stored: Vec<_> = page.take_while(|one| one.backend == backend).collect();
+                let Some(last) = stored.last() else { break };
+                after = *last;
+
+                // A live member would name the sources of its pack again.
+                stored.retain(|location| location.in_pack().is_none());
+                let (_, successors) = queries::successors(catalog, FRESH, shard, stored).await?;
+                found.add(copies.needed_sources(&successors).await);
+            }
+        }
+        Ok(found)
+    }
+
+    fn add(&mut self, sources: Vec<&MoveSource>) {
+        self.count += sources.len() as u64;
+
+        let room = LISTED_MAX - self.listed.len();
+        self.listed.extend(sources.into_iter().take(room).cloned());
+    }
+
+    /// Why the backend with this name must stay, and the next step.
+    pub fn refusal(&self, name: &str) -> String {
+        let count = self.count;
+        format!(
+            "may hold the last intact copy of {count} blob(s), because their new copies are corrupt, \
+             missing or unreachable; `vaultaire backend losses {name}` lists them. Keep the backend \
+             in the configuration so that repair can read it, and try again once `vaultaire verify` \
+             passes. To abandon those copies, use `--lost --accept-loss {count}`"
+        )
+    }
+}
