@@ -7,13 +7,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::id::form::MEMBERS_MAX;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::prices::books;
 use vaultaire_proto::row::pack::{ERASE_WITHIN_MS, Packing};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{BackendKey, GroupId, Operation, Response};
+use vaultaire_proto::{BackendKey, Consistency, GroupId, Operation, Response};
 use vaultaire_storage::backend::{
     Backend, BlobAttributes, ByteStream, StoredBlob, collect, one_chunk_stream,
 };
