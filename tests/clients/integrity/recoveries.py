@@ -367,6 +367,29 @@ def corrupt_after_drain(case):
     site.check_identical()
 
 
+def corrupt_after_move(case):
+    """An unmounted disk holds the last intact copy of a moved object. Declaring it lost counts that object."""
+    site = Site(case)
+    config = pathlib.Path(site.node.config)
+    site.configure(COLD)
+    site.write("moved")
+    site.write("unmoved")
+    site.move("", "cold")
+    for path in site.hot_files():
+        path.unlink()
+    site.move("moved", "hot")
+    flip_bit(*site.hot_files())
+
+    config.write_text(config.read_text().replace(COLD, ""))
+    site.configure("")
+    equal(site.here.cli("backend", "losses", "cold")["count"], 2, "the losses")
+    site.here.refuses("backend", "remove", "cold", "--lost", "--accept-loss", 1, saying=["--accept-loss 2"])
+
+    site.configure(COLD)
+    eventually(lambda: site.here.attempt("verify").returncode == 0, "the repair")
+    site.check_identical()
+
+
 def lost_destination(case):
     """The disk that an object has moved to is lost, while the source still awaits garbage collection."""
     site = Site(case)

@@ -14,7 +14,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::move_source::MoveSource;
-use vaultaire_proto::row::{BackendRow, BackendState, BlobOwner, BlobRow, BlobState};
+use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 
 use crate::backends::labels::full_backend;
@@ -58,11 +58,7 @@ async fn list(
     let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
     let row = names::backend(&request.name, &rows)?;
     let backend = row.id;
-    let sources = if row.state == BackendState::Draining {
-        NeededSources::on(ctx, backend).await?.listed
-    } else {
-        Vec::new()
-    };
+    let sources = NeededSources::on(ctx, row).await?.listed;
 
     let (proposer, holders) = (ctx.proposer.clone(), Holders::new(Arc::clone(&ctx.regions)));
     Ok(streams::start(&ctx.stop, LOSSES_MAX, move |sender| async move {
@@ -188,6 +184,13 @@ pub async fn only_copies(
 }
 
 impl OnlyCopies {
+    pub fn add_sources(&mut self, sources: &NeededSources) {
+        self.blobs = self.blobs.saturating_add(sources.count);
+
+        let room = EXAMPLES_MAX.saturating_sub(self.examples.len());
+        self.examples.extend(sources.listed.iter().take(room).map(|source| source.key.to_string()));
+    }
+
     fn count(&mut self, loss: admin::Loss) {
         if !loss.remote.is_empty() {
             self.in_regions = self.in_regions.saturating_add(1);

@@ -1,12 +1,17 @@
-//! The sources of moves on a drained backend whose new copies are not intact. Garbage collection would
+//! The sources of moves on a backend whose new copies are not intact. Garbage collection would
 //! have checked them, but no longer does once the backend is removed.
+
+use std::collections::BTreeSet;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
+use vaultaire_proto::object::Location;
 use vaultaire_proto::row::move_source::MoveSource;
+use vaultaire_proto::row::{BackendRow, BackendState};
 use vaultaire_proto::{BackendId, Consistency};
 
+use crate::backends::losses;
 use crate::garbage::successors::copies::CopyChecker;
 use crate::grpc::context::AdminContext;
 use crate::repair::first_location;
@@ -26,14 +31,18 @@ pub struct NeededSources {
 }
 
 impl NeededSources {
-    /// Reads the new copies that are on disks.
-    pub async fn on(ctx: &AdminContext, backend: BackendId) -> Result<Self, Error> {
+    /// Reads the new copies that are on disks. A blob that still has a live copy on the backend is
+    /// not counted, because `losses` counts it.
+    pub async fn on(ctx: &AdminContext, row: &BackendRow) -> Result<Self, Error> {
+        let backend = row.id;
         let catalog = ctx.proposer.catalog();
         let mut found = Self::default();
-        if queries::cluster_status(catalog, FRESH).await?.kinds < MOVE_SOURCES_LEVEL {
+        let level = queries::cluster_status(catalog, FRESH).await?.kinds;
+        if level < MOVE_SOURCES_LEVEL || row.state.is_gone() {
             return Ok(found);
         }
 
+        let mut answering = None;
         for shard in ctx.proposer.shards() {
             let copies = CopyChecker::new(catalog, &ctx.registry, &ctx.targets.damaged, None);
             let mut after = first_location(backend);
@@ -47,7 +56,23 @@ impl NeededSources {
 
                 // A live member would name the sources of its pack again.
                 stored.retain(|location| location.in_pack().is_none());
-                let (_, successors) = queries::successors(catalog, FRESH, shard, stored).await?;
+                let (_, mut successors) =
+                    queries::successors(catalog, FRESH, shard, stored).await?;
+                successors.retain(|one| one.blob.copies.iter().all(|copy| copy.backend != backend));
+
+                // A drain can wait for other backends. When several fail together, each has its own losses.
+                if row.state != BackendState::Draining && !successors.is_empty() {
+                    if answering.is_none() {
+                        answering = Some(losses::answering(ctx).await);
+                    }
+                    let answers = |copy: &Location| {
+                        answering
+                            .as_ref()
+                            .is_some_and(|all: &BTreeSet<BackendId>| all.contains(&copy.backend))
+                    };
+                    successors.retain(|one| one.blob.copies.iter().any(answers));
+                }
+
                 found.add(copies.needed_sources(&successors).await);
             }
         }
@@ -68,7 +93,7 @@ impl NeededSources {
             "may hold the last intact copy of {count} blob(s), because their new copies are corrupt, \
              missing or unreachable; `vaultaire backend losses {name}` lists them. Keep the backend \
              in the configuration so that repair can read it, and try again once `vaultaire verify` \
-             passes. To abandon those copies, use `--lost --accept-loss {count}`"
+             passes. To abandon those copies, and any that backups refer to, use `--lost --accept-loss {count}`"
         )
     }
 }

@@ -137,7 +137,7 @@ async fn ensure_room_for_copies(
 
 /// Checks that nothing needs the garbage of a backend that has no live blobs.
 async fn ensure_dispensable(ctx: &AdminContext, row: &BackendRow, name: &str) -> Result<(), Error> {
-    let needed = NeededSources::on(ctx, row.id).await?;
+    let needed = NeededSources::on(ctx, row).await?;
     if needed.count > 0 {
         return Err(Error::Unmet(format!("backend {name} {}", needed.refusal(name))));
     }
@@ -199,12 +199,18 @@ pub async fn ensure_lost(
         (false, true) => None,
     };
     let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
-    ensure_sources_accepted(ctx, row, &name, accepted_losses.unwrap_or(0)).await?;
-    if accepted_losses.is_some_and(|accepted| blobs <= accepted) {
+    let sources = NeededSources::on(ctx, row).await?;
+    if accepted_losses.is_some_and(|accepted| blobs + sources.count <= accepted) {
         // A backend cannot lose more than it holds. This saves a scan that may take hours.
         return Ok(());
     }
-    let only = losses::only_copies(ctx, &[row.id], &answering).await?;
+
+    let mut only = losses::only_copies(ctx, &[row.id], &answering).await?;
+    if only.blobs == 0 && sources.count > accepted_losses.unwrap_or(0) {
+        return Err(Error::Unmet(format!("backend {name} {}", sources.refusal(&name))));
+    }
+    only.add_sources(&sources);
+
     // Its node may have been restarted during the scan.
     if doubt.is_none() && losses::answering(ctx).await.contains(&row.id) {
         doubt = Some(answers());
@@ -225,24 +231,6 @@ pub async fn ensure_lost(
         ),
     };
     Err(Error::Unmet(format!("backend {name} {seen}; {lost}")))
-}
-
-/// A drained backend has no live blobs to lose, but may hold the last intact copy of some.
-async fn ensure_sources_accepted(
-    ctx: &AdminContext,
-    row: &BackendRow,
-    name: &str,
-    accepted_losses: u64,
-) -> Result<(), Error> {
-    if row.state != BackendState::Draining {
-        return Ok(());
-    }
-
-    let needed = NeededSources::on(ctx, row.id).await?;
-    if needed.count > accepted_losses {
-        return Err(Error::Unmet(format!("backend {name} {}", needed.refusal(name))));
-    }
-    Ok(())
 }
 
 /// Whether silence means that a backend is gone: it is this node's disk, or known to it.
@@ -278,10 +266,6 @@ pub async fn give_up_disks(
             }
         }
         DiskRemoval::Lost { accepted_losses } => {
-            for row in &own {
-                let name = short_backend(row, &rows);
-                ensure_sources_accepted(ctx, row, &name, accepted_losses).await?;
-            }
             ensure_copied(ctx, node, &own, accepted_losses).await?;
         }
     }
@@ -331,7 +315,11 @@ async fn ensure_copied(
 ) -> Result<(), Error> {
     let answering = losses::answering(ctx).await;
     let going: Vec<BackendId> = own.iter().map(|row| row.id).collect();
-    let only = losses::only_copies(ctx, &going, &answering).await?;
+    let mut only = losses::only_copies(ctx, &going, &answering).await?;
+    for row in own {
+        only.add_sources(&NeededSources::on(ctx, row).await?);
+    }
+
     if only.blobs <= accepted_losses {
         return Ok(());
     }
