@@ -390,6 +390,20 @@ def corrupt_after_move(case):
     site.check_identical()
 
 
+def absent_destination(case):
+    """A disk is not given up while it holds the source of an object whose new disk is absent."""
+    site = Site(case)
+    config = pathlib.Path(site.node.config)
+    site.configure(COLD)
+    site.write("moved")
+    site.move("moved", "cold")
+
+    config.write_text(config.read_text().replace(COLD, ""))
+    site.configure("")
+    equal(site.here.cli("backend", "losses", "hot")["count"], 1, "the losses")
+    site.here.refuses("backend", "remove", "hot", "--lost", "--accept-loss", 0, saying=["last intact copy of 1 blob"])
+
+
 def lost_destination(case):
     """The disk that an object has moved to is lost, while the source still awaits garbage collection."""
     site = Site(case)

@@ -1,17 +1,13 @@
 //! The sources of moves on a backend whose new copies are not intact. Garbage collection would
 //! have checked them, but no longer does once the backend is removed.
 
-use std::collections::BTreeSet;
-
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
-use vaultaire_proto::object::Location;
+use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::row::move_source::MoveSource;
-use vaultaire_proto::row::{BackendRow, BackendState};
-use vaultaire_proto::{BackendId, Consistency};
 
-use crate::backends::losses;
 use crate::garbage::successors::copies::CopyChecker;
 use crate::grpc::context::AdminContext;
 use crate::repair::first_location;
@@ -42,7 +38,6 @@ impl NeededSources {
             return Ok(found);
         }
 
-        let mut answering = None;
         for shard in ctx.proposer.shards() {
             let copies = CopyChecker::new(catalog, &ctx.registry, &ctx.targets.damaged, None);
             let mut after = first_location(backend);
@@ -59,20 +54,6 @@ impl NeededSources {
                 let (_, mut successors) =
                     queries::successors(catalog, FRESH, shard, stored).await?;
                 successors.retain(|one| one.blob.copies.iter().all(|copy| copy.backend != backend));
-
-                // A drain can wait for other backends. When several fail together, each has its own losses.
-                if row.state != BackendState::Draining && !successors.is_empty() {
-                    if answering.is_none() {
-                        answering = Some(losses::answering(ctx).await);
-                    }
-                    let answers = |copy: &Location| {
-                        answering
-                            .as_ref()
-                            .is_some_and(|all: &BTreeSet<BackendId>| all.contains(&copy.backend))
-                    };
-                    successors.retain(|one| one.blob.copies.iter().any(answers));
-                }
-
                 found.add(copies.needed_sources(&successors).await);
             }
         }
