@@ -149,7 +149,7 @@ def damaged_copies(case):
     corrupt("rewritten")
     here.cli("adopt", HERE, "--keep-originals=false")
     until_custody(here, originals=2, remnants=1)
-    until_problem(here, "rewritten", "damaged")
+    until_problem(here, "rewritten", "corrupt")
     equal(keys(store, THERE), [DEED, "due", "finished", "rewritten"], "what is left at the store")
 
     here.s3.delete_object(Bucket=HERE, Key="rewritten")

@@ -1,5 +1,6 @@
 """Copies in a cloud that are corrupt or missing."""
 
+import contextlib
 import os
 import pathlib
 import shutil
@@ -181,7 +182,12 @@ def add_cloud(case, region, sections=""):
 
 def blobs(store):
     keys = [one["Key"] for one in store.list_objects_v2(Bucket="blobs")["Contents"] if one["Size"] == len(CONTENT)]
-    return {key: store.get_object(Bucket="blobs", Key=key)["Body"].read() for key in keys}
+    contents = {}
+    for key in keys:
+        # Garbage collection may delete a listed blob before it is read.
+        with contextlib.suppress(store.exceptions.NoSuchKey):
+            contents[key] = store.get_object(Bucket="blobs", Key=key)["Body"].read()
+    return contents
 
 
 def corrupt_blob(store):
