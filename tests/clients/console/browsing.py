@@ -5,6 +5,7 @@ import gzip
 import io
 import json
 import os
+import pathlib
 import socket
 import zipfile
 
@@ -105,7 +106,7 @@ def zip_over_http_1_0(person):
 
 
 def broken_zip(case):
-    """A ZIP with a denied object is refused. One that fails later is shorter than its announced length."""
+    """A ZIP with a denied or archived object is refused. One that fails later is shorter than its announced length."""
     region = priced_region(case)
     region.cli("bucket", "archive", BUCKET, "--allow")
     for key in ("a", "b", "größe/c"):
@@ -123,5 +124,10 @@ def broken_zip(case):
     region.s3.delete_bucket_policy(Bucket=BUCKET)
 
     region.cli("tier", "move", f"s3://{BUCKET}/b", "--to", "deep", "--wait")
+    same(zip_over_http_1_0(person)[0], 409, "a ZIP with an archived object")
+
+    region.s3.delete_object(Bucket=BUCKET, Key="b")
+    blobs = pathlib.Path(region.folder).glob("disk-1/blobs/w/**/@*")
+    max(blobs, key=lambda path: path.stat().st_mtime_ns).unlink()
     _, length, body = zip_over_http_1_0(person)
-    check(len(body) < length, "a ZIP that lacks an archived object looks complete")
+    check(len(body) < length, "a ZIP that lacks a lost object looks complete")
