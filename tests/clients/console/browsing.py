@@ -127,7 +127,7 @@ def broken_zip(case):
     same(zip_over_http_1_0(person)[0], 409, "a ZIP with an archived object")
 
     region.s3.delete_object(Bucket=BUCKET, Key="b")
-    case.expected_failures.append("has no blob at")
+    case.expected_failures.extend(["has no blob at", "We encountered an internal error"])
     blobs = pathlib.Path(region.folder).glob("disk-1/blobs/w/**/@*")
     max(blobs, key=lambda path: path.stat().st_mtime_ns).unlink()
     _, length, body = zip_over_http_1_0(person)
