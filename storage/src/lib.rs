@@ -14,6 +14,7 @@ pub mod origin;
 pub mod pack;
 pub mod pipeline;
 pub mod probe;
+pub mod provider;
 pub mod region;
 pub mod registry;
 pub mod space;

@@ -7,6 +7,7 @@
 pub mod refusal;
 pub mod survey;
 pub mod listing;
+pub mod sorted;
 pub mod lifecycle;
 pub mod tags;
 pub mod writes;
@@ -14,6 +15,7 @@ pub mod deed;
 pub mod azure;
 pub mod documents;
 pub mod connector;
+mod stored_bytes;
 
 use std::fmt;
 use std::sync::Arc;
@@ -43,6 +45,7 @@ use self::connector::{RequestBody, Transport};
 use self::refusal::OriginError;
 use crate::backends::cloud::credentials;
 use crate::error::Source;
+use crate::provider::{Capabilities, Profile, Provider};
 use crate::sigv4::{self, ESCAPED, ESCAPED_IN_PATH};
 
 /// The clusters that a request has passed. One that finds itself there ends the loop.
@@ -61,6 +64,7 @@ pub struct OriginClient {
     origin: OriginBucket,
     via: HeaderValue,
     dialect: Dialect,
+    profile: Profile,
     transport: Arc<dyn Transport>,
     slots: Arc<Semaphore>,
 }
@@ -124,11 +128,27 @@ impl OriginClient {
             None => Dialect::S3(credentials::looked_up(&origin.name, None, &origin.region)?),
         };
         let via = HeaderValue::try_from(from.to_string())?;
-        Ok(Self { origin, via, dialect, transport, slots: Arc::new(Semaphore::new(REQUESTS_MAX)) })
+        let profile = Profile::new(match dialect {
+            Dialect::S3(_) => Provider::of_url(&origin.url),
+            Dialect::Azure(_) => Provider::Azure,
+        });
+        Ok(Self {
+            origin,
+            via,
+            dialect,
+            profile,
+            transport,
+            slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
+        })
     }
 
     pub fn origin(&self) -> &OriginBucket {
         &self.origin
+    }
+
+    /// What is known about the store so far.
+    pub fn capabilities(&self) -> Capabilities {
+        self.profile.capabilities()
     }
 
     /// An object as `x-amz-copy-source` names it, and after a slash as a path does.
@@ -145,7 +165,7 @@ impl OriginClient {
         request: OriginRequest<'_>,
     ) -> Result<Response<AnswerBody>, OriginError> {
         let is_head = request.method == Method::HEAD;
-        let answer = self.exchange(request).await?;
+        let answer = self.exchange_stored(request).await?;
         if answer.status().is_success() || answer.status() == StatusCode::NOT_MODIFIED {
             return Ok(answer);
         }

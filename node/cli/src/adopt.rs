@@ -12,12 +12,14 @@ use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 use vaultaire_server::grpc::names::{BUCKETS, USERS};
+use vaultaire_storage::provider::Provider;
 
 use self::planning::PlanningArgs;
 use self::source::Source;
 use crate::client::Target;
 use crate::output::{Output, bare, line, print_note, time};
 use crate::owner;
+use crate::provider;
 use crate::remote::read_text;
 
 #[derive(Debug, clap::Args)]
@@ -268,6 +270,10 @@ fn facts(adoption: &admin::Adoption) -> Vec<Line> {
         ("key", format!("{key}{pays}")),
     ];
     lines.extend(adoption.survey.as_ref().map(|survey| ("settings", settings(survey))));
+    if let Some(store) = &adoption.store {
+        lines.push(("provider", store.provider.clone()));
+        lines.extend(store.notes.iter().map(|note| ("", note.clone())));
+    }
     lines.extend(adoption.problems.iter().map(|problem| ("problem", problem.clone())));
     lines
 }
@@ -328,7 +334,7 @@ fn next_steps(adoption: &admin::Adoption) -> Vec<Line> {
     if adoption.mode() == admin::AdoptionMode::ReadOnly {
         lines.push(("writes", format!("vaultaire adopt {name} --mode shared")));
     }
-    if adoption.url.contains(".amazonaws.com") {
+    if Provider::of_url(&adoption.url) == Provider::Amazon {
         let region = &adoption.region;
         lines.push(("costs", format!("AWS charges data transfer for all reads through this cluster unless the nodes run in {region}; otherwise, keep applications on the source bucket and pass its server access logs with --log")));
     }
@@ -375,6 +381,7 @@ fn to_json(adoption: &admin::Adoption) -> Value {
         "access_key": Some(&adoption.access_key).filter(|key| !key.is_empty()),
         "requester_pays": adoption.requester_pays,
         "there": survey,
+        "store": adoption.store.as_ref().map(provider::to_json),
         "planning": adoption.planning.as_ref().map(planning::to_json),
         "saving": adoption.saving.as_ref().map(saving::to_json),
         "custody": adoption.custody.as_ref().map(custody::to_json),

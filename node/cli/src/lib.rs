@@ -43,6 +43,7 @@ pub mod prices;
 pub mod quota;
 pub mod recover;
 pub mod reload;
+pub mod provider;
 pub mod remote;
 pub mod replicate;
 pub mod replication;

@@ -12,7 +12,7 @@ use vaultaire_server::admin;
 
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, table};
-use crate::replication;
+use crate::{provider, replication};
 
 /// Tells a token from other secrets, and says how the rest is read.
 const TOKEN_PREFIX: &str = "vaultaire-remote-1.";
@@ -62,6 +62,13 @@ pub struct SetArgs {
     /// latest version of each key.
     #[arg(long, value_name = "REGION", requires = "access_key")]
     s3_region: Option<String>,
+    /// Send no encryption headers to the S3 service. Replicas get the destination bucket's default
+    /// encryption, or none.
+    #[arg(long, requires = "s3_region")]
+    no_encryption_headers: bool,
+    /// Send no object tags to the S3 service.
+    #[arg(long, requires = "s3_region")]
+    no_tags: bool,
     /// A PEM file of CA certificates for the remote [default: those in the token, or else the
     /// system's].
     #[arg(long)]
@@ -146,6 +153,8 @@ async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error>
         secret_key,
         authority,
         s3_region,
+        omits_encryption: args.no_encryption_headers,
+        omits_tags: args.no_tags,
     };
     let admin::PutRemoteResponse { round_trip_ms, takes_replicas, clock_ahead_ms, is_paused } =
         client.call(request).await?;
@@ -170,13 +179,28 @@ async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error>
 
 async fn list(client: Client, output: Output) -> Result<(), Error> {
     let remotes = client.call(admin::ListRemotesRequest {}).await?.remotes;
-    let to_json = |remote: &admin::Remote| json!({ "name": remote.name, "url": remote.url, "access_key": remote.access_key, "is_paused": remote.is_paused, "s3_region": remote.s3_region });
-    let row = |admin::Remote { name, url, access_key, is_paused, s3_region }| {
+    let to_json = |remote: &admin::Remote| {
+        json!({
+            "name": remote.name,
+            "url": remote.url,
+            "access_key": remote.access_key,
+            "is_paused": remote.is_paused,
+            "s3_region": remote.s3_region,
+            "omits_encryption": remote.omits_encryption,
+            "omits_tags": remote.omits_tags,
+            "store": remote.store.as_ref().map(provider::to_json),
+        })
+    };
+    let row = |admin::Remote { name, url, access_key, is_paused, s3_region, .. }| {
         let kind = s3_region.map_or("Vaultaire".to_owned(), |region| format!("S3 in {region}"));
         vec![name, kind, url, access_key, if is_paused { "paused" } else { "active" }.to_owned()]
     };
+
     output.print(&json!({ "remotes": remotes.iter().map(to_json).collect::<Vec<_>>() }), || {
-        table(&["REMOTE", "KIND", "URL", "ACCESS KEY", "STATE"], remotes.iter().cloned().map(row))
+        let rows = remotes.iter().cloned().map(row);
+        let mut text = table(&["REMOTE", "KIND", "URL", "ACCESS KEY", "STATE"], rows);
+        text.extend(remotes.iter().map(|one| provider::notes(&one.name, one.store.as_ref())));
+        text
     })
 }
 

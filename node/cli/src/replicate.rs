@@ -9,6 +9,7 @@ use vaultaire_server::grpc::names::BUCKETS;
 
 use crate::client::Client;
 use crate::output::{Output, bytes};
+use crate::provider;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -68,11 +69,12 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
         with_archives: args.with_archives,
         validate_only: *dry_run,
     };
-    let admin::ReplicateBucketResponse { objects, size_bytes, cost } = client.call(request).await?;
-    let value = json!({ "bucket": name, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run, "cost": cost.as_ref().map(cost::json) });
+    let admin::ReplicateBucketResponse { objects, size_bytes, cost, store } =
+        client.call(request).await?;
+    let value = json!({ "bucket": name, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run, "cost": cost.as_ref().map(cost::json), "store": store.as_ref().map(provider::to_json) });
     output.print(&value, || {
         let held = format!("{objects} object(s), {}", bytes(size_bytes));
-        match (dry_run, existing, objects) {
+        let outcome = match (dry_run, existing, objects) {
             (true, ..) => {
                 let cost = cost.map(|cost| cost::text(&cost, to) + "\n").unwrap_or_default();
                 format!("dry run succeeded; {name} holds {held}\n{cost}nothing was changed")
@@ -80,6 +82,7 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
             (false, true, _) => format!("{name} replicates to {to}, including existing objects: {held}; `vaultaire replication status` shows the progress"),
             (false, false, 0) => format!("{name} replicates to {to}"),
             (false, false, _) => format!("{name} replicates to {to} from now on; add --existing to also replicate existing objects: {held}"),
-        }
+        };
+        outcome + &provider::notes(to, store.as_ref())
     })
 }

@@ -36,7 +36,7 @@ use self::ledger::AdoptionLedger;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::{admin, buckets, handlers};
+use crate::{admin, buckets, handlers, providers};
 
 const FRESH: Consistency = Consistency::Linearizable;
 const SURVEYS_AT_ONCE: usize = 16;
@@ -340,6 +340,7 @@ async fn shown(
         origin: origin.name,
         access_key: origin.access_key,
         requester_pays: origin.requester_pays,
+        store: survey.as_ref().map(|survey| providers::of_source(&survey.capabilities)),
         survey: survey.map(|survey| admin::OriginSurvey {
             may_read: survey.may_read,
             versioning: survey.versioning,

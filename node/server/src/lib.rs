@@ -56,6 +56,7 @@ pub mod workers;
 pub mod observe;
 pub mod passphrase;
 pub mod outside;
+pub mod providers;
 
 #[cfg(test)]
 mod world;

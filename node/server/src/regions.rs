@@ -12,6 +12,7 @@ pub mod foreign;
 
 pub mod sender;
 pub mod shipment;
+mod destination;
 pub mod board;
 pub mod transfer;
 pub mod pace;

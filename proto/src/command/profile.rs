@@ -21,7 +21,7 @@ use crate::row::audit::Attribution;
 use crate::row::events::{EventRule, Webhook};
 use crate::row::function::FunctionInput;
 use crate::row::lifecycle::LifecycleRule;
-use crate::row::replication::ReplicationRule;
+use crate::row::replication::{Remote, ReplicationRule};
 use crate::row::role::Role;
 use crate::row::share::ShareStanding;
 use crate::row::{AccessKey, CorsRule, NodeRole};
@@ -171,7 +171,7 @@ impl Operation {
                 .with_bytes(webhook.url.len() + webhook.sealed_token.len()),
             Self::DeleteWebhook { .. }     => row(8, Control, Remembered),
             Self::PutPriceBook { text }    => row(5, Control, Harmless).with_bytes(text.len()),
-            Self::PutRemote(remote)        => row(13, Control, Remembered)
+            Self::PutRemote(remote)        => row(level_of_remote(remote), Control, Remembered)
                 .with_bytes(remote.url.len() + remote.authority.len()),
             Self::DeleteRemote { .. }      => row(13, Control, Remembered),
             Self::PauseRemote { .. }       => row(13, Control, Remembered),
@@ -377,6 +377,10 @@ fn profile_of_role(role: &Role, policy: &str) -> CommandProfile<'static> {
     let authority_bytes = tokens.map_or(0, |tokens| tokens.authority.len());
     let level = if newer_bytes > 0 { 22 } else { 14 };
     row(level, Control, Remembered).with_bytes(policy.len() + authority_bytes + newer_bytes)
+}
+
+fn level_of_remote(remote: &Remote) -> u32 {
+    if remote.omits_encryption || remote.omits_tags { 22 } else { 13 }
 }
 
 fn level_of_session(key: &AccessKey) -> u32 {

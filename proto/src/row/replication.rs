@@ -20,6 +20,10 @@ pub struct Remote {
     pub is_paused: bool,
     /// What requests are signed for, if it is any S3 service and no cluster of this kind.
     pub foreign_region: Option<String>,
+    /// For an S3 service, from level 22 on: whether replicas go without encryption headers, and
+    /// without tags.
+    pub omits_encryption: bool,
+    pub omits_tags: bool,
 }
 
 /// The replication configuration of a bucket.

@@ -1,5 +1,6 @@
-//! Reads an origin's lifecycle rules into the JSON of AWS's command line. Elements are taken over by their
-//! names, so that rules keep what this release does not know.
+//! The only reader of another store's lifecycle rules, for origins and backends, in S3's form and in Google's. It
+//! gives the JSON of AWS's command line. Elements are taken over by their names, so that rules keep what this
+//! release does not know.
 
 use http::StatusCode;
 use quick_xml::escape::unescape;
@@ -106,6 +107,42 @@ pub(crate) fn expires(rule: &Value) -> Option<bool> {
     is_known.then_some(false)
 }
 
+/// Whether a rule may apply to current objects under a prefix that have no tags and no custom time.
+pub(crate) fn covers(rule: &Value, prefix: &str) -> bool {
+    let overlaps = |own: &Value| {
+        own.as_str().is_none_or(|own| own.starts_with(prefix) || prefix.starts_with(own))
+    };
+
+    if let Some(condition) = rule.get("Condition") {
+        let needs_custom_time = ["DaysSinceCustomTime", "CustomTimeBefore"]
+            .iter()
+            .any(|name| !condition[name].is_null());
+
+        // Each prefix is an element of its own, or one below that.
+        let matches = |one: &Value| match one["Prefixes"].as_array() {
+            Some(prefixes) => prefixes.iter().any(overlaps),
+            None => overlaps(one),
+        };
+        let prefixes = condition["MatchesPrefixes"].as_array();
+
+        return !is_for_noncurrent(condition)
+            && !needs_custom_time
+            && prefixes.is_none_or(|prefixes| prefixes.iter().any(matches));
+    }
+
+    let filter = &rule["Filter"];
+    let needs_tags = !filter["Tag"].is_null() || !filter["And"]["Tags"].is_null();
+    let prefixes = [&rule["Prefix"], &filter["Prefix"], &filter["And"]["Prefix"]];
+    !needs_tags && prefixes.into_iter().all(overlaps)
+}
+
+/// Whether an enabled rule in S3's form moves current objects to one of these classes.
+pub(crate) fn moves_to(rule: &Value, classes: &[&str]) -> bool {
+    let mut transitions = rule["Transitions"].as_array().into_iter().flatten();
+    rule["Status"] != "Disabled"
+        && transitions.any(|to| classes.iter().any(|class| to["StorageClass"] == *class))
+}
+
 /// Whether a condition of Google's excludes every current object.
 fn is_for_noncurrent(condition: &Value) -> bool {
     condition["IsLive"] == "false"
@@ -131,17 +168,26 @@ fn structure(document: &[u8], parent: &str, depth_left: usize) -> Option<Value> 
             "ExpiredObjectDeleteMarker" => (inner.trim() == "true").into(),
             _ => unescape(&inner).ok()?.into(),
         };
-        let is_list = name == "Rule"
-            || name.ends_with("Transition")
-            || (parent, name.as_str()) == ("And", "Tag");
-        match is_list {
-            true => {
-                fields.entry(name + "s").or_insert_with(|| json!([])).as_array_mut()?.push(value)
+
+        match plural(parent, &name) {
+            Some(list) => {
+                fields.entry(list).or_insert_with(|| json!([])).as_array_mut()?.push(value)
             }
-            false => _ = fields.insert(name, value),
+            None => _ = fields.insert(name, value),
         }
     }
     Some(fields.into())
+}
+
+/// The name of the list, for an element that may be repeated.
+fn plural(parent: &str, name: &str) -> Option<String> {
+    match (parent, name) {
+        (_, "MatchesPrefix") | ("MatchesPrefix", "Prefix") => Some(format!("{name}es")),
+        (_, "Rule" | "IntelligentTieringConfiguration") | ("And", "Tag") => {
+            Some(format!("{name}s"))
+        }
+        _ => name.ends_with("Transition").then(|| format!("{name}s")),
+    }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ const ATTEMPTS_MAX: u32 = 6;
 const PAUSE_FIRST: Duration = Duration::from_millis(250);
 
 /// A version that has bytes.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct ListedOriginal {
     pub key: String,
     pub size_bytes: u64,
@@ -33,7 +33,8 @@ pub enum Scope<'a> {
     AllVersions,
 }
 
-/// The keys with a prefix that come after one key, up to and including another.
+/// The keys with a prefix that come after one key, up to and including another. `last` needs a
+/// store with sorted listings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyRange<'a> {
     pub prefix: &'a str,
@@ -41,8 +42,17 @@ pub struct KeyRange<'a> {
     pub last: Option<&'a str>,
 }
 
+/// A page of the objects and subfolders directly below a prefix.
+#[derive(Debug)]
+pub(super) struct FolderPage {
+    pub objects: Vec<ListedOriginal>,
+    pub folders: Vec<String>,
+    /// Of the next page. None: this is the last.
+    pub token: Option<String>,
+}
+
 /// The parameters that a page begins after.
-type Markers = Vec<(&'static str, String)>;
+pub(crate) type Markers = Vec<(&'static str, String)>;
 
 #[derive(Debug)]
 pub struct Listing<'a> {
@@ -82,6 +92,36 @@ pub async fn find(client: &OriginClient, key: &str) -> Result<Option<Fingerprint
     page.first().filter(|listed| listed.key == key).map(ListedOriginal::fingerprint).transpose()
 }
 
+/// An empty `token` asks for the first page, which begins after `start_after`.
+pub(super) async fn folder_page(
+    client: &OriginClient,
+    prefix: &str,
+    start_after: &str,
+    token: &str,
+) -> Result<FolderPage, OriginError> {
+    let start =
+        if token.is_empty() { ("start-after", start_after) } else { ("continuation-token", token) };
+    let mut query = vec![
+        ("delimiter", "/"),
+        ("encoding-type", "url"),
+        ("list-type", "2"),
+        ("prefix", prefix),
+        start,
+    ];
+    query.retain(|(_, value)| !value.is_empty());
+
+    let document = client.read("", &query).await?;
+    let (objects, next) = parse(&document, Scope::CurrentObjects(KeyRange::default()))?;
+    let next = next.and_then(|mut markers| markers.pop()).map(|(_, token)| token);
+    if next.as_deref() == Some(token) {
+        return Err(garbled());
+    }
+
+    let folders = texts(&document, &["CommonPrefixes", "Prefix"])?;
+    let folders = folders.into_iter().map(key_decoder(&document)?).collect();
+    Ok(FolderPage { objects, folders, token: next })
+}
+
 impl<'a> Listing<'a> {
     pub fn new(client: &'a OriginClient, scope: Scope<'a>) -> Self {
         Self { client, scope, next: Some(Vec::new()) }
@@ -94,6 +134,13 @@ impl<'a> Listing<'a> {
             return Err(garbled());
         }
         if let Scope::CurrentObjects(KeyRange { last: Some(last), .. }) = self.scope {
+            // Otherwise the keys that are dropped here might belong to no other range.
+            if !page.is_sorted_by(|one, other| one.key < other.key) {
+                return Err(OriginError::Unreachable(
+                    "its listing is not in S3's order".to_owned(),
+                ));
+            }
+
             next = next.filter(|_| page.last().is_none_or(|listed| listed.key.as_str() < last));
             page.retain(|listed| listed.key.as_str() <= last);
         }
@@ -128,16 +175,23 @@ fn garbled() -> OriginError {
     OriginError::Unreachable("its listing is not valid S3 output, or does not advance".to_owned())
 }
 
-fn parse(
+fn key_decoder(document: &[u8]) -> Result<impl Fn(String) -> String, OriginError> {
+    let is_encoded = texts(document, &["EncodingType"])?.concat() == "url";
+    Ok(move |key: String| {
+        if is_encoded {
+            percent_decode_str(&key.replace('+', " ")).decode_utf8_lossy().into_owned()
+        } else {
+            key
+        }
+    })
+}
+
+pub(crate) fn parse(
     document: &[u8],
     scope: Scope<'_>,
 ) -> Result<(Vec<ListedOriginal>, Option<Markers>), OriginError> {
     let text = |name| texts(document, &[name]).map(|found| found.concat());
-    let is_encoded = text("EncodingType")? == "url";
-    let decoded = |key: String| match is_encoded {
-        true => percent_decode_str(&key.replace('+', " ")).decode_utf8_lossy().into_owned(),
-        false => key,
-    };
+    let decoded = key_decoder(document)?;
     let entries =
         records(document, &[if scope == Scope::AllVersions { "Version" } else { "Contents" }])?;
     let page = entries.into_iter().map(|mut entry| {

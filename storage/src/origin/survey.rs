@@ -9,6 +9,7 @@ use super::documents::texts;
 use super::refusal::OriginError;
 use super::{OriginClient, OriginRequest, lifecycle};
 use crate::backends::identity;
+use crate::provider::{Capabilities, LifecycleDialect};
 
 /// So many folders at the top are searched for a backend.
 const FOLDERS_MAX: usize = 32;
@@ -16,6 +17,7 @@ const FOLDERS_MAX: usize = 32;
 /// What is in force at an origin. A setting is `None` if the key may not read it.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
+    pub capabilities: Capabilities,
     /// None: there was no object to try.
     pub may_read: Option<bool>,
     /// As S3 has them. Empty: there is none.
@@ -49,6 +51,7 @@ pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
         document(client, "policy"),
     );
     let mut survey = Survey {
+        capabilities: Capabilities::default(),
         may_read: None,
         versioning: versioning.map(|texts| texts.concat()),
         encryption: encryption.map(|texts| texts.concat()),
@@ -67,7 +70,7 @@ pub async fn of(client: &OriginClient) -> Result<Survey, OriginError> {
             Err(error) => error.has_status(StatusCode::FORBIDDEN).then_some(false),
         };
     }
-    Ok(survey)
+    Ok(Survey { capabilities: client.capabilities(), ..survey })
 }
 
 /// Empty: the bucket has no such setting.
@@ -85,6 +88,10 @@ async fn setting(client: &OriginClient, name: &str, path: &[&str]) -> Option<Vec
 }
 
 async fn lifecycle_rules(client: &OriginClient) -> Option<Value> {
+    if client.capabilities().lifecycle == LifecycleDialect::Unavailable {
+        return None;
+    }
+
     match lifecycle::configuration(client).await {
         Ok(configuration) => Some(configuration),
         Err(error) => error.has_status(StatusCode::NOT_IMPLEMENTED).then(|| json!({})),

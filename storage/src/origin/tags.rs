@@ -13,6 +13,7 @@ use vaultaire_proto::{ETag, TimeMs};
 
 use super::refusal::OriginError;
 use super::{OriginClient, OriginRequest, Payload, documents, whole};
+use crate::provider::Support;
 
 const CLASS: &str = "x-amz-storage-class";
 
@@ -88,6 +89,11 @@ impl Original<'_> {
 
     /// None: there is no such object.
     pub async fn tags(self) -> Result<Option<Tags>, OriginError> {
+        // Such a store may take the request for one for the object itself.
+        if self.client.capabilities().tags == Support::No {
+            return Ok(self.head().await?.map(|_| Tags::new()));
+        }
+
         found(self.read("tagging").await)?.map(|document| documents::tags(&document)).transpose()
     }
 

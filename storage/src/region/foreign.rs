@@ -4,6 +4,7 @@
 
 pub mod objects;
 pub mod description;
+mod probe;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -28,6 +29,7 @@ use super::connection::{Connection, refusal, whole};
 use super::{Payload, Region, RegionError};
 use crate::backend::ByteStream;
 use crate::error::Source;
+use crate::provider::{Profile, Provider};
 use crate::sigv4::ESCAPED;
 
 /// The code of a refusal that keeps all versions out of a bucket, as between regions.
@@ -37,6 +39,8 @@ pub const UNFIT: &str = "InvalidBucketState";
 const SAME_BUCKET: Duration = Duration::from_secs(30);
 /// How long versioning counts as enabled. Without it a write may replace a version.
 const STILL_VERSIONED: Duration = Duration::from_secs(1);
+/// After such a pause in writes, the bucket may have been created again without a request failing.
+const WRITES_PAUSED: Duration = Duration::from_secs(3);
 const LOOKS_AT_ONCE: usize = 16;
 /// The id of a bucket whose date of creation the key may not read.
 const UNDATED: u64 = 1;
@@ -50,6 +54,11 @@ pub struct ForeignStore {
     ids: Mutex<BTreeMap<BucketName, (u64, Instant)>>,
     versioned: Mutex<BTreeMap<BucketName, Instant>>,
     uploads: OpenUploads,
+    profile: Profile,
+    /// Whether the default encryption of each bucket uses a KMS key, and when that was read.
+    kms_defaults: Mutex<BTreeMap<BucketName, (bool, Instant)>>,
+    omits_encryption: bool,
+    omits_tags: bool,
 }
 
 /// A request without its address.
@@ -71,7 +80,15 @@ impl ForeignStore {
             ids: Mutex::default(),
             versioned: Mutex::default(),
             uploads: OpenUploads::default(),
+            profile: Profile::new(Provider::of_url(&remote.url)),
+            kms_defaults: Mutex::default(),
+            omits_encryption: remote.omits_encryption,
+            omits_tags: remote.omits_tags,
         })
+    }
+
+    pub fn profile(&self) -> &Profile {
+        &self.profile
     }
 
     /// `path` is escaped already. Returns an answer of any status.
@@ -95,6 +112,7 @@ impl ForeignStore {
     async fn call(&self, path: &str, call: Call<'_>) -> Result<(HeaderMap, Bytes), RegionError> {
         let answer = self.send(path, call).await?;
         let (status, headers) = (answer.status(), answer.headers().clone());
+        self.profile.observe(status, &headers);
         let body = whole(answer).await?.freeze();
         match status.is_success() {
             true => Ok((headers, body)),
@@ -110,6 +128,14 @@ impl ForeignStore {
         parsed(&self.call(path, Call { query, ..Call::default() }).await?.1)
     }
 
+    async fn document(
+        &self,
+        bucket: &BucketName,
+        query: &[(&str, &str)],
+    ) -> Result<Bytes, RegionError> {
+        Ok(self.call(&format!("/{bucket}"), Call { query, ..Call::default() }).await?.1)
+    }
+
     /// Call it before each write. Whatever is refused here is about the whole bucket.
     pub async fn check_versioning(&self, bucket: &BucketName) -> Result<(), RegionError> {
         #[derive(Deserialize)]
@@ -123,7 +149,10 @@ impl ForeignStore {
         }
         let why = match self.read(&format!("/{bucket}"), &[("versioning", "")]).await {
             Ok(Versioning { status }) if status == "Enabled" => {
-                self.versioned.lock().insert(bucket.clone(), now);
+                let former = self.versioned.lock().insert(bucket.clone(), now);
+                if former.is_none_or(|at| at + WRITES_PAUSED < now) {
+                    self.ids.lock().remove(bucket);
+                }
                 return Ok(());
             }
             Ok(_) => "Destination bucket must have versioning enabled.".to_owned(),
@@ -187,6 +216,7 @@ impl ForeignStore {
     }
 
     /// Another id for each bucket that has had this name, so that a new one is filled again. 0: there is none.
+    /// Some stores also change the date of an existing bucket: see `keys_older_than_bucket`.
     async fn bucket_id(
         &self,
         FarMark { bucket, id: former, .. }: FarMark,

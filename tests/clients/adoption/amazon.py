@@ -10,6 +10,7 @@ import datetime
 import functools
 import hashlib
 import itertools
+import re
 import socketserver
 import sys
 import threading
@@ -110,6 +111,8 @@ class Amazon:
         # `requests` has the time, bucket, key, kind and class of each. `before` may change things, or answer in its place.
         self.buckets, self.requests, self.ahead_s, self.lock, self.before = {LOGS: Bucket()}, [], 0, threading.RLock(), lambda *_: None
         self.hangs_up = False
+        # The next GET of each of these keys ends in the middle of its body.
+        self.breaks_off = set()
         store = self
 
         class Handler(socketserver.StreamRequestHandler):
@@ -126,7 +129,11 @@ class Amazon:
                     body = self.rfile.read(int(sent.get("content-length", 0)))
                     with store.lock:
                         status, headers, answer = store.answer(method, bucket, key, parse_query(query), sent, body)
-                    lines = "".join(f"{name}: {value}\r\n" for name, value in {"content-length": len(answer), **headers}.items())
+                    lines = "".join(f"{name}: {value}\r\n" for name, value in {"content-length": len(answer), "server": "AmazonS3", **headers}.items())
+                    if (method, status) == ("GET", 200) and key in store.breaks_off:
+                        store.breaks_off.remove(key)
+                        self.wfile.write(f"HTTP/1.1 {status} \r\n{lines}\r\n".encode() + answer[: len(answer) // 2])
+                        return
                     self.wfile.write(f"HTTP/1.1 {status} \r\n{lines}\r\n".encode() + (b"" if method == "HEAD" else answer))
                     if store.hangs_up and status == 412 and body:
                         self.rfile.peek()
@@ -255,6 +262,9 @@ class Amazon:
         told = {"content-length": one.size, "etag": one.etag, "last-modified": moment(one.modified_s, "%a, %d %b %Y %H:%M:%S GMT")}
         told |= {"x-amz-storage-class": one.storage_class} if one.storage_class != "STANDARD" else {}
         told |= {"x-amz-version-id": one.version} if one.version else {}
+        if kind == "GET" and one.body and (rest := re.fullmatch(r"bytes=(\d+)-", headers.get("range", ""))):
+            first = int(rest[1])
+            return 206, told | {"content-length": one.size - first, "content-range": f"bytes {first}-{one.size - 1}/{one.size}"}, one.body[first:]
         if kind == "GET" and one.body is None:
             self.read(*place, self.now_s())
         return 200, told, b"" if kind == "HEAD" else one.body or bytes(one.size)

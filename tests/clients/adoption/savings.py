@@ -223,16 +223,16 @@ def copy_up(case):
     equal(plan(here)["moved"], {"GLACIER_IR": 39}, "what stays below")
 
 
-def deliver_inventory(store, bucket, age_days=1, source=THERE, form="CSV"):
-    at_s, folder = store.now_s() - age_days * DAY_S, f"lists/{source}/all"
+def deliver_inventory(store, bucket, age_days=1, source=THERE, form="CSV", configuration="all", prefix=""):
+    at_s, folder = store.now_s() - age_days * DAY_S, f"lists/{source}/{configuration}"
     quote = urllib.parse.quote_plus
-    rows = [f'"{source}","{quote(key)}","{one.size}","{moment(one.modified_s, "%Y-%m-%dT%H:%M:%S.000Z")}","{one.storage_class}"\n' for key, one in bucket.objects.items()]
+    rows = [f'"{source}","{quote(key)}","{one.size}","{moment(one.modified_s, "%Y-%m-%dT%H:%M:%S.000Z")}","{one.storage_class}"\n' for key, one in bucket.objects.items() if key.startswith(prefix)]
     files = [f"{folder}/data/{at_s}-{half}.csv.gz" for half in (0, 1)]
     for half, key in enumerate(files):
         store.deliver(key, gzip.compress("".join(rows[half::2]).encode()), at_s)
     manifest = {
         "sourceBucket": source, "destinationBucket": f"arn:aws:s3:::{LOGS}", "version": "2016-11-30", "creationTimestamp": f"{at_s}000", "fileFormat": form,
-        "fileSchema": "Bucket, Key, Size, LastModifiedDate, StorageClass", "files": [{"key": key, "size": 1, "MD5checksum": ""} for key in files],
+        "fileSchema": "Bucket, Key, Size, LastModifiedDate, StorageClass", "files": [{"key": key, "size": store.buckets[LOGS].objects[key].size, "MD5checksum": ""} for key in files],
     }
     store.deliver(f"{folder}/{moment(at_s, '%Y-%m-%dT%H-%MZ')}/manifest.json", json.dumps(manifest).encode(), at_s)
 

@@ -1,11 +1,16 @@
-//! The current objects of an adopted bucket, from a listing or from its newest S3 Inventory. Only a whole one
-//! counts, since what it lacks is taken for deleted.
+//! The current objects of an adopted bucket, from a listing or from an S3 Inventory.
+//!
+//! A bucket may have several inventory configurations, some of them for one prefix, and no manifest names its
+//! filter. So plans keep to one configuration, and `tags` confirms each deletion with HEAD.
 
+use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
+use reqwest::StatusCode;
+use reqwest::header::{ETAG, HeaderMap, HeaderValue, IF_MATCH, RANGE};
 use serde::Deserialize;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::digest::stock::{Stock, StockSorter, StockedObject};
@@ -16,7 +21,9 @@ use vaultaire_learner::logs::listings::{self, Listings};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
 use vaultaire_storage::origin::{OriginClient, OriginRequest};
+use vaultaire_storage::provider::Support;
 
+use super::ledger::AdoptionLedger;
 use super::store::{Store, failure, in_log};
 use crate::accesses::clock::LogClock;
 use crate::learning::blocking;
@@ -29,17 +36,22 @@ const MANIFESTS_MAX: usize = 64;
 /// S3 makes them daily or weekly, and takes up to two days.
 const AGE_DAYS_MAX: u64 = 9;
 
+/// How often a download that breaks off is continued.
+const RESUMES_MAX: usize = 5;
+
 pub struct Inventory {
     pub stock: Stock,
     /// When it was made, in the time of the log.
     pub at_s: u64,
+    /// Where its configuration delivers, as `bucket/prefix/`. Empty: it is a listing.
+    pub folder: String,
 }
 
-/// `cuts` are keys in order. The ranges between them are listed at once.
-pub async fn take(store: &Store<'_>, cuts: &[String]) -> Result<Inventory, Error> {
+/// `ledger` tells how the last one was taken.
+pub async fn take(store: &Store<'_>, ledger: &AdoptionLedger) -> Result<Inventory, Error> {
     match store.client.origin().inventory.as_str() {
-        "" => list(store, cuts).await,
-        place => read(store, place).await,
+        "" => list(store, &ledger.census.cuts).await,
+        place => read(store, place, &ledger.inventory_folder).await,
     }
 }
 
@@ -56,7 +68,12 @@ pub fn pages<'a>(
     }))
 }
 
+/// `cuts` are keys in order. The ranges between them are listed at once.
 async fn list(store: &Store<'_>, cuts: &[String]) -> Result<Inventory, Error> {
+    // In any other order, the ranges would overlap and have gaps.
+    let is_sorted = store.client.capabilities().sorted_listing == Support::Yes;
+    let cuts = if is_sorted { cuts } else { &[] };
+
     let cut = |place: Option<usize>| cuts.get(place?).map(String::as_str);
     let ranges = (0..=cuts.len()).map(|place| KeyRange {
         prefix: "",
@@ -78,7 +95,8 @@ async fn list(store: &Store<'_>, cuts: &[String]) -> Result<Inventory, Error> {
         })
         .await?;
     }
-    Ok(Inventory { stock: blocking::run(|| sorter.finish()).await?, at_s: store.now_s() })
+    let stock = blocking::run(|| sorter.finish()).await?;
+    Ok(Inventory { stock, at_s: store.now_s(), folder: String::new() })
 }
 
 /// Its handle is its date, by which a HEAD tells whether it is still the version that was planned for.
@@ -106,31 +124,69 @@ struct Manifest {
 #[derive(Deserialize)]
 struct ManifestFile {
     key: String,
+    #[serde(default)]
+    size: u64,
 }
 
-async fn read(store: &Store<'_>, place: &str) -> Result<Inventory, Error> {
+/// The newest report of one inventory configuration.
+struct Report {
+    folder: String,
+    key: String,
+    manifest: Manifest,
+    /// When it was made, in the time of the log.
+    at_s: u64,
+}
+
+impl Report {
+    /// Why it cannot be used.
+    fn defect(&self, now_s: u64) -> Option<String> {
+        if self.at_s + AGE_DAYS_MAX * DAY_S < now_s {
+            return Some(format!("is of {}", Date::of_day(self.at_s / DAY_S)));
+        }
+
+        let is_orc = self.manifest.file_format.eq_ignore_ascii_case("orc");
+        is_orc.then(|| "is in ORC, and only CSV and Parquet are read".to_owned())
+    }
+
+    /// The largest report is most likely that of the whole bucket. Sizes also vary with the format,
+    /// so another configuration replaces the present one only if it is more than twice as large.
+    fn weight(&self, present_folder: &str) -> u64 {
+        let size_bytes =
+            self.manifest.files.iter().map(|file| file.size).fold(0, u64::saturating_add);
+        size_bytes.saturating_mul(if self.folder == present_folder { 2 } else { 1 })
+    }
+}
+
+async fn read(store: &Store<'_>, place: &str, present_folder: &str) -> Result<Inventory, Error> {
     let (client, prefix) = store.beside(place)?;
-    let (key, manifest) = newest(store, &client, prefix).await?;
-    let at_s =
-        in_log(store.clock(), manifest.creation_timestamp.parse::<u64>().unwrap_or(0) / 1000);
-    let unfit = |why: String| {
-        Err(Error::Unmet(format!(
+    let now_s = store.now_s();
+
+    let reports = newest_reports(store, &client, prefix).await?.into_iter();
+    let report = reports.max_by_key(|report| {
+        let is_usable = report.defect(now_s).is_none();
+        (is_usable.then(|| report.weight(present_folder)), report.at_s)
+    });
+    let report = report.ok_or_else(|| {
+        Error::Unmet(format!(
+            "s3://{}/{prefix} has no {MANIFEST} of bucket {}; S3 delivers the first one within two days",
+            client.origin().name,
+            store.client.origin().name
+        ))
+    })?;
+    if let Some(why) = report.defect(now_s) {
+        return Err(Error::Unmet(format!(
             "the newest inventory in s3://{place} {why}; fix it at the source, or list the bucket with --inventory none"
-        )))
-    };
-    if at_s + AGE_DAYS_MAX * DAY_S < store.now_s() {
-        return unfit(format!("is of {}", Date::of_day(at_s / DAY_S)));
+        )));
     }
-    if manifest.file_format.eq_ignore_ascii_case("orc") {
-        return unfit("is in ORC, and only CSV and Parquet are read".to_owned());
-    }
+
+    let Report { folder: report_folder, key, manifest, at_s } = report;
     let folder = tempfile::tempdir()
         .map_err(|source| Error::file("create a folder in", &std::env::temp_dir(), source))?;
     for key in manifest.files.iter().map(|file| &file.key).chain([&key]) {
         let name = Path::new(key).file_name().unwrap_or_default();
         download(store, (&client, key), &folder.path().join(name)).await?;
     }
-    let (clock, hot, now_s) = (store.clock(), store.class(""), store.now_s());
+    let (clock, hot) = (store.clock(), store.class(""));
     let stock = blocking::run(move || {
         let mut rows = Rows {
             sorter: StockSorter::default(),
@@ -144,14 +200,14 @@ async fn read(store: &Store<'_>, place: &str) -> Result<Inventory, Error> {
         rows.check_room()?;
         rows.sorter.finish()
     });
-    Ok(Inventory { stock: stock.await?, at_s })
+    Ok(Inventory { stock: stock.await?, at_s, folder: report_folder })
 }
 
-async fn newest(
+async fn newest_reports(
     store: &Store<'_>,
     client: &OriginClient,
     prefix: &str,
-) -> Result<(String, Manifest), Error> {
+) -> Result<Vec<Report>, Error> {
     let (mut pages, mut found) =
         (pages(store, client, KeyRange { prefix, ..KeyRange::default() }), Vec::new());
     while let Some(page) = pages.next().await.transpose()? {
@@ -161,22 +217,36 @@ async fn newest(
         found.sort_unstable_by(|one, other| other.cmp(one));
         found.truncate(MANIFESTS_MAX);
     }
-    let bucket = &store.client.origin().name;
-    for (_, key) in found {
+
+    let mut reports: Vec<Report> = Vec::new();
+    for (modified, key) in found {
+        if !reports.is_empty() && store.listed_s(&modified) + AGE_DAYS_MAX * DAY_S < store.now_s() {
+            break;
+        }
+
+        // S3 delivers to CONFIGURATION/DATE/manifest.json.
+        let configuration = key.rsplitn(3, '/').nth(2).map(|path| format!("{path}/"));
+        let folder = format!("{}/{}", client.origin().name, configuration.unwrap_or_default());
+        if reports.iter().any(|report| report.folder == folder) {
+            continue;
+        }
+
         store.pay("", |prices| prices.get);
         let text =
             client.read(&key, &[]).await.map_err(|error| failure(client.origin(), &error))?;
-        match serde_json::from_slice::<Manifest>(&text) {
-            Ok(manifest) if manifest.source_bucket == *bucket => return Ok((key, manifest)),
-            Ok(_) | Err(_) => {}
+        if let Ok(manifest) = serde_json::from_slice::<Manifest>(&text)
+            && manifest.source_bucket == store.client.origin().name
+        {
+            let created_ms = manifest.creation_timestamp.parse::<u64>().unwrap_or(0);
+            let at_s = in_log(store.clock(), created_ms / 1000);
+            reports.push(Report { folder, key, manifest, at_s });
         }
     }
-    Err(Error::Unmet(format!(
-        "s3://{}/{prefix} has no {MANIFEST} of bucket {bucket}; S3 delivers the first one within two days",
-        client.origin().name
-    )))
+
+    Ok(reports)
 }
 
+/// A file may have gigabytes, so a body that breaks off is continued where it ended.
 async fn download(
     store: &Store<'_>,
     (client, key): (&OriginClient, &str),
@@ -184,19 +254,43 @@ async fn download(
 ) -> Result<(), Error> {
     let failed = |error| failure(client.origin(), &error);
     let unwritten = |source| Error::file("write", path, source);
-    store.pay("", |prices| prices.get);
-    let mut body = client
-        .send(OriginRequest { key, ..OriginRequest::default() })
-        .await
-        .map_err(failed)?
-        .into_body();
-    let mut file = std::fs::File::create(path).map_err(unwritten)?;
-    while let Some(chunk) = body.try_next().await.map_err(failed)? {
-        let written =
-            tokio::task::spawn_blocking(move || file.write_all(&chunk).map(|()| file)).await;
-        file = written.map_err(|error| Error::engine("an inventory", error))?.map_err(unwritten)?;
+
+    let mut file = File::create(path).map_err(unwritten)?;
+    let mut written_bytes = 0;
+    let mut headers = HeaderMap::new();
+    let mut resumes = 0;
+    loop {
+        store.pay("", |prices| prices.get);
+        let request = OriginRequest { key, headers: headers.clone(), ..OriginRequest::default() };
+        let (head, mut body) = client.send(request).await.map_err(failed)?.into_parts();
+
+        // The store has ignored the range.
+        if written_bytes > 0 && head.status != StatusCode::PARTIAL_CONTENT {
+            file = File::create(path).map_err(unwritten)?;
+            written_bytes = 0;
+        }
+
+        let error = loop {
+            let chunk = match body.try_next().await {
+                Ok(Some(chunk)) => chunk,
+                Ok(None) => return Ok(()),
+                Err(error) => break error,
+            };
+            written_bytes += chunk.len();
+
+            let written =
+                tokio::task::spawn_blocking(move || file.write_all(&chunk).map(|()| file)).await;
+            file = written
+                .map_err(|error| Error::engine("an inventory", error))?
+                .map_err(unwritten)?;
+        };
+
+        let range = HeaderValue::try_from(format!("bytes={written_bytes}-")).ok();
+        let rest = range.zip(head.headers.get(ETAG).cloned()).filter(|_| resumes < RESUMES_MAX);
+        let Some((range, etag)) = rest else { return Err(failed(error)) };
+        headers = HeaderMap::from_iter([(RANGE, range), (IF_MATCH, etag)]);
+        resumes += 1;
     }
-    Ok(())
 }
 
 struct Rows {

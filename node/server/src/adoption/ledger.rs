@@ -27,6 +27,8 @@ pub struct AdoptionLedger {
     /// When the inventory was made, and what that has cost.
     pub listed_s: u64,
     pub listing_cost: i64,
+    /// The folder of the S3 Inventory configuration that was read. Empty: the bucket was listed.
+    pub inventory_folder: String,
     /// What reading the store's log costs in a night, and the transfer to the nodes in the last 30 days.
     pub log_cost: i64,
     pub transfer_month: i64,

@@ -130,14 +130,15 @@ impl AdoptedNight<'_> {
         });
         let reads = self.reads(store, ledger).await?;
         let before_listing = store.spent();
-        let Inventory { stock, at_s: listed_s } =
-            inventory::take(store, &ledger.census.cuts).await?;
+        let Inventory { stock, at_s: listed_s, folder } = inventory::take(store, ledger).await?;
         self.pay_for_tags(store, ledger, listed_s);
         (ledger.listed_s, ledger.listing_cost) = (listed_s, store.spent() - before_listing);
         let (first_s, now_s) = (reads.first_s, self.now_s);
         let inputs =
             Arc::new(Inputs { book: store.book.clone(), rules, stock, listed_s, first_s, now_s });
-        let mut journal = self.settle(store, &inputs, ledger).await?;
+        let tagger = Tagger::new(store);
+        let mut journal = self.settle(&tagger, (&inputs, &folder), ledger).await?;
+        ledger.inventory_folder = folder;
         if self.tiering.live && ledger.problems.is_empty() {
             let unmet = tiering::unmet(
                 self.bucket,
@@ -154,7 +155,16 @@ impl AdoptedNight<'_> {
         ledger.savings = Some(planned.savings.clone());
         self.charge_overhead(store, ledger).await?;
         self.keep(store, &planned).await?;
-        if is_live { self.tag(store, &planned, &mut journal, ledger).await } else { Ok(()) }
+        if is_live {
+            self.tag(&tagger, &planned, &mut journal, ledger).await?;
+        }
+
+        ledger.problems.extend(tagger.skipped().map(|error| {
+            format!(
+                "some objects are left for the next plan: {error}; retry with `vaultaire tier plan`"
+            )
+        }));
+        Ok(())
     }
 
     async fn reads(&self, store: &Store<'_>, ledger: &mut AdoptionLedger) -> Result<Reads, Error> {
@@ -249,8 +259,8 @@ impl AdoptedNight<'_> {
     /// Notes what came of the last tags, and takes them off. Returns the journal with these notes.
     async fn settle(
         &self,
-        store: &Store<'_>,
-        inputs: &Arc<Inputs>,
+        tagger: &Tagger<'_>,
+        (inputs, inventory_folder): (&Arc<Inputs>, &str),
         ledger: &mut AdoptionLedger,
     ) -> Result<Journal<'_>, Error> {
         let mut journal = Journal::open(self.planner, self.bucket.id, Keeping::Replaces).await?;
@@ -263,13 +273,21 @@ impl AdoptedNight<'_> {
             })
         };
         let (census, chores) = review(&journal).await?;
-        ledger.census = census;
-        let (tagger, mut batches) =
-            (Tagger::new(store), blocking::batches(&chores, journal::BATCH));
+        let former = std::mem::replace(&mut ledger.census, census);
+        let mut batches = blocking::batches(&chores, journal::BATCH);
         let mut overdue = None;
         while let Some(chores) = batches.try_next().await? {
             *overdue.get_or_insert(0) +=
                 tagger.do_chores(chores, inputs.listed_s, &mut journal).await?;
+
+            // A listing may hide single objects, but an inventory may be limited to a prefix.
+            if let Some(key) = tagger.unlisted().filter(|_| !inventory_folder.is_empty()) {
+                ledger.census = former;
+                return Err(Error::Unmet(format!(
+                    "the inventory in s3://{inventory_folder} lacks {key:?}, which exists; name an \
+                     inventory of the whole bucket with --inventory"
+                )));
+            }
         }
         let Some(overdue) = overdue else { return Ok(journal) };
         let journal = Journal::open(self.planner, self.bucket.id, Keeping::Replaces).await?;
@@ -354,13 +372,12 @@ impl AdoptedNight<'_> {
 
     async fn tag(
         &self,
-        store: &Store<'_>,
+        tagger: &Tagger<'_>,
         planned: &Planned,
         journal: &mut Journal<'_>,
         ledger: &mut AdoptionLedger,
     ) -> Result<(), Error> {
-        let (tagger, mut batches) =
-            (Tagger::new(store), blocking::batches(&planned.proposals, journal::BATCH));
+        let mut batches = blocking::batches(&planned.proposals, journal::BATCH);
         while let Some(proposals) = batches.try_next().await?
             && self.is_unchanged().await?
             && !self.planner.is_paused().await?

@@ -41,9 +41,12 @@ pub enum ChoreKind {
     Withdrawn(Tagging),
     /// It should have moved by now. Perhaps a crash came before the tag.
     Overdue(Tagging),
-    Ended {
-        at_s: u64,
-    },
+    /// The object that was moved has been replaced.
+    Ended { at_s: u64 },
+    /// The inventory lacks an object that has a tag. That is no proof of a deletion.
+    TaggedUnlisted(Tagging),
+    /// The same for an object that was moved.
+    MovedUnlisted { at_s: u64, tagging: Tagging },
 }
 
 pub struct Review<'a> {
@@ -105,6 +108,7 @@ impl Review<'_> {
             Some(class) if *class != tagging.from || !self.is_live => ChoreKind::Withdrawn,
             Some(_) if tagged_s + EFFECT_DAYS_MAX * DAY_S <= self.listed_s => ChoreKind::Overdue,
             Some(_) => return None,
+            None if stocked.is_none() => ChoreKind::TaggedUnlisted,
             None => ChoreKind::Withdrawn,
         };
         Some(kind(tagging.clone()))
@@ -122,8 +126,11 @@ impl Review<'_> {
             None => self.listed_s,
         };
         // It has paid for its last move in any case.
-        Some(ChoreKind::Ended {
-            at_s: at_s.max(last.steps.last().map_or(0, |(moved_s, _)| moved_s + 1)),
+        let at_s = at_s.max(last.steps.last().map_or(0, |(moved_s, _)| moved_s + 1));
+
+        Some(match stocked {
+            Some(_) => ChoreKind::Ended { at_s },
+            None => ChoreKind::MovedUnlisted { at_s, tagging: last.tagging.clone() },
         })
     }
 }

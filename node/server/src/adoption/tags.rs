@@ -3,8 +3,12 @@
 //!
 //! S3 replaces all tags of an object at once and knows no condition for that. So only objects without tags get
 //! one, by version id where there is one. Elsewhere a second look tells whether the object was replaced meanwhile.
+//!
+//! The journal is the checkpoint. An object whose request fails for a passing reason is skipped, and the next plan
+//! takes it up again.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::{Future, StreamExt, stream};
 use reqwest::StatusCode;
@@ -22,15 +26,39 @@ use super::store::{Store, in_log};
 /// Far below the 3,500 writes a second that S3 allows for a prefix, which clients need too.
 const IN_FLIGHT: usize = 32;
 
+/// After so many failed requests in a row, the store counts as unavailable.
+const FAILURES_IN_A_ROW_MAX: usize = 16;
+
 /// Works on the objects of a bucket, until its store fails.
 pub struct Tagger<'a> {
     store: &'a Store<'a>,
+    /// The failure that has ended all work.
     failure: OnceLock<OriginError>,
+    /// The first failure for which an object was skipped.
+    skipped: OnceLock<OriginError>,
+    failures_in_a_row: AtomicUsize,
+    /// The key of an object that exists although the inventory lacks it.
+    unlisted: OnceLock<String>,
 }
 
 impl<'a> Tagger<'a> {
     pub fn new(store: &'a Store<'a>) -> Self {
-        Self { store, failure: OnceLock::new() }
+        Self {
+            store,
+            failure: OnceLock::new(),
+            skipped: OnceLock::new(),
+            failures_in_a_row: AtomicUsize::new(0),
+            unlisted: OnceLock::new(),
+        }
+    }
+
+    pub fn unlisted(&self) -> Option<&String> {
+        self.unlisted.get()
+    }
+
+    /// Why some objects were skipped, if any were.
+    pub fn skipped(&self) -> Option<Error> {
+        self.skipped.get().map(|error| self.store.failed(error))
     }
 
     /// Returns how many overdue tags are in place.
@@ -55,6 +83,15 @@ impl<'a> Tagger<'a> {
         let now_s = self.store.now_s();
         let (at_s, note) = match kind {
             ChoreKind::Ended { at_s } => (at_s, Note::Ended),
+            ChoreKind::MovedUnlisted { at_s, tagging } => {
+                self.confirm_gone(&key, &tagging).await?;
+                (at_s, Note::Ended)
+            }
+            ChoreKind::TaggedUnlisted(tagging) => {
+                self.confirm_gone(&key, &tagging).await?;
+                self.attempt(self.untag(&key, &tagging, &tagging.from)).await?;
+                (now_s, Note::Untagged)
+            }
             ChoreKind::Arrived(tagging) => {
                 self.attempt(self.untag(&key, &tagging, &tagging.to)).await?;
                 (listed_s, Note::Moved(tagging.to))
@@ -73,6 +110,27 @@ impl<'a> Tagger<'a> {
             }
         };
         Some(Some((at_s, key, note)))
+    }
+
+    /// None: the object is still the current one of its key, or that is not known.
+    async fn confirm_gone(&self, key: &str, tagging: &Tagging) -> Option<()> {
+        let store = self.store;
+        let head = self.attempt(async {
+            store.pay(&tagging.to, |prices| prices.get);
+            match (Original { client: &store.client, key, version: None }).head().await {
+                // An object with a client's own key has replaced it.
+                Err(error) if error.has_status(StatusCode::BAD_REQUEST) => Ok(None),
+                head => head,
+            }
+        });
+
+        let head = head.await?;
+        let found = head.map(|head| (head.size_bytes, in_log(store.clock(), head.modified_s)));
+        if found == Some((tagging.size_bytes, tagging.written_s)) {
+            _ = self.unlisted.set(key.to_owned());
+            return None;
+        }
+        Some(())
     }
 
     /// Carries out proposals. Returns the tags that may be set now.
@@ -147,7 +205,7 @@ impl<'a> Tagger<'a> {
         store.pay(&tagging.from, |prices| prices.put);
         if let Err(error) = original.set_tags(&[(TAG.to_owned(), tagging.to.clone())]).await {
             let is_refused = !matches!(error, OriginError::Unreachable(_));
-            _ = self.failure.set(error);
+            self.fail(error);
             return is_refused.then_some(Note::Untagged);
         }
         if tagging.version.is_some() {
@@ -186,7 +244,8 @@ impl<'a> Tagger<'a> {
             .iter()
             .map(|(key, tagging)| untagger.attempt(untagger.untag(key, tagging, &tagging.from))))
         .await;
-        untagger.check()
+        untagger.check()?;
+        untagger.skipped().map_or(Ok(()), Err)
     }
 
     /// Leaves all other tags. S3 charges nothing for a DELETE.
@@ -208,15 +267,31 @@ impl<'a> Tagger<'a> {
         Original { client: &self.store.client, key, version: tagging.version.as_deref() }
     }
 
-    /// Sends nothing more once a request has failed.
+    /// Sends nothing more once the work has ended.
     async fn attempt<T>(&self, request: impl Future<Output = Result<T, OriginError>>) -> Option<T> {
         if self.failure.get().is_some() {
             return None;
         }
-        request.await.map_err(|error| _ = self.failure.set(error)).ok()
+
+        let outcome = request.await.map_err(|error| self.fail(error)).ok()?;
+        self.failures_in_a_row.store(0, Ordering::Relaxed);
+        Some(outcome)
     }
 
-    /// Fails if a request has.
+    fn fail(&self, error: OriginError) {
+        let may_pass = matches!(error, OriginError::Unreachable(_))
+            || error.has_status(StatusCode::SERVICE_UNAVAILABLE)
+            || error.has_status(StatusCode::TOO_MANY_REQUESTS);
+        let in_a_row = self.failures_in_a_row.fetch_add(1, Ordering::Relaxed) + 1;
+
+        if may_pass && in_a_row < FAILURES_IN_A_ROW_MAX {
+            _ = self.skipped.set(error);
+        } else {
+            _ = self.failure.set(error);
+        }
+    }
+
+    /// Fails if a failure has ended the work.
     pub fn check(&self) -> Result<(), Error> {
         match self.failure.get() {
             None => Ok(()),

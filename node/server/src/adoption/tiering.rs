@@ -14,6 +14,7 @@ use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
 use vaultaire_proto::row::{Bucket, Tiering};
 use vaultaire_proto::{Operation, Rejection};
 use vaultaire_storage::origin::tags::Original;
+use vaultaire_storage::provider::Support;
 
 use super::inventory::stocked;
 use super::journal::{self, Journal};
@@ -194,6 +195,14 @@ pub async fn rules(
     let present = store.rules().await.map_err(|error| {
         Error::Unmet(format!("{error}; a file without the present rules would remove them"))
     })?;
+    if store.client.capabilities().tags == Support::No {
+        return Err(Error::Unmet(format!(
+            "the source has no object tags, which tiering in place needs; `vaultaire simulate \
+             --adopted {}` estimates the savings of other lifecycle rules",
+            row.name
+        )));
+    }
+
     let classes = colder(&classes);
     Ok(admin::GetAdoptionRulesResponse {
         input_json: format!("{:#}", present.with_rules_for(&origin.name, classes)),

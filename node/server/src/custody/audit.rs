@@ -15,7 +15,7 @@ use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{ObjectKey, Operation};
 use vaultaire_router::custody::Sighting;
 use vaultaire_storage::origin::deed;
-use vaultaire_storage::origin::listing::{KeyRange, Listing, Scope};
+use vaultaire_storage::origin::sorted::SortedListing;
 
 use super::steward::Progress;
 use super::{Estate, KEYS_AT_ONCE, STEP_MAX, failed, unanswered};
@@ -34,7 +34,7 @@ type Listed = (ObjectKey, Fingerprint);
 
 /// The objects of the origin after a key.
 struct Pages<'a> {
-    listing: Listing<'a>,
+    listing: SortedListing<'a>,
     last: String,
 }
 
@@ -52,12 +52,8 @@ pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
         return Ok(Progress::Idle);
     }
     estate.check_deed().await?;
-    let range = KeyRange {
-        after: Some(&*audit.after).filter(|key| !key.is_empty()),
-        ..KeyRange::default()
-    };
     let pages = Pages {
-        listing: Listing::new(estate.bucket.client(), Scope::CurrentObjects(range)),
+        listing: SortedListing::new(estate.bucket.client(), &audit.after),
         last: audit.after.clone(),
     };
     let change = match audit.attempt {

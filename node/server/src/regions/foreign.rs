@@ -1,6 +1,10 @@
 //! Who may send to an S3 service of another maker. It cannot tell whose bucket a destination is, and the
-//! remote's key may reach those of all tenants, so only operators choose. `transfer/foreign.rs` sends.
+//! remote's key may reach those of all tenants, so only operators choose. Their rules are tried here before
+//! they are set. `transfer/foreign.rs` sends.
 
+use std::time::Duration;
+
+use tokio::time::timeout;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
@@ -9,12 +13,15 @@ use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::ops::bucket_replication::as_s3_shows;
+use vaultaire_storage::provider::Support;
+use vaultaire_storage::region::foreign::ForeignStore;
 
 use crate::grpc::names::is_plain;
-use crate::regions;
+use crate::{admin, providers, regions};
 
 const FRESH: Consistency = Consistency::Linearizable;
 const REGION_LEN_MAX: usize = 64;
+const PROBE_MAX: Duration = Duration::from_secs(6);
 
 /// Refuses the rules of a client that lead to a foreign store, unless the bucket has them already: S3 replaces
 /// all rules at once, so whoever changes others sends these back.
@@ -39,6 +46,31 @@ pub async fn check_rules_of_client(
     Err(S3Error::with(Code::AccessDenied, message))
 }
 
+/// Probes the destination of a rule. Fails if every new object would be refused there.
+pub async fn try_rule(
+    catalog: &dyn Catalog,
+    (remote, store): (&Remote, &ForeignStore),
+    rule: &ReplicationRule,
+) -> Result<admin::StoreDescription, Error> {
+    let prefix = rule.filter.prefix.as_deref().unwrap_or_default();
+    let probed = timeout(PROBE_MAX, store.probe(&rule.destination, prefix)).await;
+    let known = probed.unwrap_or_else(|_| store.profile().capabilities());
+
+    if known.encryption_header == Support::No && !remote.omits_encryption {
+        let (_, exported) = queries::key_ring(catalog, FRESH).await?;
+        if exported > 0 {
+            let name = &remote.name;
+            return Err(Error::Unmet(format!(
+                "this cluster encrypts every new object, but {name} refuses server-side \
+                 encryption; enable it there, or accept unencrypted replicas by repeating \
+                 `vaultaire remote set {name}` with --no-encryption-headers; nothing was changed"
+            )));
+        }
+    }
+
+    Ok(providers::of_target(&known, remote))
+}
+
 /// The rules of tenants for a region must not come to lead to a store.
 pub fn check_remote(remote: &Remote, others: &[Remote]) -> Result<(), Error> {
     let is_name = |region: &&String| is_plain(region, REGION_LEN_MAX);
@@ -47,6 +79,12 @@ pub fn check_remote(remote: &Remote, others: &[Remote]) -> Result<(), Error> {
             "{region:?} is not the name of a region, such as eu-central-1"
         )));
     }
+    if remote.foreign_region.is_none() && (remote.omits_encryption || remote.omits_tags) {
+        return Err(Error::Usage(
+            "--no-encryption-headers and --no-tags need --s3-region".to_owned(),
+        ));
+    }
+
     let name = &remote.name;
     let former = others.iter().find(|other| other.name == *name);
     match (former.map(|former| former.foreign_region.is_some()), remote.foreign_region.is_some()) {

@@ -18,7 +18,7 @@ use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names::is_plain;
 use crate::outside;
 use crate::users::{create_key, ensure_user};
-use crate::{admin, handlers, regions};
+use crate::{admin, handlers, providers, regions};
 
 const REMOTES_MAX: usize = 8;
 const NAME_LEN_MAX: usize = 32;
@@ -108,8 +108,16 @@ async fn put(
     ctx: &AdminContext,
     request: admin::PutRemoteRequest,
 ) -> Result<admin::PutRemoteResponse, Error> {
-    let admin::PutRemoteRequest { name, url, access_key, secret_key, authority, s3_region } =
-        request;
+    let admin::PutRemoteRequest {
+        name,
+        url,
+        access_key,
+        secret_key,
+        authority,
+        s3_region,
+        omits_encryption,
+        omits_tags,
+    } = request;
     check_name(&name)?;
     let others = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     if others.iter().filter(|other| other.name != name).count() >= REMOTES_MAX {
@@ -128,6 +136,8 @@ async fn put(
         authority,
         is_paused,
         foreign_region: s3_region,
+        omits_encryption,
+        omits_tags,
     };
     regions::foreign::check_remote(&remote, &others)?;
     let answer = greet(ctx, &remote).await?;
@@ -170,12 +180,19 @@ async fn list(
     _: admin::ListRemotesRequest,
 ) -> Result<admin::ListRemotesResponse, Error> {
     let rows = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
-    let shown = |Remote { name, url, access_key, is_paused, foreign_region, .. }| admin::Remote {
-        s3_region: foreign_region,
-        name,
-        url,
-        access_key,
-        is_paused,
+    let described = |remote: &Remote| {
+        let region = ctx.regions.of(remote).ok()?;
+        Some(providers::of_target(&region.foreign()?.profile().capabilities(), remote))
+    };
+    let shown = |remote: Remote| admin::Remote {
+        store: described(&remote),
+        name: remote.name,
+        url: remote.url,
+        access_key: remote.access_key,
+        is_paused: remote.is_paused,
+        s3_region: remote.foreign_region,
+        omits_encryption: remote.omits_encryption,
+        omits_tags: remote.omits_tags,
     };
     Ok(admin::ListRemotesResponse { remotes: rows.into_iter().map(shown).collect() })
 }

@@ -125,7 +125,7 @@ async fn replicate(
 ) -> Result<admin::ReplicateBucketResponse, Error> {
     let (catalog, bucket) =
         (ctx.proposer.catalog(), names::find_bucket(ctx, &request.bucket).await?);
-    let remote = regions::find(catalog, &request.remote).await?.name;
+    let remote = regions::find(catalog, &request.remote).await?;
     if bucket.versioning != Versioning::Enabled {
         return Err(Error::Unmet(format!(
             "only versions can be replicated: `aws s3api put-bucket-versioning --bucket {} --versioning-configuration Status=Enabled` in both regions",
@@ -133,12 +133,20 @@ async fn replicate(
         )));
     }
     let former = queries::bucket_extras(catalog, FRESH, bucket.id).await?.replication;
-    let wanted = new_rule(remote, destination(&bucket, &request.destination)?);
+    let wanted = new_rule(remote.name.clone(), destination(&bucket, &request.destination)?);
     let link = wanted.link();
     let new = with_rule(former.clone(), wanted, &request)?;
     let checked = check(catalog, &ctx.regions, &bucket, &new.rules).await;
     checked.map_err(|error| Error::Unmet(error.message().to_owned()))?;
     let mut answer = admin::ReplicateBucketResponse::default();
+
+    let rule = new.rules.iter().find(|rule| rule.is_enabled && rule.link() == link);
+    if let Some(rule) = rule.filter(|_| remote.foreign_region.is_some())
+        && let Some(store) = ctx.regions.of(&remote)?.foreign()
+    {
+        answer.store = Some(regions::foreign::try_rule(catalog, (&remote, store), rule).await?);
+    }
+
     for shard in ctx.proposer.shards() {
         let row = queries::shard_bucket(catalog, FRESH, shard, bucket.id).await?;
         answer.objects += row.map_or(0, |row| row.objects);

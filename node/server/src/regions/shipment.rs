@@ -32,6 +32,7 @@ use vaultaire_router::reader::ObjectReader;
 use vaultaire_storage::region::{Region, RegionError};
 
 use crate::regions::board::{Board, Job};
+use crate::regions::destination::Destinations;
 use crate::regions::pace::UNLIMITED;
 use crate::regions::transfer::Transfer;
 use crate::regions::transfer::foreign::WriteOrder;
@@ -77,6 +78,7 @@ pub struct Shipment {
     boards: Mutex<BTreeMap<LinkName, (Board, Arc<Transfer>)>>,
     delivered: Notify,
     limit: Arc<Throttle>,
+    destinations: Destinations,
 }
 
 impl Shipment {
@@ -89,7 +91,8 @@ impl Shipment {
     ) -> Self {
         let (remote, boards, delivered) = (remote.to_owned(), Mutex::default(), Notify::new());
         let limit = Arc::new(Throttle::new(UNLIMITED));
-        Self { context, reader, shard, remote, region, boards, delivered, limit }
+        let destinations = Destinations::default();
+        Self { context, reader, shard, remote, region, boards, delivered, limit, destinations }
     }
 
     pub fn limited(self, limit: Arc<Throttle>) -> Self {
@@ -311,7 +314,14 @@ impl Shipment {
     async fn note(&self, occasion: Occasion) -> Result<bool, Error> {
         let mut deliveries = self.take_deliveries();
         let links = self.links().await?;
-        let (heard, buckets, taken) = self.exchange(&links, occasion).await?;
+        let (heard, mut buckets, taken) = self.exchange(&links, occasion).await?;
+        if let Some(store) = self.region.foreign() {
+            let here = (self.context.proposer.catalog(), self.shard);
+            for (progress, id) in links.links.iter().zip(&mut buckets) {
+                *id = self.destinations.id(here, store, &progress.link, *id).await?;
+            }
+        }
+
         let mut taken_from = BTreeMap::<u64, Vec<Taken>>::new();
         for row in taken {
             taken_from.entry(row.source).or_default().push(row);

@@ -19,6 +19,7 @@ use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Body, Part, Version, VersionEntry};
 use vaultaire_proto::region::{self, FarBucket, RegionAnswer, RegionRequest, Replica, Verdict};
 use vaultaire_proto::row::link::{Lane, Unsent};
+use vaultaire_proto::row::named_key::{self, OF_RING};
 use vaultaire_proto::{BucketId, BucketName, CatalogError, Consistency, Operation};
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_storage::error::Class;
@@ -280,7 +281,7 @@ impl Transfer {
         entry: &VersionEntry,
     ) -> Result<Option<String>, CatalogError> {
         let VersionEntry::Object(Version { attributes, .. }) = entry else { return Ok(None) };
-        let Some(Encryption::Named { id, .. }) = &attributes.guards.encryption else {
+        let Some(Encryption::Named { id, number }) = &attributes.guards.encryption else {
             return Ok(None);
         };
         let extras =
@@ -291,7 +292,11 @@ impl Transfer {
             .filter(|rule| rule.link() == self.order.link && rule.selects(key, &attributes.tags));
         let named =
             rules.max_by_key(|rule| (rule.is_enabled, rule.priority)).map(|rule| rule.key_id);
-        Ok(Some(named.filter(|id| !id.is_empty()).unwrap_or_else(|| id.clone())))
+
+        // A migrated object keeps the id of its former store's key, but the cluster's key encrypts it.
+        let is_of_store = *number == 0 && !["", OF_RING].contains(&named_key::name_of(id));
+        let own = (!is_of_store).then(|| id.clone());
+        Ok(named.filter(|id| !id.is_empty()).or(own))
     }
 
     async fn replica(&self, parcel: &Parcel, entry: VersionEntry) -> Result<Replica, CatalogError> {

@@ -1,5 +1,10 @@
 //! Both kinds of S3's lists, from Azure's.
+//!
+//! An account with a hierarchical namespace lists folder by folder, and shows each directory as an
+//! empty blob. Directories are left out. A listing of several pages keeps Azure's order, because a
+//! client continues after the last key of a page.
 
+use std::cmp::Ordering;
 use std::time::SystemTime;
 
 use base64::Engine;
@@ -14,6 +19,7 @@ use super::{Answer, Container, Read, document, element, error, without_mark};
 use crate::origin::documents::{self, children, garbled, texts, wrapped};
 use crate::origin::refusal::OriginError;
 use crate::origin::whole;
+use crate::provider::{Capabilities, Provider};
 use crate::sigv4::ESCAPED_IN_PATH;
 
 pub(super) const PARAMETERS: [&str; 9] = [
@@ -44,13 +50,49 @@ enum Item {
     Folder(String),
     /// The key, and the elements after it.
     Object(String, String),
+    /// The placeholder of a directory, which is not shown.
+    Directory(String),
+}
+
+/// One of Azure's pages.
+struct Page {
+    items: Vec<Item>,
+    /// The marker of the next page. Empty: this is the last.
+    next: String,
+    is_hierarchical: bool,
 }
 
 impl Item {
     fn name(&self) -> &str {
         match self {
-            Self::Folder(name) | Self::Object(name, _) => name,
+            Self::Folder(name) | Self::Object(name, _) | Self::Directory(name) => name,
         }
+    }
+}
+
+impl Page {
+    /// Compares two names as the account does.
+    fn compare(&self, one: &str, other: &str) -> Ordering {
+        if self.is_hierarchical { one.split('/').cmp(other.split('/')) } else { one.cmp(other) }
+    }
+
+    /// Folders and blobs may come in two runs.
+    fn is_in_order(&self) -> bool {
+        [true, false].into_iter().all(|of_folders| {
+            let run =
+                self.items.iter().filter(|item| matches!(item, Item::Folder(_)) == of_folders);
+            run.is_sorted_by(|one, other| self.compare(one.name(), other.name()).is_le())
+        })
+    }
+
+    /// The items to show that follow a key, in the account's order.
+    fn take_after(&mut self, after: &str) -> Vec<Item> {
+        let mut items = std::mem::take(&mut self.items);
+        items.retain(|item| {
+            !matches!(item, Item::Directory(_)) && self.compare(item.name(), after).is_gt()
+        });
+        items.sort_by(|one, other| self.compare(one.name(), other.name()));
+        items
     }
 }
 
@@ -109,15 +151,31 @@ pub(super) async fn answer(
         if !answer.status().is_success() {
             return Ok(answer);
         }
-        let (page, next) = parse(without_mark(&whole(answer.into_body()).await?))?;
-        items = page.into_iter().filter(|item| item.name() > position.after.as_str()).collect();
+        let mut page = parse(without_mark(&whole(answer.into_body()).await?))?;
+        if page.is_hierarchical {
+            let capabilities = Capabilities::of(Provider::AzureDataLake);
+            container.client.profile.record(|known| *known = capabilities);
+        }
+
+        // In an unknown order, a key does not tell which items the client has seen.
+        let continues_by_key = !asked.is_second_kind() && !page.next.is_empty();
+        if (continues_by_key || !position.after.is_empty()) && !page.is_in_order() {
+            let why =
+                "The source lists keys in an unknown order; use ListObjectsV2 without start-after.";
+            return Ok(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", why));
+        }
+
+        items = page.take_after(&position.after);
         let is_cut = items.len() > asked.count;
         items.truncate(asked.count);
-        goes_on = is_cut || !next.is_empty();
-        // The rest of a page that was cut is fetched again.
-        match items.last().filter(|_| is_cut) {
-            Some(last) => last.name().clone_into(&mut position.after),
-            None => position.marker = next,
+        goes_on = is_cut || !page.next.is_empty();
+
+        match items.last() {
+            // The rest of a page that was cut is fetched again.
+            Some(last) if is_cut => last.name().clone_into(&mut position.after),
+            // Azure's marker is past the key now, so later pages need no filter.
+            Some(_) => position = Position { marker: page.next, after: String::new() },
+            None => position.marker = page.next,
         }
         if !items.is_empty() || !goes_on {
             break;
@@ -130,6 +188,9 @@ pub(super) async fn answer(
             "NotImplemented",
             "The source cannot start a listing at this marker; use ListObjectsV2.",
         ));
+    }
+    if !goes_on {
+        items.sort_by(|one, other| one.name().cmp(other.name()));
     }
     Ok(document(result(
         &container.client.origin().name,
@@ -165,18 +226,27 @@ async fn fetch(
     container.send(Method::GET, "", &query, HeaderMap::new()).await
 }
 
-/// The items in order, and the marker of the next page. Empty: it is the last.
-fn parse(page: &[u8]) -> Result<(Vec<Item>, String), OriginError> {
+fn parse(page: &[u8]) -> Result<Page, OriginError> {
     let lists = children(page).ok_or_else(garbled)?.into_iter().find(|(name, _)| name == "Blobs");
     let entries =
         children(wrapped(&lists.ok_or_else(garbled)?.1).as_bytes()).ok_or_else(garbled)?;
+    let mut is_hierarchical = false;
     let items = entries.into_iter().map(|(kind, inner)| {
         let entry = wrapped(&inner);
         let name = texts(entry.as_bytes(), &["Name"]).ok()?.pop()?;
+        let properties = documents::records(entry.as_bytes(), &["Properties"]).ok()?.pop();
+        let properties = properties.unwrap_or_default();
+
+        // Only accounts with a hierarchical namespace return this element.
+        let resource_type = properties.get("ResourceType").filter(|kind| !kind.is_empty());
+        is_hierarchical |= resource_type.is_some();
         if kind == "BlobPrefix" {
             return Some(Item::Folder(name));
         }
-        let properties = documents::records(entry.as_bytes(), &["Properties"]).ok()?.pop()?;
+        if resource_type.is_some_and(|kind| kind == "directory") {
+            return Some(Item::Directory(name));
+        }
+
         let modified: SystemTime =
             httpdate::parse_http_date(properties.get("Last-Modified")?).ok()?;
         let elements = [
@@ -193,9 +263,8 @@ fn parse(page: &[u8]) -> Result<(Vec<Item>, String), OriginError> {
         ];
         Some(Item::Object(name, elements.concat()))
     });
-    let mut items: Vec<Item> = items.collect::<Option<_>>().ok_or_else(garbled)?;
-    items.sort_by(|one, other| one.name().cmp(other.name()));
-    Ok((items, texts(page, &["NextMarker"])?.concat()))
+    let items = items.collect::<Option<_>>().ok_or_else(garbled)?;
+    Ok(Page { items, next: texts(page, &["NextMarker"])?.concat(), is_hierarchical })
 }
 
 fn result(bucket: &str, asked: &Asked<'_>, items: &[Item], next: Option<&Position>) -> String {
@@ -228,6 +297,7 @@ fn result(bucket: &str, asked: &Asked<'_>, items: &[Item], next: Option<&Positio
                 folders +=
                     &format!("<CommonPrefixes>{}</CommonPrefixes>", asked.name("Prefix", name))
             }
+            Item::Directory(_) => {}
         }
     }
     format!(

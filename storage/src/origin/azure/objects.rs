@@ -156,6 +156,10 @@ impl ByteRange {
 }
 
 fn translated(answer: Answer, query: &[(&str, &str)]) -> Answer {
+    if answer.headers().get("x-ms-resource-type").is_some_and(|kind| kind == "directory") {
+        return error(StatusCode::NOT_FOUND, "NoSuchKey", "This key names a directory.");
+    }
+
     let (mut head, mut body) = answer.into_parts();
     let shown = head.headers.iter().filter_map(|(name, value)| {
         let text = || value.to_str().unwrap_or_default();

@@ -16,6 +16,10 @@ use crate::region::RegionError;
 const ID: &str = "vaultaire-version";
 const MODIFIED: &str = "vaultaire-modified";
 
+pub(super) const ENCRYPTION: &str = "x-amz-server-side-encryption";
+pub(super) const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
+pub(super) const TAGGING: &str = "x-amz-tagging";
+
 const LOCK_MODE: &str = "x-amz-object-lock-mode";
 const LOCK_UNTIL: &str = "x-amz-object-lock-retain-until-date";
 const LEGAL_HOLD: &str = "x-amz-object-lock-legal-hold";
@@ -107,7 +111,7 @@ impl Standing {
 }
 
 /// The headers of the request that makes a copy of a version. Its access control list stays here.
-pub fn headers(
+pub(super) fn headers(
     version: &Version,
     replica: &Replica,
     now: TimeMs,
@@ -119,11 +123,8 @@ pub fn headers(
         &mut headers,
         [
             ("x-amz-storage-class", Some(replica.storage_class.clone())),
-            (
-                "x-amz-server-side-encryption",
-                guards.encryption.as_ref().map(|_| algorithm.to_owned()),
-            ),
-            ("x-amz-server-side-encryption-aws-kms-key-id", replica.key_id.clone()),
+            (ENCRYPTION, guards.encryption.as_ref().map(|_| algorithm.to_owned())),
+            (KMS_KEY, replica.key_id.clone()),
             (LOCK_MODE, retention.map(|retention| mode_text(retention.mode).to_owned())),
             (LOCK_UNTIL, retention.map(|retention| time_text(retention.until))),
             (LEGAL_HOLD, guards.legal_hold.then(|| "ON".to_owned())),
@@ -149,7 +150,7 @@ pub fn of_attributes(attributes: &Attributes) -> Result<HeaderMap, RegionError> 
             ("cache-control", content.cache_control.clone()),
             ("expires", content.expires.clone()),
             ("x-amz-website-redirect-location", content.website_redirect.clone()),
-            ("x-amz-tagging", Some(attributes.tags.iter().map(tag).collect::<Vec<_>>().join("&"))),
+            (TAGGING, Some(attributes.tags.iter().map(tag).collect::<Vec<_>>().join("&"))),
         ],
     )?;
     for (name, value) in &attributes.user_metadata {

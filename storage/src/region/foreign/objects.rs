@@ -14,10 +14,14 @@ use quick_xml::escape::escape;
 use serde::Deserialize;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::object::guards::RetentionMode;
+use vaultaire_proto::region::Replica;
 use vaultaire_proto::{BucketName, ObjectKey, TimeMs, VersionId};
 
-use super::description::{FarObject, mode_text, set, time_text};
+use super::description::{
+    self, ENCRYPTION, FarObject, KMS_KEY, TAGGING, mode_text, set, time_text,
+};
 use super::{Call, ForeignStore, escaped, failure, parsed, refused};
+use crate::provider::Support;
 use crate::region::{Payload, RegionError};
 
 /// So many uploads that were cut are remembered. Others begin anew.
@@ -31,6 +35,7 @@ pub(super) type OpenUploads = Mutex<BTreeMap<String, Arc<Upload>>>;
 #[derive(Debug)]
 pub struct FarKey<'a> {
     store: &'a ForeignStore,
+    bucket: BucketName,
     path: String,
 }
 
@@ -53,9 +58,12 @@ pub struct Upload {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Begun {
+pub(super) struct Begun {
     key: String,
     upload_id: String,
+    /// The algorithm that the response names. Empty: none.
+    #[serde(skip)]
+    pub encryption: String,
 }
 
 impl Upload {
@@ -72,12 +80,12 @@ impl ForeignStore {
         bucket: &BucketName,
         key: &ObjectKey,
     ) -> Result<FarKey<'_>, RegionError> {
-        let segments: Vec<String> = key.as_str().split('/').map(escaped).collect();
-        let far = FarKey { store: self, path: format!("/{bucket}/{}", segments.join("/")) };
-        if key.as_str().starts_with('/') || key.as_str().contains("//") {
-            let Begun { key: understood, upload_id } = far.create_upload(HeaderMap::new()).await?;
-            far.abort_upload(&upload_id).await;
+        let far = self.unchecked_key(bucket, key);
+        let has_empty_segment = key.as_str().starts_with('/') || key.as_str().contains("//");
+        if has_empty_segment && self.profile.capabilities().exact_keys != Support::Yes {
+            let understood = far.try_upload(HeaderMap::new()).await?.key;
             if understood.trim() != key.as_str().trim() {
+                self.profile.record(|known| known.exact_keys = Support::No);
                 return Err(refused(
                     "InvalidArgument",
                     format!("it would interpret the key as {understood:?}"),
@@ -86,9 +94,37 @@ impl ForeignStore {
         }
         Ok(far)
     }
+
+    pub(super) fn unchecked_key(&self, bucket: &BucketName, key: &ObjectKey) -> FarKey<'_> {
+        let segments: Vec<String> = key.as_str().split('/').map(escaped).collect();
+        let path = format!("/{bucket}/{}", segments.join("/"));
+        FarKey { store: self, bucket: bucket.clone(), path }
+    }
 }
 
 impl FarKey<'_> {
+    /// The headers for a copy of a version, as far as the remote takes them.
+    pub async fn headers(
+        &self,
+        version: &Version,
+        replica: &Replica,
+        now: TimeMs,
+    ) -> Result<HeaderMap, RegionError> {
+        let store = self.store;
+        let mut headers = description::headers(version, replica, now)?;
+        if store.omits_tags {
+            headers.remove(TAGGING);
+        }
+
+        let is_sse_s3 = headers.contains_key(ENCRYPTION) && !headers.contains_key(KMS_KEY);
+        if store.omits_encryption || is_sse_s3 && store.defaults_to_kms(&self.bucket, self).await? {
+            headers.remove(ENCRYPTION);
+            headers.remove(KMS_KEY);
+        }
+
+        Ok(headers)
+    }
+
     /// None: it has no object, or a delete marker hides that.
     pub async fn head(&self) -> Result<Option<FarObject>, RegionError> {
         let answer =
@@ -218,7 +254,7 @@ impl FarKey<'_> {
         now: TimeMs,
     ) -> Result<(), RegionError> {
         let (tags, guards) = (&version.attributes.tags, &version.attributes.guards);
-        if version.replication.tags_changed.is_some() {
+        if version.replication.tags_changed.is_some() && !self.store.omits_tags {
             let tag = |(key, value): &(String, String)| {
                 format!("<Tag><Key>{}</Key><Value>{}</Value></Tag>", escape(key), escape(value))
             };
@@ -260,10 +296,20 @@ impl FarKey<'_> {
             .map(drop)
     }
 
+    /// Starts an upload and aborts it, which shows how the store takes the key and the headers.
+    pub(super) async fn try_upload(&self, headers: HeaderMap) -> Result<Begun, RegionError> {
+        let begun = self.create_upload(headers).await?;
+        self.abort_upload(&begun.upload_id).await;
+        Ok(begun)
+    }
+
     async fn create_upload(&self, headers: HeaderMap) -> Result<Begun, RegionError> {
         let call =
             Call { method: Method::POST, query: &[("uploads", "")], headers, ..Call::default() };
-        let begun = parsed::<Begun>(&self.call(call).await?.1)?;
+        let (headers, document) = self.call(call).await?;
+        let encryption = headers.get(ENCRYPTION).and_then(|name| name.to_str().ok());
+        let encryption = encryption.unwrap_or_default().to_owned();
+        let begun = Begun { encryption, ..parsed(&document)? };
         // With an empty id, the request that aborts it might be taken for one that deletes the key.
         match begun.upload_id.is_empty() {
             true => Err(RegionError::Garbled("an upload has no id".to_owned())),
@@ -279,8 +325,29 @@ impl FarKey<'_> {
     }
 
     async fn call(&self, call: Call<'_>) -> Result<(HeaderMap, Bytes), RegionError> {
-        self.store.call(&self.path, call).await
+        let advice = advice(&call);
+        match self.store.call(&self.path, call).await {
+            Err(RegionError::Refused { code, message }) if code == "NotImplemented" => {
+                Err(RegionError::Refused { code, message: message + &advice })
+            }
+            outcome => outcome,
+        }
     }
+}
+
+/// The next steps for an operator if a store does not implement something in a request.
+fn advice(call: &Call<'_>) -> String {
+    let has_tags =
+        call.headers.contains_key(TAGGING) || call.query.iter().any(|(name, _)| *name == "tagging");
+
+    let mut advice = String::new();
+    if call.headers.contains_key(ENCRYPTION) {
+        advice += "; if it cannot encrypt, set the remote with --no-encryption-headers";
+    }
+    if has_tags {
+        advice += "; if it has no tags, set the remote with --no-tags";
+    }
+    advice
 }
 
 impl Condition<'_> {

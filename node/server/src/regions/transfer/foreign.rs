@@ -10,7 +10,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -23,7 +22,8 @@ use vaultaire_proto::object::{Body, Part, VersionEntry};
 use vaultaire_proto::row::link::{Link, Unsent};
 use vaultaire_proto::{BucketId, CatalogError, Consistency, GroupId, LinkId, ObjectKey, VersionId};
 use vaultaire_storage::error::Error as StorageError;
-use vaultaire_storage::region::foreign::description::{self, FarObject, Standing};
+use vaultaire_storage::provider::Support;
+use vaultaire_storage::region::foreign::description::{FarObject, Standing};
 use vaultaire_storage::region::foreign::objects::{Condition, FarKey};
 use vaultaire_storage::region::foreign::{ForeignStore, UNFIT};
 use vaultaire_storage::region::{Payload, RegionError};
@@ -52,8 +52,6 @@ pub struct WriteOrder {
     quiet_at: Instant,
     /// Of the keys that rows are being sent for.
     turns: Mutex<BTreeMap<ObjectKey, Weak<Turn>>>,
-    refuses_conditional_puts: AtomicBool,
-    refuses_conditional_deletes: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -74,6 +72,7 @@ enum Setback {
 struct Errand<'a> {
     transfer: &'a Transfer,
     parcel: &'a Parcel,
+    store: &'a ForeignStore,
     far: FarKey<'a>,
 }
 
@@ -87,8 +86,6 @@ impl WriteOrder {
             leader: Leader { proposer, leads, shard, bucket: link.bucket },
             quiet_at: Instant::now() + if has_rows { LANDING } else { Duration::ZERO },
             turns: Mutex::default(),
-            refuses_conditional_puts: AtomicBool::new(false),
-            refuses_conditional_deletes: AtomicBool::new(false),
         }
     }
 
@@ -197,7 +194,7 @@ impl Transfer {
         }
         store.check_versioning(&self.destination).await?;
         let far = store.key(&self.destination, &row.key).await?;
-        let errand = Errand { transfer: self, parcel, far };
+        let errand = Errand { transfer: self, parcel, store, far };
         match row.is_whole {
             true => *reached = errand.bring_up_to_date().await?.max(*reached),
             false => errand.update_attributes().await?,
@@ -265,22 +262,29 @@ impl Errand<'_> {
             if let Some(why) = why {
                 return Err(Outcome::Refused(format!("{remote} has {why}")).into());
             }
-            let refuses_conditions = match entry {
-                VersionEntry::Object(_) => &order.refuses_conditional_puts,
-                VersionEntry::DeleteMarker(_) => &order.refuses_conditional_deletes,
+            let known = self.store.profile().capabilities();
+            let takes_conditions = match entry {
+                VersionEntry::Object(_) => known.conditional_writes,
+                VersionEntry::DeleteMarker(_) => known.conditional_deletes,
             };
             // If the key has not changed, the store has refused a condition that held.
             let needless =
                 refused.take().filter(|(before, _)| *before == current).map(|(_, code)| code);
-            let is_conditional = needless.is_none() && !refuses_conditions.load(Ordering::Relaxed);
+            let is_conditional = needless.is_none() && takes_conditions != Support::No;
             let condition = match is_conditional {
                 true => current.as_ref().map_or(Condition::Nothing, Condition::Object),
                 false => Condition::Anything,
             };
             match self.write(&row, &entry, current.as_ref(), condition).await {
                 Ok(()) => {
-                    refuses_conditions
-                        .fetch_or(needless.as_deref() == Some("NotImplemented"), Ordering::Relaxed);
+                    if needless.as_deref() == Some("NotImplemented") {
+                        self.store.profile().record(|known| match entry {
+                            VersionEntry::Object(_) => known.conditional_writes = Support::No,
+                            VersionEntry::DeleteMarker(_) => {
+                                known.conditional_deletes = Support::No
+                            }
+                        });
+                    }
                     return Ok(Some(row.version));
                 }
                 Err(Setback::There(RegionError::Refused { code, .. }))
@@ -358,7 +362,7 @@ impl Errand<'_> {
             Err(error) => return Err(Outcome::Refused(error.message().to_owned()).into()),
         }
         let replica = transfer.replica(self.parcel, entry.clone()).await?;
-        let headers = description::headers(version, &replica, transfer.proposer.clock().now())?;
+        let headers = self.far.headers(version, &replica, transfer.proposer.clock().now()).await?;
         let Body::Parts(parts) = &version.body else {
             if version.size_bytes == 0 {
                 self.confirm_lead().await?;
