@@ -40,12 +40,20 @@ def data_lake(case):
         names = [name for name in sorted(FOLDERS + FILES, key=order) if order(name) >= order(first)]
         blobs = "".join(map(entry, names[:count]))
         marker = "".join(names[count : count + 1])
-        return 200, {}, f"<EnumerationResults><Blobs>{blobs}</Blobs><NextMarker>{marker}</NextMarker></EnumerationResults>".encode()
+        return (
+            200,
+            {},
+            f"<EnumerationResults><Blobs>{blobs}</Blobs><NextMarker>{marker}</NextMarker></EnumerationResults>".encode(),
+        )
 
     here = case.region("here")
     key = ["--access-key", "account", "--secret-key-file", here.file("key", base64.b64encode(bytes(64)).decode())]
     told = here.cli("adopt", f"az://{HERE}", "--owner", stores.first_user(here), "--endpoint", serve(case, azure), *key)
-    equal((told["store"]["properties"]["sorted_listing"], told["there"]["lifecycle_rules"]), ("no", None), "the description")
+    equal(
+        (told["store"]["properties"]["sorted_listing"], told["there"]["lifecycle_rules"]),
+        ("no", None),
+        "the description",
+    )
 
     def listed(operation, count):
         pages = here.s3.get_paginator(operation).paginate(Bucket=HERE, MaxKeys=count)
@@ -114,7 +122,11 @@ def kms_key_of_store(case):
     case.connect(here, other)
     here.replicate(other, "--existing", bucket=HERE)
     here.wait(HERE)
-    equal(other.s3.head_object(Bucket=HERE, Key="kms").get("ServerSideEncryption"), "AES256", "the encryption of the replica")
+    equal(
+        other.s3.head_object(Bucket=HERE, Key="kms").get("ServerSideEncryption"),
+        "AES256",
+        "the encryption of the replica",
+    )
 
 
 def narrow_inventory(case):
@@ -156,7 +168,11 @@ def resumed_jobs(case):
     store.before = lambda *_: None
     asked = len(store.requests)
     plan(here)
-    equal([key for _, name, key, kind, _ in store.requests[asked:] if (name, kind) == (LOGS, "GET")], [broken], "the log files of the next plan")
+    equal(
+        [key for _, name, key, kind, _ in store.requests[asked:] if (name, kind) == (LOGS, "GET")],
+        [broken],
+        "the log files of the next plan",
+    )
 
     go_live(here, bucket)
     store.before = lambda kind, _, key: error(503, "SlowDown") if (kind, key) == ("GET tagging", "dead/1") else None

@@ -54,7 +54,9 @@ def refused_headers(case):
     equal(there.s3.list_object_versions(Bucket=BUCKET).get("Versions", []), [], "the versions of probes")
 
     encrypt(here)
-    here.refuses("bucket", "replicate", BUCKET, "--to", "far", saying=["--no-encryption-headers", "nothing was changed"])
+    here.refuses(
+        "bucket", "replicate", BUCKET, "--to", "far", saying=["--no-encryption-headers", "nothing was changed"]
+    )
     put(here, "secret", b"secret", ServerSideEncryption="AES256", Tagging="a=b")
     eventually(lambda: status_of(here, "secret") == "FAILED", "a failed version")
     check("--no-encryption-headers" in here.sending()["note"], f"the status does not say what to do: {here.sending()}")
@@ -84,7 +86,9 @@ def default_key(case):
 
     check_replica("readable")
 
-    gateway.answer = lambda request: error(403, "AccessDenied") if "encryption" in request.query else gateway.forward(request)
+    gateway.answer = lambda request: (
+        error(403, "AccessDenied") if "encryption" in request.query else gateway.forward(request)
+    )
     # A node caches the setting.
     here.stop()
     here.start()
