@@ -26,7 +26,8 @@ def data_lake(case):
 
     def entry(name):
         kind = f"<ResourceType>{'directory' if name in FOLDERS else 'file'}</ResourceType>" if is_marked else ""
-        properties = f"<Last-Modified>Mon, 05 Jan 2026 10:00:00 GMT</Last-Modified><Etag>0x8D</Etag>{kind}<Content-Length>0</Content-Length>"
+        properties = f"<Last-Modified>Mon, 05 Jan 2026 10:00:00 GMT</Last-Modified><Etag>0x8D</Etag>{kind}"
+        properties += "<Content-Length>0</Content-Length>"
         return f"<Blob><Name>{name}</Name><Properties>{properties}</Properties></Blob>"
 
     def azure(request):
@@ -158,7 +159,7 @@ def narrow_inventory(case):
 
 
 def resumed_jobs(case):
-    """A request that keeps failing costs one day of the log, or one tag. An inventory file that breaks off is continued."""
+    """A failing request costs one day of the log, or one tag. An inventory file that breaks off is continued."""
     store, bucket = filled(case)
     here = watching(case, store)
     broken = sorted(store.buckets[LOGS].objects)[50]

@@ -40,7 +40,7 @@ def encrypt(region):
 
 
 def refused_headers(case):
-    """A service without encryption or tags is recognised when the rule is set, and gets replicas without them on request."""
+    """A service without encryption or tags is recognised, and gets replicas without them on request."""
     here, there, gateway = sites(case)
 
     def answer(request):
@@ -69,7 +69,7 @@ def refused_headers(case):
 
 
 def default_key(case):
-    """The default KMS key of a destination bucket encrypts replicas, also if the access key may not read that setting."""
+    """The default KMS key of a destination bucket encrypts replicas, also if that setting cannot be read."""
     here, there, gateway = sites(case)
     encrypt(here)
     encrypt(there)
@@ -120,10 +120,10 @@ def changed_date(case):
         here.wait()
 
     time.sleep(DATE_MARGIN_S)
-    change_date(datetime.datetime.now(datetime.timezone.utc))
+    change_date(datetime.datetime.now(datetime.UTC))
     asked = {request.path for request in gateway.requests if "/old/" in request.path}
     check(len(asked) < len(written) / 4, f"{len(asked)} of {len(written)} objects were asked for again")
     check("old/00000" not in keys(there), "an object that had expired there was sent again")
 
-    change_date(datetime.datetime(2020, 1, 1, tzinfo=datetime.timezone.utc))
+    change_date(datetime.datetime(2020, 1, 1, tzinfo=datetime.UTC))
     eventually(lambda: "old/00000" in keys(there), "a refill")
