@@ -10,7 +10,7 @@
 //! copy is good, R1 reads from another region.
 
 mod blob_repair;
-mod condition;
+pub mod condition;
 mod damaged;
 pub mod move_sources;
 mod fetch;

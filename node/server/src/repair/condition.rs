@@ -47,6 +47,11 @@ pub fn is_in_cloud(registry: &Registry, copy: Location) -> bool {
     registry.get(copy.backend).is_ok_and(|backend| !backend.kind().is_of_node())
 }
 
+/// Whether this copy is known to be on a node's disk. Of a backend that is not open, nothing is known.
+pub fn is_on_disk(registry: &Registry, copy: Location) -> bool {
+    registry.get(copy.backend).is_ok_and(|backend| backend.kind().is_of_node())
+}
+
 /// What the status of a copy says about its condition.
 pub async fn judge(registry: &Registry, copy: Location, status: CopyStatus) -> CopyCondition {
     let found = match status {

@@ -9,7 +9,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
 use vaultaire_proto::object::Location;
 
-use crate::repair::condition::is_in_cloud;
+use crate::repair::condition::is_on_disk;
 use crate::repair::move_sources::sources_of;
 use crate::workers::WorkerContext;
 
@@ -20,7 +20,7 @@ pub async fn step(context: &WorkerContext) {
     let damaged = &context.targets.damaged;
 
     for copy in damaged.unrecorded() {
-        if is_in_cloud(&context.registry, copy)
+        if !is_on_disk(&context.registry, copy)
             && let Err(error) = note_condition(&context.proposer, copy, true).await
         {
             tracing::debug!(?copy, %error, "a corrupt copy is not recorded yet");

@@ -16,6 +16,7 @@ use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_router::damage::DamagedCopies;
 use vaultaire_storage::registry::Registry;
 
+use crate::repair::condition::{CopyCondition, is_on_disk, judge};
 use crate::verify::bytes::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
 
 const CHECKS_IN_FLIGHT: usize = 8;
@@ -80,7 +81,7 @@ impl<'node> CopyChecker<'node> {
 
     fn is_suspected(&self, copy: Location, source: &MoveSource) -> bool {
         // A copy on a disk is read whole, so a report of it adds nothing.
-        let is_read = self.registry.get(copy.backend).is_ok_and(|one| one.kind().is_of_node());
+        let is_read = is_on_disk(self.registry, copy);
         source.corrupt_copies.contains(&copy) || !is_read && self.damaged.is_unrecorded(copy)
     }
 
@@ -120,9 +121,16 @@ impl<'node> CopyChecker<'node> {
     }
 
     /// After a restore from a backup, the metadata can name a source that was deleted long ago.
-    /// The deletion itself checks the identity of the backend.
+    /// Every blob also seems to be missing from a disk that is not mounted, so the backend must prove
+    /// its identity.
     async fn is_missing(&self, source: &MoveSource) -> bool {
-        self.check(source.location, source, false).await == CopyStatus::Missing
+        let status = self.check(source.location, source, false).await;
+        if status != CopyStatus::Missing {
+            return false;
+        }
+
+        let condition = judge(self.registry, source.location, status).await;
+        matches!(condition, CopyCondition::Damaged(_))
     }
 
     async fn check(&self, copy: Location, source: &MoveSource, reads_whole: bool) -> CopyStatus {

@@ -4,14 +4,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::COMMAND_LEVEL;
 use vaultaire_proto::object::Location;
-use vaultaire_proto::{BackendKey, GroupId, Operation};
+use vaultaire_proto::{BackendKey, Consistency, GroupId, Operation};
 use vaultaire_storage::backend::{Backend, BlobAttributes, one_chunk_stream};
 use vaultaire_storage::backends::memory::faults::flip_a_bit;
 
+use super::copies::CopyChecker;
 use crate::garbage::tests::{collect, garbage};
-use crate::repair::Repairer;
+use crate::repair::move_sources::sources_of;
+use crate::repair::{Repairer, suspects};
 use crate::tiers::mover::tests::{BYTES, Tiers};
 use crate::tiers::mover::version_move::blobs_of;
 
@@ -51,6 +54,18 @@ impl Moved {
         self.tiers.world.clock.advance_ms(HOUR_MS);
         collect(&self.tiers.world.context).await;
         self.tiers.world.holds(self.source).await
+    }
+
+    /// Whether the removal of the source's backend would be refused.
+    async fn needs_source(&self) -> bool {
+        let context = &self.tiers.world.context;
+        let catalog = context.proposer.catalog();
+        let shard = self.source.key.shard;
+        let found = queries::successors(catalog, Consistency::Stale, shard, vec![self.source]);
+        let (_, successors) = found.await.unwrap();
+
+        let copies = CopyChecker::new(catalog, &context.registry, &context.targets.damaged, None);
+        !copies.needed_sources(&successors).await.is_empty()
     }
 
     async fn repair(&self) {
@@ -112,4 +127,31 @@ async fn deleting_the_object_releases_its_source() {
 
     moved.tiers.world.delete("a").await;
     assert!(!moved.keeps_source().await);
+}
+
+#[tokio::test]
+async fn a_source_counts_as_missing_only_on_a_backend_that_proves_its_identity() {
+    let moved = Moved::new().await;
+    let backend = &moved.tiers.world.backend;
+    moved.delete_new_copy().await;
+    assert!(moved.needs_source().await);
+
+    backend.delete(&moved.key_of(moved.source)).await.unwrap();
+    assert!(!moved.needs_source().await);
+
+    backend.mistake();
+    assert!(moved.needs_source().await);
+}
+
+#[tokio::test]
+async fn a_report_is_recorded_while_the_backend_of_its_copy_is_not_open() {
+    let moved = Moved::new().await;
+    let context = &moved.tiers.world.context;
+    context.targets.damaged.report(moved.new);
+    context.registry.remove(moved.tiers.cold.id());
+
+    suspects::step(context).await;
+
+    let sources = sources_of(context.proposer.catalog(), moved.new).await.unwrap();
+    assert!(sources[0].corrupt_copies.contains(&moved.new));
 }
