@@ -97,7 +97,7 @@ async fn stream_shard(
 ) -> Result<(), Error> {
     let mut scan = SoleCopyScan::new(proposer, shard, backend).await?;
     while let Some(page) = scan.page().await? {
-        for loss in losses(proposer, holders, page).await? {
+        for loss in losses(proposer, holders, &[backend], page).await? {
             // A failed send means that the caller has left.
             if sender.send(Ok(loss)).await.is_err() {
                 return Ok(());
@@ -162,7 +162,7 @@ pub async fn only_copies(
             while let Some(page) = scan.page().await? {
                 let copies = page.iter().flat_map(|(_, blob)| &blob.copies);
                 elsewhere.extend(copies.map(|copy| copy.backend));
-                losses(proposer, &holders, page)
+                losses(proposer, &holders, going, page)
                     .await?
                     .into_iter()
                     .for_each(|loss| only.count(loss));
@@ -258,6 +258,7 @@ impl<'node> SoleCopyScan<'node> {
 async fn losses(
     proposer: &Proposer,
     holders: &Holders,
+    going: &[BackendId],
     page: Vec<(BlobRow, Blob)>,
 ) -> Result<Vec<admin::Loss>, Error> {
     let lookups = page.into_iter().map(|(row, blob)| async move {
@@ -274,7 +275,7 @@ async fn losses(
             ) => None,
         };
         let Some(mut loss) = loss(proposer, row).await? else { return Ok::<_, Error>(None) };
-        if has_source_elsewhere(proposer, &blob).await? {
+        if has_source_elsewhere(proposer, &blob, going).await? {
             SOURCE_MAY_EXIST.clone_into(&mut loss.doubt);
         }
 
@@ -289,12 +290,17 @@ async fn losses(
     Ok(found.try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
 }
 
-async fn has_source_elsewhere(proposer: &Proposer, blob: &Blob) -> Result<bool, Error> {
+async fn has_source_elsewhere(
+    proposer: &Proposer,
+    blob: &Blob,
+    going: &[BackendId],
+) -> Result<bool, Error> {
     let Some(copy) = blob.copies.first() else { return Ok(false) };
     let sources = sources_of(proposer.catalog(), *copy).await?;
 
     let holds_copy = |backend| blob.copies.iter().any(|copy| copy.backend == backend);
-    Ok(sources.iter().any(|source| !holds_copy(source.location.backend)))
+    let mut backends = sources.iter().map(|source| source.location.backend);
+    Ok(backends.any(|backend| !holds_copy(backend) && !going.contains(&backend)))
 }
 
 /// The object or part that a live blob belongs to.

@@ -2,11 +2,11 @@
 //! have checked them, but no longer does once the backend is removed.
 
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::row::move_source::MoveSource;
+use vaultaire_proto::{BackendId, Consistency};
 
 use crate::garbage::successors::copies::CopyChecker;
 use crate::grpc::context::AdminContext;
@@ -30,6 +30,16 @@ impl NeededSources {
     /// Reads the new copies that are on disks. A blob that still has a live copy on the backend is
     /// not counted, because `losses` counts it.
     pub async fn on(ctx: &AdminContext, row: &BackendRow) -> Result<Self, Error> {
+        Self::beside(ctx, row, &[]).await
+    }
+
+    /// For a backend that is removed together with others. `losses` also counts the blobs that have
+    /// copies only on those.
+    pub async fn beside(
+        ctx: &AdminContext,
+        row: &BackendRow,
+        going: &[BackendId],
+    ) -> Result<Self, Error> {
         let backend = row.id;
         let catalog = ctx.proposer.catalog();
         let mut found = Self::default();
@@ -54,6 +64,9 @@ impl NeededSources {
                 let (_, mut successors) =
                     queries::successors(catalog, FRESH, shard, stored).await?;
                 successors.retain(|one| one.blob.copies.iter().all(|copy| copy.backend != backend));
+                successors.retain(|one| {
+                    one.blob.copies.iter().any(|copy| !going.contains(&copy.backend))
+                });
                 found.add(copies.needed_sources(&successors).await);
             }
         }

@@ -317,7 +317,7 @@ async fn ensure_copied(
     let going: Vec<BackendId> = own.iter().map(|row| row.id).collect();
     let mut only = losses::only_copies(ctx, &going, &answering).await?;
     for row in own {
-        only.add_sources(&NeededSources::on(ctx, row).await?);
+        only.add_sources(&NeededSources::beside(ctx, row, &going).await?);
     }
 
     if only.blobs <= accepted_losses {
