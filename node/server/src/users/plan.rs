@@ -258,20 +258,18 @@ impl Plan {
     }
 
     fn bucket(&mut self, bucket: &str, wanted: &BucketRights, file: &Rights, here: &Rights) {
-        let found = here.buckets.get(bucket);
-        // The rules of one owner are not for the bucket of another.
-        let Some(found) = found.filter(|found| found.owner == wanted.owner) else {
-            let why = found.map_or("there is no such bucket here".to_owned(), |found| {
-                format!("it belongs to {} here, and to {} there", found.owner, wanted.owner)
-            });
+        let Some(found) = here.buckets.get(bucket) else {
             let has_quota = wanted.quota != Limits::default();
-            let has_policy =
-                !wanted.policy.is_empty() || found.is_some_and(|found| !found.policy.is_empty());
-            if has_quota || has_policy || !wanted.cors.is_empty() {
-                self.tell(format!("rules of bucket {bucket}"), Outcome::LeftOut, &why);
+            if has_quota || !wanted.policy.is_empty() || !wanted.cors.is_empty() {
+                let why = "there is no such bucket here";
+                self.tell(format!("rules of bucket {bucket}"), Outcome::LeftOut, why);
             }
             return;
         };
+        if found.owner != wanted.owner {
+            let exported = (wanted, &file.history);
+            return self.bucket_of_other_owner(bucket, exported, (found, &here.history));
+        }
 
         let name = || bucket.to_owned();
         self.bucket_policy(bucket, (&wanted.policy, &file.history), (found, &here.history));

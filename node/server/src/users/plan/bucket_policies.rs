@@ -12,6 +12,8 @@ use crate::users::export::{BucketRights, History};
 
 const BUCKET_DELETED_HERE: &str = "the bucket was deleted and created again here";
 const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of this cluster";
+const WITHOUT_TIMES: &str = ". An export of an earlier release does not show which policy is the later \
+    one: set the same policy in both clusters, with users named by ARN, or upgrade the source and export again";
 
 impl Plan {
     pub(super) fn bucket_policy(
@@ -56,7 +58,7 @@ impl Plan {
         let (why, needs_action) = if local.status_changed_ms > there.changed_ms {
             (BUCKET_DELETED_HERE.to_owned(), revokes)
         } else if let Some(why) = unfit(bucket, wanted, found) {
-            (why, revokes && is_later)
+            (why, revokes)
         } else if found.has_acls && loses_deny {
             (LIMITS_ACLS.to_owned(), true)
         } else {
@@ -64,12 +66,49 @@ impl Plan {
         };
 
         if needs_action {
-            let note =
-                format!("{why}. None of its revocations apply until you set the policy here");
-            self.require_action(subject, &note);
+            self.skip_revocations(subject, &why, exported);
         } else {
             self.tell(subject, Outcome::LeftOut, &why);
         }
+    }
+
+    /// The rules of one owner are not for the bucket of another.
+    pub(super) fn bucket_of_other_owner(
+        &mut self,
+        bucket: &str,
+        (wanted, exported): (&BucketRights, &History),
+        (found, own): (&BucketRights, &History),
+    ) {
+        let subject = format!("rules of bucket {bucket}");
+        let why = format!(
+            "it belongs to {} here, and to {} there; `vaultaire bucket transfer` changes the owner",
+            found.owner, wanted.owner
+        );
+
+        let there = times(&exported.bucket_policies, bucket);
+        let local = times(&own.bucket_policies, bucket);
+        let may_be_later = if wanted.policy.is_empty() {
+            there.deleted_ms > local.changed_ms
+        } else {
+            !exported.is_recorded || there.changed_ms >= local.changed_ms
+        };
+        let revokes =
+            !Statements::parse(&found.policy).is_within(&Statements::parse(&wanted.policy));
+
+        if revokes && may_be_later {
+            self.skip_revocations(subject, &why, exported);
+        } else {
+            self.tell(subject, Outcome::LeftOut, &why);
+        }
+    }
+
+    fn skip_revocations(&mut self, subject: String, why: &str, exported: &History) {
+        let mut note =
+            format!("{why}. No revocation of its policy applies until you set the policy here");
+        if !exported.is_recorded {
+            note.push_str(WITHOUT_TIMES);
+        }
+        self.require_action(subject, &note);
     }
 }
 

@@ -286,9 +286,14 @@ fn a_deny_by_user_id_withholds_only_from_that_user_until_it_is_added_here() {
     }
 
     let plan = Plan::new(&file, &with_bucket("cay", &Value::Null)).unwrap();
-    assert_eq!(needing_action(&plan), ["policy of user ann", "new permissions of user ann"]);
+    let needed = ["policy of user ann", "policy of bucket photos", "new permissions of user ann"];
+    assert_eq!(needing_action(&plan), needed);
 
-    let here = Rights { buckets: denying("arn:aws:iam::1:user/ann"), ..Rights::default() };
+    let mut here = Rights { buckets: denying("arn:aws:iam::1:user/ann"), ..Rights::default() };
+    here.history.bucket_policies.insert("photos".into(), changed_at(20));
+    assert_eq!(needing_action(&Plan::new(&file, &here).unwrap()), ["policy of bucket photos"]);
+
+    file.history.is_recorded = true;
     assert!(needing_action(&Plan::new(&file, &here).unwrap()).is_empty());
 }
 
@@ -398,6 +403,32 @@ fn a_skipped_revocation_and_a_deny_that_limits_acls_need_action() {
     let plan = Plan::new(&with_bucket_policy(&Value::Null, 20), &here).unwrap();
     assert!(plan.steps.is_empty(), "{plan:?}");
     assert_eq!(needing_action(&plan), ["policy of bucket photos"]);
+}
+
+#[test]
+fn no_revocation_that_may_be_the_later_change_is_skipped_without_action() {
+    let for_bob = json!({ "AWS": "arn:aws:iam::1:user/bob" });
+    let for_cay = json!({ "AWS": "arn:aws:iam::1:user/cay" });
+    let by_number = json!({ "AWS": "17" });
+    let skipped = [("ann", &by_number), ("eve", &for_cay), ("eve", &Value::Null)];
+
+    // The time of a policy that was set before an upgrade is 0.
+    for (there_ms, here_ms, is_recorded, may_be_later) in
+        [(20, 10, true, true), (10, 20, true, false), (0, 0, true, true), (0, 20, false, true)]
+    {
+        for (owner, principal) in skipped {
+            let mut file = with_bucket_policy(principal, there_ms);
+            file.history.is_recorded = is_recorded;
+            file.buckets.get_mut("photos").unwrap().owner = owner.to_owned();
+
+            let plan = Plan::new(&file, &with_bucket_policy(&for_bob, here_ms)).unwrap();
+
+            // A policy that is only absent from the export was not revoked.
+            let is_revoked = may_be_later && (there_ms > 0 || !principal.is_null());
+            assert!(plan.steps.is_empty(), "{plan:?}");
+            assert_eq!(needing_action(&plan).len(), usize::from(is_revoked), "{plan:?}");
+        }
+    }
 }
 
 #[test]
