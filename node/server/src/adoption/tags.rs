@@ -116,7 +116,7 @@ impl<'a> Tagger<'a> {
     async fn confirm_gone(&self, key: &str, tagging: &Tagging) -> Option<()> {
         let store = self.store;
         let head = self.attempt(async {
-            store.pay(&tagging.to, |prices| prices.get);
+            store.pay("", |prices| prices.get);
             match (Original { client: &store.client, key, version: None }).head().await {
                 // An object with a client's own key has replaced it.
                 Err(error) if error.has_status(StatusCode::BAD_REQUEST) => Ok(None),
