@@ -3,6 +3,7 @@
 
 pub mod backend;
 pub mod backends;
+pub mod backoff;
 pub mod config;
 pub mod conformance;
 pub mod envelope;
