@@ -4,6 +4,7 @@
 //! months of 28, 29, 30 and 31 days. So the cost of storage for some ticks is a product of
 //! integers.
 
+use chrono::{Datelike, NaiveDate};
 use serde::Deserialize;
 
 pub const DAY_S: u64 = 86_400;
@@ -15,6 +16,11 @@ pub const MONTH_TICKS: u64 = MONTH_PARTS * DAY_S;
 
 /// The first year that books and logs can name.
 const EPOCH_YEAR: u32 = 1970;
+
+/// The calendar repeats after 400 years. chrono's dates end with the year 262,142, and times in logs
+/// may be any number, so chrono is asked only about one such cycle.
+const CYCLE_YEARS: u32 = 400;
+const CYCLE_DAYS: u32 = 146_097;
 
 /// What a provider's price per month refers to.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -96,56 +102,47 @@ impl Month {
 }
 
 impl Date {
-    /// The date of a day, counted from 1970-01-01. The method is Howard Hinnant's,
-    /// "chrono-compatible low-level date algorithms": years begin in March, so that leap days end
-    /// them, and 400 years have 146,097 days.
+    /// The date of a day, counted from 1970-01-01.
     pub fn of_day(day: u64) -> Self {
-        let shifted = day + 719_468;
-        let (era, of_era) = (shifted / 146_097, shifted % 146_097);
-        let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-        let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-        let from_march = (5 * of_year + 2) / 153;
-        let day = of_year - (153 * from_march + 2) / 5 + 1;
-        let month = if from_march < 10 { from_march + 3 } else { from_march - 9 };
-        let year = era * 400 + year_of_era + u64::from(month <= 2);
+        let cycles = day / u64::from(CYCLE_DAYS);
+        let day_in_cycle = i32::try_from(day % u64::from(CYCLE_DAYS)).ok();
+        let date = day_in_cycle.and_then(NaiveDate::from_epoch_days);
+        let date = date.expect("chrono knows the 400 years from 1970");
+
+        let year = cycles * u64::from(CYCLE_YEARS) + u64::from(date.year().unsigned_abs());
         Self {
             year: u32::try_from(year).unwrap_or(u32::MAX),
-            month: u8::try_from(month).unwrap_or(12),
-            day: u8::try_from(day).unwrap_or(31),
+            month: u8::try_from(date.month()).unwrap_or(12),
+            day: u8::try_from(date.day()).unwrap_or(31),
         }
     }
 
     /// Reads `2026-11-29`. None: there is no such day.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut parts = text.split('-');
-        let date = Self {
-            year: parts.next()?.parse().ok()?,
-            month: parts.next()?.parse().ok()?,
-            day: parts.next()?.parse().ok()?,
-        };
-        let in_year = (1..=12).contains(&date.month) && (EPOCH_YEAR..=9_999).contains(&date.year);
-        let exists = in_year && (1..=date.days_of_month()).contains(&date.day);
-        (parts.next().is_none() && exists && date.to_string() == text).then_some(date)
+        let parsed = NaiveDate::parse_from_str(text, "%Y-%m-%d").ok()?;
+        let date = Self::of_day(u64::try_from(parsed.to_epoch_days()).ok()?);
+
+        // chrono also accepts signs, blanks and missing zeros.
+        (date.year <= 9_999 && date.to_string() == text).then_some(date)
     }
 
-    /// The day, counted from 1970-01-01.
+    /// The day, counted from 1970-01-01. A day beyond the end of its month counts into the next.
     pub fn day_number(self) -> u64 {
-        let year = u64::from(self.year) - u64::from(self.month <= 2);
-        let (era, of_era) = (year / 400, year % 400);
-        let from_march = (u64::from(self.month) + 9) % 12;
-        let of_year = (153 * from_march + 2) / 5 + u64::from(self.day) - 1;
-        era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
+        let cycles = i64::from(self.year / CYCLE_YEARS);
+        let first = i64::from(self.month_in_cycle().to_epoch_days());
+        let number = cycles * i64::from(CYCLE_DAYS) + first + i64::from(self.day) - 1;
+        u64::try_from(number).unwrap_or(0)
     }
 
     fn days_of_month(self) -> u8 {
-        let every = |years: u32| self.year.is_multiple_of(years);
-        let leap = every(4) && (!every(100) || every(400));
-        match self.month {
-            2 if leap => 29,
-            2 => 28,
-            4 | 6 | 9 | 11 => 30,
-            _ => 31,
-        }
+        self.month_in_cycle().num_days_in_month()
+    }
+
+    /// The first day of the same month in the cycle that begins with the year 0.
+    fn month_in_cycle(self) -> NaiveDate {
+        let year = (self.year % CYCLE_YEARS).cast_signed();
+        let month = u32::from(self.month.clamp(1, 12));
+        NaiveDate::from_ymd_opt(year, month, 1).expect("every month has a first day")
     }
 }
 
@@ -175,6 +172,20 @@ mod tests {
                 Date { year, month, day } => Date { year, month, day: day + 1 },
             };
         }
+    }
+
+    #[test]
+    fn days_beyond_the_range_of_chrono_have_dates() {
+        for (day, text) in [
+            (100_000_000, "275760-09-13"),
+            (730_496_016, "2002000-02-29"),
+            (1_000_000_000_000, "2737908976-12-27"),
+        ] {
+            let date = Date::of_day(day);
+            assert_eq!(date.to_string(), text);
+            assert_eq!(date.day_number(), day);
+        }
+        assert_eq!(Date::of_day(u64::MAX / DAY_S).year, u32::MAX);
     }
 
     #[test]
@@ -210,6 +221,9 @@ mod tests {
     fn what_is_no_day_is_refused() {
         assert!(Date::parse("2024-02-29").is_some());
         for bad in ["2026-02-29", "2026-13-01", "2026-1-01", "26-01-01", "2026-01-01-", ""] {
+            assert_eq!(Date::parse(bad), None, "{bad}");
+        }
+        for bad in ["2100-02-29", "1969-12-31", "10000-01-01", "+2026-01-01", " 2026-01-01"] {
             assert_eq!(Date::parse(bad), None, "{bad}");
         }
     }
