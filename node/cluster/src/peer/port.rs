@@ -141,8 +141,7 @@ impl Peer for PeerHandler {
             .into_inner()
             .take_while(|request| std::future::ready(request.is_ok()))
             .filter_map(|request| std::future::ready(request.ok()))
-            // The requests are cut, not the answers: openraft holds the requests, and with them the
-            // connection, until they end.
+            // The requests are cut, not the answers: those that were received are still answered.
             .take_until(self.stop.clone().cancelled_owned());
         let answers = group.append(requests);
         let answers = answers.map(|answer| answer.map_err(|error| status::of_refusal(&error)));

@@ -23,9 +23,15 @@ pub async fn track_voters(
     stop: CancellationToken,
 ) {
     let mut metrics = raft.server_metrics();
+    let mut known = None;
     loop {
+        // On a follower, these metrics change with every message from the leader.
         let membership = Arc::clone(&metrics.borrow_watched().membership_config);
-        clock.set_voters(group, membership.voter_ids().map(NodeId).collect());
+        if known.as_ref() != Some(&membership) {
+            clock.set_voters(group, membership.voter_ids().map(NodeId).collect());
+            known = Some(membership);
+        }
+
         if !matches!(stop.run_until_cancelled(metrics.changed()).await, Some(Ok(()))) {
             return;
         }

@@ -23,7 +23,7 @@ use crate::journal::handle::Journal;
 use crate::journal::{Completion, Entry as Record};
 use crate::peer::exclusion::AHEAD;
 
-/// Payload bytes in one page of a stream of entries: a restart may have gigabytes to apply.
+/// Payload bytes in one page of entries.
 const PAGE_BYTES_MAX: u64 = 4 << 20;
 
 /// A group's log. Clones share it.
@@ -179,7 +179,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(start, end, PAGE_BYTES_MAX)
     }
 
-    /// Page by page, so that applying a long log needs no more memory than a page.
+    /// Page by page, so that the stored and the decoded form of a long range are never both in memory.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,

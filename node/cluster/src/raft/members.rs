@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, EmptyNode, Instant, RaftMetrics};
 use vaultaire_proto::NodeId;
 
@@ -173,6 +173,10 @@ impl Replica {
             Ok(_) => Ok(()),
             // Another node leads now, and continues.
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Ok(()),
+            // A new leader must first commit an entry of its own term. The next step tries again.
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::UncommittedLeaderLog(_),
+            ))) => Ok(()),
             Err(error) => {
                 Err(Error::Engine { what: "consensus", why: format!("group {}: {error}", self.id) })
             }

@@ -15,11 +15,12 @@ use openraft::base::BoxFuture;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{GroupId, NodeId, TimeMs};
 
@@ -46,8 +47,8 @@ const PROGRESS_MAX: Duration = Duration::from_secs(60);
 /// openraft's own limit, a part of the heartbeat's interval, allows only between near nodes.
 const OPEN_MAX: Duration = Duration::from_secs(2);
 
-/// The pause after a stream could not be opened. openraft's own pause is in the stream of requests,
-/// which nobody reads before that: it would dial a dead member a thousand times a second.
+/// The pause after a stream could not be opened. openraft pauses only between streams of entries, so
+/// each linearizable read would otherwise dial a dead member for its heartbeat.
 const OPENED_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug)]
@@ -57,6 +58,9 @@ pub struct Network {
     /// Learns the times of the other nodes' clocks.
     pub clock: Arc<NodeClock>,
     pub sending: SnapshotSending,
+    /// Cancelled when the group has stopped. openraft waits for the end of every open stream, and keeps
+    /// the journal open meanwhile.
+    pub closed: CancellationToken,
 }
 
 #[derive(Clone, Debug)]
@@ -75,6 +79,7 @@ pub struct PeerClient {
     peers: Arc<dyn Peers>,
     clock: Arc<NodeClock>,
     sending: SnapshotSending,
+    closed: CancellationToken,
     /// The open stream of heartbeats, between two of them. The lock only lets threads share it.
     heartbeats: Mutex<Option<Heartbeats>>,
 }
@@ -96,13 +101,14 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> PeerClient {
-        let Network { group, peers, clock, sending } = self.clone();
+        let Network { group, peers, clock, sending, closed } = self.clone();
         PeerClient {
             group,
             target: NodeId(target),
             peers,
             clock,
             sending,
+            closed,
             heartbeats: Mutex::default(),
         }
     }
@@ -162,7 +168,7 @@ impl PeerClient {
     /// Sends a single request and waits for its answer. The stream stays open for the next one,
     /// unless the answer is missing or a refusal, or this future is dropped.
     ///
-    /// openraft drops it after the heartbeat's interval. So the first request travels with the
+    /// The caller drops it after the heartbeat's interval. So the first request travels with the
     /// opening of its stream: after it, the two round trips would never fit between far nodes.
     async fn heartbeat(
         &mut self,
@@ -210,7 +216,7 @@ fn invalid(error: InvalidMessage) -> NetworkError<TypeConfig> {
     NetworkError::new(&error)
 }
 
-type AppendOutcome = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type AppendOutcome = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = SnapshotData;
@@ -220,7 +226,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> AppendOutcome {
         let ttl = option.soft_ttl();
         let once = stream::once(std::future::ready(request)).boxed();
         let answer = async {
@@ -228,7 +234,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             answers.next().await.unwrap_or_else(|| Err(no_answer("ended without an answer").into()))
         };
         match tokio::time::timeout(ttl, answer).await {
-            Ok(answer) => answer.map(AppendEntriesResponse::from),
+            Ok(answer) => answer,
             Err(_) => Err(no_answer("did not answer in time").into()),
         }
     }
@@ -236,7 +242,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, AppendOutcome>, RPCError<TypeConfig>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
@@ -245,12 +251,16 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let is_heartbeat = input.size_hint() == (1, Some(1));
         let opened = async move {
             if !is_heartbeat {
-                return Ok(self.open(input).await?.boxed());
+                let opened = self.closed.run_until_cancelled(self.open(input)).await;
+                let answers = opened.ok_or_else(|| no_answer("is no longer needed"))??;
+                return Ok(answers.take_until(self.closed.clone().cancelled_owned()).boxed());
             }
-            let answer = match input.next().await {
-                Some(request) => self.heartbeat(request).await?,
-                None => None,
-            };
+
+            let Some(request) = input.next().await else { return Ok(stream::empty().boxed()) };
+            // openraft sends no further heartbeat until this one ends, and sets no limit itself. A
+            // stream that has gone silent would cost the leader its lease.
+            let answer = tokio::time::timeout(option.hard_ttl(), self.heartbeat(request)).await;
+            let answer = answer.map_err(|_| no_answer("did not answer in time"))??;
             Ok(stream::iter(answer).boxed())
         };
         opened.boxed()

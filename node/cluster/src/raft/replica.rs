@@ -36,7 +36,7 @@ use crate::tables::meta::Applied;
 use crate::tables::table::Table;
 
 /// Each costs work on every node, also when nothing happens. Two of them may get lost within a
-/// leader's lease. openraft waits no longer than this for the answer, so it also bounds the round
+/// leader's lease. A leader waits no longer than this for the answer, so it also bounds the round
 /// trip between voters.
 const HEARTBEAT: Duration = Duration::from_millis(500);
 
@@ -120,6 +120,8 @@ pub struct Replica {
     pub proposer: Proposer,
     pub barrier: Barrier,
     raft: Raft,
+    /// Ends the streams to other members.
+    closed: CancellationToken,
     node: NodeId,
     pub(super) clock: Arc<NodeClock>,
     pub(super) log: LogStore,
@@ -158,8 +160,14 @@ impl Replica {
             chunk_bytes: machine.snapshot_chunk_bytes(),
             throttle: Arc::clone(throttle),
         };
-        let network =
-            Network { group, peers: Arc::clone(peers), clock: Arc::clone(clock), sending };
+        let closed = CancellationToken::new();
+        let network = Network {
+            group,
+            peers: Arc::clone(peers),
+            clock: Arc::clone(clock),
+            sending,
+            closed: closed.clone(),
+        };
         let raft = Raft::new(node.0, config, network, log, rows)
             .await
             .map_err(|error| engine(group, &error))?;
@@ -184,6 +192,7 @@ impl Replica {
             proposer,
             barrier,
             raft,
+            closed,
             node,
             clock: Arc::clone(clock),
             log: kept_log,
@@ -391,7 +400,9 @@ impl Replica {
     }
 
     pub async fn shutdown(&self) -> Result<(), Error> {
-        self.raft.shutdown().await.map_err(|error| engine(self.id, &error))
+        let stopped = self.raft.shutdown().await;
+        self.closed.cancel();
+        stopped.map_err(|error| engine(self.id, &error))
     }
 }
 
@@ -407,10 +418,12 @@ fn config(group: GroupId) -> Result<Config, Error> {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
-        // A leader sends entries while its own disk still writes them. If a crash lost them and it
-        // led the same term again, it could reuse their positions for others, and nobody could
-        // tell.
+        // A restarted leader never resumes its term. With this setting it also waits for the election
+        // timeout, instead of deposing the successor that the others may have elected.
         enable_leader_restore: Some(false),
+        // Every read is confirmed by a majority, and waits for everything that was committed.
+        enable_local_lease_read: Some(false),
+        enable_relaxed_read: Some(false),
         ..Config::default()
     };
     config.validate().map_err(|error| engine(group, &error))

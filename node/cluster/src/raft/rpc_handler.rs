@@ -52,7 +52,13 @@ impl Replica {
     }
 
     pub async fn ballot(&self, request: wire::VoteRequest) -> Result<wire::VoteResponse, Refusal> {
-        let (request, ballot) = messages::read_vote_request(request)?;
+        let followed = if request.leadership_transfer {
+            Some(self.raft().with_raft_state(|state| *state.vote_ref()).await.map_err(stopped)?)
+        } else {
+            None
+        };
+
+        let (request, ballot) = messages::read_vote_request(request, followed)?;
         let answer = match ballot {
             Ballot::Vote => self.raft().vote(request).await,
             Ballot::PreVote => self.raft().pre_vote(request).await,

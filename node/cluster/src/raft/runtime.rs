@@ -7,10 +7,8 @@ use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
-use openraft::async_runtime::Instant as _;
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 
-use crate::runtime::moments::until_moment;
 use crate::runtime::random::NodeRng;
 
 /// Only openraft's own tests create one. A node already runs on tokio's runtime.
@@ -48,11 +46,8 @@ impl AsyncRuntime for Runtime {
         TokioRuntime::sleep(duration)
     }
 
-    /// Ticks, which cause heartbeats and elections, wait for a moment. openraft also collects finished
-    /// writes for a microsecond, which must not become longer.
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        let left = deadline.saturating_duration_since(Self::Instant::now());
-        TokioRuntime::sleep_until(deadline + until_moment(left))
+        TokioRuntime::sleep_until(deadline)
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(
@@ -93,28 +88,9 @@ impl AsyncRuntime for Runtime {
 mod tests {
     use super::*;
 
-    type Instant = <Runtime as AsyncRuntime>::Instant;
-
-    /// A longer wait would delay the answer to every write behind it.
-    #[tokio::test(start_paused = true)]
-    async fn a_wait_for_finished_writes_stays_short() {
-        for _ in 0..20 {
-            tokio::time::advance(Duration::from_millis(37)).await;
-            let began = Instant::now();
-            Runtime::sleep_until(began + Duration::from_micros(1)).await;
-            let took = began.elapsed();
-            assert!(took <= Duration::from_millis(2), "{took:?}");
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn ticks_of_all_groups_come_together() {
-        let began = Instant::now();
-        let ticks = [510, 600, 740].map(|ms| async move {
-            Runtime::sleep_until(began + Duration::from_millis(ms)).await;
-            began.elapsed().as_millis()
-        });
-        let ticks = futures::future::join_all(ticks).await;
-        assert!(ticks.iter().all(|tick| (tick - ticks[0]) % 250 == 0), "{ticks:?}");
+    /// The suite includes the contract of `watch` channels, which are our own.
+    #[test]
+    fn openrafts_runtime_suite_passes() {
+        openraft::rt::testing::Suite::<Runtime>::test_all();
     }
 }

@@ -59,6 +59,8 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, EmptyNode>;
     type Payload = Payload;
     type Entry = Entry;
     type AsyncRuntime = Runtime;
@@ -73,15 +75,15 @@ impl RaftTypeConfig for TypeConfig {
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }
 
-pub type Payload = EntryPayload<Proposal, u64, EmptyNode>;
+pub type Payload = EntryPayload<Proposal, Membership>;
 pub type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>;
 pub type CommittedLeaderId = <LeaderId as openraft::vote::RaftLeaderId>::Committed;
 pub type LogId = openraft::LogId<CommittedLeaderId>;
 pub type Entry = openraft::Entry<CommittedLeaderId, Payload>;
 pub type Vote = openraft::impls::Vote<LeaderId>;
 pub type Membership = openraft::Membership<u64, EmptyNode>;
-pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, u64, EmptyNode>;
-pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, EmptyNode>;
+pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
+pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
 pub type Snapshot =
-    openraft::Snapshot<CommittedLeaderId, u64, EmptyNode, super::snapshot::SnapshotData>;
+    openraft::Snapshot<CommittedLeaderId, Membership, super::snapshot::SnapshotData>;
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;

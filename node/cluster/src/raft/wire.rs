@@ -3,8 +3,8 @@
 
 use openraft::entry::RaftEntry;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{GroupId, TimeMs};
@@ -90,27 +90,25 @@ pub fn read_append_request(
     })
 }
 
-pub fn append_response(
-    result: StreamAppendResult<TypeConfig>,
-    clock: TimeMs,
-) -> wire::AppendResponse {
+/// A conflict's hint is not sent. Without one, the leader finds the last common entry by bisection.
+pub fn append_response(result: AppendResult<TypeConfig>, clock: TimeMs) -> wire::AppendResponse {
     use wire::append_response::{Matching, Outcome};
     let outcome = match result {
         Ok(last) => Outcome::Matching(Matching { last: last.as_ref().map(log_id) }),
-        Err(StreamAppendError::Conflict(id)) => Outcome::Conflict(log_id(&id)),
-        Err(StreamAppendError::HigherVote(higher)) => Outcome::HigherVote(vote(&higher)),
+        Err(AppendError::Conflict { log_id: id, hint: _ }) => Outcome::Conflict(log_id(&id)),
+        Err(AppendError::HigherVote(higher)) => Outcome::HigherVote(vote(&higher)),
     };
     wire::AppendResponse { outcome: Some(outcome), clock_ms: clock.0 }
 }
 
 pub fn read_append_response(
     response: wire::AppendResponse,
-) -> Result<StreamAppendResult<TypeConfig>, InvalidMessage> {
+) -> Result<AppendResult<TypeConfig>, InvalidMessage> {
     use wire::append_response::Outcome;
     Ok(match response.outcome.ok_or_else(|| InvalidMessage::missing("an outcome"))? {
         Outcome::Matching(matching) => Ok(matching.last.map(read_log_id)),
-        Outcome::Conflict(id) => Err(StreamAppendError::Conflict(read_log_id(id))),
-        Outcome::HigherVote(vote) => Err(StreamAppendError::HigherVote(read_vote(Some(vote))?)),
+        Outcome::Conflict(id) => Err(AppendError::Conflict { log_id: read_log_id(id), hint: None }),
+        Outcome::HigherVote(vote) => Err(AppendError::HigherVote(read_vote(Some(vote))?)),
     })
 }
 
@@ -130,16 +128,28 @@ pub fn vote_request(
         group: u32::from(group.0),
         vote: Some(vote(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
         pre_vote: ballot == Ballot::PreVote,
     }
 }
 
+/// `followed` is the receiver's own vote, which is needed only for a leadership transfer.
+///
+/// openraft lets a candidate bypass the lease only of the leader that asked for the transfer. The
+/// message does not name that leader, but its term identifies it: the candidate campaigns in the
+/// following term, and a term has only one leader.
 pub fn read_vote_request(
     request: wire::VoteRequest,
+    followed: Option<Vote>,
 ) -> Result<(VoteRequest<TypeConfig>, Ballot), InvalidMessage> {
-    let mut read = VoteRequest::new(read_vote(request.vote)?, request.last.map(read_log_id));
-    read.leadership_transfer = request.leadership_transfer;
+    let last = request.last.map(read_log_id);
+    let mut read = VoteRequest::<TypeConfig>::new(read_vote(request.vote)?, last);
+    if request.leadership_transfer {
+        let previous_term = read.vote.leader_id.term.checked_sub(1);
+        read.leadership_transfer_from =
+            followed.filter(|vote| vote.committed && Some(vote.leader_id.term) == previous_term);
+    }
+
     Ok((read, if request.pre_vote { Ballot::PreVote } else { Ballot::Vote }))
 }
 
@@ -240,4 +250,28 @@ pub fn read_snapshot_head(
         .map_err(|error| InvalidMessage(error.to_string()))?;
     let meta = SnapshotMeta { last_log_id: head.last.map(read_log_id), last_membership };
     Ok((read_vote(head.vote)?, meta))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    #[test]
+    fn a_transfer_bypasses_only_the_lease_of_the_leader_that_asked_for_it() {
+        let leader = Vote::new_committed(7, 1);
+        let election = VoteRequest::<TypeConfig>::new(Vote::new(8, 2), None);
+        let transfer = VoteRequest { leadership_transfer_from: Some(leader), ..election.clone() };
+        let received = |request, followed| {
+            let message = vote_request(GroupId(1), request, Ballot::Vote);
+            read_vote_request(message, Some(followed)).unwrap().0
+        };
+
+        assert_eq!(received(&transfer, leader), transfer);
+        assert_eq!(received(&election, leader), election);
+        for other in [Vote::new_committed(6, 3), Vote::new_committed(8, 3), Vote::new(7, 3)] {
+            assert_eq!(received(&transfer, other), election, "{other}");
+        }
+    }
 }

@@ -1,5 +1,5 @@
-//! Regular work is done at common moments. An idle node that wakes up once for all of its groups and
-//! workers, and sends their heartbeats together, has less to do than one that wakes up for each.
+//! Regular work is done at common moments. An idle node that wakes up once for all of its
+//! workers has less to do than one that wakes up for each.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -10,15 +10,6 @@ use crate::runtime::random;
 
 /// The time between two moments. A second has a whole number of them.
 const MOMENT: Duration = Duration::from_millis(250);
-
-/// How much longer to wait than `left`, so that the wait ends at a moment. Waits that are shorter than
-/// the time between two are not for regular work, and stay as they are.
-pub fn until_moment(left: Duration) -> Duration {
-    match left < MOMENT {
-        true => Duration::ZERO,
-        false => from(Instant::now() + left),
-    }
-}
 
 /// How long it is from a time to the next moment.
 ///
