@@ -12,6 +12,7 @@ use vaultaire_proto::object::{Body, Version};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::archive::ArchiveRules;
 use vaultaire_proto::{ObjectKey, Operation, Response, TimeMs};
+use vaultaire_storage::backoff::Backoff;
 
 use crate::access::{self, Wanted, rules};
 use crate::call::{Call, Context};
@@ -77,10 +78,9 @@ async fn wait(
     let until = Instant::now() + std::time::Duration::from_secs(wait_s.into());
     // Each reader who waits holds a connection.
     let _turn = ctx.archive_readers.try_acquire().map_err(|_| later())?;
-    let mut pause = limits::ARCHIVE_POLL_FIRST;
-    while Instant::now() + pause < until {
+    let delays = Backoff::new(limits::ARCHIVE_POLL_FIRST, limits::ARCHIVE_POLL_MAX).delays();
+    for pause in delays.take_while(|pause| Instant::now() + *pause < until) {
         sleep(pause).await;
-        pause = (pause * 2).min(limits::ARCHIVE_POLL_MAX);
         let found = pinned.find(ctx).await?.ok_or_else(|| Error::new(Code::NoSuchKey))?;
         let now = ctx.clock.now();
         if found.archived.as_ref().is_none_or(|archived| archived.is_readable(now)) {

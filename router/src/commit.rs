@@ -11,6 +11,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{
     Command, Consistency, GroupId, ObjectKey, Operation, Rejection, RequestId, Response,
 };
+use vaultaire_storage::backoff::Backoff;
 
 use crate::access::{self, Wanted};
 use crate::accesses::AccessKind;
@@ -43,7 +44,8 @@ async fn commit_by(
 ) -> Result<Response, Error> {
     let not_after = ctx.clock.now().plus_ms(limits::ms(limits::COMMIT_NOT_AFTER));
     let command = Command { group, request, not_after, operation };
-    let mut pause = limits::BACKOFF_FIRST;
+    let backoff = Backoff::new(limits::BACKOFF_FIRST, limits::BACKOFF_MAX);
+    let mut pause = backoff.first();
     loop {
         let wait = deadline.duration_since(Instant::now());
         let committed = ctx.catalog.commit_within(command.clone(), wait).await;
@@ -61,7 +63,7 @@ async fn commit_by(
             return Ok(response);
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(limits::BACKOFF_MAX);
+        pause = backoff.after(pause);
     }
 }
 

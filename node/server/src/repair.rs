@@ -39,6 +39,7 @@ use vaultaire_proto::{
 };
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_storage::backoff::Backoff;
 
 use crate::packs::compaction::Compactor;
 use crate::regions::RegionClients;
@@ -58,6 +59,7 @@ const COPIES_IN_FLIGHT: usize = 8;
 /// Pause of a walk after a pass that changed nothing, doubled each time.
 const REST_MIN: Duration = Duration::from_secs(5);
 const REST_MAX: Duration = Duration::from_secs(300);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
 
 /// Repairs the copies of every shard that this node leads.
 #[derive(Debug)]
@@ -309,7 +311,7 @@ impl WalkProgress {
             self.rest = None;
             return;
         }
-        let pause = self.rest.map_or(REST_MIN, |(_, pause)| (pause * 2).min(REST_MAX));
+        let pause = self.rest.map_or(REST_MIN, |(_, pause)| BACKOFF.after(pause));
         self.rest = Some((Instant::now() + pause, pause));
         if unreadable > 0 {
             tracing::error!(%shard, ?walk, blobs = unreadable,

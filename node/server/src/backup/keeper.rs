@@ -16,6 +16,7 @@ use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 use vaultaire_storage::backend::Backend;
+use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::registry::Registry;
 
 use crate::backup::changes::StoredObject;
@@ -29,12 +30,11 @@ use crate::observe::metrics::Metrics;
 pub const PAUSE: Duration = Duration::from_secs(10);
 
 /// How long to wait after the first failure. The wait doubles with each further one.
-const FAILED_PAUSE: Duration = Duration::from_secs(20);
-const DOUBLED_MAX: u32 = 8;
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(20), Duration::from_secs(20 * 256));
 
 /// How long a backend is left alone after so many failures in a row.
 fn pause_after(failures: u32) -> Duration {
-    FAILED_PAUSE * 2_u32.saturating_pow(failures.saturating_sub(1).min(DOUBLED_MAX))
+    BACKOFF.nth(failures.saturating_sub(1))
 }
 
 #[derive(Debug)]

@@ -14,6 +14,7 @@ use vaultaire_proto::row::custody::{Audit, Fingerprint};
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{ObjectKey, Operation};
 use vaultaire_router::custody::Sighting;
+use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::origin::deed;
 use vaultaire_storage::origin::sorted::SortedListing;
 
@@ -24,8 +25,8 @@ use crate::buckets::object_pages::ObjectPages;
 /// A write that was forwarded has got its row by then.
 const NOTED_AFTER: Duration = Duration::from_secs(2);
 
-/// Listings cost money, so the pause doubles with each audit that finds a difference, up to this.
-const REST_MS_MAX: u64 = 6 * 60 * 60 * 1000;
+/// Listings cost money, so the pause doubles with each audit that finds a difference.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(6 * 60 * 60));
 
 /// So many keys are looked at singly in one step.
 const SUSPECTS_MAX: usize = 1000;
@@ -46,9 +47,9 @@ pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
         let end = CustodyChange::Audited { audit: audit.clone(), is_over: true };
         return estate.change(end).await.map(|()| Progress::Made);
     }
-    let rest_ms =
-        2_u64.saturating_pow(audit.attempt).saturating_sub(2).saturating_mul(1000).min(REST_MS_MAX);
-    if estate.proposer.clock().now().since_ms(audit.began) < rest_ms {
+    // The first two attempts do not wait.
+    let rest = BACKOFF.nth(audit.attempt).saturating_sub(BACKOFF.nth(1));
+    if Duration::from_millis(estate.proposer.clock().now().since_ms(audit.began)) < rest {
         return Ok(Progress::Idle);
     }
     estate.check_deed().await?;

@@ -12,12 +12,13 @@ use vaultaire_proto::row::custody::Deviation;
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{GroupId, ObjectKey};
 use vaultaire_router::custody::evidence::{CopyCheck, DamagedCopy};
+use vaultaire_storage::backoff::Backoff;
 
 use super::steward::Progress;
 use super::{Estate, FRESH, KEYS_AT_ONCE, PAUSE, failed};
 
-/// Reading a copy may cost money, so the pause doubles with each failure, up to this.
-const RETRY_MAX: Duration = Duration::from_secs(3600);
+/// Reading a copy may cost money, so the pause doubles with each failure.
+const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(3600));
 const REMEMBERED_MAX: usize = 20_000;
 
 /// Originals whose copies could not be verified. A key that is forgotten is only checked earlier.
@@ -43,7 +44,7 @@ pub struct FinalCheck {
 impl KeptOriginals {
     pub fn insert(&mut self, row: &Deviation, reason: String) {
         let former = self.0.remove(&row.key);
-        let pause = former.map_or(PAUSE, |former| (former.pause * 2).min(RETRY_MAX));
+        let pause = former.map_or(PAUSE, |former| BACKOFF.after(former.pause));
         if self.0.len() >= REMEMBERED_MAX {
             self.0.pop_last();
         }

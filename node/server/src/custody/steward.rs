@@ -14,6 +14,7 @@ use vaultaire_proto::row::origin::AdoptionMode::{
 };
 use vaultaire_proto::{BucketId, Operation, Response};
 use vaultaire_router::custody::Custodian;
+use vaultaire_storage::backoff::Backoff;
 
 use super::copies::FinalCheck;
 use super::remains::Deleter;
@@ -21,8 +22,8 @@ use super::{Estate, PAUSE, audit, homeward, unanswered, with_strays};
 use crate::tiers::mover::MoveLimits;
 use crate::workers::WorkerContext;
 
-/// Requests to a store cost money, so the pause doubles with each failure, up to this.
-const REST_MAX: Duration = Duration::from_secs(300);
+/// Requests to a store cost money, so the pause doubles with each failure.
+const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(300));
 
 /// Then a store that does not answer keeps the deed, and the bucket goes on without it.
 const DEED_FAILURES_MAX: u32 = 4;
@@ -79,8 +80,7 @@ impl Steward {
             {
                 let outcome = self.step(&context, &estate).boxed().await;
                 self.failures = if outcome.is_ok() { 0 } else { self.failures + 1 };
-                let pause =
-                    PAUSE.saturating_mul(2_u32.saturating_pow(self.failures) / 2).min(REST_MAX);
+                let pause = self.failures.checked_sub(1).map_or(Duration::ZERO, |n| BACKOFF.nth(n));
                 rest = Some((orders, Instant::now() + pause));
                 report(&estate, &outcome).await;
                 if matches!(outcome, Ok(Progress::Made)) {

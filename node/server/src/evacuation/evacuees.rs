@@ -19,6 +19,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{
     BackendId, BucketId, Catalog, Consistency, GroupId, ObjectKey, Operation, VersionId,
 };
+use vaultaire_storage::backoff::Backoff;
 
 use crate::admin;
 use crate::archives::requests::{self, RestorePrices};
@@ -40,8 +41,7 @@ const MOVES_IN_FLIGHT: usize = 128;
 
 /// How long a call waits for versions to arrive, and how often it looks.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-const LOOK_FIRST: Duration = Duration::from_millis(100);
-const LOOK_MAX: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 
 /// How long restored copies are kept for the move.
 const RESTORED_DAYS: u32 = 7;
@@ -254,7 +254,8 @@ impl Evacuation {
         let Some(bucket) = queries::bucket_by_id(catalog, FRESH, named.bucket).await? else {
             return Ok(MoveResult::Gone);
         };
-        let (mut is_sent, mut pause) = (false, LOOK_FIRST);
+        let mut is_sent = false;
+        let mut pause = BACKOFF.first();
         loop {
             let Some(version) = named.current(catalog).await? else {
                 return Ok(MoveResult::Gone);
@@ -286,7 +287,7 @@ impl Evacuation {
                 return Ok(MoveResult::Waits(self.why_parked(named, transition).await?));
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LOOK_MAX);
+            pause = BACKOFF.after(pause);
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::time::Duration;
 
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
@@ -15,6 +16,7 @@ use vaultaire_proto::row::{BackendState, BlobRow, BlobState};
 use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId, Operation, TimeMs};
 use vaultaire_storage::backend::BlobAttributes;
+use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::error::Error as StorageError;
 
 use super::spill;
@@ -35,8 +37,7 @@ const PAYBACK_MONTHS: i128 = 3;
 pub(super) const ERASURE_GRACE_MS: u64 = 60 * 60 * 1000;
 
 /// A store charges for every attempt, so the pause after a failure doubles between these bounds.
-const RETRY_MIN_MS: u64 = 60 * 1000;
-const RETRY_MAX_MS: u64 = 30 * DAY_MS;
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(60), Duration::from_millis(30 * DAY_MS));
 
 /// The packs of one shard that are due, and wait for others to be merged with.
 #[derive(Debug, Default)]
@@ -130,7 +131,8 @@ impl Compactor {
         }
 
         let pause_ms = if is_store(context, pack.backend) {
-            former.map_or(0, |last| last.pause_ms * 2).clamp(RETRY_MIN_MS, RETRY_MAX_MS)
+            let previous = Duration::from_millis(former.map_or(0, |last| last.pause_ms));
+            u64::try_from(BACKOFF.after(previous).as_millis()).unwrap_or(u64::MAX)
         } else {
             0
         };

@@ -13,6 +13,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{PendingEvent, Webhook};
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs, UserId};
 use vaultaire_router::http_date::iso8601;
+use vaultaire_storage::backoff::Backoff;
 
 use crate::buckets;
 use crate::grpc::context::AdminContext;
@@ -27,7 +28,7 @@ pub const PAUSE: Duration = Duration::from_secs(1);
 
 /// Between two transactions. It doubles with each failure.
 const REST_MIN: Duration = Duration::from_millis(200);
-const REST_MAX: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(10));
 
 /// In one transaction, from all shards together.
 const REPORTS_MAX: usize = 4000;
@@ -103,7 +104,7 @@ impl ChangeSender {
             self.worker.metrics.events_failed();
             tracing::warn!(database = self.row.name, %error, "a database did not accept changes; will retry");
             self.note(problem(&error)).await;
-            rest = (rest * 2).min(REST_MAX);
+            rest = BACKOFF.after(rest);
         }
     }
 

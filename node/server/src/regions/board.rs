@@ -8,9 +8,10 @@ use tokio::time::Instant;
 use vaultaire_proto::command::replication::Delivery;
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::link::{Lane, Link, Unsent};
+use vaultaire_storage::backoff::Backoff;
 
 const REST_MIN: Duration = Duration::from_secs(1);
-const REST_MAX: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(60));
 /// How soon a lane is read from its start again, for rows that have failed or changed.
 const REREAD: Duration = Duration::from_secs(1);
 const REREAD_PARKED: Duration = Duration::from_secs(10 * 60);
@@ -55,7 +56,7 @@ struct Rest {
 
 impl Rest {
     fn after(former: Option<Self>, now: Instant) -> Self {
-        let length = former.map_or(REST_MIN, |former| (former.length * 2).min(REST_MAX));
+        let length = former.map_or(REST_MIN, |former| BACKOFF.after(former.length));
         Self { until: now + length, length }
     }
 }

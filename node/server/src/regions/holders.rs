@@ -18,6 +18,7 @@ use vaultaire_proto::row::replication::{self, Remote};
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey};
 use vaultaire_router::regions::mending;
 use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::region::{Region, RegionError};
 
 use crate::regions::{self, RegionClients, remotes};
@@ -200,7 +201,7 @@ impl<K: Ord> Rests<K> {
         resting.retain(|_, (until, ..)| *until + self.pause_max > now);
         let pause = match resting.get(&name) {
             Some((until, ..)) if *until > now => return false,
-            Some((_, pause, _)) => (*pause * 2).min(self.pause_max),
+            Some((_, pause, _)) => Backoff::new(REST_MIN, self.pause_max).after(*pause),
             None if resting.len() >= RESTING_MAX => return false,
             None => REST_MIN,
         };

@@ -29,6 +29,7 @@ use vaultaire_proto::row::replication;
 use vaultaire_proto::state::pass::AHEAD_MAX;
 use vaultaire_proto::{BucketId, Consistency, GroupId, LinkId, Operation};
 use vaultaire_router::reader::ObjectReader;
+use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::region::{Region, RegionError};
 
 use crate::regions::board::{Board, Job};
@@ -57,7 +58,7 @@ const NOTE_MAX: Duration = Duration::from_secs(15);
 /// How long a remote is left alone that has not taken a note, doubled each time. A region that comes back
 /// waits for the next one.
 const REST_MIN: Duration = Duration::from_millis(500);
-const REST_MAX: Duration = Duration::from_secs(4);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(4));
 
 type LinkName = (BucketId, LinkId);
 
@@ -120,7 +121,7 @@ impl Shipment {
                 tracing::warn!(shard = %self.shard, remote = self.remote, %error, "the state of a remote was not recorded");
             }
             sleep(rest).await;
-            rest = (rest * 2).min(REST_MAX);
+            rest = BACKOFF.after(rest);
         }
     }
 

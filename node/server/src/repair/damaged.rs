@@ -18,6 +18,7 @@ use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::BlobState;
 use vaultaire_proto::{BackendId, Consistency};
 use vaultaire_router::custody::Custodian;
+use vaultaire_storage::backoff::Backoff;
 
 use crate::backends::blob_copy::{self, CopySource};
 use crate::regions::holders::Holding;
@@ -158,7 +159,7 @@ async fn has_copy_in_cloud(context: &WorkerContext, copy: Location) -> bool {
 }
 
 fn paid_retry_after(attempts: u32) -> Duration {
-    RETRY_AFTER.saturating_mul(2_u32.saturating_pow(attempts)).min(PAID_RETRY_AFTER_MAX)
+    Backoff::new(RETRY_AFTER, PAID_RETRY_AFTER_MAX).nth(attempts)
 }
 
 /// Replaces a copy if it is damaged.

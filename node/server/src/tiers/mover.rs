@@ -26,6 +26,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_router::custody::Custodian;
+use vaultaire_storage::backoff::Backoff;
 
 use crate::config::settings::TieringSettings;
 use crate::garbage::successors::track_sources;
@@ -51,6 +52,7 @@ pub const PACK_QUIET: Duration = Duration::from_millis(1500);
 /// Pause before objects that could not be moved are tried again, doubled each time.
 const REST_MIN: Duration = Duration::from_secs(5);
 const REST_MAX: Duration = Duration::from_secs(300);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
 
 /// Moves objects in every shard that this node leads.
 #[derive(Debug)]
@@ -265,7 +267,7 @@ impl ShardProgress {
             Some(why) => {
                 tracing::warn!(%shard, why, "some objects cannot move to their tier yet; will retry");
                 self.retry_at = Some(Instant::now() + self.retry_pause);
-                self.retry_pause = (self.retry_pause * 2).min(REST_MAX);
+                self.retry_pause = BACKOFF.after(self.retry_pause);
             }
         }
     }

@@ -15,6 +15,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{PendingEvent, Webhook};
 use vaultaire_proto::{Consistency, GroupId, Operation, Response};
+use vaultaire_storage::backoff::Backoff;
 
 use crate::outside;
 use crate::webhooks::message;
@@ -30,7 +31,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(10);
 
 /// How long a webhook rests that has not taken a message, doubled each time.
 const REST_MIN: Duration = Duration::from_secs(1);
-const REST_MAX: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(60));
 
 /// What one shard has to report to one webhook.
 type Queue = (GroupId, String);
@@ -86,7 +87,7 @@ impl EventSender {
                     let (shard, webhook) = &queue;
                     tracing::warn!(%shard, webhook, why, "a webhook did not accept a message; will retry");
                     let until = Some(Instant::now() + former);
-                    self.rests.insert(queue, Rest { until, pause: (former * 2).min(REST_MAX) });
+                    self.rests.insert(queue, Rest { until, pause: BACKOFF.after(former) });
                 }
             }
         }
