@@ -65,8 +65,14 @@ pub fn looked_up(
     let http = fetch::client()
         .build()
         .map_err(|error| Error::Config { name: name.to_owned(), reason: error.to_string() })?;
-    let places =
-        Places { environment: Environment::of_process(), profile, region: region.to_owned(), http };
+    let places = Places {
+        name: name.to_owned(),
+        environment: Environment::of_process(),
+        profile,
+        region: region.to_owned(),
+        http,
+        warned: Default::default(),
+    };
     Ok(Arc::new(FoundCredentials::new(places)))
 }
 

@@ -40,7 +40,7 @@ pub async fn look_up(places: &Places) -> Found {
 fn may_pass(outcome: &Outcome) -> bool {
     match outcome {
         Ok(Answer { status, body }) if status.is_success() => Document::parse(body).is_err(),
-        Ok(Answer { status, .. }) => status.is_server_error(),
+        Ok(answer) => answer.is_transient(),
         Err(_) => true,
     }
 }

@@ -25,7 +25,12 @@ impl Environment {
         Self(variables.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
 
+    /// A blank variable counts as not set: templates for containers often leave unused ones empty.
     pub fn get(&self, name: &str) -> Option<&str> {
+        self.get_even_if_blank(name).filter(|value| !value.trim().is_empty())
+    }
+
+    pub fn get_even_if_blank(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
 
@@ -40,9 +45,8 @@ impl Environment {
     }
 
     pub fn keys(&self) -> Found {
-        let filled = |name| self.get(name).filter(|value| !value.trim().is_empty());
-        let secret = filled("AWS_SECRET_ACCESS_KEY").or_else(|| filled("SECRET_ACCESS_KEY"));
-        let (Some(key_id), Some(secret)) = (filled("AWS_ACCESS_KEY_ID"), secret) else {
+        let secret = self.get("AWS_SECRET_ACCESS_KEY").or_else(|| self.get("SECRET_ACCESS_KEY"));
+        let (Some(key_id), Some(secret)) = (self.get("AWS_ACCESS_KEY_ID"), secret) else {
             let why = "AWS_ACCESS_KEY_ID or AWS_SECRET_ACCESS_KEY is not set";
             return Err(CredentialsError::not_loaded(why));
         };

@@ -10,6 +10,7 @@ use reqwest::{ClientBuilder, RequestBuilder};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::told;
+use crate::backoff::Backoff;
 
 /// The most that a service or a program may answer. Credentials have a few kilobytes.
 pub const ANSWER_BYTES_MAX: usize = 256 * 1024;
@@ -19,13 +20,13 @@ const FILE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 
-/// The pause before the second attempt. Each later one is twice as long.
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
+/// The pauses between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(2));
 
 /// How long and how often a service is asked.
 pub struct Patience {
     pub attempt_max: Duration,
-    pub attempts_max: u32,
+    pub attempts_max: usize,
     /// Whether another attempt may end better.
     pub may_pass: fn(&Outcome) -> bool,
 }
@@ -39,6 +40,11 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// Whether the service has failed or is throttling requests.
+    pub fn is_transient(&self) -> bool {
+        self.status.is_server_error() || self.status == StatusCode::TOO_MANY_REQUESTS
+    }
+
     /// The body of an answer that is no error.
     pub fn success(self) -> Result<String, String> {
         match self.status.is_success() {
@@ -62,8 +68,7 @@ pub fn client() -> ClientBuilder {
 
 pub async fn send(request: RequestBuilder, patience: &Patience) -> Outcome {
     let request = request.timeout(patience.attempt_max);
-    let mut pause = FIRST_PAUSE;
-    for _ in 1..patience.attempts_max {
+    for pause in BACKOFF.delays().take(patience.attempts_max.saturating_sub(1)) {
         // Only a malformed request has no copy, and the last attempt says what is wrong with it.
         let Some(copy) = request.try_clone() else { break };
         let outcome = attempt(copy).await;
@@ -71,7 +76,6 @@ pub async fn send(request: RequestBuilder, patience: &Patience) -> Outcome {
             return outcome;
         }
         tokio::time::sleep(pause).await;
-        pause *= 2;
     }
     attempt(request).await
 }

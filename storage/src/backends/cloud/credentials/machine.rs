@@ -68,8 +68,7 @@ async fn document(places: &Places, endpoint: &str) -> Found<Document> {
 
 /// Silence is not tried again: it is what every machine outside EC2 gets.
 fn may_pass(outcome: &Outcome) -> bool {
-    let is_passing = |status: StatusCode| status.is_server_error() || status == 401;
-    outcome.as_ref().is_ok_and(|answer| is_passing(answer.status))
+    outcome.as_ref().is_ok_and(|answer| answer.is_transient() || answer.status == 401)
 }
 
 fn endpoint<'a>(environment: &'a Environment, settings: Option<Profile<'a>>) -> Found<&'a str> {

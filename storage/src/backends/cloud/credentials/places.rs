@@ -1,5 +1,5 @@
-//! The places where AWS's own tools look for credentials, in the order of its SDK for Rust. Nothing
-//! is remembered here: each lookup reads the files again.
+//! The places where AWS's own tools look for credentials, in the order of its SDK for Rust. No
+//! credentials are remembered here: each lookup reads the files again.
 //!
 //! `object_store` knows some of these places. It does not tell when their credentials expire, nor
 //! whether a place is absent or down, and it reads answers of any size.
@@ -7,21 +7,28 @@
 use std::error::Error as _;
 
 use async_trait::async_trait;
+use aws_credential_types::Credentials;
 use aws_credential_types::provider::error::CredentialsError;
+use parking_lot::Mutex;
+use tracing::warn;
 
 use super::environment::Environment;
-use super::profile_files::ProfileFiles;
+use super::profile_files::{ProfileFiles, shown};
 use super::{Found, Source, container, machine, profiles, sts, told};
 
 /// What a search starts from.
 #[derive(Debug)]
 pub struct Places {
+    /// The backend or bucket that needs the credentials.
+    pub name: String,
     pub environment: Environment,
     /// The profile that the backend names, which goes before that of the environment.
     pub profile: Option<String>,
     /// The region in which roles are assumed.
     pub region: String,
     pub http: reqwest::Client,
+    /// The last warning about an unused profile, which later lookups do not repeat.
+    pub warned: Mutex<String>,
 }
 
 #[async_trait]
@@ -29,25 +36,63 @@ impl Source for Places {
     async fn look_up(&self) -> Found {
         let mut absent = Absent::default();
         if let Some(found) = absent.ends_with(self.environment.keys()) {
-            return found;
+            let found = found?;
+            if let Some(profile) = &self.profile {
+                let problem = "is overridden by the environment: remove `profile` or the variables";
+                self.warn_of_unused(profile, problem, "AWS_ACCESS_KEY_ID", &found);
+            }
+            return Ok(found);
         }
+
         let files = ProfileFiles::read(&self.environment).await?;
         let name = self.profile.as_deref().unwrap_or(self.environment.profile());
         if let Some(found) = absent.ends_with(profiles::look_up(self, &files, name).await) {
             return found;
         }
+
+        let (source, found) = self.role_of_workload(&files, absent).await?;
+        // Most machines have no default profile, and nobody has asked for it.
+        if name != "default" && files.profile(name).is_none() {
+            let problem = "does not exist: correct its name, or create it";
+            self.warn_of_unused(name, problem, source, &found);
+        }
+        Ok(found)
+    }
+}
+
+impl Places {
+    /// Searches the places after the profile. Also returns the name of the one that has credentials.
+    async fn role_of_workload(
+        &self,
+        files: &ProfileFiles,
+        mut absent: Absent,
+    ) -> Found<(&'static str, Credentials)> {
         if let Some(found) = absent.ends_with(sts::web_identity_of_environment(self).await) {
-            return found;
+            return Ok(("the web identity role in AWS_ROLE_ARN", found?));
         }
         if let Some(found) = absent.ends_with(container::look_up(self).await) {
-            return found;
+            return Ok(("the container's role", found?));
         }
+
         // The machine is the same for all backends, so their own profiles do not say where it is.
         let profile = files.profile(self.environment.profile());
         if let Some(found) = absent.ends_with(machine::look_up(self, profile).await) {
-            return found;
+            return Ok(("the EC2 instance profile", found?));
         }
         Err(CredentialsError::not_loaded(absent.0.join("; ")))
+    }
+
+    /// The AWS CLI would use the profile or fail, so the operator may expect another identity. An access
+    /// key ID is no secret: every request carries it.
+    fn warn_of_unused(&self, profile: &str, problem: &str, source: &str, used: &Credentials) {
+        let warning =
+            format!("profile `{}` {problem}. Requests are signed with {source}", shown(profile));
+
+        let mut warned = self.warned.lock();
+        if *warned != warning {
+            warn!(name = self.name, access_key_id = used.access_key_id(), "{warning}");
+            *warned = warning;
+        }
     }
 }
 

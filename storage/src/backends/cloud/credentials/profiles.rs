@@ -3,6 +3,7 @@
 
 use aws_credential_types::Credentials;
 use aws_credential_types::provider::error::CredentialsError;
+use tracing::warn;
 
 use super::places::Places;
 use super::profile_files::{Profile, ProfileFiles, shown};
@@ -68,9 +69,17 @@ fn chain<'a>(files: &'a ProfileFiles, mut name: &'a str) -> Found<(Origin<'a>, V
     while visited.len() < CHAIN_MAX && !visited.contains(&name) {
         let is_source = !visited.is_empty();
         visited.push(name);
-        let profile = files.profile(name).ok_or_else(|| {
-            CredentialsError::not_loaded(format!("there is no profile `{}`", shown(name)))
-        })?;
+        let Some(profile) = files.profile(name) else {
+            let why = format!("there is no profile `{}`", shown(name));
+            // Searching on would sign as somebody else than the role that was asked for.
+            return Err(if is_source {
+                CredentialsError::invalid_configuration(format!(
+                    "{why}: create it, or correct the `source_profile` that names it"
+                ))
+            } else {
+                CredentialsError::not_loaded(why)
+            });
+        };
         // A source that has keys gives them, even if it has a role of its own.
         if is_source && let Ok(keys) = keys(profile) {
             return Ok((Origin::Keys(keys), roles));
@@ -105,7 +114,17 @@ fn role(profile: Profile<'_>) -> Option<Role<'_>> {
         arn: profile.get("role_arn")?,
         session_name: profile.get("role_session_name"),
         external_id: profile.get("external_id"),
+        duration_s: duration_s(profile),
     })
+}
+
+/// STS checks the range. As in botocore, a value that is not a number does not prevent the use of the role.
+fn duration_s(profile: Profile<'_>) -> Option<u32> {
+    let seconds = profile.get("duration_seconds")?.parse().ok();
+    if seconds.is_none() {
+        warn!(profile = profile.name, "`duration_seconds` is ignored: write a number of seconds");
+    }
+    seconds
 }
 
 fn origin(profile: Profile<'_>) -> Found<Origin<'_>> {
@@ -131,7 +150,8 @@ fn origin(profile: Profile<'_>) -> Found<Origin<'_>> {
         );
         return Err(invalid(profile, &why));
     }
-    match profile.get("credential_process") {
+    // botocore's order: keys in the credentials file, the program, keys in the config file.
+    match profile.get("credential_process").filter(|_| !profile.has_keys_in_credentials_file()) {
         Some(command) => Ok(Origin::Process { profile: profile.name, command }),
         None => keys(profile).map(Origin::Keys),
     }

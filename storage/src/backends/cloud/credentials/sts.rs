@@ -54,6 +54,8 @@ pub struct Role<'a> {
     pub arn: &'a str,
     pub session_name: Option<&'a str>,
     pub external_id: Option<&'a str>,
+    /// The lifetime of a session. As in botocore, it does not apply to a web identity.
+    pub duration_s: Option<u32>,
 }
 
 /// Which of the endpoints of a region is wanted.
@@ -81,7 +83,9 @@ pub async fn assume(
     };
     let endpoint = endpoint(&places.environment, settings, &places.region, variant)?;
     let external_id = role.external_id.map(|id| ("ExternalId", id));
-    let form = form("AssumeRole", role, "assume-role-from-profile", external_id);
+    let seconds = role.duration_s.map(|seconds| seconds.to_string());
+    let duration = seconds.as_deref().map(|seconds| ("DurationSeconds", seconds));
+    let form = form("AssumeRole", role, "assume-role-from-profile", &[external_id, duration]);
     let signature = signature(&endpoint, &form, &with, SystemTime::now())
         .map_err(CredentialsError::provider_error)?;
     let request = places.http.post(endpoint.url).headers(signature).body(form);
@@ -94,7 +98,12 @@ pub async fn web_identity_of_environment(places: &Places) -> Found {
         let why = "AWS_WEB_IDENTITY_TOKEN_FILE or AWS_ROLE_ARN is not set";
         return Err(CredentialsError::not_loaded(why));
     };
-    let role = Role { arn, session_name: get("AWS_ROLE_SESSION_NAME"), external_id: None };
+    let role = Role {
+        arn,
+        session_name: get("AWS_ROLE_SESSION_NAME"),
+        external_id: None,
+        duration_s: None,
+    };
     web_identity(places, None, &role, file).await
 }
 
@@ -112,7 +121,8 @@ pub async fn web_identity(
     // The policy of a role may ask for these names of sessions, which are those of the SDK.
     let session =
         if settings.is_some() { "web-identity-token-profile" } else { "web-identity-token" };
-    let form = form("AssumeRoleWithWebIdentity", role, session, Some(("WebIdentityToken", &token)));
+    let form =
+        form("AssumeRoleWithWebIdentity", role, session, &[Some(("WebIdentityToken", &token))]);
     ask(places.http.post(endpoint.url).body(form), role, Some(token.trim())).await
 }
 
@@ -155,7 +165,7 @@ fn regional_url(region: &str, Variant { is_fips, is_dual_stack }: Variant) -> St
 }
 
 /// A session that has no name is called `session`, with the time after it.
-fn form(action: &str, role: &Role<'_>, session: &str, more: Option<(&str, &str)>) -> String {
+fn form(action: &str, role: &Role<'_>, session: &str, more: &[Option<(&str, &str)>]) -> String {
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let session = format!("{session}-{now_ms}");
     let fields = [
@@ -165,6 +175,7 @@ fn form(action: &str, role: &Role<'_>, session: &str, more: Option<(&str, &str)>
         ("RoleSessionName", role.session_name.unwrap_or(&session)),
     ];
     let field = |(name, value)| format!("{name}={}", utf8_percent_encode(value, ENCODED));
+    let more = more.iter().flatten().copied();
     fields.into_iter().chain(more).map(field).collect::<Vec<_>>().join("&")
 }
 
@@ -216,7 +227,7 @@ async fn ask(request: reqwest::RequestBuilder, role: &Role<'_>, token: Option<&s
 
 fn may_pass(outcome: &Outcome) -> bool {
     let Ok(answer) = outcome else { return true };
-    answer.status.is_server_error()
+    answer.is_transient()
         || refusal(answer).is_some_and(|refusal| PASSING_CODES.contains(&refusal.code.as_str()))
 }
 
@@ -290,9 +301,13 @@ mod tests {
     fn the_signature_is_that_of_botocore() {
         let url = Url::parse("http://127.0.0.1:4566/sts/").unwrap();
         let endpoint = Endpoint { url, signing_region: "eu-central-1" };
-        let role =
-            Role { arn: "arn:aws:iam::1:role/a", session_name: Some("n@x"), external_id: None };
-        let form = form("AssumeRole", &role, "unused", Some(("ExternalId", "a b+c")));
+        let role = Role {
+            arn: "arn:aws:iam::1:role/a",
+            session_name: Some("n@x"),
+            external_id: None,
+            duration_s: None,
+        };
+        let form = form("AssumeRole", &role, "unused", &[Some(("ExternalId", "a b+c"))]);
         let credentials = usable("KEY", "se/cr+et", Some("to/ken="), None).unwrap();
         let time = expiration("2026-01-02T03:04:05Z").unwrap();
         let headers = signature(&endpoint, &form, &credentials, time).unwrap();

@@ -12,6 +12,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
+use tracing::instrument::WithSubscriber;
+use tracing::span;
 
 use super::*;
 use crate::backends::cloud::credentials::{FoundCredentials, fetch};
@@ -115,6 +117,8 @@ impl World {
         let variables: Vec<_> =
             self.variables.iter().map(|(name, text)| (*name, &**text)).collect();
         Places {
+            name: "cold".to_owned(),
+            warned: Mutex::default(),
             environment: Environment::of(&variables),
             profile: self.profile.map(str::to_owned),
             region: "eu-west-3".to_owned(),
@@ -133,6 +137,21 @@ impl World {
         self.found().await.access_key_id().to_owned()
     }
 
+    /// The log of two lookups, which must succeed.
+    async fn log(&self) -> String {
+        // With a single subscriber, tracing would disable a warning that another test reaches first.
+        let _second = tracing::Dispatch::new(Log::default());
+        let log = Log::default();
+        let places = self.places();
+        for _ in 0..2 {
+            places.look_up().with_subscriber(log.clone()).await.unwrap();
+        }
+
+        let text = log.0.lock().clone();
+        assert!(!text.contains("hush"), "{text}");
+        text
+    }
+
     /// Asserts how a backend learns that there are no credentials.
     async fn refuses(&self, why: NoCredentials, says: &str) {
         let credentials = FoundCredentials::new(self.places());
@@ -148,6 +167,33 @@ impl Drop for World {
     fn drop(&mut self) {
         self.server.abort();
     }
+}
+
+/// Collects warnings, one on each line.
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<String>>);
+
+impl tracing::Subscriber for Log {
+    fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
+        *metadata.level() == tracing::Level::WARN
+    }
+
+    fn event(&self, event: &tracing::Event<'_>) {
+        let mut text = self.0.lock();
+        event.record(&mut |field: &tracing::field::Field, value: &dyn std::fmt::Debug| {
+            text.push_str(&format!("{field}={value:?} "));
+        });
+        text.push('\n');
+    }
+
+    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+        span::Id::from_u64(1)
+    }
+
+    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
+    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
+    fn enter(&self, _: &span::Id) {}
+    fn exit(&self, _: &span::Id) {}
 }
 
 async fn serve(listener: TcpListener, script: Arc<Mutex<Script>>) {
@@ -282,6 +328,9 @@ async fn awkward_files_are_read_and_merged() {
         ("", "[default]\n$ID=K\n$SECRET=a # c", Some("a")),
         ("", "[default]\n$ID=K\n$SECRET=a\n  # c", Some("a")),
         ("", "[default]\n$ID=K\n$SECRET=a\n\tb", Some("a\nb")),
+        ("", "[default]\n  $ID=K\n  $SECRET=a", Some("a")),
+        ("", "[b]\nk=v\n[default]\n    $ID=K\n\t$SECRET=a\n\t\tb", Some("a\nb")),
+        (" [b]\n k=v\n [default]\n $ID=K\n $SECRET=a\n s3 =\n   $SECRET = b", "", Some("a")),
         ("[default]\n$ID=K\n$SECRET=a\ns3 =\n  $SECRET = b", "", Some("a")),
         ("", "[default]\n$ID=K\n$SECRET=a\n[b]\n[default]\n$SECRET=c", Some("c")),
         ("[ profile \t default ]\n$ID=K\n$SECRET=a", "", Some("a")),
@@ -313,6 +362,94 @@ async fn a_profile_that_is_absent_or_has_no_credentials_lets_the_search_go_on() 
 }
 
 #[tokio::test]
+async fn a_profile_that_is_not_used_causes_one_warning_that_names_the_identity() {
+    let mut world = World::with_config(&format!("[profile p]\n{KEYS}")).await;
+    world.set(&[CONTAINER]);
+    (0..6).for_each(|_| world.answer(200, &json("TASK")));
+    assert_eq!(world.log().await, "", "no profile was named");
+
+    world.set(&[("AWS_PROFILE", "other")]);
+    assert_has(&world.log().await, &["profile `other` does not exist"]);
+
+    world.profile = Some("misspelt");
+    let log = world.log().await;
+    assert_has(
+        &log,
+        &["`misspelt` does not exist", "the container's role", "\"TASK\"", "\"cold\""],
+    );
+    assert_eq!(log.lines().count(), 1, "{log}");
+
+    world.profile = Some("p");
+    assert_eq!(world.log().await, "");
+
+    world.set(&[("AWS_ACCESS_KEY_ID", "VARIABLE"), ("AWS_SECRET_ACCESS_KEY", "hush")]);
+    assert_has(&world.log().await, &["`p` is overridden", "AWS_ACCESS_KEY_ID", "\"VARIABLE\""]);
+
+    world.profile = None;
+    assert_eq!(world.log().await, "", "the keys override AWS_PROFILE in AWS's tools too");
+}
+
+#[tokio::test]
+async fn empty_variables_are_not_set_but_switch_a_file_off() {
+    let mut world = World::with_config(&format!("[default]\n{KEYS}")).await;
+    world.set(&[CONTAINER, ("AWS_PROFILE", "")]);
+    assert_eq!(world.key_id().await, "KEY");
+
+    world.set(&[("AWS_CONFIG_FILE", ""), ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "")]);
+    world.set(&[("AWS_WEB_IDENTITY_TOKEN_FILE", ""), ("AWS_ROLE_ARN", "")]);
+    world.answer(200, &json("CONTAINER"));
+    assert_eq!(world.key_id().await, "CONTAINER");
+}
+
+#[tokio::test]
+async fn only_keys_in_the_credentials_file_go_before_a_program() {
+    let config = format!("[default]\n{KEYS}\ncredential_process = cat {{home}}/answer");
+    let world = World::with_config(&config).await;
+    world.write("answer", r#"{"Version": 1, "AccessKeyId": "PROGRAM", "SecretAccessKey": "hush"}"#);
+    world.write(".aws/credentials", &format!("[default]\nregion = r\n[other]\n{KEYS}"));
+    assert_eq!(world.key_id().await, "PROGRAM");
+
+    world.write(".aws/credentials", &format!("[default]\n{}", KEYS.replace("KEY", "STORED")));
+    assert_eq!(world.key_id().await, "STORED");
+}
+
+#[tokio::test]
+async fn a_role_is_assumed_for_the_duration_that_its_profile_sets() {
+    for (setting, end) in [("7200", "=mine&DurationSeconds=7200"), ("2h", "=mine")] {
+        let world = World::with_config(&format!(
+            "[default]\nrole_arn = r\nsource_profile = default\nrole_session_name = mine\n\
+             duration_seconds = {setting}\n{KEYS}"
+        ))
+        .await;
+        (0..2).for_each(|_| world.answer(200, &granted("AssumeRole", "ROLE")));
+
+        let log = world.log().await;
+        assert_eq!(log.contains("`duration_seconds` is ignored"), setting == "2h", "{log}");
+        let request = world.requests().remove(0);
+        assert!(request.ends_with(end), "{request}");
+    }
+}
+
+#[tokio::test]
+async fn every_service_is_asked_again_after_it_has_throttled() {
+    let mut world = World::new().await;
+    world.set(&[MACHINE]);
+    world.answer(429, "");
+    world.answer_as_machine(&json("MACHINE"));
+    assert_eq!(world.key_id().await, "MACHINE");
+
+    world.set(&[CONTAINER]);
+    world.answer(429, "");
+    world.answer(200, &json("CONTAINER"));
+    assert_eq!(world.key_id().await, "CONTAINER");
+
+    world.set(&WEB_IDENTITY);
+    world.answer(429, "");
+    world.answer(200, &granted("AssumeRoleWithWebIdentity", "WEB"));
+    assert_eq!(world.key_id().await, "WEB");
+}
+
+#[tokio::test]
 async fn a_wrong_profile_ends_the_search_and_says_what_to_do() {
     let mut world = World::new().await;
     world.set(&[CONTAINER]);
@@ -323,7 +460,7 @@ async fn a_wrong_profile_ends_the_search_and_says_what_to_do() {
         ("[default", "config:1: end the name"),
         ("[default]\n\nhush", "config:3: write `key = value`"),
         ("[default]\n= hush", "config:2: write `key = value`"),
-        ("[default]\n key = hush", "config:2: do not indent"),
+        ("[default]\nrole_arn = r\nsource_profile = gone", "`gone`: create it, or correct"),
         ("[default]\naws_secret_access_key = hush", "needs both"),
         ("[default]\nrole_arn = r", "needs either"),
         ("[default]\nrole_arn=r\nsource_profile=a\ncredential_source=Environment", "needs either"),
@@ -530,6 +667,7 @@ async fn an_agent_that_fails_ends_the_search() {
     for (status, body, attempts, says) in [
         (HANG_UP, "", 3, "error sending request"),
         (500, "hush", 3, "status 500"),
+        (429, "hush", 3, "status 429"),
         (200, "hush", 3, "not a JSON object"),
         (200, &large, 3, "more than 262144 bytes"),
         (403, "hush", 1, "status 403"),
