@@ -1,6 +1,7 @@
 """A store with Amazon's rules for classes, which no store that runs here has. Objects have sizes but no bytes.
 
 It carries out lifecycle rules at night, keeps a server access log, and notes every request. It shares no code with the product.
+As Amazon does, it fails a small share of requests. The seed of the run decides which.
 """
 
 import base64
@@ -10,6 +11,7 @@ import datetime
 import functools
 import hashlib
 import itertools
+import random
 import re
 import socketserver
 import sys
@@ -29,6 +31,7 @@ WATERFALL = ["STANDARD", "STANDARD_IA", "INTELLIGENT_TIERING", "GLACIER_IR", "GL
 LISTS = {"Rules": "Rule", "Transitions": "Transition", "Tags": "Tag", "NoncurrentVersionTransitions": "NoncurrentVersionTransition"}
 OWNER = "<Owner><ID>owner</ID></Owner><AccessControlList><Grant><Grantee><ID>owner</ID></Grantee><Permission>FULL_CONTROL</Permission></Grant>"
 NUMBERS = itertools.count(1)
+FAILING_SHARE = 0.01
 
 
 @dataclasses.dataclass(slots=True)
@@ -113,6 +116,7 @@ class Amazon:
         self.hangs_up = False
         # The next GET of each of these keys ends in the middle of its body.
         self.breaks_off = set()
+        self.dice = random.Random(case.args.seed)
         store = self
 
         class Handler(socketserver.StreamRequestHandler):
@@ -190,6 +194,10 @@ class Amazon:
 
     def answer(self, method, name, key, query, headers, body):
         kind = "list" if "list-type" in query else method + "".join(f" {part}" for part in sorted(query) if part != "versionId")
+        if self.dice.random() < FAILING_SHARE:
+            # After a 500, a write of an object may have taken effect, so a client must not simply repeat it.
+            is_slowed = kind in ("PUT", "DELETE") or self.dice.random() < 0.5
+            return error(503, "SlowDown") if is_slowed else error(500, "InternalError")
         if planted := self.before(kind, name, key):
             return planted
         if name not in self.buckets:
