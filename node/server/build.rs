@@ -30,10 +30,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Gives each request the path and the answer of its method, and lists the routes of all methods.
+/// Gives each request the path and the answer of its method, and lists the paths of all methods.
 #[derive(Default)]
 struct Methods {
-    routes: String,
+    paths: String,
 }
 
 impl ServiceGenerator for Methods {
@@ -48,12 +48,11 @@ impl ServiceGenerator for Methods {
             *code += &format!(
                 "impl crate::grpc::method::Method for {request} {{ const PATH: &'static str = {path:?}; type Answer = {answer}; }}"
             );
-            self.routes += &format!("crate::grpc::handler::Route::of::<{request}>(),");
+            self.paths += &format!("{path:?},");
         }
     }
 
     fn finalize_package(&mut self, _package: &str, code: &mut String) {
-        *code +=
-            &format!("pub static ROUTES: &[crate::grpc::handler::Route] = &[{}];", self.routes);
+        *code += &format!("pub const PATHS: &[&str] = &[{}];", self.paths);
     }
 }

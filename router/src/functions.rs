@@ -23,7 +23,6 @@ use http::header::{
     IF_MODIFIED_SINCE,
 };
 use tokio::sync::OwnedSemaphorePermit;
-use vaultaire_functions_client::call::{DATA_BYTES_MAX, Failure, Output};
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
@@ -48,6 +47,9 @@ use crate::{archive, encryption, headers, http_date, range};
 pub const FUNCTION: &str = "x-function";
 const ARGUMENT: &str = "x-arg";
 
+/// Of one input and of one result, which are in memory whole.
+pub const DATA_BYTES_MAX: usize = 64 << 20;
+
 /// Of all inputs and results together, and how long a request waits for its share.
 pub const IN_FLIGHT_BYTES_MAX: usize = 1 << 30;
 const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -59,6 +61,32 @@ pub trait Functions: Send + Sync + Debug {
         function: &'call Function,
         invocation: Invocation,
     ) -> BoxFuture<'call, Result<Output, Failure>>;
+}
+
+/// The result of a function.
+#[derive(Debug)]
+pub struct Output {
+    pub bytes: Vec<u8>,
+    /// Whether every node would compute these bytes. `None`: that was not checked.
+    pub is_repeatable: Option<bool>,
+}
+
+/// Why a function has no result.
+#[derive(Debug)]
+pub struct Failure {
+    pub kind: FailureKind,
+    /// For the log only, since it may quote the object.
+    pub detail: String,
+}
+
+#[derive(Debug)]
+pub enum FailureKind {
+    /// Too many functions are running.
+    Busy,
+    /// This node cannot run the function.
+    Unavailable,
+    /// The function itself failed. The client may see the reason.
+    Failed { reason: String },
 }
 
 pub struct Invocation {
@@ -290,21 +318,16 @@ fn busy() -> Error {
 
 /// What a function complains of may quote the object, so only the log has it.
 fn refusal(name: &str, failure: &Failure) -> Error {
-    tracing::warn!(function = name, %failure, "a function has no result");
-    let why = match failure {
-        Failure::Busy => return busy(),
-        Failure::Unavailable(_) | Failure::UnknownModule => {
+    tracing::warn!(function = name, failure = %failure.detail, "a function has no result");
+    let why = match &failure.kind {
+        FailureKind::Busy => return busy(),
+        FailureKind::Unavailable => {
             return Error::with(
                 Code::ServiceUnavailable,
                 format!("This node cannot run function {name}; its log says why."),
             );
         }
-        Failure::Exit { code, .. } => format!("it ended with code {code}"),
-        Failure::Invalid(_)
-        | Failure::Time(_)
-        | Failure::Memory(_)
-        | Failure::Output
-        | Failure::Trap(_) => failure.to_string(),
+        FailureKind::Failed { reason } => reason,
     };
     Error::with(
         Code::FunctionFailed,

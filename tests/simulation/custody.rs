@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use self::clients::Expectations;
+use self::line::Line;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -29,12 +31,11 @@ use vaultaire_proto::{
 use vaultaire_router::service::S3Service;
 use vaultaire_server::config::settings::TieringSettings;
 use vaultaire_server::custody::{self, Stewards};
+use vaultaire_server::data::DataContext;
+use vaultaire_server::data::limits::MoveLimits;
 use vaultaire_server::garbage::collector::Collector;
-use vaultaire_server::tiers::mover::{MoveLimits, Mover};
-use vaultaire_server::workers::WorkerContext;
+use vaultaire_server::tiers::mover::Mover;
 
-use self::clients::Expectations;
-use self::line::Line;
 use super::bootstrap::DRAIN_MS;
 use super::dice::Dice;
 use super::faults::Counts;
@@ -52,7 +53,7 @@ const END_MAX: Duration = Duration::from_secs(900);
 struct World {
     store: S3Service,
     cluster: S3Service,
-    context: WorkerContext,
+    context: DataContext,
     rows: Arc<SlowRows>,
     bucket: BucketId,
     expectations: Expectations,
@@ -112,6 +113,7 @@ pub(super) async fn simulate(seed: u64, plan: Plan) -> Outcome {
 async fn work(world: Arc<World>, dice: Dice, until: Instant) {
     let (context, limits) =
         (&world.context, Arc::new(MoveLimits::new(&TieringSettings::default())));
+    let worker = context.worker();
     loop {
         let mut stewards = Stewards::new(world.cluster.custodian(), Arc::clone(&limits));
         let mut mover = Mover::new(Arc::clone(&limits)).with_origins(world.cluster.custodian());
@@ -119,7 +121,7 @@ async fn work(world: Arc<World>, dice: Dice, until: Instant) {
         let life = async {
             loop {
                 futures::join!(
-                    stewards.step(context),
+                    stewards.step(&worker),
                     mover.step(context),
                     collector.step(context)
                 );
@@ -140,7 +142,7 @@ impl World {
         });
         let (name, region) =
             (BucketName::parse(BUCKET).expect("it is a name"), there.cluster().region.clone());
-        let (store, WorkerContext { proposer, .. }) =
+        let (store, DataContext { proposer, .. }) =
             front::start(there, clock.clone(), front::registry(), NodeId(1));
         let new = NewBucket::plain(name.clone(), front::found(&proposer).await, region.clone());
         front::settled(&proposer, Operation::CreateBucket(new)).await;

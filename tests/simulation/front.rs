@@ -20,9 +20,9 @@ use vaultaire_router::error::Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::service::{Readiness, S3Service, ServiceDeps};
 use vaultaire_router::targets::BackendSelector;
-use vaultaire_server::garbage::brake::Brake;
-use vaultaire_server::observe::metrics::Metrics;
-use vaultaire_server::workers::WorkerContext;
+use vaultaire_server::data::DataContext;
+use vaultaire_server::data::brake::Brake;
+use vaultaire_server::metrics::Metrics;
 use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::registry::Registry;
 
@@ -46,7 +46,7 @@ pub fn start(
     clock: Arc<dyn Clock>,
     registry: Arc<Registry>,
     node: NodeId,
-) -> (S3Service, WorkerContext) {
+) -> (S3Service, DataContext) {
     let shards = rows.cluster().shards;
     let epochs = Epochs::new(rows.clone(), clock.clone(), node, 1);
     let targets = Arc::new(BackendSelector::of_node(&[BACKEND]));
@@ -63,7 +63,7 @@ pub fn start(
         settings: Settings::new(Arc::clone(&targets)),
     });
     let garbage = workers::settings();
-    let context = WorkerContext {
+    let context = DataContext {
         proposer: Proposer::new(rows, clock),
         registry,
         leads: Arc::new(|_| true),

@@ -14,18 +14,20 @@ use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{Answer, Consistency, GroupId, NodeId, Query};
 use vaultaire_router::place::{Accepts, Candidate, NodeLocation};
 use vaultaire_server::config::settings::{GcSettings, RepairSettings, TieringSettings};
-use vaultaire_server::garbage::brake::Brake;
+use vaultaire_server::data::DataContext;
+use vaultaire_server::data::brake::Brake;
+use vaultaire_server::data::limits::MoveLimits;
 use vaultaire_server::garbage::collector::{self, Collector};
 use vaultaire_server::garbage::sweep::{self, Sweeper};
 use vaultaire_server::lifecycle::worker::{self, LifecycleWorker};
 use vaultaire_server::members::leaders::{self, LeaderBalancer};
 use vaultaire_server::members::{fences, membership};
-use vaultaire_server::observe::metrics::Metrics;
+use vaultaire_server::metrics::Metrics;
 use vaultaire_server::packs::compaction::Compactor;
 use vaultaire_server::recovery::marks::{self, MarkFolder, Marker};
 use vaultaire_server::repair::{self, Repairer};
-use vaultaire_server::tiers::mover::{self, MoveLimits, Mover};
-use vaultaire_server::workers::{Leads, WorkerContext};
+use vaultaire_server::tiers::mover::{self, Mover};
+use vaultaire_server::workers::Leads;
 use vaultaire_storage::registry::Registry;
 
 use super::bootstrap::{CLUSTER, COLD, SHARDS, TIERS};
@@ -90,7 +92,8 @@ pub async fn run(ready: Arc<RunningNode>, id: NodeId, proposer: Proposer, regist
     let garbage = repeated!(collector.step(&context), collector::PAUSE);
     let mut sweeper = Sweeper::new(RATE);
     let sweeps = repeated!(sweeper.step(&context), sweep::pause(&context.garbage));
-    let removed = repeated!(fences::step(&context), fences::PAUSE);
+    let metadata = context.worker();
+    let removed = repeated!(fences::step(&metadata), fences::PAUSE);
     let mut marker = Marker::new(MarkFolder::new(context.proposer.catalog().cluster(), id));
     let marks = repeated!(marker.step(&ready.groups, &context), marks::PAUSE);
     let compactions = repeated!(compact(&context), repair::PAUSE);
@@ -98,7 +101,7 @@ pub async fn run(ready: Arc<RunningNode>, id: NodeId, proposer: Proposer, regist
     tokio::join!(members, leads, epochs, garbage, sweeps, heard, repairs, moves, removed, rest);
 }
 
-fn context(ready: &Arc<RunningNode>, proposer: Proposer, registry: Arc<Registry>) -> WorkerContext {
+fn context(ready: &Arc<RunningNode>, proposer: Proposer, registry: Arc<Registry>) -> DataContext {
     let weak = Arc::downgrade(ready);
     let leads: Leads = Arc::new(move |group| {
         let Some(ready) = weak.upgrade() else { return false };
@@ -108,7 +111,7 @@ fn context(ready: &Arc<RunningNode>, proposer: Proposer, registry: Arc<Registry>
     let metrics = Metrics::register(&mut prometheus_client::registry::Registry::default());
     let garbage = settings();
     let brake = Arc::new(Brake::new(&garbage, SHARDS));
-    WorkerContext {
+    DataContext {
         proposer,
         registry,
         leads,
@@ -122,7 +125,7 @@ fn context(ready: &Arc<RunningNode>, proposer: Proposer, registry: Arc<Registry>
 }
 
 /// The census of repair does this too, but rests for most of a run.
-async fn compact(context: &WorkerContext) {
+async fn compact(context: &DataContext) {
     let (catalog, unlimited) = (context.proposer.catalog(), Throttle::new(RATE.into()));
     for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
         let (rows, mut compactor) = (
@@ -136,7 +139,7 @@ async fn compact(context: &WorkerContext) {
 }
 
 /// Updates the backends for new objects. As in a real node, the rows may be stale.
-async fn hear(context: &WorkerContext, id: NodeId) {
+async fn hear(context: &DataContext, id: NodeId) {
     let query = Query::ShardBackends { shard: GroupId(1) };
     let answer = context.proposer.catalog().query(query, Consistency::Stale).await;
     let Ok(Answer::ShardBackends(rows)) = answer else { return };

@@ -1,5 +1,5 @@
 //! The house rules as tests: file headers, forbidden words, imports, dependencies between crates,
-//! and numbers that must never be reused.
+//! the layers of the server, and numbers that must never be reused.
 //!
 //! Each rule also has a test over a sample that breaks it, to show that the rule can fail.
 
@@ -7,6 +7,8 @@
 
 mod edges;
 mod files;
+mod imports;
+mod layers;
 mod layout;
 mod mask;
 mod numbers;
@@ -31,6 +33,11 @@ fn every_file_keeps_the_rules_for_text() {
 #[test]
 fn crates_depend_only_as_designed() {
     assert_clean(&edges::crate_edges(&edges::declared()));
+}
+
+#[test]
+fn the_server_keeps_its_layers() {
+    assert_clean(&layers::check(&files::sources()));
 }
 
 #[test]

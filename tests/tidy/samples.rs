@@ -4,6 +4,7 @@
 
 use crate::edges::{self, Dependency};
 use crate::files::{Finding, Source};
+use crate::layers;
 use crate::layout;
 use crate::numbers;
 use crate::text;
@@ -173,4 +174,66 @@ fn stored_discriminants_are_read_and_kept() {
     assert_eq!(numbers::never_reused(&sound, record).len(), 1, "a retired number came back");
     assert_eq!(numbers::never_reused(&prefixes(""), record), []);
     assert_eq!(numbers::never_reused(&prefixes(""), "repr(u8).P 3 Gone\n").len(), 1);
+}
+
+/// The messages of the layer check for files of the server.
+fn layer_messages(files: &[(&str, &str)]) -> Vec<String> {
+    let source =
+        |(path, text): &(&str, &str)| Source::new(&format!("node/server/src/{path}"), text);
+    let sources: Vec<Source> = files.iter().map(source).collect();
+    layers::check(&sources).into_iter().map(|finding| finding.message).collect()
+}
+
+#[test]
+fn an_upward_import_is_found_in_every_form() {
+    for text in [
+        "use crate::regions::sender;",
+        "use crate::{\n    admin as api,\n    grpc::{names, pages},\n    regions::{self, sender},\n};",
+        "use super::super::regions;",
+        "use super::{scrub, super::regions};",
+        "fn step() { crate::regions::step::<u8>(); }",
+        "mod inner { use super::super::super::regions; }",
+        "#[cfg(test)]\nmod tests { fn test() {} }\nuse crate::regions;",
+    ] {
+        let messages = layer_messages(&[("repair/fetch.rs", text)]);
+        assert_eq!(messages.len(), 1, "{text}: {messages:?}");
+        assert!(messages[0].contains("`repair` imports `regions`, which is above it"), "{text}");
+    }
+}
+
+#[test]
+fn downward_imports_comments_and_tests_keep_the_layers() {
+    for text in [
+        "use crate::{admin, backends::regions, handlers};",
+        "use super::regions;",
+        "mod inner { use super::super::regions; }",
+        "// crate::regions\npub(crate) const TEXT: &str = \"crate::regions\";",
+        "#[cfg(test)]\nmod tests { fn test() {} use crate::regions; }",
+    ] {
+        assert_eq!(layer_messages(&[("repair/fetch.rs", text)]), [""; 0], "{text}");
+    }
+    assert_eq!(layer_messages(&[("repair/tests.rs", "use crate::regions;")]), [""; 0]);
+}
+
+#[test]
+fn an_import_between_features_is_found() {
+    let messages = layer_messages(&[("regions.rs", "use super::users;")]);
+    assert!(messages[0].contains("another feature, identity"), "{messages:?}");
+
+    assert_eq!(layer_messages(&[("roles.rs", "use crate::users;")]), [""; 0]);
+}
+
+#[test]
+fn a_cycle_within_a_layer_is_found() {
+    let chain = [("packs.rs", "use crate::repair;"), ("repair.rs", "use crate::tiers;")];
+    assert_eq!(layer_messages(&chain), [""; 0]);
+
+    let messages = layer_messages(&[chain[0], chain[1], ("tiers/mover.rs", "use crate::packs;")]);
+    assert_eq!(messages[0], "import cycle: packs -> repair -> tiers -> packs");
+}
+
+#[test]
+fn a_module_without_a_layer_is_found() {
+    let messages = layer_messages(&[("unlisted.rs", "")]);
+    assert!(messages[0].contains("`unlisted` has no layer"), "{messages:?}");
 }

@@ -119,7 +119,7 @@ async fn enrol(request: &PageRequest, oidc: &OidcSettings, claims: &Value) -> Ou
         name: name.to_owned(),
     };
     let what = format!("your account cannot become the user {name}");
-    match request.console.admin.propose_anywhere(&what, enrol).await {
+    match request.console.admin.control.propose_anywhere(&what, enrol).await {
         Ok(Response::User(user)) => Ok(user),
         Ok(other) => Err(unexpected(&what, "enrol account", other).into()),
         Err(Error::Rejected { rejection: Rejection::AlreadyExists, .. }) => {

@@ -56,7 +56,7 @@ async fn answer(request: &PageRequest) -> Outcome {
     }
 
     let limits = &request.console.limits;
-    let lookup = async { Ok(shares::find(&request.console.admin, token).await?) };
+    let lookup = async { Ok(shares::find(&request.console.admin.identity, token).await?) };
     let (share, bucket) = limits.links.run(&request.slot, lookup).await?.ok_or_else(|| {
         Problem::absent(
             "This link has expired, was revoked or suspended, or is incomplete. Ask its sender for another.",

@@ -33,9 +33,8 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 use vaultaire_router::service::S3Service;
 use vaultaire_server::config::http::ConsoleSettings;
-use vaultaire_server::grpc::context::AdminContext;
 use vaultaire_server::roles::providers::OpenIdProviders;
-use vaultaire_server::start::console::ConsoleResponders;
+use vaultaire_server::start::console::{ConsoleContext, ConsoleResponders};
 
 use crate::admission::Limits;
 use crate::minutes::Minutes;
@@ -43,7 +42,7 @@ use crate::minutes::Minutes;
 /// What all requests share.
 struct Console {
     s3: S3Service,
-    admin: Arc<AdminContext>,
+    admin: ConsoleContext,
     settings: ConsoleSettings,
     providers: OpenIdProviders,
     minutes: Arc<Minutes>,
@@ -52,11 +51,7 @@ struct Console {
     question_turn: Arc<Mutex<()>>,
 }
 
-pub fn start(
-    s3: S3Service,
-    admin: Arc<AdminContext>,
-    settings: ConsoleSettings,
-) -> ConsoleResponders {
+pub fn start(s3: S3Service, admin: ConsoleContext, settings: ConsoleSettings) -> ConsoleResponders {
     let minutes = Arc::new(Minutes::new(admin.data_dir.join("traffic")));
     let console = Arc::new(Console {
         s3,

@@ -30,7 +30,8 @@ impl<'a> Permissions<'a> {
 
     pub async fn on(request: &PageRequest, s3: &'a S3, bucket: &str) -> Outcome<Self> {
         let bucket =
-            names::find_any_bucket(&request.console.admin, &format!("{BUCKETS}{bucket}")).await?;
+            names::find_any_bucket(&request.console.admin.proposer, &format!("{BUCKETS}{bucket}"))
+                .await?;
         Ok(Self { s3, bucket })
     }
 

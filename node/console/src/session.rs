@@ -57,7 +57,7 @@ impl Proof<'_> {
 pub async fn resume(request: &PageRequest) -> Outcome<Option<Visit<'_>>> {
     let (cookie, ctx) = (request.cookie(COOKIE).unwrap_or_default(), &request.console.admin);
     let Some((access_key, action)) = cookie.split_once(' ') else { return Ok(None) };
-    let Some(row) = sign_in::session(ctx, access_key).await? else { return Ok(None) };
+    let Some(row) = sign_in::session(&ctx.identity, access_key).await? else { return Ok(None) };
     let mut visit = visit_with(request, row).await?;
     if action == Proof::Code.action() {
         visit.person.right = ClusterRight::Operate;
@@ -96,7 +96,7 @@ async fn slow_down(request: &PageRequest) {
 }
 
 async fn visit_with(request: &PageRequest, row: AccessKey) -> Outcome<Visit<'_>> {
-    let user = buckets::owner(&request.console.admin, row.user).await?;
+    let user = buckets::owner(&request.console.admin.proposer, row.user).await?;
     let client = request.sender().acting_as(Identity::of(row));
     let right = if client.may_on_cluster(OPERATE).await? {
         ClusterRight::Operate
@@ -152,7 +152,7 @@ pub async fn sign_in(request: &PageRequest) -> Outcome {
             WRONG_KEY,
         ),
         code => (
-            sign_in::redeem(&request.console.admin, code).await?,
+            sign_in::redeem(&request.console.admin.identity, code).await?,
             Proof::Code,
             "This code is wrong, already used or expired. Run `vaultaire console` for a new one.",
         ),
@@ -176,7 +176,7 @@ async fn proven(
     const LEN_MAX: usize = 1024;
     let ctx = &request.console.admin;
     let id: String = access_key.chars().take(LEN_MAX).collect();
-    let Some(row) = sign_in::usable_key(ctx, &id).await? else { return Ok(None) };
+    let Some(row) = sign_in::usable_key(&ctx.identity, &id).await? else { return Ok(None) };
 
     let secret = ctx.sealer.unseal(access_key, &row.sealed_secret)?;
     let is_right = secret.expose().trim().as_bytes().ct_eq(given.as_bytes());
@@ -198,7 +198,7 @@ pub async fn begin(request: &PageRequest, user: UserId, proof: Proof<'_>, to: &s
     let expires = TimeMs(request.now_ms()).plus_ms(LASTS.as_secs() * 1000);
     let session =
         Session { name: CONSOLE.to_owned(), expires, issuer: issuer.clone(), ..Session::default() };
-    let key = sign_in::temporary_key(ctx, user, session);
+    let key = sign_in::temporary_key(&ctx.identity, user, session);
     let attribution = Attribution {
         user: Some(user),
         access_key: issuer,
@@ -213,11 +213,12 @@ pub async fn begin(request: &PageRequest, user: UserId, proof: Proof<'_>, to: &s
         &format!("{} {}", key.access_key, proof.action()),
         LASTS,
     );
-    ctx.propose_anywhere(
-        "a session",
-        Operation::CreateSession { key, role: None }.attributed(attribution),
-    )
-    .await?;
+    ctx.control
+        .propose_anywhere(
+            "a session",
+            Operation::CreateSession { key, role: None }.attributed(attribution),
+        )
+        .await?;
     Ok(reply)
 }
 
@@ -235,6 +236,7 @@ pub async fn sign_out(visit: &Visit<'_>) -> Outcome {
     visit
         .console
         .admin
+        .control
         .propose_anywhere("your session", Operation::DeleteAccessKey { access_key })
         .await?;
     let mut reply = frame::redirect("/");

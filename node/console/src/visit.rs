@@ -12,10 +12,9 @@ use vaultaire_proto::policy::actions::{OPERATE, VIEW};
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_router::request_id::FieldHasher;
 use vaultaire_server::grpc::conditions::CallConditions;
-use vaultaire_server::grpc::context::AdminContext;
-use vaultaire_server::grpc::handler::{Handler, Route};
-use vaultaire_server::grpc::method::{Answer, Answers, encode};
+use vaultaire_server::grpc::method::{Answer, Answers, Method, encode};
 use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_server::start::console::ConsoleContext;
 
 use crate::html::frame;
 use crate::html::parts::{REQUEST_ID, REVISION, enabled_if, hidden, link, prose, request_id};
@@ -82,8 +81,8 @@ impl Visit<'_> {
     }
 
     /// Calls the admin API. The right that this needs follows from whether the call changes something.
-    pub async fn ask<H: Handler>(&self, request: H) -> Outcome<H::Answer> {
-        self.require(if request.effect().changes() {
+    pub async fn ask<H: Method>(&self, request: H) -> Outcome<H::Answer> {
+        self.require(if self.changes(&request)? {
             ClusterRight::Operate
         } else {
             ClusterRight::View
@@ -92,7 +91,7 @@ impl Visit<'_> {
     }
 
     /// The same without a right to the cluster: for the person's own user, and for what S3 has just shown.
-    pub async fn ask_about_own<H: Handler>(&self, request: H) -> Outcome<H::Answer> {
+    pub async fn ask_about_own<H: Method>(&self, request: H) -> Outcome<H::Answer> {
         let identity = self.s3.0.identity();
         let caller = Attribution {
             user: identity.user,
@@ -103,9 +102,14 @@ impl Visit<'_> {
         call_if(&self.console.admin, caller, conditions, request).await
     }
 
+    fn changes<H: Method>(&self, request: &H) -> Outcome<bool> {
+        let route = self.console.admin.api.route(H::PATH)?;
+        Ok(route.effect(encode(request))?.changes())
+    }
+
     /// Every change carries the revision and the request id of its form.
-    fn conditions<H: Handler>(&self, request: &H) -> Outcome<CallConditions> {
-        if !request.effect().changes() {
+    fn conditions<H: Method>(&self, request: &H) -> Outcome<CallConditions> {
+        if !self.changes(request)? {
             return Ok(CallConditions::default());
         }
 
@@ -219,23 +223,23 @@ impl Visit<'_> {
 }
 
 /// Goes the way of a call over gRPC, which also keeps handlers from being compiled a second time.
-pub async fn call<H: Handler>(
-    ctx: &Arc<AdminContext>,
+pub async fn call<H: Method>(
+    ctx: &ConsoleContext,
     caller: Attribution,
     request: H,
 ) -> Outcome<H::Answer> {
     call_if(ctx, caller, CallConditions::default(), request).await
 }
 
-async fn call_if<H: Handler>(
-    ctx: &Arc<AdminContext>,
+async fn call_if<H: Method>(
+    ctx: &ConsoleContext,
     caller: Attribution,
     conditions: CallConditions,
     request: H,
 ) -> Outcome<H::Answer> {
     let has_revision = conditions.revision.is_some();
-    let pending =
-        Route::find(H::PATH)?.answer_if(Arc::clone(ctx), caller, conditions, encode(&request));
+    let route = ctx.api.route(H::PATH)?;
+    let pending = ctx.api.answer(&route, caller, conditions, encode(&request));
 
     let reply = match pending.await {
         Err(status) if has_revision && status.code() == Code::Aborted => {

@@ -2,16 +2,19 @@
 //! every few minutes as an object, in an internal bucket that clients cannot name. So the log is
 //! replicated, repaired and verified like all objects.
 //!
-//! In reading order: `clock` (the time of the log), `notes` (lines in memory, written by every
-//! request), `writer` (stores them), `objects` (access to the internal bucket), `upkeep` (merges
-//! the parts of a day, deletes old days). The lines are a table that `vaultaire simulate` reads.
+//! In reading order: `writer` (stores the lines of `access_buffer`), `objects` (access to the internal
+//! bucket), `upkeep` (merges the parts of a day, deletes old days), `moves` (records of moves between
+//! tiers), `digests` (the log, sorted by object), `blocking` (work off the runtime), `history` (what
+//! plans and analytics share). The lines are a table that `vaultaire simulate` reads.
 
-pub mod clock;
-pub mod notes;
 pub mod objects;
 pub mod sealing;
 pub mod upkeep;
 pub mod writer;
+pub mod blocking;
+pub mod moves;
+pub mod digests;
+pub mod history;
 
 /// Prefix of the access log's objects. The date and time follow, so that names sort by time.
 pub const PREFIX: &str = "accesses/";

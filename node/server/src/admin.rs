@@ -1,4 +1,4 @@
-//! The messages of the admin API, generated from the files in `vaultaire/admin/v1`. `grpc` serves
+//! The messages of the admin API, generated from the files in `vaultaire/admin/v1`. `admin_port` serves
 //! them.
 
 #![allow(

@@ -1,67 +1,67 @@
-//! Adopted buckets, whose objects stay at another store. The router serves them; here operators adopt them, look at
-//! them and give them back.
+//! The `adopt` commands. An adopted bucket's objects stay in a source bucket at another store, and
+//! the router serves them. Here operators adopt buckets, list them and remove them.
 //!
-//! In reading order: `origin` (the way to a store), `files` (for `simulate --adopted`), `store` (its prices and
-//! rules), `inventory` (its objects), `store_log` (its own access log), `journal` (every tag), `review` (what came
-//! of tags), `tags` (sets and removes them), `ledger` (what plans have found), `night` (one plan, with all of
-//! these), `tiering` and `status` (what operators ask about it), `owning` (what they ask about one that the cluster
-//! owns).
+//! These calls belong to the top layer, because they combine two features: tiering plans
+//! (`learning::adopted`) and migration (`custody`). `origin` validates the connection to the source
+//! bucket, and `owning` answers the calls about a migration.
 
 mod origin;
-pub mod files;
-mod store;
-mod inventory;
-pub mod store_log;
-pub mod journal;
-mod review;
-mod tags;
-pub mod ledger;
-pub mod night;
-pub mod tiering;
-mod status;
 pub mod owning;
 
+use std::sync::Arc;
+
 use futures::{StreamExt, TryStreamExt, stream};
-use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::catalog::commands::{Proposer, rejected};
+use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
-use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
+use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection, UserId};
+use vaultaire_router::custody::Custodian;
+use vaultaire_storage::config::location::StoreLocation;
 use vaultaire_storage::origin::survey::Survey;
 
-use self::ledger::AdoptionLedger;
-use crate::grpc::context::AdminContext;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
+use crate::learning::PlanningContext;
+use crate::learning::adopted::ledger::AdoptionLedger;
+use crate::learning::adopted::{Adopted, ledger, status, store, tiering, with_origin};
 use crate::{admin, buckets, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
 const SURVEYS_AT_ONCE: usize = 16;
 
+/// What the `adopt` commands need.
+#[derive(Debug)]
+pub struct AdoptionContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub sealer: Arc<Sealer>,
+    pub custodian: Custodian,
+    /// The locations of this node's cloud backends, which must not be adopted.
+    pub stores: Vec<StoreLocation>,
+    pub planning: Arc<PlanningContext>,
+}
+
 handlers! {
+    context: AdoptionContext;
     AdoptBucketRequest => adopt, |request| Effect::on(&request.name);
     ListAdoptionsRequest => list, reads;
-    ReadAdoptedBucketRequest => files::stream, reads;
-    GetAdoptionRulesRequest => tiering::rules, reads;
     UnadoptBucketRequest => unadopt, |request| Effect::on(&request.name);
     OrderCustodyRequest => owning::order, |request| Effect::on(&request.name);
     ResolveStraysRequest => owning::resolve,
         |request| Effect::on(&request.name).unless(request.decision() == admin::StrayDecision::Unspecified);
 }
 
-pub struct Adopted {
-    row: Bucket,
-    origin: OriginBucket,
-}
-
 async fn adopt(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     request: admin::AdoptBucketRequest,
 ) -> Result<admin::AdoptBucketResponse, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let name = names::new_bucket(&request.name).map_err(|error| match request.origin {
         Some(_) => Error::Usage(format!("{error}; choose a local name with --as NAME")),
         None => error,
@@ -133,7 +133,7 @@ async fn adopt(
     };
     let adopted = Adopted { row: commit(ctx, &name, operation).await?, origin };
     if !owns && !mode.has_rows() {
-        tiering::watch(ctx, &adopted).await?;
+        tiering::watch(&ctx.planning, &adopted).await?;
         return Ok(admin::AdoptBucketResponse {
             adoption: Some(shown(ctx, adopted, Some(survey)).await?),
         });
@@ -142,7 +142,7 @@ async fn adopt(
         Some(_) => error,
         None => Error::Unmet(format!("{error}. Until then bucket {name} is served read-only")),
     })?;
-    let row = names::find_any_bucket(ctx, &format!("{}{name}", names::BUCKETS)).await?;
+    let row = names::find_any_bucket(&ctx.proposer, &format!("{}{name}", names::BUCKETS)).await?;
     Ok(admin::AdoptBucketResponse {
         adoption: Some(shown(ctx, Adopted { row, ..adopted }, None).await?),
     })
@@ -169,7 +169,7 @@ fn first_mode(
     }
 }
 
-async fn find_owner(ctx: &AdminContext, name: &str) -> Result<UserId, Error> {
+async fn find_owner(ctx: &AdoptionContext, name: &str) -> Result<UserId, Error> {
     let name = names::user(name)?;
     let found = queries::user_by_name(ctx.proposer.catalog(), name).await?;
     found.map(|user| user.id).ok_or_else(|| {
@@ -181,7 +181,7 @@ async fn find_owner(ctx: &AdminContext, name: &str) -> Result<UserId, Error> {
 
 /// The bucket that a request changes. None: it asks for a new one.
 async fn former(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     name: &BucketName,
     request: &admin::AdoptBucketRequest,
 ) -> Result<Option<Adopted>, Error> {
@@ -194,13 +194,15 @@ async fn former(
             ))),
         };
     };
-    let Some(wanted) = &request.origin else { return with_origin(ctx, row).await.map(Some) };
+    let Some(wanted) = &request.origin else {
+        return with_origin(&ctx.proposer, row).await.map(Some);
+    };
     // With the same name at another address, clients would silently get other objects.
     let is_same = |former: &Adopted| {
         former.origin.name == *wanted && origin::is_at(&former.origin, request.url.as_deref())
     };
     let former = match row.rules.adoption {
-        Some(_) => Some(with_origin(ctx, row).await?).filter(is_same),
+        Some(_) => Some(with_origin(&ctx.proposer, row).await?).filter(is_same),
         None => None,
     };
     let taken = || {
@@ -212,19 +214,19 @@ async fn former(
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     request: admin::ListAdoptionsRequest,
 ) -> Result<admin::ListAdoptionsResponse, Error> {
     let rows = match request.name.as_str() {
-        "" => buckets::all(ctx)
+        "" => buckets::all(&ctx.proposer)
             .await?
             .into_iter()
             .filter(|row| row.rules.adoption.is_some())
             .collect(),
-        name => vec![names::find_any_bucket(ctx, name).await?],
+        name => vec![names::find_any_bucket(&ctx.proposer, name).await?],
     };
     let looks = stream::iter(rows).map(|row| async move {
-        let adopted = with_origin(ctx, row).await?;
+        let adopted = with_origin(&ctx.proposer, row).await?;
         let survey = origin::look_at(ctx, &adopted.origin).await;
         shown(ctx, adopted, Some(survey)).await
     });
@@ -234,26 +236,28 @@ async fn list(
 }
 
 async fn unadopt(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     request: admin::UnadoptBucketRequest,
 ) -> Result<admin::UnadoptBucketResponse, Error> {
-    ctx.ensure_groups()?;
-    let adopted = with_origin(ctx, names::find_any_bucket(ctx, &request.name).await?).await?;
+    ctx.control.ensure_groups()?;
+    let adopted =
+        with_origin(&ctx.proposer, names::find_any_bucket(&ctx.proposer, &request.name).await?)
+            .await?;
     if adopted.row.rules.adoption.is_some_and(AdoptionMode::has_rows) {
         return Err(rejected(&format!("bucket {}", adopted.row.name), Rejection::Owned));
     }
-    let saving = status::saving(ctx, &adopted).await?.0;
-    tiering::stop(ctx, &adopted.row).await?;
+    let saving = status::saving(&ctx.planning, &adopted).await?.0;
+    tiering::stop(&ctx.planning, &adopted.row).await?;
     let removed_tags = match request.keep_tags {
         true => 0,
-        false => tiering::remove_tags(ctx, &adopted).await.map_err(|error| {
+        false => tiering::remove_tags(&ctx.planning, &adopted).await.map_err(|error| {
             Error::Unmet(format!(
                 "not all tags were removed: {error}. The bucket is still served, but no more \
                  moves are planned for it; try again, or keep the tags with --keep-tags"
             ))
         })?,
     };
-    let moved = AdoptionLedger::read(&ctx.planner, adopted.row.id).await?.census.moved;
+    let moved = AdoptionLedger::read(&ctx.planning.planner, adopted.row.id).await?.census.moved;
     let book = store::book(&adopted.origin)?;
     let left = moved.into_iter().map(|(class, objects)| {
         let tier = book.as_ref().and_then(|book| book.tiers.get(book.tier(&class)?));
@@ -267,36 +271,29 @@ async fn unadopt(
     if row.phase != BucketPhase::Deleted {
         commit(ctx, &row.name, Operation::ForgetOrigin { bucket: row.id }).await?;
     }
-    ledger::forget(&ctx.planner, row.id).await?;
+    ledger::forget(&ctx.planning.planner, row.id).await?;
     let adoption = admin::Adoption { saving, ..shown(ctx, adopted, None).await? };
     Ok(admin::UnadoptBucketResponse { adoption: Some(adoption), removed_tags, left })
 }
 
 async fn commit(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     name: &BucketName,
     operation: Operation,
 ) -> Result<Bucket, Error> {
-    ctx.ensure_supported(&operation).await?;
+    ctx.control.ensure_supported(&operation).await?;
     let subject = format!("bucket {name}");
     let response = ctx.proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await?;
     Ok(settle_bucket(ctx.proposer.catalog(), buckets::expect_bucket(response)?).await?)
 }
 
-async fn with_origin(ctx: &AdminContext, row: Bucket) -> Result<Adopted, Error> {
-    match queries::bucket_extras(ctx.proposer.catalog(), FRESH, row.id).await?.origin {
-        Some(origin) => Ok(Adopted { row, origin }),
-        None => Err(rejected(&format!("bucket {}", row.name), Rejection::NotAdopted)),
-    }
-}
-
 async fn shown(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     adopted: Adopted,
     survey: Option<Result<Survey, String>>,
 ) -> Result<admin::Adoption, Error> {
     // The bucket is served, and its mode can be changed, while the cluster's own backends are down.
-    let (saving, of_plans) = status::saving(ctx, &adopted)
+    let (saving, of_plans) = status::saving(&ctx.planning, &adopted)
         .await
         .unwrap_or_else(|error| (None, vec![format!("its ledger cannot be read: {error}")]));
     let (custody, of_custody) =
@@ -331,7 +328,7 @@ async fn shown(
             nodes_in: Some(origin.nodes_in).filter(|place| !place.is_empty()),
         }),
         name: format!("{}{}", names::BUCKETS, row.name),
-        owner: buckets::owner(ctx, row.owner).await?,
+        owner: buckets::owner(&ctx.proposer, row.owner).await?,
         mode: mode.into(),
         since_ms: row.created.0,
         url: origin.url,

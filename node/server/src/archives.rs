@@ -18,12 +18,11 @@ use crate::admin::{
     RestoreObjectsResponse, SetArchiveRulesRequest, SetArchiveRulesResponse,
 };
 use crate::archives::requests::Restoring;
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
 use crate::handlers;
-use crate::tiers::transfer;
+use crate::tiers::{TiersContext, transfer};
 
 /// How many messages wait for a slow caller.
 const MESSAGES_MAX: usize = 4;
@@ -33,6 +32,7 @@ const DAYS_MAX: u32 = 3650;
 const WAIT_S_MAX: u32 = 24 * 60 * 60;
 
 handlers! {
+    context: TiersContext;
     GetArchiveRulesRequest => get_rules, reads;
     SetArchiveRulesRequest => set_rules, |request| Effect::on(&request.bucket);
     RestoreObjectsRequest => restore, |request| {
@@ -42,14 +42,14 @@ handlers! {
 }
 
 async fn get_rules(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     request: GetArchiveRulesRequest,
 ) -> Result<GetArchiveRulesResponse, Error> {
     Ok(GetArchiveRulesResponse { rules: rules(ctx, &request.bucket).await? })
 }
 
-async fn rules(ctx: &AdminContext, name: &str) -> Result<Option<admin::ArchiveRules>, Error> {
-    let bucket = names::find_bucket_with_rows(ctx, name).await?;
+async fn rules(ctx: &TiersContext, name: &str) -> Result<Option<admin::ArchiveRules>, Error> {
+    let bucket = names::find_bucket_with_rows(&ctx.proposer, name).await?;
     let fresh = Consistency::Linearizable;
     let extras = queries::bucket_extras(ctx.proposer.catalog(), fresh, bucket.id).await?;
     Ok(extras.archive.map(|rules| admin::ArchiveRules {
@@ -61,10 +61,10 @@ async fn rules(ctx: &AdminContext, name: &str) -> Result<Option<admin::ArchiveRu
 }
 
 async fn set_rules(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     request: SetArchiveRulesRequest,
 ) -> Result<SetArchiveRulesResponse, Error> {
-    let bucket = names::find_bucket_with_rows(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
     let wanted = request.rules.as_ref().map(|rules| {
         Ok::<_, Error>(ArchiveRules {
             restores: rules.restores,
@@ -75,7 +75,7 @@ async fn set_rules(
     });
     let change = BucketChange::Archive(wanted.transpose()?);
     let subject = format!("bucket {}", bucket.name);
-    ctx.propose(&subject, Operation::ChangeBucket { bucket: bucket.id, change }).await?;
+    ctx.control.propose(&subject, Operation::ChangeBucket { bucket: bucket.id, change }).await?;
     Ok(SetArchiveRulesResponse { rules: rules(ctx, &request.bucket).await? })
 }
 
@@ -94,11 +94,11 @@ fn checked_days(days: u32) -> Result<u32, Error> {
 }
 
 async fn restore(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<TiersContext>,
     request: RestoreObjectsRequest,
 ) -> Result<Answers<RestoreObjectsResponse>, Error> {
-    ctx.ensure_groups()?;
-    let bucket = names::find_bucket_with_rows(ctx, &request.bucket).await?;
+    ctx.control.ensure_groups()?;
+    let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
     let days = checked_days(request.days)?;
     let speed = (!request.speed.is_empty()).then(|| speed(&request.speed)).transpose()?;
     let one = match request.is_prefix {
@@ -106,7 +106,7 @@ async fn restore(
         false => {
             let key = ObjectKey::parse(&request.key);
             let key = key.map_err(|invalid| Error::Usage(invalid.to_string()))?;
-            let version = transfer::find_version(ctx, &bucket, &key, None).await?;
+            let version = transfer::find_version(&ctx.proposer, &bucket, &key, None).await?;
             Some((key, version))
         }
     };

@@ -1,41 +1,28 @@
 //! Who has changed what: the records of all groups as one list. `apply` writes them.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use futures::future::try_join_all;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::AUDIT_LEVEL;
 use vaultaire_proto::row::audit::{Attribution, AuditRecord};
-use vaultaire_proto::{CatalogError, Consistency, GroupId, Operation};
+use vaultaire_proto::{CatalogError, Consistency, GroupId};
 
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::reads;
 use crate::grpc::pages::{bad_token, page_size};
-use crate::{admin, handlers};
-use crate::{buckets, users};
+use crate::users::IdentityContext;
+use crate::{admin, buckets, handlers, users};
 
 const PAGE_MAX: usize = 1000;
 
-/// Some calls work without a quorum, and must not wait long for one.
-const NOTE_WAIT_MAX: Duration = Duration::from_secs(2);
-
 handlers! {
+    context: IdentityContext;
     ListAuditRecordsRequest => list, reads;
 }
 
-/// Records a change that has needed no command of the control group.
-pub async fn note(ctx: &AdminContext, attribution: Attribution) {
-    let proposer = ctx.proposer.clone().answering_within(NOTE_WAIT_MAX);
-    if let Err(error) = proposer.commit(GroupId::CONTROL, Operation::NoteChange(attribution)).await
-    {
-        tracing::info!(%error, "a change may be missing from the audit log, and recorded only in this log");
-    }
-}
-
 async fn list(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::ListAuditRecordsRequest,
 ) -> Result<admin::ListAuditRecordsResponse, Error> {
     let (catalog, limit) = (ctx.proposer.catalog(), page_size(request.page_size, PAGE_MAX));
@@ -84,11 +71,11 @@ fn positions(token: &str, groups: usize) -> Result<Vec<u64>, Error> {
     numbers.filter(|numbers| numbers.len() == groups).ok_or_else(bad_token)
 }
 
-async fn to_proto(ctx: &AdminContext, record: AuditRecord) -> Result<admin::AuditRecord, Error> {
+async fn to_proto(ctx: &IdentityContext, record: AuditRecord) -> Result<admin::AuditRecord, Error> {
     let Attribution { user, access_key, via, address, action, subject, principal } =
         record.attribution;
     let user = match user {
-        Some(user) => buckets::owner(ctx, user).await?,
+        Some(user) => buckets::owner(&ctx.proposer, user).await?,
         None => String::new(),
     };
     Ok(admin::AuditRecord {

@@ -1,42 +1,40 @@
 //! Backends: what they hold and can do, and their states.
 //!
 //! `sync` keeps a node's backends in line with the rows, with `trials` of those that fail and
-//! `write_to` for new objects. A start may find some `missing`, or `existing`. Before their
-//! `retirement`, `losses` tells what has no copy elsewhere. `blob_copy` takes bytes from one to another.
+//! `write_to` for new objects. A start may find some `missing`, or `existing`. `blob_copy` takes bytes
+//! from one to another, and `blob_check` compares a copy with its metadata.
 
-pub mod labels;
 pub mod sync;
 pub mod trials;
 pub mod write_to;
 pub mod missing;
 pub mod existing;
-pub mod retirement;
-pub mod losses;
-pub mod needed_sources;
 pub mod blob_copy;
 pub mod blob_label;
+pub mod blob_check;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ulid::Ulid;
-use vaultaire_cluster::catalog::commands::request_id;
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::replica::Role;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, BackendState};
 use vaultaire_proto::{Consistency, GroupId, TimeMs};
-use vaultaire_router::targets::Condition;
+use vaultaire_router::targets::{BackendSelector, Condition};
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::probe::{ProbeResult, Verdict, clean, probe};
+use vaultaire_storage::registry::Registry;
 
-use crate::backends::labels::{full_backend, short_backend};
-use crate::backends::retirement::{ensure_allowed, ensure_lost, set_state};
-use crate::garbage::brake::Hold;
-use crate::grpc::context::AdminContext;
-use crate::grpc::handler::{Effect, reads};
+use crate::backends::missing::MissingBackends;
+use crate::data::brake::{Brake, Hold};
+use crate::grpc::handler::reads;
+use crate::grpc::labels::{full_backend, short_backend};
 use crate::grpc::names;
 use crate::{admin, handlers};
 
@@ -45,17 +43,26 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// No probe takes longer, so what an older one wrote was left behind.
 const PROBE_MAX_MS: u64 = 60 * 60 * 1000;
 
+/// What listing and checking backends needs.
+#[derive(Debug)]
+pub struct BackendsContext {
+    pub proposer: Proposer,
+    pub registry: Arc<Registry>,
+    pub targets: Arc<BackendSelector>,
+    pub absent: Arc<MissingBackends>,
+    pub brake: Arc<Brake>,
+    pub groups: Arc<Groups>,
+}
+
 handlers! {
+    context: BackendsContext;
     ListBackendsRequest => list, reads;
     CheckBackendRequest => check, reads;
-    ChangeBackendRequest => change, |request| {
-        Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only)
-    };
 }
 
 /// All backends fit on one page.
 async fn list(
-    ctx: &AdminContext,
+    ctx: &BackendsContext,
     _: admin::ListBackendsRequest,
 ) -> Result<admin::ListBackendsResponse, Error> {
     let backends = all(ctx, FRESH).await?;
@@ -64,7 +71,7 @@ async fn list(
 
 /// Every backend that is not removed, with what all shards together store on it.
 pub async fn all(
-    ctx: &AdminContext,
+    ctx: &BackendsContext,
     consistency: Consistency,
 ) -> Result<Vec<admin::Backend>, Error> {
     let catalog = ctx.proposer.catalog();
@@ -86,7 +93,7 @@ pub async fn all(
         let hold = ctx.brake.hold(row.id, |shard| led.contains(&shard));
         let held_deletions = hold.map(|hold| hold_to_proto(ctx, hold));
         let released = ctx.brake.released_for(row.id);
-        let released_until_ms = released.map(|left| time_after(ctx, left).0);
+        let released_until_ms = released.map(|left| time_after(&ctx.proposer, left).0);
         admin::Backend {
             configured,
             problem,
@@ -101,7 +108,7 @@ pub async fn all(
 }
 
 /// A backend as its row describes it. Its short name depends on `all` backends.
-fn to_proto(
+pub fn to_proto(
     row: &BackendRow,
     all: &[BackendRow],
     (live_blobs, live_bytes): (u64, u64),
@@ -126,57 +133,24 @@ fn to_proto(
     }
 }
 
-async fn change(
-    ctx: &AdminContext,
-    request: admin::ChangeBackendRequest,
-) -> Result<admin::ChangeBackendResponse, Error> {
-    let mut rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
-    let row = names::backend(&request.name, &rows)?.clone();
-    let to = match request.change() {
-        admin::BackendChange::Drain => BackendState::Draining,
-        admin::BackendChange::Activate => BackendState::Active,
-        admin::BackendChange::Lose => BackendState::Lost,
-        admin::BackendChange::Remove => BackendState::Removed,
-        admin::BackendChange::Unspecified => {
-            return Err(Error::Usage("specify the new state of the backend".to_owned()));
-        }
-    };
-    ensure_allowed(ctx, &row, &rows, to).await?;
-    if to == BackendState::Lost && row.state != to {
-        ensure_lost(ctx, &row, &rows, request.accepted_losses).await?;
-    }
-    let row = match request.validate_only {
-        true => row,
-        false => {
-            let id = request_id("ChangeBackend", &request.name, &request.request_id);
-            let row = set_state(&ctx.proposer, row.id, to, Some(id)).await?;
-            rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
-            row
-        }
-    };
-    let live_data = queries::live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
-    let operation = names::operation_of_backend(row.id);
-    Ok(admin::ChangeBackendResponse { backend: Some(to_proto(&row, &rows, live_data)), operation })
-}
-
-fn hold_to_proto(ctx: &AdminContext, hold: Hold) -> admin::HeldDeletions {
+fn hold_to_proto(ctx: &BackendsContext, hold: Hold) -> admin::HeldDeletions {
     admin::HeldDeletions {
         shards: hold.shards,
         live_bytes: hold.live_bytes,
         allowed_bytes: hold.allowed_bytes,
         deleted_bytes: hold.deleted_bytes,
-        until_ms: time_after(ctx, hold.left).0,
+        until_ms: time_after(&ctx.proposer, hold.left).0,
     }
 }
 
 /// The wall-clock time when a period of the brake ends, which uses a monotonic clock.
-pub fn time_after(ctx: &AdminContext, left: Duration) -> TimeMs {
+pub fn time_after(proposer: &Proposer, left: Duration) -> TimeMs {
     let ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-    ctx.proposer.clock().now().plus_ms(ms)
+    proposer.clock().now().plus_ms(ms)
 }
 
 async fn check(
-    ctx: &AdminContext,
+    ctx: &BackendsContext,
     request: admin::CheckBackendRequest,
 ) -> Result<admin::CheckBackendResponse, Error> {
     let backend = named(ctx, &request.name).await?;
@@ -192,7 +166,7 @@ async fn check(
 
 /// Finds a backend that is open on this node by its resource name. The error tells an unreachable
 /// backend from an unknown one. Works without a quorum.
-pub async fn named(ctx: &AdminContext, name: &str) -> Result<Arc<dyn Backend>, Error> {
+pub async fn named(ctx: &BackendsContext, name: &str) -> Result<Arc<dyn Backend>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), Consistency::Stale).await?;
     let row = names::backend(name, &rows)?;
     let name = short_backend(row, &rows);

@@ -12,20 +12,26 @@ pub mod keys;
 pub mod stored;
 pub mod keeper;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
+use vaultaire_storage::registry::Registry;
 
 use crate::admin::{CreateBackupRequest, CreateBackupResponse};
-use crate::grpc::context::AdminContext;
+use crate::backup::create::BackupSource;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::method::Answers;
 use crate::grpc::streams;
-use crate::handlers;
+use crate::passphrase::check_for_backup;
+use crate::{admin, handlers};
 
 /// How many pieces wait for a slow caller.
 const PIECES_MAX: usize = 8;
@@ -33,20 +39,34 @@ const PIECES_MAX: usize = 8;
 const RETENTION_WAIT_MAX: Duration = keeper::PAUSE.saturating_add(Duration::from_secs(5));
 const RETENTION_POLL: Duration = Duration::from_millis(200);
 
+/// What the calls about backups need.
+#[derive(Debug)]
+pub struct BackupContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub registry: Arc<Registry>,
+    pub source: BackupSource,
+    /// Whether this node's configuration retains deleted data for backups.
+    pub has_backup_retention: bool,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+}
+
 handlers! {
+    context: BackupContext;
     CreateBackupRequest => create_now, |_| Effect::on("the catalog");
     ListBackupsRequest => stored::list, reads;
 }
 
 async fn create_now(
-    ctx: &AdminContext,
+    ctx: &BackupContext,
     request: CreateBackupRequest,
 ) -> Result<Answers<CreateBackupResponse>, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let passphrase = Secret::new(request.passphrase);
-    keys::check(&passphrase)?;
+    check_for_backup(&passphrase)?;
     let kept_ms = retention_ms(ctx).await?;
-    let source = ctx.backup_source();
+    let source = ctx.source.clone();
     let pieces = streams::start(&ctx.stop, PIECES_MAX, |pieces| async move {
         source.write(passphrase, &pieces).await
     });
@@ -55,7 +75,7 @@ async fn create_now(
 
 /// How long the cluster retains deleted data. The leader applies a new `[backup] keep` in the next
 /// step of its worker, so a backup waits for that step: until then, its data could be deleted.
-async fn retention_ms(ctx: &AdminContext) -> Result<u64, Error> {
+async fn retention_ms(ctx: &BackupContext) -> Result<u64, Error> {
     let deadline = Instant::now() + RETENTION_WAIT_MAX;
     loop {
         let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Stale).await?;

@@ -3,7 +3,8 @@
 pub mod export;
 pub mod object_pages;
 
-use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id, unexpected};
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::{Proposer, accepted, rejected, request_id, unexpected};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::NewBucket;
@@ -15,17 +16,33 @@ use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{
     BucketId, BucketName, Consistency, GroupId, Operation, Rejection, Response, UserId,
 };
+use vaultaire_router::reader::ObjectReader;
 
-use crate::grpc::context::AdminContext;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
 use crate::grpc::pages::{bad_token, page_size};
+use crate::grpc::recent_requests::RecentRequests;
 use crate::{admin, handlers};
 
 /// The most buckets of one page: each costs a query per shard.
 const PAGE_MAX: usize = 100;
 
+/// What the calls about buckets need.
+#[derive(Debug)]
+pub struct BucketsContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    /// The bucket that each of the latest requests deleted. Without this, a repeated request would
+    /// fail since the bucket is gone, or delete another bucket that has its name by now.
+    pub deletions: RecentRequests<BucketId>,
+    pub reader: ObjectReader,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+}
+
 handlers! {
+    context: BucketsContext;
     ListBucketsRequest => list, reads;
     GetBucketRequest => get, reads;
     CreateBucketRequest => create,
@@ -41,7 +58,7 @@ handlers! {
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &BucketsContext,
     request: admin::ListBucketsRequest,
 ) -> Result<admin::ListBucketsResponse, Error> {
     let limit = page_size(request.page_size, PAGE_MAX);
@@ -59,25 +76,25 @@ async fn list(
     let mut buckets = Vec::new();
     for row in rows {
         if row.phase != BucketPhase::Deleted {
-            buckets.push(to_proto(ctx, row).await?);
+            buckets.push(to_proto(&ctx.proposer, row).await?);
         }
     }
     Ok(admin::ListBucketsResponse { buckets, next_page_token })
 }
 
 async fn get(
-    ctx: &AdminContext,
+    ctx: &BucketsContext,
     request: admin::GetBucketRequest,
 ) -> Result<admin::GetBucketResponse, Error> {
-    let row = names::find_any_bucket(ctx, &request.name).await?;
+    let row = names::find_any_bucket(&ctx.proposer, &request.name).await?;
     let protection = match row.rules.adoption {
         None => Some(protection(ctx, &row).await?),
         Some(_) => None,
     };
-    Ok(admin::GetBucketResponse { bucket: Some(to_proto(ctx, row).await?), protection })
+    Ok(admin::GetBucketResponse { bucket: Some(to_proto(&ctx.proposer, row).await?), protection })
 }
 
-async fn protection(ctx: &AdminContext, row: &Bucket) -> Result<admin::BucketProtection, Error> {
+async fn protection(ctx: &BucketsContext, row: &Bucket) -> Result<admin::BucketProtection, Error> {
     let catalog = ctx.proposer.catalog();
     let (sse_algorithm, kms_key_id) = if row.rules.encrypts {
         let extras = queries::bucket_extras(catalog, Consistency::Stale, row.id).await?;
@@ -104,7 +121,7 @@ async fn protection(ctx: &AdminContext, row: &Bucket) -> Result<admin::BucketPro
 }
 
 async fn create(
-    ctx: &AdminContext,
+    ctx: &BucketsContext,
     request: admin::CreateBucketRequest,
 ) -> Result<admin::CreateBucketResponse, Error> {
     let name = names::new_bucket(&request.name)?;
@@ -129,7 +146,7 @@ async fn create(
         let response = ctx.proposer.commit_accepted(&subject, GroupId::CONTROL, operation);
         row = settle_bucket(catalog, expect_bucket(response.await?)?).await?;
     }
-    Ok(admin::CreateBucketResponse { bucket: Some(to_proto(ctx, row).await?) })
+    Ok(admin::CreateBucketResponse { bucket: Some(to_proto(&ctx.proposer, row).await?) })
 }
 
 /// The requested versioning, unless a new bucket has it anyway.
@@ -143,10 +160,10 @@ fn asked_versioning(asked: i32) -> Option<Versioning> {
 
 /// Applies to every PUT that begins from now on. The repair worker adapts existing objects.
 async fn set_copies(
-    ctx: &AdminContext,
+    ctx: &BucketsContext,
     request: admin::SetBucketCopiesRequest,
 ) -> Result<admin::SetBucketCopiesResponse, Error> {
-    let row = names::find_bucket_with_rows(ctx, &request.name).await?;
+    let row = names::find_bucket_with_rows(&ctx.proposer, &request.name).await?;
     let spread = match request.spread() {
         admin::Spread::Node | admin::Spread::Unspecified => Spread::Node,
         admin::Spread::Zone => Spread::Zone,
@@ -169,53 +186,53 @@ async fn set_copies(
             expect_bucket(accepted(&subject, response)?)?
         }
     };
-    Ok(admin::SetBucketCopiesResponse { bucket: Some(to_proto(ctx, row).await?) })
+    Ok(admin::SetBucketCopiesResponse { bucket: Some(to_proto(&ctx.proposer, row).await?) })
 }
 
 async fn set_compression(
-    ctx: &AdminContext,
+    ctx: &BucketsContext,
     request: admin::SetBucketCompressionRequest,
 ) -> Result<admin::SetBucketCompressionResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.name).await?;
-    change(ctx, &bucket, BucketChange::Compression(request.compresses)).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.name).await?;
+    change(&ctx.control, &bucket, BucketChange::Compression(request.compresses)).await?;
     Ok(admin::SetBucketCompressionResponse {})
 }
 
 async fn transfer(
-    ctx: &AdminContext,
+    ctx: &BucketsContext,
     request: admin::TransferBucketRequest,
 ) -> Result<admin::TransferBucketResponse, Error> {
-    let bucket = names::find_any_bucket(ctx, &request.bucket).await?;
-    let owner = names::find_user(ctx, &request.user).await?;
-    change(ctx, &bucket, BucketChange::Owner(owner)).await?;
+    let bucket = names::find_any_bucket(&ctx.proposer, &request.bucket).await?;
+    let owner = names::find_user(&ctx.proposer, &request.user).await?;
+    change(&ctx.control, &bucket, BucketChange::Owner(owner)).await?;
     Ok(admin::TransferBucketResponse {})
 }
 
 /// Changes a bucket, and waits until every shard knows it.
 pub async fn change(
-    ctx: &AdminContext,
+    control: &ControlPlane,
     bucket: &Bucket,
     change: BucketChange,
 ) -> Result<(), Error> {
-    let (catalog, subject) = (ctx.proposer.catalog(), format!("bucket {}", bucket.name));
+    let (catalog, subject) = (control.proposer.catalog(), format!("bucket {}", bucket.name));
     let operation = Operation::ChangeBucket { bucket: bucket.id, change };
-    ctx.ensure_supported(&operation).await?;
+    control.ensure_supported(&operation).await?;
     // A bucket takes one change at a time.
     settle_bucket(catalog, bucket.clone()).await?;
-    match ctx.proposer.commit(GroupId::CONTROL, operation).await? {
+    match control.proposer.commit(GroupId::CONTROL, operation).await? {
         Response::Bucket(row) => Ok(settle_bucket(catalog, row).await.map(drop)?),
         other => Err(unexpected(&subject, "change of a bucket", other)),
     }
 }
 
 async fn delete(
-    ctx: &AdminContext,
+    ctx: &BucketsContext,
     request: admin::DeleteBucketRequest,
 ) -> Result<admin::DeleteBucketResponse, Error> {
     let id = request_id("DeleteBucket", &request.name, &request.request_id);
     let row = match ctx.deletions.outcome(id) {
         Some(bucket) => find_by_id(ctx, &request.name, bucket).await?,
-        None => names::find_bucket(ctx, &request.name).await?,
+        None => names::find_bucket(&ctx.proposer, &request.name).await?,
     };
     if row.phase == BucketPhase::Deleted {
         return Ok(admin::DeleteBucketResponse {});
@@ -236,10 +253,10 @@ async fn delete(
 }
 
 /// All buckets that are not deleted.
-pub async fn all(ctx: &AdminContext) -> Result<Vec<Bucket>, Error> {
+pub async fn all(proposer: &Proposer) -> Result<Vec<Bucket>, Error> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let catalog = ctx.proposer.catalog();
+        let catalog = proposer.catalog();
         let page = queries::buckets(
             catalog,
             Consistency::Linearizable,
@@ -254,7 +271,7 @@ pub async fn all(ctx: &AdminContext) -> Result<Vec<Bucket>, Error> {
     }
 }
 
-async fn find_by_id(ctx: &AdminContext, name: &str, id: BucketId) -> Result<Bucket, Error> {
+async fn find_by_id(ctx: &BucketsContext, name: &str, id: BucketId) -> Result<Bucket, Error> {
     let found =
         queries::bucket_by_id(ctx.proposer.catalog(), Consistency::Linearizable, id).await?;
     found.ok_or_else(|| rejected(name, Rejection::NoSuchBucket))
@@ -268,10 +285,9 @@ pub fn expect_bucket(response: Response) -> Result<Bucket, Error> {
 }
 
 /// A bucket with what all shards together store of it.
-pub async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, Error> {
-    let catalog = ctx.proposer.catalog();
-    let held = ctx
-        .proposer
+pub async fn to_proto(proposer: &Proposer, row: Bucket) -> Result<admin::Bucket, Error> {
+    let catalog = proposer.catalog();
+    let held = proposer
         .shards()
         .map(|shard| queries::shard_bucket(catalog, Consistency::Stale, shard, row.id));
     let (mut objects, mut size_bytes, mut spared_bytes) = (0_u64, 0_u64, 0_u64);
@@ -284,7 +300,7 @@ pub async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, 
     Ok(admin::Bucket {
         name: format!("{}{}", names::BUCKETS, row.name),
         bucket_id: row.id.0,
-        owner: owner(ctx, row.owner).await?,
+        owner: owner(proposer, row.owner).await?,
         region: row.region,
         created_ms: row.created.0,
         versioning: versioning(row.versioning).into(),
@@ -307,8 +323,8 @@ pub async fn to_proto(ctx: &AdminContext, row: Bucket) -> Result<admin::Bucket, 
 }
 
 /// The name of a user, as `users/alice` or `users/alice (deleted)`.
-pub async fn owner(ctx: &AdminContext, id: UserId) -> Result<String, Error> {
-    let found = queries::user(ctx.proposer.catalog(), Consistency::Stale, id).await?;
+pub async fn owner(proposer: &Proposer, id: UserId) -> Result<String, Error> {
+    let found = queries::user(proposer.catalog(), Consistency::Stale, id).await?;
     let name = found.map_or_else(|| id.to_string(), |user| user.name);
     Ok(format!("{}{name}", names::USERS))
 }
@@ -327,4 +343,18 @@ fn state(phase: BucketPhase) -> admin::BucketState {
         BucketPhase::Deleting => admin::BucketState::Deleting,
         BucketPhase::Deleted => admin::BucketState::Unspecified,
     }
+}
+
+/// Encodes a key like S3 inventories do.
+pub fn url_encoded(key: &str) -> String {
+    let mut text = String::with_capacity(key.len());
+    for byte in key.bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' | b'/' => {
+                text.push(char::from(byte));
+            }
+            other => text += &format!("%{other:02X}"),
+        }
+    }
+    text
 }

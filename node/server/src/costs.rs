@@ -8,20 +8,19 @@ use futures::future::try_join_all;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::quote::quotes;
 use vaultaire_learner::live::savings::OfTier;
-use vaultaire_proto::catalog::queries;
-use vaultaire_proto::catalog::{ListItem, ListVersions};
+use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Consistency, ObjectKey};
 
-use crate::grpc::context::AdminContext;
-use crate::grpc::handler::{Handler, reads};
+use crate::grpc::handler::reads;
 use crate::grpc::names;
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::facts::BucketFacts;
 use crate::inventory::reads::PublishedReads;
-use crate::learning::{gather, month_nano_usd};
+use crate::pricing::{gather, month_nano_usd};
 use crate::{admin, buckets, handlers, packs};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -31,12 +30,13 @@ const PAGES_MAX: usize = 100;
 const COSTS_MAX: usize = 100;
 
 handlers! {
+    context: AnalyticsContext;
     MeasureCostsRequest => measure, reads;
     LocateObjectsRequest => locate, reads;
 }
 
 async fn measure(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<AnalyticsContext>,
     request: admin::MeasureCostsRequest,
 ) -> Result<admin::MeasureCostsResponse, Error> {
     let mut answer = match request.bucket.as_str() {
@@ -45,8 +45,13 @@ async fn measure(
             stopped_at: String::new(),
         },
         name => {
-            of_folder(ctx, &names::find_bucket(ctx, name).await?, &request.prefix, PAGES_MAX)
-                .await?
+            of_folder(
+                ctx,
+                &names::find_bucket(&ctx.proposer, name).await?,
+                &request.prefix,
+                PAGES_MAX,
+            )
+            .await?
         }
     };
     answer.costs.sort_by_key(|cost| Reverse((cost.month_nano_usd, cost.size_bytes)));
@@ -58,14 +63,14 @@ async fn measure(
 }
 
 async fn of_buckets(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<AnalyticsContext>,
     request: &admin::MeasureCostsRequest,
 ) -> Result<Vec<admin::StorageCost>, Error> {
-    let mut all = buckets::all(ctx).await?;
+    let mut all = buckets::all(&ctx.proposer).await?;
     all.retain(|bucket| bucket.rules.adoption.is_none());
     if request.only_compressed {
         for bucket in std::mem::take(&mut all) {
-            if buckets::to_proto(ctx, bucket.clone()).await?.spared_bytes > 0 {
+            if buckets::to_proto(&ctx.proposer, bucket.clone()).await?.spared_bytes > 0 {
                 all.push(bucket);
             }
         }
@@ -73,7 +78,7 @@ async fn of_buckets(
     if all.is_empty() {
         return Ok(Vec::new());
     }
-    let planned = ctx.planner.own_savings().await?.unwrap_or_default().tiers;
+    let planned = ctx.ledger.own_savings().await?.unwrap_or_default().tiers;
     let (pages, mut costs) = (PAGES_MAX / all.len().max(1), Vec::new());
     for bucket in &all {
         costs.push(of_bucket(ctx, bucket, &planned, pages).await?);
@@ -83,15 +88,15 @@ async fn of_buckets(
 
 /// Exact if the bucket's versions fit into so many pages. Otherwise the last plan tells its tiers.
 pub async fn of_bucket(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<AnalyticsContext>,
     bucket: &Bucket,
     planned: &[OfTier],
     pages: usize,
 ) -> Result<admin::StorageCost, Error> {
     let name = bucket.name.to_string();
-    let counted =
-        admin::GetBucketRequest { name: format!("{}{name}", names::BUCKETS) }.answer(ctx).await?;
-    let admin::Bucket { size_bytes, spared_bytes, .. } = counted.bucket.unwrap_or_default();
+    let row = names::find_any_bucket(&ctx.proposer, &format!("{}{name}", names::BUCKETS)).await?;
+    let admin::Bucket { size_bytes, spared_bytes, .. } =
+        buckets::to_proto(&ctx.proposer, row).await?;
     let read = of_folder(ctx, bucket, "", pages).await?;
     let is_estimate = pages == 0 || !read.stopped_at.is_empty();
     let of_plan = planned.iter().filter(|tier| is_estimate && tier.bucket == name);
@@ -106,7 +111,7 @@ pub async fn of_bucket(
     let rest_bytes = size_bytes
         .saturating_sub(spared_bytes)
         .saturating_sub(known.iter().map(|(bytes, _)| bytes).sum());
-    let book = gather::bucket_book(&ctx.planner.objects, bucket).await.ok();
+    let book = gather::bucket_book(&ctx.history.objects, bucket).await.ok();
     let spared_month_nano_usd =
         book.as_ref().map(|book| price_spared(book, &read.costs, spared_bytes));
     let month_nano_usd = book.map(|book| {
@@ -136,7 +141,7 @@ fn price_spared(book: &Book, read: &[admin::StorageCost], spared_bytes: u64) -> 
 }
 
 async fn of_folder(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     bucket: &Bucket,
     prefix: &str,
     pages: usize,
@@ -194,14 +199,17 @@ fn add(sum: &mut admin::StorageCost, version: &Version, facts: &BucketFacts) {
 }
 
 async fn locate(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     request: admin::LocateObjectsRequest,
 ) -> Result<admin::LocateObjectsResponse, Error> {
     if request.keys.len() > queries::PAGE {
         return Err(Error::Usage(format!("ask for {} keys at most", queries::PAGE)));
     }
-    let facts =
-        BucketFacts::read(ctx, &names::find_bucket_with_rows(ctx, &request.bucket).await?).await?;
+    let facts = BucketFacts::read(
+        ctx,
+        &names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?,
+    )
+    .await?;
     let (catalog, bucket) = (ctx.proposer.catalog(), facts.row.id);
     let keys: Vec<ObjectKey> =
         request.keys.iter().filter_map(|key| ObjectKey::parse(key).ok()).collect();
@@ -212,7 +220,7 @@ async fn locate(
     let entries = try_join_all(reads).await?;
     let mut answer = admin::LocateObjectsResponse::default();
     // The tiers are worth an answer without them.
-    let mut published = PublishedReads::open(&ctx.planner, bucket).await.ok().flatten();
+    let mut published = PublishedReads::open(&ctx.history.objects, bucket).await.ok().flatten();
     for (key, entry) in keys.iter().zip(entries) {
         let (key, Some(VersionEntry::Object(version))) = (key.as_str(), entry) else { continue };
         answer.tiers.extend(
@@ -221,7 +229,7 @@ async fn locate(
         let Some(known) = published.as_mut().filter(|known| version.modified <= known.until) else {
             continue;
         };
-        match known.of(&ctx.planner, key).await {
+        match known.of(&ctx.history.objects, key).await {
             Ok(reads) => {
                 _ = answer.last_read_ms.insert(
                     key.to_owned(),

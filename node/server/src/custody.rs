@@ -30,9 +30,10 @@ use vaultaire_router::custody::{Custodian, OwnedBucket};
 use vaultaire_storage::origin::deed::{self, Deed};
 use vaultaire_storage::origin::refusal::OriginError;
 
-use self::steward::Steward;
 use crate::buckets;
-use crate::tiers::mover::MoveLimits;
+use crate::custody::steward::Steward;
+use crate::data::limits::MoveLimits;
+use crate::data::source_buckets::failed;
 use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
@@ -172,17 +173,6 @@ pub fn without_deed(Bucket { name, .. }: &Bucket) -> String {
          --mode own` again",
         deed::KEY
     )
-}
-
-pub fn with_strays(Bucket { name, .. }: &Bucket, strays: u64) -> String {
-    format!(
-        "{strays} key(s) were changed directly in the source bucket, so no more objects are moved \
-         out of it; `vaultaire adopt resolve {name}` lists them"
-    )
-}
-
-pub fn failed(error: vaultaire_router::error::Error) -> Error {
-    Error::Unmet(error.message().to_owned())
 }
 
 fn unanswered(error: OriginError) -> Error {

@@ -8,6 +8,7 @@ pub mod health;
 mod renewal;
 pub mod unsealer;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use vaultaire_cluster::catalog::commands::{Proposer, accepted};
@@ -19,7 +20,8 @@ use vaultaire_proto::row::RingKey;
 use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response};
 use vaultaire_storage::pipeline::seal;
 
-use crate::grpc::context::AdminContext;
+use crate::encryption::health::KeyHealth;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::{admin, handlers};
 
@@ -28,7 +30,17 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// How often a leader looks whether there is a key.
 pub const PAUSE: Duration = Duration::from_secs(30);
 
+/// What the calls about encryption keys need.
+#[derive(Debug)]
+pub struct EncryptionContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub sealer: Arc<Sealer>,
+    pub key_health: Arc<KeyHealth>,
+}
+
 handlers! {
+    context: EncryptionContext;
     GetKeyRingRequest => get_ring, reads;
     AddRingKeyRequest => add_ring_key, |_| Effect::on("the ring");
     NoteKeyExportRequest => note_export, |_| Effect::on("the ring");
@@ -50,7 +62,7 @@ impl KeyRing {
 }
 
 async fn get_ring(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     _: admin::GetKeyRingRequest,
 ) -> Result<admin::GetKeyRingResponse, Error> {
     let ring = read(&ctx.proposer, FRESH).await?;
@@ -72,19 +84,21 @@ async fn get_ring(
 }
 
 async fn add_ring_key(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     request: admin::AddRingKeyRequest,
 ) -> Result<admin::AddRingKeyResponse, Error> {
     let admin::AddRingKeyRequest { number, sealed_key } = request;
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let probe = Operation::AddRingKey { number, sealed_key: Vec::new() };
-    ctx.ensure_supported(&probe).await?;
+    ctx.control.ensure_supported(&probe).await?;
     if number > 0 {
         // A key that this node cannot open would make every object unreadable that it encrypts.
         ctx.sealer.unseal_ring_key(number, &sealed_key).ok_or_else(|| {
             Error::Usage(format!("key {number} is not encrypted with this cluster's secrets.key"))
         })?;
-        ctx.propose(&format!("key {number}"), Operation::AddRingKey { number, sealed_key }).await?;
+        ctx.control
+            .propose(&format!("key {number}"), Operation::AddRingKey { number, sealed_key })
+            .await?;
         return Ok(admin::AddRingKeyResponse { number });
     }
     let number = read(&ctx.proposer, FRESH).await?.newest().saturating_add(1);
@@ -94,11 +108,11 @@ async fn add_ring_key(
 }
 
 async fn note_export(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     request: admin::NoteKeyExportRequest,
 ) -> Result<admin::NoteKeyExportResponse, Error> {
     let operation = Operation::NoteKeyExport { number: request.number };
-    ctx.propose("the export of the keys", operation).await?;
+    ctx.control.propose("the export of the keys", operation).await?;
     Ok(admin::NoteKeyExportResponse {})
 }
 

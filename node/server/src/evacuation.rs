@@ -18,17 +18,17 @@ use crate::backup::stored;
 use crate::evacuation::evacuees::{
     Cursor, Evacuation, Evacuee, MoveResult, NamedVersion, TierBackends, backend_names,
 };
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::{names, pages};
 use crate::tiers::mover::version_move::blobs_of;
-use crate::tiers::transfer;
+use crate::tiers::{TiersContext, transfer};
 use crate::{archives, handlers};
 
 /// The most versions that one call moves.
 const VERSIONS_MAX: usize = 2000;
 
 handlers! {
+    context: TiersContext;
     PlanEvacuationRequest => plan, reads;
     KeepBytesRequest => keep_bytes, |request| {
         Effect::on(&format!("{} {}", request.tier, if request.kept { "kept" } else { "let go" }))
@@ -40,7 +40,7 @@ handlers! {
 }
 
 async fn keep_bytes(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     request: KeepBytesRequest,
 ) -> Result<KeepBytesResponse, Error> {
     evacuees::keep_bytes(ctx, names::within(names::TIERS, &request.tier)?, request.kept).await?;
@@ -48,10 +48,10 @@ async fn keep_bytes(
 }
 
 async fn restore_versions(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<TiersContext>,
     request: RestoreEvacueesRequest,
 ) -> Result<RestoreEvacueesResponse, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let speed = archives::speed(&request.speed)?;
     let versions = named_versions(&request.versions)?;
     let requested = evacuees::restore_all(ctx, versions, (request.days, speed)).await?;
@@ -59,21 +59,25 @@ async fn restore_versions(
 }
 
 async fn move_backups(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     request: MoveBackupsRequest,
 ) -> Result<MoveBackupsResponse, Error> {
-    ctx.ensure_groups()?;
-    let (from, to) = (names::tier(ctx, &request.from)?, names::tier(ctx, &request.to)?);
-    Ok(MoveBackupsResponse { moved: stored::move_all(ctx, &from, &to).await? })
+    ctx.control.ensure_groups()?;
+    let (from, to) =
+        (names::tier(&ctx.targets, &request.from)?, names::tier(&ctx.targets, &request.to)?);
+    Ok(MoveBackupsResponse {
+        moved: stored::move_all(&ctx.proposer, &ctx.registry, &from, &to).await?,
+    })
 }
 
 async fn plan(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     request: PlanEvacuationRequest,
 ) -> Result<PlanEvacuationResponse, Error> {
-    ctx.ensure_groups()?;
-    ctx.refresh_targets().await?;
-    let (from, to) = (names::tier(ctx, &request.from)?, names::tier(ctx, &request.to)?);
+    ctx.control.ensure_groups()?;
+    ctx.backend_sync.catch_up(&ctx.proposer).await?;
+    let (from, to) =
+        (names::tier(&ctx.targets, &request.from)?, names::tier(&ctx.targets, &request.to)?);
     if from == to {
         return Err(Error::Usage(format!("everything in {from} is there already")));
     }
@@ -83,7 +87,7 @@ async fn plan(
              configuration, and keep {to}; then restart the nodes one at a time"
         )));
     }
-    if transfer::archives(ctx).await?.contains(&to) {
+    if transfer::archives(&ctx.proposer).await?.contains(&to) {
         return Err(Error::Unmet(format!(
             "{to} is an archive, so copies cannot be read back: choose a tier that needs no restore"
         )));
@@ -94,10 +98,10 @@ async fn plan(
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     request: ListEvacueesRequest,
 ) -> Result<ListEvacueesResponse, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let tier = TierBackends::of(ctx, names::within(names::TIERS, &request.tier)?).await?;
     let cursor = Cursor::parse(&request.page_token).ok_or_else(pages::bad_token)?;
     let (versions, next) = evacuees::list(ctx, &tier, cursor).await?;
@@ -109,11 +113,11 @@ async fn list(
 }
 
 async fn move_versions(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<TiersContext>,
     request: MoveEvacueesRequest,
 ) -> Result<MoveEvacueesResponse, Error> {
-    ctx.ensure_groups()?;
-    let to = names::tier(ctx, &request.to)?;
+    ctx.control.ensure_groups()?;
+    let to = names::tier(&ctx.targets, &request.to)?;
     let speed = archives::speed(&request.speed)?;
     let versions = named_versions(&request.versions)?;
     let results = Evacuation { ctx: Arc::clone(ctx), to, speed }.move_all(versions).await?;
@@ -147,7 +151,7 @@ fn named_versions(evacuees: &[admin::Evacuee]) -> Result<Vec<NamedVersion>, Erro
 }
 
 fn to_proto(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     evacuee: &Evacuee,
     names: &BTreeMap<BackendId, String>,
 ) -> admin::Evacuee {

@@ -3,7 +3,10 @@
 
 pub mod calls;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_functions_client::call::{self, Limits, MODULE_BYTES_MAX};
 use vaultaire_proto::catalog::queries;
@@ -12,10 +15,12 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::function::{FUNCTIONS_MAX, Function, FunctionInput, PLACEMENT};
 use vaultaire_proto::{BucketId, Catalog, CatalogError, Consistency, Operation, TimeMs};
 
-use crate::grpc::context::AdminContext;
+use crate::accesses::objects::InternalBucket;
+use crate::functions::calls::FunctionCaller;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::learning::gather;
+use crate::pricing::gather;
 use crate::{admin, buckets, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -29,7 +34,17 @@ const UNNAMED_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 const NAME_BYTES_MAX: usize = 63;
 const TEXTS_BYTES_MAX: usize = 2048;
 
+/// What the calls about functions need.
+#[derive(Debug)]
+pub struct FunctionsContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub objects: InternalBucket,
+    pub caller: Arc<FunctionCaller>,
+}
+
 handlers! {
+    context: FunctionsContext;
     PutFunctionRequest => put, |request| {
         let name = request.function.as_ref().map_or("", |function| &function.name);
         Effect::on(&format!("{} {name}", request.bucket))
@@ -49,10 +64,10 @@ async fn all(catalog: &dyn Catalog, bucket: BucketId) -> Result<Vec<Function>, E
 }
 
 async fn put(
-    ctx: &AdminContext,
+    ctx: &FunctionsContext,
     request: admin::PutFunctionRequest,
 ) -> Result<admin::PutFunctionResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let (wanted, module) = (request.function.unwrap_or_default(), Bytes::from(request.module));
     let present = all(ctx.proposer.catalog(), bucket.id).await?;
     check(&wanted, &module, &present).map_err(Error::Usage)?;
@@ -82,11 +97,12 @@ async fn put(
         input,
     };
     let change = BucketChange::SetFunction { name, function: Some(function.clone()) };
-    ctx.ensure_supported(&Operation::ChangeBucket { bucket: bucket.id, change: change.clone() })
+    ctx.control
+        .ensure_supported(&Operation::ChangeBucket { bucket: bucket.id, change: change.clone() })
         .await?;
-    let compiled = ctx.planner.functions.compile(&function, module.clone()).await;
+    let compiled = ctx.caller.compile(&function, module.clone()).await;
     compiled.map_err(|failure| Error::Unmet(format!("function {}: {failure}", function.name)))?;
-    let objects = &ctx.planner.objects;
+    let objects = &ctx.objects;
     objects.put(&objects.make_bucket().await?, &function.module, module).await?;
     commit(ctx, &bucket, change).await?;
     Ok(admin::PutFunctionResponse { function: Some(to_proto(function)) })
@@ -105,10 +121,10 @@ fn invalid_input() -> Error {
 }
 
 /// Nodes of earlier releases cannot decode, so the choice stays open until the upgrade is complete.
-async fn default_input(ctx: &AdminContext, bucket: BucketId) -> Result<FunctionInput, Error> {
+async fn default_input(ctx: &FunctionsContext, bucket: BucketId) -> Result<FunctionInput, Error> {
     let input = FunctionInput::Decoded;
     let change = BucketChange::SetFunctionInput { name: String::new(), input };
-    match ctx.ensure_supported(&Operation::ChangeBucket { bucket, change }).await {
+    match ctx.control.ensure_supported(&Operation::ChangeBucket { bucket, change }).await {
         Ok(()) => Ok(input),
         Err(Error::Catalog(CatalogError::Unsupported) | Error::Unmet(_)) => {
             Ok(FunctionInput::Unspecified)
@@ -118,23 +134,23 @@ async fn default_input(ctx: &AdminContext, bucket: BucketId) -> Result<FunctionI
 }
 
 async fn set_input(
-    ctx: &AdminContext,
+    ctx: &FunctionsContext,
     admin::SetFunctionInputRequest { bucket, name, input }: admin::SetFunctionInputRequest,
 ) -> Result<admin::SetFunctionInputResponse, Error> {
     let input = chosen_input(input)?.ok_or_else(invalid_input)?;
-    let bucket = names::find_bucket(ctx, &bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &bucket).await?;
     ensure_exists(ctx, &bucket, &name).await?;
 
-    buckets::change(ctx, &bucket, BucketChange::SetFunctionInput { name, input }).await?;
+    buckets::change(&ctx.control, &bucket, BucketChange::SetFunctionInput { name, input }).await?;
     Ok(admin::SetFunctionInputResponse {})
 }
 
 /// One line for each function whose operator has not chosen its input.
-pub async fn warnings(ctx: &AdminContext) -> Result<Vec<String>, Error> {
+pub async fn warnings(proposer: &Proposer) -> Result<Vec<String>, Error> {
     let mut warnings = Vec::new();
-    for bucket in buckets::all(ctx).await? {
+    for bucket in buckets::all(proposer).await? {
         let extras =
-            queries::bucket_extras(ctx.proposer.catalog(), Consistency::Stale, bucket.id).await?;
+            queries::bucket_extras(proposer.catalog(), Consistency::Stale, bucket.id).await?;
         for Function { name, input, .. } in extras.functions {
             if input == FunctionInput::Unspecified && name != PLACEMENT {
                 warnings.push(raw_input_warning(bucket.name.as_str(), &name));
@@ -184,25 +200,25 @@ fn check(function: &admin::Function, module: &[u8], present: &[Function]) -> Res
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &FunctionsContext,
     request: admin::ListFunctionsRequest,
 ) -> Result<admin::ListFunctionsResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let functions = all(ctx.proposer.catalog(), bucket.id).await?;
     Ok(admin::ListFunctionsResponse { functions: functions.into_iter().map(to_proto).collect() })
 }
 
 async fn delete(
-    ctx: &AdminContext,
+    ctx: &FunctionsContext,
     admin::DeleteFunctionRequest { bucket, name }: admin::DeleteFunctionRequest,
 ) -> Result<admin::DeleteFunctionResponse, Error> {
-    let bucket = names::find_bucket(ctx, &bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &bucket).await?;
     ensure_exists(ctx, &bucket, &name).await?;
     commit(ctx, &bucket, BucketChange::SetFunction { name, function: None }).await?;
     Ok(admin::DeleteFunctionResponse {})
 }
 
-async fn ensure_exists(ctx: &AdminContext, bucket: &Bucket, name: &str) -> Result<(), Error> {
+async fn ensure_exists(ctx: &FunctionsContext, bucket: &Bucket, name: &str) -> Result<(), Error> {
     if all(ctx.proposer.catalog(), bucket.id).await?.iter().all(|function| function.name != name) {
         return Err(Error::Unmet(format!(
             "there is no function {name:?}: see `vaultaire function list --bucket {}`",
@@ -212,16 +228,20 @@ async fn ensure_exists(ctx: &AdminContext, bucket: &Bucket, name: &str) -> Resul
     Ok(())
 }
 
-async fn commit(ctx: &AdminContext, bucket: &Bucket, change: BucketChange) -> Result<(), Error> {
-    buckets::change(ctx, bucket, change).await?;
+async fn commit(
+    ctx: &FunctionsContext,
+    bucket: &Bucket,
+    change: BucketChange,
+) -> Result<(), Error> {
+    buckets::change(&ctx.control, bucket, change).await?;
     if let Err(error) = delete_unnamed_modules(ctx).await {
         tracing::warn!(%error, "old modules were not deleted; will retry at the next change of a function");
     }
     Ok(())
 }
 
-async fn delete_unnamed_modules(ctx: &AdminContext) -> Result<(), Error> {
-    let (objects, catalog) = (&ctx.planner.objects, ctx.proposer.catalog());
+async fn delete_unnamed_modules(ctx: &FunctionsContext) -> Result<(), Error> {
+    let (objects, catalog) = (&ctx.objects, ctx.proposer.catalog());
     let Some(internal) = objects.bucket().await? else { return Ok(()) };
     for module in objects.all(&internal, MODULES).await? {
         let mut numbers =

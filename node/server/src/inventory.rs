@@ -1,14 +1,13 @@
 //! Inventories: all objects as a table in a bucket, laid out as AWS does, with their last reads and costs.
 //!
 //! ```text
-//! schedule  when, and on which node        run          one inventory, from the rows to the manifest
+//! context   what analytics needs           run          one inventory, from the rows to the manifest
 //! facts     what is known of a version     reads        when keys were read, also for other nodes
 //! columns   facts -> cells                 accesses     the access log -> cells
 //! file      cells -> Parquet or CSV        destination  files -> a bucket, and old ones out
 //! search    the same facts for one question, without files
 //! ```
 
-pub mod schedule;
 pub mod run;
 pub mod facts;
 pub mod reads;
@@ -17,6 +16,7 @@ pub mod accesses;
 pub mod file;
 pub mod destination;
 pub mod search;
+pub mod context;
 
 use std::sync::Arc;
 
@@ -28,11 +28,11 @@ use vaultaire_proto::row::inventory::{Inventory, InventoryDestination, NightlyRu
 use vaultaire_proto::{BucketId, Consistency, Operation};
 use vaultaire_router::ops::bucket_inventory::{FIELDS, PREFIX_BYTES_MAX, folder};
 
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::grpc::method::Answers;
 use crate::grpc::names::{self, BUCKETS};
 use crate::grpc::{handler, streams};
+use crate::inventory::context::AnalyticsContext;
 use crate::{admin, buckets, handlers};
 
 /// The ids of the two inventories of the whole cluster.
@@ -40,13 +40,14 @@ pub const ALL: &str = "all";
 pub const ACCESSES: &str = "accesses";
 
 handlers! {
+    context: AnalyticsContext;
     ListInventoriesRequest => list, handler::reads;
     SetClusterInventoryRequest => set, |request| Effect::on(&format!("{} {}", request.id, request.destination));
     WriteInventoriesRequest => write, |request| Effect::on(&request.bucket);
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     request: admin::ListInventoriesRequest,
 ) -> Result<admin::ListInventoriesResponse, Error> {
     let mut inventories = Vec::new();
@@ -57,7 +58,7 @@ async fn list(
 }
 
 async fn set(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     request: admin::SetClusterInventoryRequest,
 ) -> Result<admin::SetClusterInventoryResponse, Error> {
     let subject = format!("inventory {}", request.id);
@@ -75,12 +76,12 @@ async fn set(
             )));
         }
     };
-    ctx.propose_anywhere(&subject, operation).await?;
+    ctx.control.propose_anywhere(&subject, operation).await?;
     Ok(admin::SetClusterInventoryResponse {})
 }
 
 async fn of_cluster(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     request: admin::SetClusterInventoryRequest,
 ) -> Result<Inventory, Error> {
     let admin::SetClusterInventoryRequest { id, destination, is_csv, has_all_versions } = request;
@@ -94,7 +95,7 @@ async fn of_cluster(
         )));
     };
     let Bucket { name: bucket, owner, .. } =
-        names::find_bucket_with_rows(ctx, &format!("{BUCKETS}{bucket}")).await?;
+        names::find_bucket_with_rows(&ctx.proposer, &format!("{BUCKETS}{bucket}")).await?;
     // Each would remove the files of the other.
     let others = list(ctx, admin::ListInventoriesRequest::default()).await?.inventories;
     let is_other = |other: &&admin::Inventory| other.id != id || !other.bucket.is_empty();
@@ -134,10 +135,10 @@ async fn of_cluster(
 }
 
 async fn write(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<AnalyticsContext>,
     request: admin::WriteInventoriesRequest,
 ) -> Result<Answers<admin::WriteInventoriesResponse>, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let bucket = named(ctx, &request.bucket).await?;
     let mut rows = configured(ctx, bucket).await?;
     rows.retain(|row| row.bucket == bucket && row.is_enabled);
@@ -160,27 +161,33 @@ async fn write(
 }
 
 /// None for an empty name.
-pub async fn named(ctx: &AdminContext, bucket: &str) -> Result<Option<BucketId>, Error> {
+pub async fn named(ctx: &AnalyticsContext, bucket: &str) -> Result<Option<BucketId>, Error> {
     if bucket.is_empty() {
         Ok(None)
     } else {
-        Ok(Some(names::find_bucket_with_rows(ctx, bucket).await?.id))
+        Ok(Some(names::find_bucket_with_rows(&ctx.proposer, bucket).await?.id))
     }
 }
 
 /// One bucket, or all whose objects the cluster knows.
-pub async fn covered(ctx: &AdminContext, bucket: Option<BucketId>) -> Result<Vec<Bucket>, Error> {
+pub async fn covered(
+    ctx: &AnalyticsContext,
+    bucket: Option<BucketId>,
+) -> Result<Vec<Bucket>, Error> {
     let mut all = match bucket {
         Some(id) => Vec::from_iter(
             queries::bucket_by_id(ctx.proposer.catalog(), Consistency::Linearizable, id).await?,
         ),
-        None => buckets::all(ctx).await?,
+        None => buckets::all(&ctx.proposer).await?,
     };
     all.retain(|row| !row.rules.is_forwarded());
     Ok(all)
 }
 
-async fn configured(ctx: &AdminContext, bucket: Option<BucketId>) -> Result<Vec<Inventory>, Error> {
+async fn configured(
+    ctx: &AnalyticsContext,
+    bucket: Option<BucketId>,
+) -> Result<Vec<Inventory>, Error> {
     let catalog = ctx.proposer.catalog();
     match queries::knows(catalog, INVENTORY_LEVEL).await? {
         true => Ok(queries::inventories(catalog, Consistency::Linearizable, bucket).await?),
@@ -188,7 +195,7 @@ async fn configured(ctx: &AdminContext, bucket: Option<BucketId>) -> Result<Vec<
     }
 }
 
-async fn to_proto(ctx: &AdminContext, row: Inventory) -> Result<admin::Inventory, Error> {
+async fn to_proto(ctx: &AnalyticsContext, row: Inventory) -> Result<admin::Inventory, Error> {
     let source = match row.bucket {
         Some(id) => queries::bucket_by_id(ctx.proposer.catalog(), Consistency::Stale, id)
             .await?

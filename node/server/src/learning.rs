@@ -3,21 +3,17 @@
 //! as the state machine finds room in the budget. The learner's `live` does the computing; this
 //! module gathers its input and carries out the result.
 //!
-//! In reading order: `book` (prices of the cluster's tiers), `budgets` (what moves may lose), `gather` (the
-//! settings that plans follow), `blocking` (work off the runtime), `stock` (objects and their tiers), `moves`
-//! (where they went, and when), `digests` (the log, sorted by object), `models` (networks that plans keep),
-//! `planner` (all plans of a night), `nightly` (the one for the cluster's own buckets), `sends` (carries it out),
-//! `records` (why objects were moved), `renewals` (keeps restored copies), `schedule` (when to plan, and on which
-//! node), `log_files` (all that `simulate --cluster` needs). This file answers operators: how buckets use tiers,
+//! In reading order: `budgets` (what moves may lose), `stock` (objects and their tiers), `models`
+//! (networks that plans keep), `planner` (all plans of a night), `nightly` (the one for the cluster's
+//! own buckets), `sends` (carries it out), `records` (why objects were moved), `renewals` (keeps
+//! restored copies), `schedule` (when to plan), `log_files` (all that `simulate --cluster` needs),
+//! `adopted` (plans for adopted buckets).
+//!
+//! This file answers operators: how buckets use tiers,
 //! what that has saved, and why an object is where it is.
 
-pub mod book;
 pub mod budgets;
-pub mod gather;
-pub mod blocking;
 pub mod stock;
-pub mod moves;
-pub mod digests;
 pub mod models;
 pub mod planner;
 mod nightly;
@@ -26,27 +22,34 @@ pub mod records;
 pub mod renewals;
 pub mod schedule;
 pub mod log_files;
+pub mod adopted;
 
 use std::sync::Arc;
 
-use vaultaire_cluster::catalog::commands::rejected;
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::{Proposer, rejected};
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::bill::pricing::TierStep;
 use vaultaire_learner::live::quote::{Quote, quotes};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::SetTiering;
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::prices::{Book, Tier as Priced};
+use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::{Bucket, Tiering};
 use vaultaire_proto::{Consistency, ObjectKey, Operation, Rejection};
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_storage::registry::Registry;
 
-use crate::adoption::ledger::AdoptionLedger;
-use crate::grpc::context::AdminContext;
+use crate::accesses::objects::json;
+use crate::backends::sync::BackendSync;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::learning::planner::PlanOptions;
+use crate::learning::adopted::ledger::AdoptionLedger;
+use crate::learning::planner::{PlanOptions, Planner};
+use crate::pricing::{gather, month_nano_usd};
 use crate::tiers::transfer;
-use crate::{admin, adoption, functions, handlers, packs};
+use crate::{admin, functions, handlers, packs};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -55,7 +58,21 @@ const FRESH: Consistency = Consistency::Linearizable;
 /// eight months than without any limit.
 const RISK_MILLIMONTHS: u32 = 3000;
 
+/// What the calls about tiering plans need.
+#[derive(Debug)]
+pub struct PlanningContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub planner: Arc<Planner>,
+    pub registry: Arc<Registry>,
+    pub targets: Arc<BackendSelector>,
+    pub backend_sync: Arc<BackendSync>,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+}
+
 handlers! {
+    context: PlanningContext;
     GetTieringRequest => get_tiering, reads;
     SetTieringRequest => set_tiering, |request| Effect::on(&request.bucket);
     RunLearnerRequest => run, |_| Effect::on("a plan for all buckets");
@@ -63,11 +80,11 @@ handlers! {
     ExplainObjectRequest => explain, reads;
 }
 
-async fn tiering(ctx: &AdminContext, bucket: &Bucket) -> Result<Tiering, Error> {
+async fn tiering(ctx: &PlanningContext, bucket: &Bucket) -> Result<Tiering, Error> {
     gather::tiering(&ctx.planner.objects, bucket.id).await
 }
 
-async fn to_proto(ctx: &AdminContext, bucket: &Bucket) -> Result<admin::Tiering, Error> {
+async fn to_proto(ctx: &PlanningContext, bucket: &Bucket) -> Result<admin::Tiering, Error> {
     let Tiering { tiers, live, budget_nano_usd, .. } = tiering(ctx, bucket).await?;
     let risked_nano_usd = match bucket.rules.adoption {
         Some(_) => {
@@ -95,32 +112,32 @@ async fn to_proto(ctx: &AdminContext, bucket: &Bucket) -> Result<admin::Tiering,
 }
 
 async fn get_tiering(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     request: admin::GetTieringRequest,
 ) -> Result<admin::GetTieringResponse, Error> {
-    let bucket = names::find_any_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_any_bucket(&ctx.proposer, &request.bucket).await?;
     Ok(admin::GetTieringResponse { tiering: Some(to_proto(ctx, &bucket).await?) })
 }
 
 /// Returns once every shard knows the change: nothing more leaves a bucket that is only watched.
 async fn set_tiering(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     request: admin::SetTieringRequest,
 ) -> Result<admin::SetTieringResponse, Error> {
-    let bucket = names::find_any_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_any_bucket(&ctx.proposer, &request.bucket).await?;
     let former = tiering(ctx, &bucket).await?;
     let (tiers, budget_nano_usd) = match request.off {
         true => (Vec::new(), former.budget_nano_usd),
         false if bucket.rules.adoption.is_some() => {
-            adoption::tiering::wanted(ctx, &bucket, &request, &former).await?
+            adopted::tiering::wanted(ctx, &bucket, &request, &former).await?
         }
         false => {
-            ctx.refresh_targets().await?;
+            ctx.backend_sync.catch_up(&ctx.proposer).await?;
             let book = gather::bucket_book(&ctx.planner.objects, &bucket).await?;
-            let archives = transfer::archives(ctx).await?;
+            let archives = transfer::archives(&ctx.proposer).await?;
             let tiers = wanted_tiers(ctx, &bucket, &request, &former, &book, &archives)?;
             for tier in &tiers {
-                transfer::ensure_archive_allowed(ctx, &bucket, tier).await?;
+                transfer::ensure_archive_allowed(&ctx.proposer, &bucket, tier).await?;
             }
             (tiers, budget(&request, &former, &book, size_bytes(ctx, &bucket).await?)?)
         }
@@ -137,7 +154,7 @@ async fn set_tiering(
         refuse_transitions(ctx, &bucket).await?;
     }
     let set = SetTiering { bucket: bucket.id, live, tiers, budget_nano_usd };
-    ctx.propose(&format!("bucket {}", bucket.name), Operation::SetTiering(set)).await?;
+    ctx.control.propose(&format!("bucket {}", bucket.name), Operation::SetTiering(set)).await?;
     let now = tiering(ctx, &bucket).await?;
     // Shards keep what they have risked so far. The next plans distribute the rest.
     let mut shares = ctx.planner.shares(bucket.id).await?;
@@ -148,7 +165,7 @@ async fn set_tiering(
 
 /// Lifecycle rules that send objects to tiers would undo what the planner does, and the other way
 /// round.
-async fn refuse_transitions(ctx: &AdminContext, bucket: &Bucket) -> Result<(), Error> {
+async fn refuse_transitions(ctx: &PlanningContext, bucket: &Bucket) -> Result<(), Error> {
     let extras = queries::bucket_extras(ctx.proposer.catalog(), FRESH, bucket.id).await?;
     match extras.lifecycle.iter().any(|rule| rule.all_transitions().next().is_some()) {
         false => Ok(()),
@@ -162,7 +179,7 @@ async fn refuse_transitions(ctx: &AdminContext, bucket: &Bucket) -> Result<(), E
 /// The requested tiers, or those that the bucket has, or all with a price that are no archives. Each
 /// must exist, have a price, and have room for as many copies as new objects get.
 fn wanted_tiers(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     bucket: &Bucket,
     request: &admin::SetTieringRequest,
     former: &Tiering,
@@ -173,7 +190,7 @@ fn wanted_tiers(
         let names = book.tiers.iter().map(|tier| &tier.name);
         names.filter(|name| !archives.contains(name)).cloned().collect::<Vec<_>>()
     };
-    let asked = request.tiers.iter().map(|name| names::tier(ctx, name));
+    let asked = request.tiers.iter().map(|name| names::tier(&ctx.targets, name));
     let asked: Vec<String> = asked.collect::<Result<_, _>>()?;
     let mut wanted = match (asked.is_empty(), former.tiers.is_empty()) {
         (false, _) => asked,
@@ -222,7 +239,7 @@ pub fn budget(
     check_budget(request, u64::try_from(amount).unwrap_or(0))
 }
 
-async fn size_bytes(ctx: &AdminContext, bucket: &Bucket) -> Result<u64, Error> {
+async fn size_bytes(ctx: &PlanningContext, bucket: &Bucket) -> Result<u64, Error> {
     let mut size_bytes = 0_u64;
     for shard in ctx.proposer.shards() {
         let row = queries::shard_bucket(ctx.proposer.catalog(), FRESH, shard, bucket.id).await?;
@@ -242,14 +259,8 @@ fn check_budget(request: &admin::SetTieringRequest, budget: u64) -> Result<u64, 
     }
 }
 
-/// What it costs to store this many bytes in a tier for a month.
-pub fn month_nano_usd(book: &Book, tier: &Priced, size_bytes: u64) -> i64 {
-    let amount = tier.storage.0.saturating_mul(i128::from(size_bytes));
-    i64::try_from(amount / i128::from(book.gigabyte.bytes())).unwrap_or(i64::MAX)
-}
-
 async fn run(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     request: admin::RunLearnerRequest,
 ) -> Result<admin::RunLearnerResponse, Error> {
     let wanted = PlanOptions { compare: request.compare, all: true, until_s: None };
@@ -258,11 +269,11 @@ async fn run(
     // second one beside it.
     let planned = tokio::spawn(async move { planner.run(now, wanted).await }).await;
     let savings = planned.map_err(|error| Error::engine("the tiering planner", error))??;
-    Ok(admin::RunLearnerResponse { savings_json: to_text(&planner::json(&savings)?) })
+    Ok(admin::RunLearnerResponse { savings_json: to_text(&json(&savings)?) })
 }
 
 async fn savings(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     _: admin::GetSavingsRequest,
 ) -> Result<admin::GetSavingsResponse, Error> {
     let found = ctx.planner.savings().await?;
@@ -273,7 +284,7 @@ async fn savings(
                 .to_owned(),
         )
     })?;
-    Ok(admin::GetSavingsResponse { savings_json: to_text(&planner::json(&found)?) })
+    Ok(admin::GetSavingsResponse { savings_json: to_text(&json(&found)?) })
 }
 
 fn to_text(bytes: &[u8]) -> String {
@@ -281,14 +292,14 @@ fn to_text(bytes: &[u8]) -> String {
 }
 
 async fn explain(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     request: admin::ExplainObjectRequest,
 ) -> Result<admin::ExplainObjectResponse, Error> {
-    let bucket = names::find_any_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_any_bucket(&ctx.proposer, &request.bucket).await?;
     let key =
         ObjectKey::parse(&request.key).map_err(|invalid| Error::Usage(invalid.to_string()))?;
     if bucket.rules.is_forwarded() {
-        return adoption::tiering::explain(ctx, bucket, key.as_str()).await;
+        return adopted::tiering::explain(ctx, bucket, key.as_str()).await;
     }
     let catalog = ctx.proposer.catalog();
     let found = queries::version(catalog, FRESH, bucket.id, key.clone(), None).await?;
@@ -296,7 +307,7 @@ async fn explain(
         return Err(rejected(&format!("s3://{}/{key}", bucket.name), Rejection::NoSuchKey));
     };
     if version.is_original() {
-        return Ok(adoption::owning::explain(&version));
+        return Ok(adopted::status::explain_original(&version));
     }
     let rows = queries::backends(catalog, FRESH).await?;
     let blobs = crate::tiers::mover::version_move::blobs_of(version.clone());

@@ -4,32 +4,45 @@
 pub mod worker;
 pub mod scan;
 
+use std::sync::Arc;
+
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_router::ops::bucket_lifecycle;
+use vaultaire_router::targets::BackendSelector;
 
-use crate::grpc::context::AdminContext;
+use crate::accesses::objects::InternalBucket;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::learning::{self, gather};
 use crate::lifecycle::scan::{Amount, Preview, TieredRules};
-use crate::{admin, handlers};
+use crate::pricing::gather;
+use crate::{admin, handlers, pricing};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
+/// What previews of lifecycle rules need.
+#[derive(Debug)]
+pub struct LifecycleContext {
+    pub proposer: Proposer,
+    pub targets: Arc<BackendSelector>,
+    pub objects: InternalBucket,
+}
+
 handlers! {
+    context: LifecycleContext;
     PreviewLifecycleRequest => preview, reads;
     ConfirmLifecycleRequest => confirm, |request| Effect::on(&request.bucket);
 }
 
 async fn preview(
-    ctx: &AdminContext,
+    ctx: &LifecycleContext,
     request: admin::PreviewLifecycleRequest,
 ) -> Result<admin::PreviewLifecycleResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let catalog = ctx.proposer.catalog();
     let rules = match request.rules_xml.as_str() {
         "" => {
@@ -57,10 +70,10 @@ async fn preview(
 
 /// Lets rules be carried out that would remove much at once.
 async fn confirm(
-    ctx: &AdminContext,
+    ctx: &LifecycleContext,
     request: admin::ConfirmLifecycleRequest,
 ) -> Result<admin::ConfirmLifecycleResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     match bucket.rules.lifecycle {
         LifecycleState::Absent => return Err(no_rules(&bucket)),
         LifecycleState::Active => {}
@@ -79,11 +92,11 @@ fn no_rules(bucket: &Bucket) -> Error {
 }
 
 /// What the removed bytes cost in a month, with all copies. None: the cluster has no prices.
-async fn month_nano_usd(ctx: &AdminContext, bucket: &Bucket, preview: &Preview) -> Option<i64> {
-    let book = gather::bucket_book(&ctx.planner.objects, bucket).await.ok()?;
+async fn month_nano_usd(ctx: &LifecycleContext, bucket: &Bucket, preview: &Preview) -> Option<i64> {
+    let book = gather::bucket_book(&ctx.objects, bucket).await.ok()?;
     let costs = preview.by_tier.iter().map(|(name, size_bytes)| {
         let tier = book.tier(name).and_then(|place| book.tiers.get(place));
-        learning::month_nano_usd(&book, tier.unwrap_or(book.hot_tier()), *size_bytes)
+        pricing::month_nano_usd(&book, tier.unwrap_or(book.hot_tier()), *size_bytes)
     });
     Some(costs.fold(0, i64::saturating_add))
 }

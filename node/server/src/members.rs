@@ -1,19 +1,24 @@
 //! Who belongs to the cluster. Changes are rows: `membership` carries them out, and `fences` keep out
-//! those that were removed. `leaders` spreads the groups over the voters, and `info` shows the
-//! `node_reports`.
+//! those that were removed. `leaders` spreads the groups over the voters, and `node_reports`
+//! asks nodes for their state.
 
 pub mod membership;
 pub mod fences;
 pub mod leaders;
-pub mod info;
 pub mod node_reports;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures::future::join_all;
-use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id};
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::{Proposer, accepted, rejected, request_id};
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::about::NodeReporter;
+use vaultaire_cluster::peer::authority::Authority;
+use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::peer::token::{self, Token};
+use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::members::FollowerProgress;
 use vaultaire_cluster::raft::purge;
 use vaultaire_proto::catalog::queries;
@@ -23,8 +28,9 @@ use vaultaire_proto::state::member;
 use vaultaire_proto::wire::v1::DescribeResponse;
 use vaultaire_proto::{Consistency, GroupId, NodeId, Operation, Rejection, Response};
 
-use crate::backends::retirement::{DiskRemoval, give_up_disks};
-use crate::grpc::context::AdminContext;
+use crate::decommission::DecommissionContext;
+use crate::decommission::retirement::{DiskRemoval, give_up_disks};
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
 use crate::members::node_reports::ask_one;
@@ -35,7 +41,24 @@ const HOUR_MS: u64 = 60 * 60 * 1000;
 /// A token that is valid for longer would be as dangerous as a password.
 const TOKEN_VALID_MAX_MS: u64 = 7 * 24 * HOUR_MS;
 
+/// What the calls about nodes need.
+#[derive(Debug)]
+pub struct MembersContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub groups: Arc<Groups>,
+    /// `None` without a `[peer]` section.
+    pub authority: Option<Authority>,
+    pub node: NodeId,
+    pub pool: Arc<PeerPool>,
+    pub about: Arc<NodeReporter>,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+    pub decommission: Arc<DecommissionContext>,
+}
+
 handlers! {
+    context: MembersContext;
     ListMembersRequest => list, reads;
     CreateJoinTokenRequest => invite, |_| Effect::on("a node to come");
     SetRoleRequest => set_role, |request| Effect::on(&request.name).with_id(&request.request_id);
@@ -46,7 +69,7 @@ handlers! {
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     _: admin::ListMembersRequest,
 ) -> Result<admin::ListMembersResponse, Error> {
     // Needs no quorum, since operators look here when there is none.
@@ -75,7 +98,7 @@ pub fn phase_of(row: &NodeRow) -> admin::MemberPhase {
 }
 
 async fn invite(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     request: admin::CreateJoinTokenRequest,
 ) -> Result<admin::CreateJoinTokenResponse, Error> {
     let Some(authority) = &ctx.authority else {
@@ -94,13 +117,13 @@ async fn invite(
         true => MemberChange::InviteMany { hash, expires_at },
         false => MemberChange::Invite { hash, expires_at },
     });
-    ctx.ensure_supported(&operation).await?;
+    ctx.control.ensure_supported(&operation).await?;
     ctx.proposer.commit_accepted("a join token", GroupId::CONTROL, operation).await?;
     Ok(admin::CreateJoinTokenResponse { token: token.text(), expires_at_ms: expires_at.0 })
 }
 
 async fn set_role(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     request: admin::SetRoleRequest,
 ) -> Result<admin::SetRoleResponse, Error> {
     let node = named(&request.name)?;
@@ -129,7 +152,7 @@ async fn set_role(
 }
 
 async fn remove(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     request: admin::RemoveMemberRequest,
 ) -> Result<admin::RemoveMemberResponse, Error> {
     let node = named(&request.name)?;
@@ -139,7 +162,7 @@ async fn remove(
         true => DiskRemoval::Lost { accepted_losses: request.accepted_losses },
         false => DiskRemoval::Empty,
     };
-    give_up_disks(ctx, node, disks, request.validate_only).await?;
+    give_up_disks(&ctx.decommission, node, disks, request.validate_only).await?;
     let row = match request.validate_only {
         true => known(ctx, node).await?,
         false => change(ctx, "RemoveMember", node, id, MemberChange::Remove { node }).await?,
@@ -150,10 +173,10 @@ async fn remove(
 }
 
 async fn transfer_leader(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     request: admin::TransferLeaderRequest,
 ) -> Result<admin::TransferLeaderResponse, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let nodes = queries::nodes(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     let (voters, _) = member::wanted_members(&nodes);
     let candidates: BTreeSet<u64> = match request.name.is_empty() {
@@ -178,10 +201,10 @@ async fn transfer_leader(
 }
 
 async fn take_snapshot(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     _: admin::TakeSnapshotRequest,
 ) -> Result<admin::TakeSnapshotResponse, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let mut durable_indexes = Vec::new();
     for replica in ctx.groups.replicas() {
         durable_indexes.push(purge::shorten(replica).await?);
@@ -203,7 +226,7 @@ struct MembershipView {
 }
 
 impl MembershipView {
-    fn of(ctx: &AdminContext) -> Self {
+    fn of(ctx: &MembersContext) -> Self {
         let mut leads: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
         let mut followers: BTreeMap<u64, FollowerProgress> = BTreeMap::new();
         for replica in ctx.groups.replicas() {
@@ -238,7 +261,7 @@ impl MembershipView {
 }
 
 /// The row of a node that was not removed.
-pub async fn known(ctx: &AdminContext, node: NodeId) -> Result<NodeRow, Error> {
+pub async fn known(ctx: &MembersContext, node: NodeId) -> Result<NodeRow, Error> {
     let nodes = queries::nodes(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     let row = nodes.into_iter().find(|row| row.id == node && row.phase != NodePhase::Removed);
     row.ok_or_else(|| rejected(&format!("node {node}"), Rejection::NoSuchNode))
@@ -246,7 +269,7 @@ pub async fn known(ctx: &AdminContext, node: NodeId) -> Result<NodeRow, Error> {
 
 /// Commits a change, under a request id that is derived from the caller's `id`.
 pub async fn change(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     call: &str,
     node: NodeId,
     id: &str,
@@ -263,7 +286,7 @@ pub async fn change(
 }
 
 /// Fails unless a majority of the voters that would remain can be reached.
-pub async fn ensure_quorum_without(ctx: &AdminContext, without: NodeId) -> Result<(), Error> {
+pub async fn ensure_quorum_without(ctx: &MembersContext, without: NodeId) -> Result<(), Error> {
     let nodes = queries::nodes(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     let left: Vec<NodeId> =
         member::wanted_members(&nodes).0.into_iter().filter(|node| *node != without).collect();

@@ -1,8 +1,9 @@
-//! Logs, metrics and health, for those who watch a node. Nothing here changes anything.
+//! Logs and health, for those who watch a node. This module belongs to the top layer, because it
+//! reports on every feature.
 
 pub mod telemetry;
-pub mod metrics;
 pub mod readiness;
 pub mod maintenance;
 pub mod http;
 pub mod status;
+pub mod info;

@@ -11,11 +11,11 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, BackendState, NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::{BackendId, Consistency, NodeId, Rejection};
 
-use crate::backends::labels::short_backend;
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::reads;
+use crate::grpc::labels::short_backend;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
+use crate::members::MembersContext;
 use crate::members::node_reports::behind;
 use crate::{admin, handlers};
 
@@ -31,6 +31,7 @@ const FAILURES_MAX: u32 = 120;
 const UPDATES_MAX: usize = 1;
 
 handlers! {
+    context: MembersContext;
     ListOperationsRequest => list, reads;
     GetOperationRequest => get_named, reads;
     WatchOperationRequest => watch, reads;
@@ -61,7 +62,7 @@ impl Subject {
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     _: admin::ListOperationsRequest,
 ) -> Result<admin::ListOperationsResponse, Error> {
     let mut operations = Vec::new();
@@ -78,7 +79,7 @@ async fn list(
     Ok(admin::ListOperationsResponse { operations })
 }
 
-async fn get(ctx: &AdminContext, subject: Subject) -> Result<admin::Operation, Error> {
+async fn get(ctx: &MembersContext, subject: Subject) -> Result<admin::Operation, Error> {
     match subject {
         Subject::Node(node) => {
             let nodes = queries::nodes(ctx.proposer.catalog(), FRESH).await?;
@@ -106,7 +107,7 @@ fn node_kind(row: &NodeRow) -> Option<admin::OperationKind> {
     }
 }
 
-async fn node_operation(ctx: &AdminContext, row: &NodeRow) -> admin::Operation {
+async fn node_operation(ctx: &MembersContext, row: &NodeRow) -> admin::Operation {
     let kind = node_kind(row);
     let left = match kind {
         Some(_) if row.role != NodeRole::Gateway => behind(ctx, row.id).await,
@@ -132,7 +133,7 @@ fn backend_kind(row: &BackendRow) -> Option<admin::OperationKind> {
 }
 
 async fn backend_operation(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     row: &BackendRow,
     all: &[BackendRow],
 ) -> Result<admin::Operation, Error> {
@@ -159,7 +160,7 @@ async fn backend_operation(
 
 /// Streams the state of an operation until it is done, the caller leaves, or this node stops.
 async fn watch(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<MembersContext>,
     request: admin::WatchOperationRequest,
 ) -> Result<Answers<admin::Operation>, Error> {
     let subject = Subject::parse(&request.name)?;
@@ -172,7 +173,7 @@ async fn watch(
 }
 
 async fn send_updates(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     subject: Subject,
     mut last: admin::Operation,
     updates: &mpsc::Sender<Result<admin::Operation, Error>>,
@@ -198,7 +199,7 @@ async fn send_updates(
 }
 
 async fn get_named(
-    ctx: &AdminContext,
+    ctx: &MembersContext,
     request: admin::GetOperationRequest,
 ) -> Result<admin::Operation, Error> {
     get(ctx, Subject::parse(&request.name)?).await

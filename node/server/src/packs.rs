@@ -12,7 +12,9 @@ mod spill;
 mod tests;
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
@@ -23,7 +25,8 @@ use vaultaire_proto::row::{BlobRow, BlobState, Tier};
 use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_router::targets::BackendSelector;
 
-use crate::grpc::context::AdminContext;
+use crate::backends::sync::BackendSync;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
 use crate::{admin, buckets, handlers};
@@ -32,7 +35,17 @@ use crate::{admin, buckets, handlers};
 /// neighbours dear.
 const CLASSES_WITHOUT_PACKS: [&str; 2] = ["Archive", "INTELLIGENT_TIERING"];
 
+/// What the calls about packs need.
+#[derive(Debug)]
+pub struct PacksContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub targets: Arc<BackendSelector>,
+    pub backend_sync: Arc<BackendSync>,
+}
+
 handlers! {
+    context: PacksContext;
     GetPackingRequest => get, reads;
     SetPackingRequest => set, |request| Effect::on(&request.bucket);
 }
@@ -67,11 +80,11 @@ impl PackTiers {
 }
 
 async fn get(
-    ctx: &AdminContext,
+    ctx: &PacksContext,
     request: admin::GetPackingRequest,
 ) -> Result<admin::GetPackingResponse, Error> {
-    let packing = names::find_bucket(ctx, &request.bucket).await?.rules.packing;
-    ctx.refresh_targets().await?;
+    let packing = names::find_bucket(&ctx.proposer, &request.bucket).await?.rules.packing;
+    ctx.backend_sync.catch_up(&ctx.proposer).await?;
     let tiers = PackTiers::read(ctx.proposer.catalog(), &ctx.targets).await?;
     Ok(admin::GetPackingResponse {
         packs: packing.since.is_some(),
@@ -81,18 +94,22 @@ async fn get(
 }
 
 async fn set(
-    ctx: &AdminContext,
+    ctx: &PacksContext,
     request: admin::SetPackingRequest,
 ) -> Result<admin::SetPackingResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let former = bucket.rules.packing;
     let erase_within_ms = request.erase_within_ms.or(former.erase_within_ms).filter(|ms| *ms > 0);
     // The ledger takes all later moves to be packed, which those to archives were not.
     let opens_archives = former.erase_within_ms.is_some() && erase_within_ms.is_none();
     let since = former.since.filter(|_| !opens_archives).unwrap_or(ctx.proposer.clock().now());
     let since = request.packs.unwrap_or(former.since.is_some()).then_some(since);
-    buckets::change(ctx, &bucket, BucketChange::Packing(Packing { since, erase_within_ms }))
-        .await?;
+    buckets::change(
+        &ctx.control,
+        &bucket,
+        BucketChange::Packing(Packing { since, erase_within_ms }),
+    )
+    .await?;
     Ok(admin::SetPackingResponse {})
 }
 

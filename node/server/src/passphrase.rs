@@ -75,3 +75,8 @@ pub fn check(passphrase: &Secret, at_stake: &str) -> Result<(), Error> {
         ))),
     }
 }
+
+/// Refuses a backup's passphrase that can be guessed.
+pub fn check_for_backup(passphrase: &Secret) -> Result<(), Error> {
+    check(passphrase, "a backup contains all keys of the cluster")
+}

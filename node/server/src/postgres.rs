@@ -22,12 +22,12 @@ use vaultaire_proto::row::inventory::Database;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{Consistency, Operation, Rejection, TimeMs};
 
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
+use crate::inventory::context::AnalyticsContext;
 use crate::postgres::connection::Connection;
-use crate::{admin, buckets, handlers, inventory, outside, webhooks};
+use crate::{admin, buckets, handlers, inventory, outbox, outside};
 
 const PASSWORD_BYTES_MAX: usize = 4096;
 
@@ -42,6 +42,7 @@ const FOLLOWED: [&str; 6] = [
 ];
 
 handlers! {
+    context: AnalyticsContext;
     ListDatabasesRequest => list, reads;
     PutDatabaseRequest => put, |request| Effect::on(&request.name);
     FollowBucketRequest => follow, |request| Effect::on(&format!("{} {}", request.name, request.bucket));
@@ -50,7 +51,7 @@ handlers! {
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     _: admin::ListDatabasesRequest,
 ) -> Result<admin::ListDatabasesResponse, Error> {
     let mut databases = Vec::new();
@@ -59,7 +60,7 @@ async fn list(
     {
         let Some(Database { load, problem, .. }) = database else { continue };
         let ((outbox, _), buckets) =
-            (webhooks::backlog(ctx, &name).await?, followed(ctx, &name).await?);
+            (outbox::backlog(&ctx.proposer, &name).await?, followed(ctx, &name).await?);
         // The node that has noted it may be gone.
         let problem = if outbox.waiting > 0 { problem } else { String::new() };
         databases.push(admin::Database {
@@ -75,9 +76,9 @@ async fn list(
     Ok(admin::ListDatabasesResponse { databases })
 }
 
-async fn followed(ctx: &AdminContext, name: &str) -> Result<Vec<String>, Error> {
+async fn followed(ctx: &AnalyticsContext, name: &str) -> Result<Vec<String>, Error> {
     let mut followed = Vec::new();
-    for bucket in buckets::all(ctx).await? {
+    for bucket in buckets::all(&ctx.proposer).await? {
         let extras = queries::bucket_extras(ctx.proposer.catalog(), Consistency::Stale, bucket.id);
         if bucket.rules.has_reports && extras.await?.events.iter().any(|rule| rule.webhook == name)
         {
@@ -88,11 +89,11 @@ async fn followed(ctx: &AdminContext, name: &str) -> Result<Vec<String>, Error> 
 }
 
 async fn put(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     request: admin::PutDatabaseRequest,
 ) -> Result<admin::PutDatabaseResponse, Error> {
     let admin::PutDatabaseRequest { name, url, password, authority } = request;
-    webhooks::check_name("database", &name)?;
+    outbox::check_name("database", &name)?;
     outside::check_authority(&authority)?;
     if password.len() > PASSWORD_BYTES_MAX {
         return Err(Error::Usage(format!("the password has more than {PASSWORD_BYTES_MAX} bytes")));
@@ -107,19 +108,21 @@ async fn put(
         database: Some(Database { authority, ..Database::default() }),
     };
     let put = Operation::PutWebhook(row.clone());
-    ctx.ensure_supported(&put).await?;
+    ctx.control.ensure_supported(&put).await?;
     Connection::open(ctx, &row).await?.make_tables().await?;
-    ctx.propose_anywhere(&subject, put).await?;
+    ctx.control.propose_anywhere(&subject, put).await?;
     Ok(admin::PutDatabaseResponse {})
 }
 
 async fn follow(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     request: admin::FollowBucketRequest,
 ) -> Result<admin::FollowBucketResponse, Error> {
-    ctx.ensure_groups()?;
-    let (webhook, bucket) =
-        (find(ctx, &request.name).await?.name, names::find_bucket(ctx, &request.bucket).await?);
+    ctx.control.ensure_groups()?;
+    let (webhook, bucket) = (
+        find(ctx, &request.name).await?.name,
+        names::find_bucket(&ctx.proposer, &request.bucket).await?,
+    );
     let rule = (!request.ends).then(|| EventRule {
         id: format!("postgresql-{webhook}"),
         arn: format!("arn:vaultaire:sqs::{webhook}:postgresql"),
@@ -132,17 +135,17 @@ async fn follow(
         change: BucketChange::Subscribe { webhook, rule },
     };
     let changed = buckets::expect_bucket(
-        ctx.propose_anywhere(&format!("bucket {}", bucket.name), change).await?,
+        ctx.control.propose_anywhere(&format!("bucket {}", bucket.name), change).await?,
     )?;
     settle_bucket(ctx.proposer.catalog(), changed).await?;
     Ok(admin::FollowBucketResponse {})
 }
 
 async fn load_now(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<AnalyticsContext>,
     request: admin::LoadDatabaseRequest,
 ) -> Result<Answers<admin::LoadDatabaseResponse>, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let (row, bucket) =
         (find(ctx, &request.name).await?, inventory::named(ctx, &request.bucket).await?);
     let (stop, ctx) = (&ctx.stop, Arc::clone(ctx));
@@ -161,11 +164,12 @@ async fn load_now(
 }
 
 async fn delete(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     request: admin::DeleteDatabaseRequest,
 ) -> Result<admin::DeleteDatabaseResponse, Error> {
     let name = find(ctx, &request.name).await?.name;
     match ctx
+        .control
         .propose_anywhere(
             &format!("database {name}"),
             Operation::DeleteWebhook { name: name.clone() },
@@ -181,7 +185,7 @@ async fn delete(
     }
 }
 
-async fn find(ctx: &AdminContext, name: &str) -> Result<Webhook, Error> {
+async fn find(ctx: &AnalyticsContext, name: &str) -> Result<Webhook, Error> {
     let rows = queries::webhooks(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     let found = rows.into_iter().find(|row| row.name == name && row.database.is_some());
     found.ok_or_else(|| {

@@ -13,7 +13,7 @@ use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketName, Catalog, Consistency, Operation, UserId};
 
 use crate::admin::{self, GetQuotaRequest, GetQuotaResponse, SetQuotaRequest, SetQuotaResponse};
-use crate::grpc::context::AdminContext;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
 use crate::handlers;
@@ -21,16 +21,17 @@ use crate::handlers;
 const FRESH: Consistency = Consistency::Linearizable;
 
 handlers! {
+    context: ControlPlane;
     GetQuotaRequest => get, reads;
     SetQuotaRequest => set, |request| Effect::on(&request.name);
 }
 
-async fn get(ctx: &AdminContext, request: GetQuotaRequest) -> Result<GetQuotaResponse, Error> {
+async fn get(ctx: &ControlPlane, request: GetQuotaRequest) -> Result<GetQuotaResponse, Error> {
     let owner = owner(ctx, &request.name).await?;
     Ok(GetQuotaResponse { quota: Some(to_proto(ctx, &request.name, &owner).await?) })
 }
 
-async fn set(ctx: &AdminContext, request: SetQuotaRequest) -> Result<SetQuotaResponse, Error> {
+async fn set(ctx: &ControlPlane, request: SetQuotaRequest) -> Result<SetQuotaResponse, Error> {
     let owner = owner(ctx, &request.name).await?;
     let quota = Quota { size_bytes: request.size_bytes_max, objects: request.objects_max };
     replace(ctx, &owner, quota).await?;
@@ -38,15 +39,15 @@ async fn set(ctx: &AdminContext, request: SetQuotaRequest) -> Result<SetQuotaRes
     Ok(SetQuotaResponse { quota: Some(quota) })
 }
 
-async fn owner(ctx: &AdminContext, name: &str) -> Result<QuotaOwner, Error> {
+async fn owner(ctx: &ControlPlane, name: &str) -> Result<QuotaOwner, Error> {
     match name.starts_with(names::USERS) {
-        true => Ok(QuotaOwner::User(names::find_user(ctx, name).await?)),
-        false => Ok(QuotaOwner::Bucket(names::find_bucket(ctx, name).await?)),
+        true => Ok(QuotaOwner::User(names::find_user(&ctx.proposer, name).await?)),
+        false => Ok(QuotaOwner::Bucket(names::find_bucket(&ctx.proposer, name).await?)),
     }
 }
 
 async fn to_proto(
-    ctx: &AdminContext,
+    ctx: &ControlPlane,
     name: &str,
     owner: &QuotaOwner,
 ) -> Result<admin::Quota, Error> {
@@ -139,7 +140,7 @@ pub async fn read(catalog: &dyn Catalog, owner: &QuotaOwner) -> Result<(Quota, U
 }
 
 /// Replaces a quota. Returns once every shard has its share of it.
-pub async fn replace(ctx: &AdminContext, owner: &QuotaOwner, quota: Quota) -> Result<(), Error> {
+pub async fn replace(ctx: &ControlPlane, owner: &QuotaOwner, quota: Quota) -> Result<(), Error> {
     let catalog = ctx.proposer.catalog();
     match owner {
         QuotaOwner::Bucket(bucket) => {

@@ -15,30 +15,54 @@ pub mod salvage;
 pub mod generations;
 pub mod marks;
 
+use std::sync::Arc;
+
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
+use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::salvage::Salvager;
+use vaultaire_storage::registry::Registry;
 
-use crate::grpc::context::AdminContext;
+use crate::backends::sync::BackendSync;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::Effect;
 use crate::verify::tally::Tally;
-use crate::verify::{Event, Options, Verifier};
+use crate::verify::{Event, Options, Verifier, VerifyContext};
 use crate::{admin, handlers};
 
 /// How many findings may wait to be read.
 const EVENTS_MAX: usize = 64;
 
+/// What reconciling and salvaging need.
+#[derive(Debug)]
+pub struct RecoveryContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub registry: Arc<Registry>,
+    pub backend_sync: Arc<BackendSync>,
+    /// Decrypts the names in the labels of blobs.
+    pub keys: Arc<KeyRing>,
+    pub salvager: Salvager,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+    pub verify: Arc<VerifyContext>,
+}
+
 handlers! {
+    context: RecoveryContext;
     LetUnknownGoRequest => let_unknown_go, |_| Effect::on("deletions");
 }
 
 /// Lets deletions begin after a recovery, once sweeps can find all that no row knows.
 async fn let_unknown_go(
-    ctx: &AdminContext,
+    ctx: &RecoveryContext,
     request: admin::LetUnknownGoRequest,
 ) -> Result<admin::LetUnknownGoResponse, Error> {
-    ctx.ensure_groups()?;
-    ctx.refresh_targets().await?;
+    ctx.control.ensure_groups()?;
+    ctx.backend_sync.catch_up(&ctx.proposer).await?;
 
     // The server examines every blob itself: the caller's list may be outdated, or may not exist.
     let options = Options { reads_clouds: request.read_clouds, ..Options::default() };
@@ -47,18 +71,18 @@ async fn let_unknown_go(
     let options = Options { adopts: true, ..Options::default() };
     // Nobody waits for single findings here.
     let (events, mut ignored) = mpsc::channel(EVENTS_MAX);
-    let adopted = Verifier::of_admin(ctx, options, events).adopt_epochs();
+    let adopted = Verifier::of_admin(&ctx.verify, options, events).adopt_epochs();
     let (adopted, ()) = tokio::join!(adopted, async { while ignored.recv().await.is_some() {} });
     adopted?;
-    ctx.propose("deletions", Operation::LetUnknownGo).await?;
+    ctx.control.propose("deletions", Operation::LetUnknownGo).await?;
     Ok(admin::LetUnknownGoResponse {})
 }
 
 /// Relinks the blobs that have moved, and counts the other findings.
-async fn reconcile(ctx: &AdminContext, options: Options) -> Result<Tally, Error> {
+async fn reconcile(ctx: &RecoveryContext, options: Options) -> Result<Tally, Error> {
     let options = Options { unswept: true, reunites: true, ..options };
     let (events, mut received) = mpsc::channel(EVENTS_MAX);
-    let checking = Verifier::of_admin(ctx, options, events).run();
+    let checking = Verifier::of_admin(&ctx.verify, options, events).run();
 
     let counting = async {
         let mut tally = Tally::default();

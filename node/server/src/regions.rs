@@ -2,8 +2,8 @@
 //!
 //! Operators set `remotes` and `rules`. `apply` then writes a row for each version that is to go, and the
 //! `sender` on each shard's leader runs a `shipment` for each remote: its `board` says which rows are next,
-//! and a `transfer` sends one. `homecoming` decides when clients may return after an absence, and `holders`
-//! finds bytes there that are lost here.
+//! and a `transfer` sends one. `homecoming` decides when clients may return after an absence. The clients
+//! for remotes are in `region_clients`.
 
 pub mod remotes;
 pub mod rules;
@@ -14,136 +14,36 @@ pub mod sender;
 pub mod shipment;
 pub mod board;
 pub mod transfer;
-pub mod pace;
 pub mod newest;
 
 pub mod status;
 pub mod compare;
 pub mod homecoming;
-pub mod holders;
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-use vaultaire_cluster::catalog::commands::rejected;
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Sealer;
-use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::FarBucket;
-use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::{BucketId, BucketName, Catalog, CatalogError, Consistency, Rejection};
-use vaultaire_storage::region::Region;
-use vaultaire_storage::region::client::RegionClient;
-use vaultaire_storage::region::foreign::ForeignStore;
+use vaultaire_router::reader::ObjectReader;
 
-/// Makes the client for a remote.
-pub type Connect = Box<dyn Fn(&Remote) -> Result<Arc<dyn Region>, Error> + Send + Sync>;
+use crate::accesses::objects::InternalBucket;
+use crate::grpc::control::ControlPlane;
+use crate::region_clients::RegionClients;
 
-/// The clients for remotes, which keep their connections.
-pub struct RegionClients {
-    catalog: Arc<dyn Catalog>,
-    connect: Connect,
-    known: Mutex<BTreeMap<String, KnownRemote>>,
-}
-
-/// A client, with the row that it was made from.
-type KnownRemote = (Remote, Arc<dyn Region>);
-
-impl Debug for RegionClients {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_list().entries(self.known.lock().keys()).finish()
-    }
-}
-
-impl RegionClients {
-    pub fn new(catalog: Arc<dyn Catalog>, connect: Connect) -> Self {
-        Self { catalog, connect, known: Mutex::default() }
-    }
-
-    /// Clients that reach the S3 ports of remotes.
-    pub fn over_s3(catalog: Arc<dyn Catalog>, sealer: Arc<Sealer>) -> Self {
-        let cluster = catalog.cluster().cluster;
-        let connect = move |remote: &Remote| {
-            let secret = sealer.unseal_remote_secret(&remote.name, &remote.sealed_secret)?;
-            let unfit =
-                |error| Error::Usage(format!("remote {} cannot be used: {error}", remote.name));
-            let region: Arc<dyn Region> = match &remote.foreign_region {
-                Some(region) => {
-                    Arc::new(ForeignStore::new(remote, region, secret.expose()).map_err(unfit)?)
-                }
-                None => {
-                    Arc::new(RegionClient::new(cluster, remote, secret.expose()).map_err(unfit)?)
-                }
-            };
-            Ok(region)
-        };
-        Self::new(catalog, Box::new(connect))
-    }
-
-    /// A client that is not kept, for a remote that may not be stored.
-    pub fn connect(&self, remote: &Remote) -> Result<Arc<dyn Region>, Error> {
-        (self.connect)(remote)
-    }
-
-    pub fn of(&self, remote: &Remote) -> Result<Arc<dyn Region>, Error> {
-        let mut known = self.known.lock();
-        if let Some((_, region)) = known.get(&remote.name).filter(|(row, _)| row == remote) {
-            return Ok(Arc::clone(region));
-        }
-        let region = self.connect(remote)?;
-        known.insert(remote.name.clone(), (remote.clone(), Arc::clone(&region)));
-        Ok(region)
-    }
-
-    pub async fn named(&self, name: &str) -> Result<Arc<dyn Region>, Error> {
-        self.of(&find(&*self.catalog, name).await?)
-    }
-}
-
-/// All remotes. There are none until every node knows of them.
-pub async fn all(
-    catalog: &dyn Catalog,
-    consistency: Consistency,
-) -> Result<Vec<Remote>, CatalogError> {
-    match queries::knows_regions(catalog, consistency).await? {
-        true => queries::remotes(catalog, Consistency::Stale).await,
-        false => Ok(Vec::new()),
-    }
-}
-
-/// Whether this cluster sends to another region, or has heard from one.
-pub async fn takes_part(catalog: &dyn Catalog) -> Result<bool, CatalogError> {
-    let stale = Consistency::Stale;
-    Ok(queries::knows_regions(catalog, stale).await?
-        && !(queries::remotes(catalog, stale).await?.is_empty()
-            && queries::mark_notes(catalog, stale).await?.is_empty()))
-}
-
-/// The error for an unknown remote names those that exist.
-pub async fn find(catalog: &dyn Catalog, name: &str) -> Result<Remote, Error> {
-    let all = all(catalog, Consistency::Linearizable).await?;
-    all.iter().find(|remote| remote.name == name).cloned().ok_or_else(|| {
-        let names: Vec<&str> = all.iter().map(|remote| remote.name.as_str()).collect();
-        Error::Usage(match names.is_empty() {
-            true => format!(
-                "no remote is named `{name}`; an operator adds one with `vaultaire remote set`"
-            ),
-            false => format!("no remote is named `{name}`; there are: {}", names.join(", ")),
-        })
-    })
-}
-
-/// The destination of a bucket, which must have an owner of the same name.
-pub async fn far_bucket(
-    catalog: &dyn Catalog,
-    bucket: BucketId,
-    name: BucketName,
-) -> Result<FarBucket, Error> {
-    let missing = |rejection| rejected(&format!("bucket {bucket}"), rejection);
-    let row = queries::bucket_by_id(catalog, Consistency::Stale, bucket).await?;
-    let owner = row.ok_or_else(|| missing(Rejection::NoSuchBucket))?.owner;
-    let user = queries::user(catalog, Consistency::Stale, owner).await?;
-    Ok(FarBucket { name, owner: user.ok_or_else(|| missing(Rejection::NoSuchUser))?.name })
+/// What the calls about remotes and replication rules need.
+#[derive(Debug)]
+pub struct ReplicationContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub sealer: Arc<Sealer>,
+    pub regions: Arc<RegionClients>,
+    pub reader: ObjectReader,
+    pub objects: InternalBucket,
+    /// The certificate authority of the S3 port, if this node has made its own.
+    pub ca_file: Option<PathBuf>,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
 }

@@ -40,13 +40,13 @@ use vaultaire_proto::{
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::encryption::ring::KeyRing;
 
+use crate::data::DataContext;
 use crate::packs::compaction::Compactor;
-use crate::regions::RegionClients;
-use crate::regions::holders::Rests;
+use crate::region_clients::RegionClients;
+use crate::region_clients::holders::Rests;
 use crate::repair::blob_repair::{BackendStates, BlobRepair, RepairOutcome};
 use crate::repair::damaged::DamagedCopyQueue;
 use crate::repair::fetch::Fetcher;
-use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
@@ -130,7 +130,7 @@ impl Repairer {
     }
 
     /// Repairs one page of every walk, and what was reported as damaged.
-    pub async fn step(&mut self, context: &WorkerContext) {
+    pub async fn step(&mut self, context: &DataContext) {
         self.damaged.step(context, &self.throttle, self.fetcher.as_ref()).await;
         let out = context.targets.out();
         // One that is back can take the copies that new objects lack.
@@ -162,7 +162,7 @@ impl Repairer {
         }
     }
 
-    async fn repair_shard(&mut self, context: &WorkerContext, shard: GroupId) -> Result<(), Error> {
+    async fn repair_shard(&mut self, context: &DataContext, shard: GroupId) -> Result<(), Error> {
         let catalog = context.proposer.catalog();
         let rows = queries::shard_backends(catalog, Consistency::Stale, shard).await?;
         let states = backend_states(&rows);
@@ -192,7 +192,7 @@ impl Repairer {
 
     async fn repair_page(
         &mut self,
-        context: &WorkerContext,
+        context: &DataContext,
         shard: GroupId,
         walk: Walk,
         states: &BackendStates,
@@ -353,7 +353,7 @@ pub fn first_location(backend: BackendId) -> Location {
 
 /// Marks all garbage of a lost or removed backend as collected, since nothing can be deleted there.
 async fn forget_garbage(
-    context: &WorkerContext,
+    context: &DataContext,
     shard: GroupId,
     backend: BackendId,
 ) -> Result<(), Error> {
@@ -370,7 +370,7 @@ async fn forget_garbage(
 }
 
 /// Removes lost backends without live blobs. As every shard knows their state, they stay empty.
-async fn remove_lost_backends(context: &WorkerContext) -> Result<(), Error> {
+async fn remove_lost_backends(context: &DataContext) -> Result<(), Error> {
     let (catalog, fresh) = (context.proposer.catalog(), Consistency::Linearizable);
     let rows = queries::backends(catalog, Consistency::Stale).await?;
     for row in rows.into_iter().filter(|row| row.state == BackendState::Lost && row.settled) {

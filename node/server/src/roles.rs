@@ -18,10 +18,9 @@ use vaultaire_proto::row::role::Role;
 use vaultaire_proto::{Consistency, Operation, Rejection, UserId};
 use vaultaire_router::ops::sts::{HOUR_S, ROLE_DURATION_MAX_S};
 
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::users::{revisions, rules};
+use crate::users::{IdentityContext, revisions, rules};
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -38,6 +37,7 @@ const TRUSTED_MAX: usize = 100;
 const LISTED_SESSIONS_MAX: usize = 1000;
 
 handlers! {
+    context: IdentityContext;
     ListRolesRequest => list, reads;
     PutRoleRequest => put, |request| Effect::on(request.role.as_ref().map_or("", |role| &role.name)).with_revision();
     DeleteRoleRequest => delete, |request| Effect::on(&request.name).with_revision();
@@ -45,7 +45,7 @@ handlers! {
     RevokeSessionsRequest => revoke_sessions, |request| Effect::on(&request.holder);
 }
 
-async fn all(ctx: &AdminContext) -> Result<Vec<Role>, Error> {
+async fn all(ctx: &IdentityContext) -> Result<Vec<Role>, Error> {
     let catalog = ctx.proposer.catalog();
     match queries::knows_roles(catalog).await? {
         true => Ok(queries::roles(catalog, FRESH, None).await?),
@@ -54,7 +54,7 @@ async fn all(ctx: &AdminContext) -> Result<Vec<Role>, Error> {
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     _: admin::ListRolesRequest,
 ) -> Result<admin::ListRolesResponse, Error> {
     // Revisions are read first, so that none is newer than the content beside it.
@@ -80,7 +80,7 @@ async fn list(
 }
 
 async fn put(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::PutRoleRequest,
 ) -> Result<admin::PutRoleResponse, Error> {
     let admin::AccessRole { name, policy, trusted_users, trusted_tokens, duration_max_s, .. } =
@@ -105,7 +105,7 @@ async fn put(
         )));
     }
     for user in &trusted_users {
-        names::find_user(ctx, &format!("{}{user}", names::USERS)).await?;
+        names::find_user(&ctx.proposer, &format!("{}{user}", names::USERS)).await?;
     }
     let present = all(ctx).await?;
     if present.iter().filter(|other| other.name != name).count() >= ROLES_MAX {
@@ -132,7 +132,7 @@ async fn put(
 }
 
 async fn delete(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::DeleteRoleRequest,
 ) -> Result<admin::DeleteRoleResponse, Error> {
     let name = request.name;
@@ -143,14 +143,16 @@ async fn delete(
 }
 
 /// The user that the sessions of `roles/NAME` or `users/NAME` act as.
-async fn find_holder(ctx: &AdminContext, holder: &str) -> Result<UserId, Error> {
-    let Some(name) = holder.strip_prefix(ROLES) else { return names::find_user(ctx, holder).await };
+async fn find_holder(ctx: &IdentityContext, holder: &str) -> Result<UserId, Error> {
+    let Some(name) = holder.strip_prefix(ROLES) else {
+        return names::find_user(&ctx.proposer, holder).await;
+    };
     let role = all(ctx).await?.into_iter().find(|role| role.name == name);
     Ok(role.ok_or_else(|| rejected(&format!("role {name}"), Rejection::NoSuchRole))?.user)
 }
 
 async fn list_sessions(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::ListSessionsRequest,
 ) -> Result<admin::ListSessionsResponse, Error> {
     let (catalog, user) = (ctx.proposer.catalog(), find_holder(ctx, &request.holder).await?);
@@ -176,10 +178,10 @@ async fn list_sessions(
 }
 
 async fn revoke_sessions(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::RevokeSessionsRequest,
 ) -> Result<admin::RevokeSessionsResponse, Error> {
     let user = find_holder(ctx, &request.holder).await?;
-    ctx.propose(&request.holder, Operation::RevokeSessions { user }).await?;
+    ctx.control.propose(&request.holder, Operation::RevokeSessions { user }).await?;
     Ok(admin::RevokeSessionsResponse {})
 }

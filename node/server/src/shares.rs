@@ -23,13 +23,11 @@ use vaultaire_proto::{
 use vaultaire_router::access::links::LinkRefusal;
 use vaultaire_router::attributes::url_encode;
 
-use crate::buckets;
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::{conditions, names};
-use crate::learning::gather;
-use crate::users::{directory, revisions};
-use crate::{admin, handlers};
+use crate::pricing::gather;
+use crate::users::{IdentityContext, directory, revisions};
+use crate::{admin, buckets, handlers};
 
 /// What links begin with on the S3 port. No bucket can have a name of one letter.
 pub const PATH: &str = "/s/";
@@ -40,6 +38,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 const CONCURRENCY: usize = 64;
 
 handlers! {
+    context: IdentityContext;
     CreateShareRequest => create,
         |request| Effect::on(&format!("s3://{}/{}", request.bucket.trim_start_matches(names::BUCKETS), request.key));
     ListSharesRequest => list, reads;
@@ -48,14 +47,15 @@ handlers! {
 }
 
 async fn create(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::CreateShareRequest,
 ) -> Result<admin::CreateShareResponse, Error> {
     check(&request).map_err(|why| Error::Usage(why.to_owned()))?;
     let admin::CreateShareRequest { user, bucket, key, is_folder, version_id: version, valid_ms } =
         request;
-    let bucket = names::find_any_bucket(ctx, &bucket).await?;
-    let user = if user.is_empty() { bucket.owner } else { names::find_user(ctx, &user).await? };
+    let bucket = names::find_any_bucket(&ctx.proposer, &bucket).await?;
+    let user =
+        if user.is_empty() { bucket.owner } else { names::find_user(&ctx.proposer, &user).await? };
 
     let secret = rand::random::<[u8; 16]>();
     let created = ctx.proposer.clock().now();
@@ -78,7 +78,7 @@ async fn create(
     commit(ctx, row.clone()).await?;
 
     let token = BASE64.encode([&secret[..], &user.0.to_be_bytes()].concat());
-    let user = buckets::owner(ctx, user).await?;
+    let user = buckets::owner(&ctx.proposer, user).await?;
     Ok(admin::CreateShareResponse {
         share: Some(to_proto(row, &bucket.name, user.clone())),
         url: format!("{}{PATH}{token}", ctx.s3_url),
@@ -88,7 +88,7 @@ async fn create(
 
 /// Refuses a link that would not work. The admin token stands in for an Allow of `vaultaire:Share`.
 async fn check_for_admin(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     bucket: &Bucket,
     row: &mut Share,
 ) -> Result<(), Error> {
@@ -127,7 +127,7 @@ async fn check_for_admin(
     }
 }
 
-async fn commit(ctx: &AdminContext, share: Share) -> Result<(), Error> {
+async fn commit(ctx: &IdentityContext, share: Share) -> Result<(), Error> {
     let operation = if revisions::try_upgrade(ctx).await? {
         revisions::of_caller(IdentityChange::CreateShare { share: share.clone() })
     } else {
@@ -137,7 +137,7 @@ async fn commit(ctx: &AdminContext, share: Share) -> Result<(), Error> {
             ..share.clone()
         })
     };
-    ctx.ensure_supported(&operation).await?;
+    ctx.control.ensure_supported(&operation).await?;
     let id = request_id("CreateShare", "", "");
     accepted("a link", ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?)?;
 
@@ -164,16 +164,16 @@ fn check(request: &admin::CreateShareRequest) -> Result<(), &'static str> {
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::ListSharesRequest,
 ) -> Result<admin::ListSharesResponse, Error> {
     let users = match request.user.as_str() {
         "" => all_users(ctx).await?,
-        name => vec![names::find_user(ctx, name).await?],
+        name => vec![names::find_user(&ctx.proposer, name).await?],
     };
     let bucket = match request.bucket.as_str() {
         "" => None,
-        name => Some(names::find_any_bucket(ctx, name).await?.id),
+        name => Some(names::find_any_bucket(&ctx.proposer, name).await?.id),
     };
 
     let mut rows = unexpired(ctx, &users, None).await?;
@@ -183,10 +183,10 @@ async fn list(
 }
 
 async fn restore(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::RestoreShareRequest,
 ) -> Result<admin::RestoreShareResponse, Error> {
-    let user = names::find_user(ctx, &request.user).await?;
+    let user = names::find_user(&ctx.proposer, &request.user).await?;
     let id = request.id;
     let subject = format!("link {id}");
     let row = unexpired(ctx, &[user], None).await?.into_iter().find(|row| row.id == id);
@@ -196,27 +196,33 @@ async fn restore(
     }
 
     revisions::require_upgraded(ctx).await?;
-    ctx.propose_anywhere(&subject, revisions::of_caller(IdentityChange::RestoreShare { user, id }))
+    ctx.control
+        .propose_anywhere(&subject, revisions::of_caller(IdentityChange::RestoreShare { user, id }))
         .await?;
     Ok(admin::RestoreShareResponse {})
 }
 
 async fn delete(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::DeleteShareRequest,
 ) -> Result<admin::DeleteShareResponse, Error> {
-    let (user, id) = (names::find_user(ctx, &request.user).await?, request.id);
+    let (user, id) = (names::find_user(&ctx.proposer, &request.user).await?, request.id);
     if id.len() != id_of(&[]).len() {
         return Err(Error::Usage(
             "this is not the id of a link; `vaultaire share list` shows them".to_owned(),
         ));
     }
-    ctx.propose_anywhere(&format!("link {id}"), Operation::DeleteShare { user, id }).await?;
+    ctx.control
+        .propose_anywhere(&format!("link {id}"), Operation::DeleteShare { user, id })
+        .await?;
     Ok(admin::DeleteShareResponse {})
 }
 
 /// What the end of a link opens.
-pub async fn find(ctx: &AdminContext, token: &str) -> Result<Option<(Share, BucketName)>, Error> {
+pub async fn find(
+    ctx: &IdentityContext,
+    token: &str,
+) -> Result<Option<(Share, BucketName)>, Error> {
     let bytes = BASE64.decode(token).unwrap_or_default();
     let Some((secret, user)) = bytes.split_last_chunk() else { return Ok(None) };
     let user = UserId(u64::from_be_bytes(*user));
@@ -230,7 +236,7 @@ pub async fn find(ctx: &AdminContext, token: &str) -> Result<Option<(Share, Buck
 }
 
 /// Reports the buckets whose owners have to decide about suspended links of earlier releases.
-pub async fn warnings(ctx: &AdminContext) -> Result<Vec<String>, Error> {
+pub async fn warnings(ctx: &IdentityContext) -> Result<Vec<String>, Error> {
     let mut rows = unexpired(ctx, &all_users(ctx).await?, None).await?;
     rows.retain(|row| row.standing != ShareStanding::Authorized);
 
@@ -250,12 +256,12 @@ pub async fn warnings(ctx: &AdminContext) -> Result<Vec<String>, Error> {
     Ok(counts.into_iter().map(warning).collect())
 }
 
-async fn all_users(ctx: &AdminContext) -> Result<Vec<UserId>, Error> {
+async fn all_users(ctx: &IdentityContext) -> Result<Vec<UserId>, Error> {
     Ok(directory::users(ctx.proposer.catalog()).await?.iter().map(|user| user.id).collect())
 }
 
 async fn unexpired(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     users: &[UserId],
     id: Option<String>,
 ) -> Result<Vec<Share>, Error> {
@@ -279,11 +285,11 @@ async fn unexpired(
 }
 
 /// A link ends with its bucket, and does not open a later one of that name.
-async fn existing_bucket(ctx: &AdminContext, id: BucketId) -> Result<Option<Bucket>, Error> {
+async fn existing_bucket(ctx: &IdentityContext, id: BucketId) -> Result<Option<Bucket>, Error> {
     Ok(queries::bucket_by_id(ctx.proposer.catalog(), FRESH, id).await?.filter(gather::exists))
 }
 
-async fn describe_all(ctx: &AdminContext, rows: &[Share]) -> Result<Vec<admin::Share>, Error> {
+async fn describe_all(ctx: &IdentityContext, rows: &[Share]) -> Result<Vec<admin::Share>, Error> {
     let mut shares = Vec::new();
     for batch in rows.chunks(CONCURRENCY) {
         let described = try_join_all(batch.iter().map(|row| describe(ctx, row))).await?;
@@ -292,9 +298,10 @@ async fn describe_all(ctx: &AdminContext, rows: &[Share]) -> Result<Vec<admin::S
     Ok(shares)
 }
 
-async fn describe(ctx: &AdminContext, row: &Share) -> Result<Option<admin::Share>, Error> {
+async fn describe(ctx: &IdentityContext, row: &Share) -> Result<Option<admin::Share>, Error> {
     let Some(bucket) = existing_bucket(ctx, row.bucket).await? else { return Ok(None) };
-    let mut share = to_proto(row.clone(), &bucket.name, buckets::owner(ctx, row.user).await?);
+    let mut share =
+        to_proto(row.clone(), &bucket.name, buckets::owner(&ctx.proposer, row.user).await?);
 
     if settings::effective(ctx, bucket.id).await?.is_disabled {
         share.suspension = Rejection::SharingDisabled.to_string();
@@ -306,7 +313,7 @@ async fn describe(ctx: &AdminContext, row: &Share) -> Result<Option<admin::Share
 }
 
 async fn refusal(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     bucket: &Bucket,
     row: &Share,
 ) -> Result<Option<LinkRefusal>, Error> {

@@ -11,11 +11,10 @@ use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::role::{self, SESSION_PREFIX, Session};
 use vaultaire_proto::{Consistency, GroupId, Operation, Response, UserId};
 
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::grpc::names;
-use crate::{admin, handlers};
-use crate::{buckets, users};
+use crate::users::IdentityContext;
+use crate::{accounts, admin, buckets, handlers, users};
 
 const CODE_VALID_MS: u64 = 60 * 1000;
 pub const CODE_VALID_MS_MAX: u64 = 60 * CODE_VALID_MS;
@@ -24,12 +23,13 @@ pub const CODE_VALID_MS_MAX: u64 = 60 * CODE_VALID_MS;
 const CODE: &str = "code";
 
 handlers! {
+    context: IdentityContext;
     CreateSignInCodeRequest => create_code,
         |request| Effect::on(if request.user.is_empty() { "the first user" } else { &request.user });
 }
 
 async fn create_code(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::CreateSignInCodeRequest,
 ) -> Result<admin::CreateSignInCodeResponse, Error> {
     let valid_ms = match request.valid_ms {
@@ -39,7 +39,7 @@ async fn create_code(
     };
     let user = match request.user.as_str() {
         "" => first_user(ctx).await?,
-        name => names::find_user(ctx, name).await?,
+        name => names::find_user(&ctx.proposer, name).await?,
     };
     let expires = ctx.proposer.clock().wall().plus_ms(valid_ms);
     let session = Session {
@@ -50,17 +50,17 @@ async fn create_code(
     };
     let key = temporary_key(ctx, user, session);
     let code = BASE64.encode(ctx.sealer.seal_ticket(CODE, &key.access_key));
-    ctx.propose_anywhere("a code", Operation::CreateSession { key, role: None }).await?;
+    ctx.control.propose_anywhere("a code", Operation::CreateSession { key, role: None }).await?;
     Ok(admin::CreateSignInCodeResponse {
         url: format!("{}/sign-in#{code}", ctx.console_url),
         code,
-        user: buckets::owner(ctx, user).await?,
+        user: buckets::owner(&ctx.proposer, user).await?,
         expires_ms: expires.0,
     })
 }
 
 /// The oldest user that can sign in, so that disabling one never locks out the admin token.
-async fn first_user(ctx: &AdminContext) -> Result<UserId, Error> {
+async fn first_user(ctx: &IdentityContext) -> Result<UserId, Error> {
     let catalog = ctx.proposer.catalog();
     for user in users::directory::users(catalog).await? {
         let (rules, _) = queries::user_rules(catalog, Consistency::Linearizable, user.id).await?;
@@ -68,11 +68,14 @@ async fn first_user(ctx: &AdminContext) -> Result<UserId, Error> {
             return Ok(user.id);
         }
     }
-    Ok(users::ensure_user(&ctx.proposer, "admin").await?.id)
+    Ok(accounts::ensure_user(&ctx.proposer, "admin").await?.id)
 }
 
 /// The row of a long-term key that may sign in now.
-pub async fn usable_key(ctx: &AdminContext, access_key: &str) -> Result<Option<AccessKey>, Error> {
+pub async fn usable_key(
+    ctx: &IdentityContext,
+    access_key: &str,
+) -> Result<Option<AccessKey>, Error> {
     let catalog = ctx.proposer.catalog();
     let row =
         queries::access_key(catalog, Consistency::Linearizable, access_key.to_owned()).await?;
@@ -81,7 +84,7 @@ pub async fn usable_key(ctx: &AdminContext, access_key: &str) -> Result<Option<A
 }
 
 /// Uses a code up. None: it is wrong, used or too old.
-pub async fn redeem(ctx: &AdminContext, code: &str) -> Result<Option<UserId>, Error> {
+pub async fn redeem(ctx: &IdentityContext, code: &str) -> Result<Option<UserId>, Error> {
     let opened =
         BASE64.decode(code).ok().and_then(|sealed| ctx.sealer.unseal_ticket(CODE, &sealed));
     let Some(access_key) = opened else { return Ok(None) };
@@ -92,7 +95,7 @@ pub async fn redeem(ctx: &AdminContext, code: &str) -> Result<Option<UserId>, Er
 }
 
 /// The row of a session that has not ended.
-pub async fn session(ctx: &AdminContext, access_key: &str) -> Result<Option<AccessKey>, Error> {
+pub async fn session(ctx: &IdentityContext, access_key: &str) -> Result<Option<AccessKey>, Error> {
     let row = queries::access_key(
         ctx.proposer.catalog(),
         Consistency::Linearizable,
@@ -104,7 +107,7 @@ pub async fn session(ctx: &AdminContext, access_key: &str) -> Result<Option<Acce
 }
 
 /// The row of a new session, which is not stored yet.
-pub fn temporary_key(ctx: &AdminContext, user: UserId, session: Session) -> AccessKey {
+pub fn temporary_key(ctx: &IdentityContext, user: UserId, session: Session) -> AccessKey {
     let Credentials { mut access_key, secret_key } = Credentials::generate();
     access_key.replace_range(..SESSION_PREFIX.len(), SESSION_PREFIX);
     AccessKey {

@@ -3,19 +3,27 @@
 
 pub mod transfer;
 pub mod mover;
-pub mod parking;
-pub mod relink;
 
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::{Book, books};
 use vaultaire_proto::row::{BackendRow, Tier};
 use vaultaire_proto::{Consistency, Operation};
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_storage::registry::Registry;
 
-use crate::grpc::context::AdminContext;
+use crate::accesses::objects::InternalBucket;
+use crate::backends::sync::BackendSync;
+use crate::data::limits::MoveLimits;
+use crate::data::parking;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::learning::gather;
+use crate::pricing::gather;
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -26,7 +34,22 @@ const BUILTIN: &str = "builtin/";
 /// Ten times as large as the built-in ones.
 const BOOK_BYTES_MAX: usize = 128 << 10;
 
+/// What operators need to price tiers, and to move or restore objects.
+#[derive(Debug)]
+pub struct TiersContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub registry: Arc<Registry>,
+    pub targets: Arc<BackendSelector>,
+    pub backend_sync: Arc<BackendSync>,
+    pub objects: InternalBucket,
+    pub move_limits: Arc<MoveLimits>,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+}
+
 handlers! {
+    context: TiersContext;
     ListTiersRequest => list, reads;
     SetTierPriceRequest => set_price, |request| Effect::on(&request.name);
     SetPriceBookRequest => set_price_book, |_| Effect::on("the price book");
@@ -36,7 +59,7 @@ handlers! {
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     _: admin::ListTiersRequest,
 ) -> Result<admin::ListTiersResponse, Error> {
     let catalog = ctx.proposer.catalog();
@@ -102,10 +125,10 @@ fn read(text: &str) -> Result<Option<Book>, Error> {
 }
 
 async fn set_price(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     request: admin::SetTierPriceRequest,
 ) -> Result<admin::SetTierPriceResponse, Error> {
-    let name = names::tier(ctx, &request.name)?;
+    let name = names::tier(&ctx.targets, &request.name)?;
     let catalog = ctx.proposer.catalog();
     let (text, configured) = queries::tiers(catalog, FRESH).await?;
     let book = read(&text)?;
@@ -116,7 +139,7 @@ async fn set_price(
 
 /// The row of a tier with another price, if it may have that. An empty price is none.
 async fn priced(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     (name, price): (String, &str),
     book: Option<&Book>,
     configured: &[Tier],
@@ -137,7 +160,7 @@ async fn priced(
         }
     }
     if price.is_empty() && ctx.targets.takes_new_objects(&name) {
-        let tiered = gather::tiered_buckets(&ctx.planner.objects).await?;
+        let tiered = gather::tiered_buckets(&ctx.objects).await?;
         if let Some((bucket, _)) = tiered.values().next() {
             return Err(Error::Unmet(format!(
                 "{name} receives new objects, and without its price nothing can be planned for \
@@ -151,8 +174,10 @@ async fn priced(
     Ok(Tier { name, storage_class, price: price.to_owned() })
 }
 
-async fn put(ctx: &AdminContext, tier: &Tier) -> Result<(), Error> {
-    ctx.propose(&format!("the price of {}", tier.name), Operation::PutTier(tier.clone())).await?;
+async fn put(ctx: &TiersContext, tier: &Tier) -> Result<(), Error> {
+    ctx.control
+        .propose(&format!("the price of {}", tier.name), Operation::PutTier(tier.clone()))
+        .await?;
     Ok(())
 }
 
@@ -163,7 +188,7 @@ fn tiers_of(book: &Book) -> String {
 /// Lines such as `tiers/hot=Hot` before the book say what tiers cost by it. Without them a cluster
 /// could not change to a book whose prices have other names.
 async fn set_price_book(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     request: admin::SetPriceBookRequest,
 ) -> Result<admin::SetPriceBookResponse, Error> {
     let (prices, text) = split_prices(&request.text);
@@ -172,8 +197,10 @@ async fn set_price_book(
     let (_, configured) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
     let mut changed = Vec::new();
     for (name, price) in prices {
-        changed
-            .push(priced(ctx, (names::tier(ctx, name)?, price), Some(&book), &configured).await?);
+        changed.push(
+            priced(ctx, (names::tier(&ctx.targets, name)?, price), Some(&book), &configured)
+                .await?,
+        );
     }
     // A tier whose backends are gone cannot be given a price, and needs none.
     let known = ctx.targets.tiers();
@@ -194,7 +221,7 @@ async fn set_price_book(
             to_add.join(" ")
         )));
     }
-    ctx.propose("the price book", Operation::PutPriceBook { text }).await?;
+    ctx.control.propose("the price book", Operation::PutPriceBook { text }).await?;
     // Nothing is planned while the tier for new objects has no price, so that one comes last.
     changed.sort_by_key(|tier| ctx.targets.takes_new_objects(&tier.name));
     for tier in &changed {
@@ -231,7 +258,7 @@ pub fn book_text(given: &str) -> Result<String, Error> {
 }
 
 async fn price_book(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     _: admin::GetPriceBookRequest,
 ) -> Result<admin::GetPriceBookResponse, Error> {
     let (text, _) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
@@ -240,11 +267,11 @@ async fn price_book(
 
 /// Once a pause is committed, no further object begins to move. A resume also applies to parked moves.
 async fn pause(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     request: admin::PauseTransitionsRequest,
 ) -> Result<admin::PauseTransitionsResponse, Error> {
     let operation = Operation::PauseTransitions { paused: request.paused };
-    ctx.propose("moves between tiers", operation).await?;
+    ctx.control.propose("moves between tiers", operation).await?;
     if !request.paused {
         parking::resume(&ctx.proposer).await?;
     }

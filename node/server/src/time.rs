@@ -1,6 +1,7 @@
 //! Confirms the time after a start at which the clock was far ahead of the last change. A node does so
 //! by itself where NTP keeps the clock. Elsewhere an operator does, with `vaultaire cluster confirm-time`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, NaiveDate};
@@ -11,7 +12,7 @@ use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_cluster::runtime::clock::{HeldTime, NodeClock, kernel};
 use vaultaire_proto::{GroupId, Operation};
 
-use crate::grpc::context::AdminContext;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::Effect;
 use crate::{admin, handlers};
 
@@ -22,16 +23,25 @@ const START_WAIT_MAX: Duration = Duration::from_secs(30);
 
 const START_PAUSE: Duration = Duration::from_secs(1);
 
+/// What the confirmation of the date needs.
+#[derive(Debug)]
+pub struct TimeContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub clock: Arc<NodeClock>,
+}
+
 handlers! {
+    context: TimeContext;
     ConfirmTimeRequest => confirm_date, |request| Effect::on(&request.date);
 }
 
 /// Lets the cluster go by this machine's clock, if it has the date that the operator knows.
 async fn confirm_date(
-    ctx: &AdminContext,
+    ctx: &TimeContext,
     request: admin::ConfirmTimeRequest,
 ) -> Result<admin::ConfirmTimeResponse, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let today: NaiveDate = request.date.parse().map_err(|_| {
         Error::Usage(format!(
             "{:?} is not a date: write today's date in the form 2027-01-31",
@@ -49,7 +59,7 @@ async fn confirm_date(
             "this machine's clock says {wall}: correct it, and the cluster uses the new time immediately"
         )));
     }
-    confirm(held, &ctx.proposer, &ctx.support()).await?;
+    confirm(held, &ctx.proposer, &ctx.control.command_levels).await?;
     Ok(admin::ConfirmTimeResponse { now_ms: held.wall.0 })
 }
 

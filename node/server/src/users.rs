@@ -13,18 +13,21 @@ pub mod plan;
 pub mod import;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures::future::try_join_all;
-use vaultaire_cluster::catalog::commands::{Proposer, accepted, rejected};
-use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
+use vaultaire_cluster::catalog::commands::{Proposer, rejected};
+use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::identity::{Entity, SsoAccount};
-use vaultaire_proto::row::{AccessKey, User, role};
-use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response, UserId};
+use vaultaire_proto::row::{User, role};
+use vaultaire_proto::{Consistency, Rejection, UserId};
+use vaultaire_router::local::LocalClient;
 
-use crate::grpc::context::AdminContext;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::reads;
 use crate::grpc::names;
 use crate::grpc::pages::{bad_token, page_size};
@@ -32,13 +35,29 @@ use crate::{admin, buckets, handlers};
 
 const PAGE_MAX: usize = 1000;
 
+/// What the calls about users, keys, roles, sessions and share links need.
+#[derive(Debug)]
+pub struct IdentityContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub clock: Arc<NodeClock>,
+    pub sealer: Arc<Sealer>,
+    /// Calls the S3 service within the process, on behalf of the cluster.
+    pub s3: LocalClient,
+    /// The base URL of links to the S3 port.
+    pub s3_url: String,
+    /// The base URL of links to the console.
+    pub console_url: String,
+}
+
 handlers! {
+    context: IdentityContext;
     ListUsersRequest => list_users, reads;
     GetUserRequest => get_user, reads;
 }
 
 async fn list_users(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::ListUsersRequest,
 ) -> Result<admin::ListUsersResponse, Error> {
     let limit = page_size(request.page_size, PAGE_MAX);
@@ -58,7 +77,7 @@ async fn list_users(
 }
 
 async fn get_user(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::GetUserRequest,
 ) -> Result<admin::GetUserResponse, Error> {
     let found = queries::user_by_name(ctx.proposer.catalog(), names::user(&request.user)?).await?;
@@ -66,11 +85,11 @@ async fn get_user(
     Ok(admin::GetUserResponse { user: describe_all(ctx, &[found]).await?.pop() })
 }
 
-async fn describe_all(ctx: &AdminContext, rows: &[User]) -> Result<Vec<admin::User>, Error> {
+async fn describe_all(ctx: &IdentityContext, rows: &[User]) -> Result<Vec<admin::User>, Error> {
     let catalog = ctx.proposer.catalog();
     let mut users = try_join_all(rows.iter().map(|row| describe(ctx, row))).await?;
     let mut accounts = BTreeMap::new();
-    if !ctx.gateway || revisions::is_upgraded(ctx).await? {
+    if !ctx.control.is_gateway || revisions::is_upgraded(ctx).await? {
         accounts = directory::sso_accounts(catalog).await?;
     }
 
@@ -90,7 +109,7 @@ async fn describe_all(ctx: &AdminContext, rows: &[User]) -> Result<Vec<admin::Us
     Ok(users)
 }
 
-async fn describe(ctx: &AdminContext, user: &User) -> Result<admin::User, Error> {
+async fn describe(ctx: &IdentityContext, user: &User) -> Result<admin::User, Error> {
     let revision = revisions::current(ctx, &Entity::User(user.name.clone())).await?;
     let (rules, _) =
         queries::user_rules(ctx.proposer.catalog(), Consistency::Linearizable, user.id).await?;
@@ -108,7 +127,7 @@ async fn describe(ctx: &AdminContext, user: &User) -> Result<admin::User, Error>
 }
 
 /// The user of a resource name, or else the last deleted one that had it.
-pub async fn find_even_deleted(ctx: &AdminContext, resource: &str) -> Result<UserId, Error> {
+pub async fn find_even_deleted(ctx: &IdentityContext, resource: &str) -> Result<UserId, Error> {
     let catalog = ctx.proposer.catalog();
     let name = names::user(resource)?;
     let mut found = queries::user_by_name(catalog, name).await?;
@@ -119,8 +138,8 @@ pub async fn find_even_deleted(ctx: &AdminContext, resource: &str) -> Result<Use
 }
 
 /// Reports the stored policies that have unknown variables. Earlier releases accepted them.
-pub async fn warnings(ctx: &AdminContext) -> Result<Vec<String>, Error> {
-    let catalog = ctx.proposer.catalog();
+pub async fn warnings(proposer: &Proposer) -> Result<Vec<String>, Error> {
+    let catalog = proposer.catalog();
     let mut warnings = Vec::new();
     let mut check = |kind: &str, name: &str, policy: Option<Policy>| {
         warnings.extend(policy.iter().flat_map(Policy::unknown_variables).map(|variable| {
@@ -143,7 +162,7 @@ pub async fn warnings(ctx: &AdminContext) -> Result<Vec<String>, Error> {
     for group in queries::user_groups(catalog, Consistency::Stale).await? {
         check("group", &group.name, Policy::parse_of_user(&group.policy).ok());
     }
-    for bucket in buckets::all(ctx).await? {
+    for bucket in buckets::all(proposer).await? {
         if bucket.has_policy {
             let extras = queries::bucket_extras(catalog, Consistency::Stale, bucket.id).await?;
             let name = bucket.name.as_str();
@@ -151,41 +170,4 @@ pub async fn warnings(ctx: &AdminContext) -> Result<Vec<String>, Error> {
         }
     }
     Ok(warnings)
-}
-
-/// Finds the user of this name, or creates it.
-pub async fn ensure_user(proposer: &Proposer, name: &str) -> Result<User, Error> {
-    let operation = Operation::CreateUser { name: name.to_owned() };
-    let found = match proposer.commit(GroupId::CONTROL, operation).await? {
-        Response::User(user) => Some(user),
-        Response::Rejected(Rejection::AlreadyExists) => {
-            queries::user_by_name(proposer.catalog(), name).await?
-        }
-        other => {
-            accepted(&format!("user {name}"), other)?;
-            None
-        }
-    };
-    found.ok_or(Error::UnexpectedAnswer { question: "create user" })
-}
-
-/// Commits an access key, with its secret encrypted by the key file that all members have.
-pub async fn create_key(
-    proposer: &Proposer,
-    sealer: &Sealer,
-    user: UserId,
-    credentials: &Credentials,
-) -> Result<AccessKey, Error> {
-    let Credentials { access_key, secret_key } = credentials;
-    let subject = format!("access key {access_key}");
-    let operation = Operation::CreateAccessKey {
-        user,
-        access_key: access_key.clone(),
-        sealed_secret: sealer.seal(access_key, secret_key),
-    };
-    let response = proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await?;
-    let Response::AccessKey(row) = response else {
-        return Err(Error::UnexpectedAnswer { question: "create access key" });
-    };
-    Ok(row)
 }

@@ -4,7 +4,6 @@
 //! (`reunion`).
 
 mod blocks;
-pub mod bytes;
 pub mod compare;
 pub mod orphans;
 mod unindexed;
@@ -14,6 +13,7 @@ mod reunion;
 pub mod tally;
 pub mod rows;
 pub mod calls;
+pub mod relink;
 
 #[cfg(test)]
 mod tests;
@@ -23,22 +23,26 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendRow, BlobOwner};
-use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId, Operation, Response};
+use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId, NodeId, Operation, Response};
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_storage::envelope::Envelope;
 use vaultaire_storage::registry::Registry;
 
 use crate::admin::{FindingKind, VerifyPhase, VerifyProgress, VerifySummary};
-use crate::backends::labels::short_backend;
-use crate::grpc::context::AdminContext;
-use crate::verify::bytes::UnresponsiveBackends;
+use crate::backends::BackendsContext;
+use crate::backends::blob_check::UnresponsiveBackends;
+use crate::backends::sync::BackendSync;
+use crate::grpc::control::ControlPlane;
+use crate::grpc::labels::short_backend;
+use crate::verify::compare::Comparer;
 use crate::verify::reunion::Reunion;
 use crate::verify::rows::Unchecked;
 
@@ -157,13 +161,13 @@ impl Verifier {
     }
 
     /// A check that can also decrypt names, and ask other nodes for their command level.
-    pub fn of_admin(ctx: &AdminContext, options: Options, events: Events) -> Self {
+    pub fn of_admin(ctx: &VerifyContext, options: Options, events: Events) -> Self {
         let registry = Arc::clone(&ctx.registry);
         let targets = Arc::clone(&ctx.targets);
 
         Self {
-            keys: Some(Arc::clone(&ctx.planner.objects.keys)),
-            support: Some(ctx.support()),
+            keys: Some(Arc::clone(&ctx.keys)),
+            support: Some(ctx.control.command_levels.clone()),
             ..Self::new(ctx.proposer.clone(), registry, targets, options, events)
         }
     }
@@ -368,4 +372,21 @@ impl Verifier {
         let blob = Finding { kind, backend, backend_key, detail, ..Finding::default() };
         self.report(Finding { bucket, object_key, version_id, ..blob }).await
     }
+}
+
+/// What a check of the stored bytes or of the replicas needs.
+#[derive(Debug)]
+pub struct VerifyContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub registry: Arc<Registry>,
+    pub targets: Arc<BackendSelector>,
+    pub backend_sync: Arc<BackendSync>,
+    /// Decrypts the names in the labels of blobs.
+    pub keys: Arc<KeyRing>,
+    pub comparer: Arc<Comparer>,
+    pub node: NodeId,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+    pub backends: Arc<BackendsContext>,
 }

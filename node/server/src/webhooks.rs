@@ -4,7 +4,10 @@ pub mod sender;
 pub mod message;
 pub mod greeter;
 
-use vaultaire_cluster::data_dir::secrets::Secret;
+use std::sync::Arc;
+
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{Outbox, Webhook};
@@ -14,34 +17,41 @@ use crate::admin::{
     self, DeleteWebhookRequest, DeleteWebhookResponse, ListWebhooksResponse, PutWebhookRequest,
     PutWebhookResponse,
 };
-use crate::grpc::context::AdminContext;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
-use crate::grpc::names::is_plain;
-use crate::handlers;
+use crate::{handlers, outbox};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// The longest name and address of a webhook, in bytes.
-const NAME_LEN_MAX: usize = 64;
+/// The longest address of a webhook, in bytes.
 const URL_LEN_MAX: usize = 2048;
 
+/// What the calls about webhooks need.
+#[derive(Debug)]
+pub struct WebhooksContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub sealer: Arc<Sealer>,
+}
+
 handlers! {
+    context: WebhooksContext;
     ListWebhooksRequest => list, reads;
     PutWebhookRequest => put, |request| Effect::on(&request.name);
     DeleteWebhookRequest => delete, |request| Effect::on(&request.name);
 }
 
 async fn delete(
-    ctx: &AdminContext,
+    ctx: &WebhooksContext,
     request: DeleteWebhookRequest,
 ) -> Result<DeleteWebhookResponse, Error> {
     let name = request.name;
-    ctx.propose(&format!("webhook {name}"), Operation::DeleteWebhook { name }).await?;
+    ctx.control.propose(&format!("webhook {name}"), Operation::DeleteWebhook { name }).await?;
     Ok(DeleteWebhookResponse {})
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &WebhooksContext,
     _: admin::ListWebhooksRequest,
 ) -> Result<ListWebhooksResponse, Error> {
     let catalog = ctx.proposer.catalog();
@@ -50,7 +60,7 @@ async fn list(
         if row.database.is_some() {
             continue;
         }
-        let (Outbox { waiting, lost }, since) = backlog(ctx, &row.name).await?;
+        let (Outbox { waiting, lost }, since) = outbox::backlog(&ctx.proposer, &row.name).await?;
         webhooks.push(admin::Webhook {
             name: row.name,
             url: row.url,
@@ -63,34 +73,12 @@ async fn list(
     Ok(ListWebhooksResponse { webhooks })
 }
 
-/// What waits in all shards, and since when.
-pub async fn backlog(ctx: &AdminContext, webhook: &str) -> Result<(Outbox, Option<TimeMs>), Error> {
-    let (catalog, mut sum, mut since) = (ctx.proposer.catalog(), Outbox::default(), None);
-    for shard in ctx.proposer.shards() {
-        let outboxes = queries::outboxes(catalog, FRESH, shard).await?;
-        for (_, outbox) in outboxes.iter().filter(|(name, _)| name == webhook) {
-            sum.waiting = sum.waiting.saturating_add(outbox.waiting);
-            sum.lost = sum.lost.saturating_add(outbox.lost);
-        }
-        let oldest = queries::pending_events(catalog, FRESH, shard, webhook.to_owned(), 1);
-        let oldest = oldest.await?.first().map(|(_, event)| event.at);
-        since = [since, oldest].into_iter().flatten().min();
-    }
-    Ok((sum, since))
-}
-
-pub fn check_name(kind: &str, name: &str) -> Result<(), Error> {
-    match is_plain(name, NAME_LEN_MAX) {
-        true => Ok(()),
-        false => Err(Error::Usage(format!(
-            "{kind} name `{name}` may hold letters, digits and . _ - only, 1 to {NAME_LEN_MAX}"
-        ))),
-    }
-}
-
-async fn put(ctx: &AdminContext, request: PutWebhookRequest) -> Result<PutWebhookResponse, Error> {
+async fn put(
+    ctx: &WebhooksContext,
+    request: PutWebhookRequest,
+) -> Result<PutWebhookResponse, Error> {
     let PutWebhookRequest { name, url, token } = request;
-    check_name("webhook", &name)?;
+    outbox::check_name("webhook", &name)?;
     let is_web = |url: &reqwest::Url| ["http", "https"].contains(&url.scheme()) && url.has_host();
     if url.len() > URL_LEN_MAX || !reqwest::Url::parse(&url).as_ref().is_ok_and(is_web) {
         return Err(Error::Usage(format!(
@@ -106,6 +94,6 @@ async fn put(ctx: &AdminContext, request: PutWebhookRequest) -> Result<PutWebhoo
     };
     let subject = format!("webhook {name}");
     let webhook = Webhook { name, url, sealed_token, created: TimeMs(0), database: None };
-    ctx.propose(&subject, Operation::PutWebhook(webhook)).await?;
+    ctx.control.propose(&subject, Operation::PutWebhook(webhook)).await?;
     Ok(PutWebhookResponse {})
 }

@@ -17,15 +17,10 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::moments;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::{BackendId, Consistency, GroupId, TimeMs};
-use vaultaire_router::epochs::Epochs;
-use vaultaire_router::targets::BackendSelector;
-use vaultaire_storage::registry::Registry;
+use vaultaire_proto::{Consistency, GroupId, TimeMs};
 
-use crate::accesses::notes::AccessLogBuffer;
 use crate::config::settings::GcSettings;
-use crate::garbage::brake::Brake;
-use crate::observe::metrics::Metrics;
+use crate::metrics::Metrics;
 
 /// How long `Workers::stop` waits for steps that are still running.
 const STOP_MAX: Duration = Duration::from_secs(10);
@@ -33,19 +28,14 @@ const STOP_MAX: Duration = Duration::from_secs(10);
 /// Tells whether this node currently leads a Raft group.
 pub type Leads = Arc<dyn Fn(GroupId) -> bool + Send + Sync>;
 
+/// What a worker needs if it handles only metadata. Workers that read or write blobs take a
+/// `DataContext`.
 #[derive(Clone)]
 pub struct WorkerContext {
     pub proposer: Proposer,
-    pub registry: Arc<Registry>,
     pub leads: Leads,
     pub garbage: GcSettings,
-    pub brake: Arc<Brake>,
-    pub targets: Arc<BackendSelector>,
-    /// The open write epochs of this node. Copies that workers make are written in them too.
-    pub epochs: Arc<Epochs>,
     pub metrics: Arc<Metrics>,
-    /// Records moves between tiers for the access log. `None` if the access log is off.
-    pub notes: Option<Arc<AccessLogBuffer>>,
 }
 
 impl WorkerContext {
@@ -69,18 +59,6 @@ impl WorkerContext {
         let catalog = self.proposer.catalog();
         let kept = queries::cluster_status(catalog, Consistency::Stale).await?.kept_for_backups_ms;
         Ok(TimeMs(self.proposer.clock().now().0.saturating_sub(kept)))
-    }
-
-    /// Like [`Self::may_delete`], for what nothing refers to any more on one backend: an operator may
-    /// keep that.
-    pub async fn may_collect(&self, backend: BackendId) -> Result<(), Error> {
-        self.may_delete().await?;
-        // This node has applied everything that the read before has seen.
-        let rows = queries::backends(self.proposer.catalog(), Consistency::Stale).await?;
-        match rows.iter().any(|row| row.id == backend && row.keeps_garbage) {
-            true => Err(Error::DeletionsPaused),
-            false => Ok(()),
-        }
     }
 }
 

@@ -27,11 +27,11 @@ use vaultaire_storage::backends::memory::faults::Faults;
 use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 use vaultaire_storage::registry::Registry;
 
+use crate::accounts::ensure_user;
 use crate::config::settings::GcSettings;
-use crate::garbage::brake::Brake;
-use crate::observe::metrics::Metrics;
-use crate::users::ensure_user;
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
+use crate::data::brake::Brake;
+use crate::metrics::Metrics;
 
 pub const NODE: NodeId = NodeId(1);
 pub const SHARD: GroupId = GroupId(1);
@@ -40,7 +40,7 @@ pub const START: TimeMs = TimeMs(1_000_000);
 /// A cluster of one shard with one bucket and one backend.
 pub struct TestCluster {
     pub clock: Arc<ManualClock>,
-    pub context: WorkerContext,
+    pub context: DataContext,
     pub backend: Arc<Memory>,
     pub user: UserId,
     pub bucket: Bucket,
@@ -85,7 +85,7 @@ impl TestCluster {
         registry.insert(backend.clone()).unwrap();
         let metrics = Metrics::register(&mut prometheus_client::registry::Registry::default());
         let epochs = Epochs::new(proposer.shared_catalog(), clock.clone(), NODE, 1);
-        let context = WorkerContext {
+        let context = DataContext {
             proposer,
             registry,
             leads: Arc::new(|_| true),

@@ -5,12 +5,12 @@ use std::io::{self, Read};
 
 use bytes::Bytes;
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
-use vaultaire_functions_client::call::DATA_BYTES_MAX;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::row::function::{Function, FunctionInput};
 
 use crate::error::Error;
 use crate::error::code::Code;
+use crate::functions::DATA_BYTES_MAX;
 
 const ENCODINGS_MAX: usize = 3;
 

@@ -26,9 +26,9 @@ use vaultaire_proto::{
     NodeId, Operation, Query, Response, TimeMs,
 };
 use vaultaire_router::service::S3Service;
-use vaultaire_server::regions::RegionClients;
+use vaultaire_server::data::DataContext;
+use vaultaire_server::region_clients::RegionClients;
 use vaultaire_server::regions::sender::{self, ReplicaSender};
-use vaultaire_server::workers::WorkerContext;
 use vaultaire_storage::registry::Registry;
 
 use super::client::Written;
@@ -72,7 +72,7 @@ pub struct Life {
     /// What its clients were told is stored.
     pub written: Mutex<Vec<Written>>,
     pub is_calm: AtomicBool,
-    context: WorkerContext,
+    context: DataContext,
     over: CancellationToken,
 }
 
@@ -210,7 +210,7 @@ pub async fn send(world: Arc<World>, from: usize, life: Arc<Life>, dice: Dice) {
             RegionClients::new(life.rows.clone(), Box::new(move |_| Ok(far.clone() as _)));
         let mut sender = ReplicaSender::new(Arc::new(clients), life.service.reader());
         loop {
-            sender.step(&life.context).await;
+            sender.step(&life.context.worker()).await;
             tokio::select! {
                 biased;
                 () = life.rows.dies.notified() => break,

@@ -6,8 +6,8 @@ use tempfile::TempDir;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::lifecycle::provider::Provider;
 use vaultaire_server::admin;
-use vaultaire_server::adoption::files::END;
 use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_server::learning::adopted::files::END;
 use vaultaire_server::learning::log_files::INVENTORY;
 
 use super::args::Args;

@@ -14,11 +14,13 @@ use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, csv};
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::Tier;
+use vaultaire_server::accesses::moves::RecordedMoves;
 use vaultaire_server::admin;
+use vaultaire_server::buckets::url_encoded;
 use vaultaire_server::grpc::method::Answers;
 use vaultaire_server::learning::log_files::{ClusterPrices, INVENTORY, MOVES, PRICES, PricedTier};
-use vaultaire_server::learning::moves::RecordedMoves;
-use vaultaire_server::learning::{book, stock};
+use vaultaire_server::learning::stock;
+use vaultaire_server::pricing::book;
 
 use crate::client::{Target, refused};
 use crate::output::{Output, print_note};
@@ -152,7 +154,7 @@ impl LogInput {
             let last = accesses.last().filter(|last| last.operation != Operation::Delete);
             let Some(last) = last else { continue };
             let (bucket, key) = (log.names.bucket(last.object), log.names.key(last.object));
-            if !listed.contains(&(bucket, &stock::url_encoded(key))) {
+            if !listed.contains(&(bucket, &url_encoded(key))) {
                 let moved = self.moves.of(bucket, key).iter().map(|(at_s, _)| at_s + 1);
                 deletes.push((moved.fold(last.at_s(), u64::max), bucket, key));
             }

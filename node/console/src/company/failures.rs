@@ -3,7 +3,7 @@
 
 use parking_lot::Mutex;
 use vaultaire_proto::row::audit::Attribution;
-use vaultaire_server::{audit, outside};
+use vaultaire_server::outside;
 
 use crate::problem::{Outcome, Problem};
 use crate::request::PageRequest;
@@ -58,6 +58,6 @@ async fn record(request: &PageRequest, account: Option<&str>, problem: &Problem)
     if is_audited {
         let action = "SignInWithAccountFailed".to_owned();
         let subject = format!("{account}: {reason}");
-        audit::note(&request.console.admin, Attribution { action, subject, ..caller }).await;
+        request.console.admin.control.audit(Attribution { action, subject, ..caller }).await;
     }
 }

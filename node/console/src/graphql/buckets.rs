@@ -43,9 +43,10 @@ struct ObjectNode<'a>(&'a BucketNode<'a>, &'a ObjectFacts);
 impl<'a> BucketNode<'a> {
     /// As in S3, anybody may learn that a name is taken.
     pub fn find(ctx: &'a QueryContext<'a>, name: &str) -> Outcome<Option<Self>> {
-        let row = optional(
-            ctx.wait(names::find_any_bucket(&ctx.visit.console.admin, &format!("{BUCKETS}{name}"))),
-        )?;
+        let row = optional(ctx.wait(names::find_any_bucket(
+            &ctx.visit.console.admin.proposer,
+            &format!("{BUCKETS}{name}"),
+        )))?;
         Ok(row.map(|row| Self { ctx, row, sums: OnceCell::new() }))
     }
 
@@ -128,7 +129,7 @@ impl<'a> BucketNode<'a> {
         ctx.count_rows(pages * sums.objects as usize);
         Ok(ctx
             .wait(costs::of_bucket(
-                &ctx.visit.console.admin,
+                &ctx.visit.console.admin.analytics,
                 &self.row,
                 &ctx.savings()?.tiers,
                 pages,
@@ -148,7 +149,7 @@ impl<'a> BucketNode<'a> {
         }
         let asks_for_tags = filter.tag.is_some();
         let mut search =
-            ctx.wait(ObjectSearch::begin(&ctx.visit.console.admin, &self.row, filter))?;
+            ctx.wait(ObjectSearch::begin(&ctx.visit.console.admin.analytics, &self.row, filter))?;
         let mut page = ObjectPage {
             bucket: self,
             found: Vec::new(),

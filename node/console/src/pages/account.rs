@@ -35,7 +35,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
 
 pub async fn show_key(visit: &Visit<'_>) -> Outcome {
     let ctx = &visit.console.admin;
-    let row = sign_in::session(ctx, &visit.s3.0.identity().access_key)
+    let row = sign_in::session(&ctx.identity, &visit.s3.0.identity().access_key)
         .await?
         .ok_or_else(|| Problem::forbidden("Your session has ended."))?;
     let secret = ctx.sealer.unseal(&row.access_key, &row.sealed_secret)?;

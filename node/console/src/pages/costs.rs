@@ -3,8 +3,8 @@
 use maud::{PreEscaped, html};
 use vaultaire_learner::page::savings::content;
 use vaultaire_server::admin;
-use vaultaire_server::learning::month_nano_usd;
 use vaultaire_server::observe::http::savings_page;
+use vaultaire_server::pricing::month_nano_usd;
 
 use crate::html::demo;
 use crate::html::parts::{button, link, object_link, table, tabs, unit};

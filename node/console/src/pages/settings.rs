@@ -62,7 +62,7 @@ pub fn address(visit: &Visit<'_>) -> String {
 /// The revision of all S3 settings of the page's bucket.
 pub async fn revision(visit: &Visit<'_>) -> Outcome<u64> {
     let ctx = &visit.console.admin;
-    let bucket = names::find_any_bucket(ctx, &visit.bucket_resource()).await?;
+    let bucket = names::find_any_bucket(&ctx.proposer, &visit.bucket_resource()).await?;
     let extras =
         queries::bucket_extras(ctx.proposer.catalog(), Consistency::Linearizable, bucket.id)
             .await?;

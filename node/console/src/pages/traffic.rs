@@ -78,7 +78,7 @@ pub async fn requests(visit: &Visit<'_>, filter: &str) -> Outcome<Markup> {
     let (mut rows, mut users) = (Vec::new(), BTreeMap::new());
     for request in visit.console.s3.traffic().watch(TimeMs(visit.now_ms())) {
         if let Some(id) = request.user.filter(|id| !users.contains_key(id)) {
-            users.insert(id, owner(&visit.console.admin, id).await?);
+            users.insert(id, owner(&visit.console.admin.proposer, id).await?);
         }
         let (user, path) = (
             request.user.map_or("", |id| bare(&users[&id])),

@@ -75,7 +75,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
 
 async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
     let (ctx, name) = (&visit.console.admin, visit.text("name"));
-    let bucket = names::find_any_bucket(ctx, &visit.bucket_resource()).await?;
+    let bucket = names::find_any_bucket(&ctx.proposer, &visit.bucket_resource()).await?;
     let (operation, verb) = OPERATIONS
         .into_iter()
         .find(|(operation, _)| operation.name() == visit.field("operation"))
@@ -97,8 +97,9 @@ async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
             );
         }
 
-        client =
-            client.with_rights_of(names::find_user(ctx, &format!("{USERS}{name}")).await?).await?;
+        client = client
+            .with_rights_of(names::find_user(&ctx.proposer, &format!("{USERS}{name}")).await?)
+            .await?;
     }
     let refusal = client
         .refusal(operation, &bucket, key)
@@ -106,7 +107,7 @@ async fn verdict(visit: &Visit<'_>) -> Outcome<Markup> {
         .map_err(|error| Problem::forbidden(error.message()))?;
     let (who, owner) = (
         if name.is_empty() { "an anonymous user" } else { &name },
-        owner(ctx, bucket.owner).await?,
+        owner(&ctx.proposer, bucket.owner).await?,
     );
     Ok(html! {
         div class=(if refusal.is_some() { "problem" } else { "notice" }) role="status" {

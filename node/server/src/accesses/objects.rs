@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::Serialize;
 use vaultaire_cluster::catalog::commands::{Proposer, accepted};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::{ListItem, ListObjects, queries};
@@ -48,6 +49,19 @@ pub struct ListedObject {
 }
 
 impl InternalBucket {
+    /// Reads an object that is derived from the log. A lost one counts as absent.
+    pub async fn get_derived(&self, name: &str) -> Result<Option<Bytes>, Error> {
+        let Some(bucket) = self.bucket().await? else { return Ok(None) };
+        match self.get(&bucket, &parse_key(name)?).await {
+            // The next plan or inventory recreates it.
+            Err(error) if is_lost(&error) => {
+                tracing::warn!(name, %error, "an object of the tiering planner is lost and will be recreated");
+                Ok(None)
+            }
+            found => found,
+        }
+    }
+
     /// Returns the bucket, or `None` if it was not created yet.
     pub async fn bucket(&self) -> Result<Option<Bucket>, Error> {
         let catalog = self.proposer.catalog();
@@ -264,4 +278,9 @@ pub fn parse_key(name: &str) -> Result<ObjectKey, Error> {
 /// Whether an object is lost for good, so that a retry is useless.
 pub fn is_lost(error: &Error) -> bool {
     matches!(error, Error::Storage(error) if matches!(error.class(), Class::Missing | Class::Corrupt))
+}
+
+pub fn json(value: &impl Serialize) -> Result<Bytes, Error> {
+    let text = serde_json::to_vec(value);
+    text.map(Bytes::from).map_err(|error| Error::Engine { what: "JSON", why: error.to_string() })
 }

@@ -11,10 +11,10 @@ use vaultaire_learner::logs::csv;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Clock, NodeId, Operation, TimeMs};
 
-use super::notes::AccessLogBuffer;
 use super::objects::InternalBucket;
 use super::{MOVES, PREFIX};
-use crate::observe::metrics::Metrics;
+use crate::access_buffer::AccessLogBuffer;
+use crate::metrics::Metrics;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 

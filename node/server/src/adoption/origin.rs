@@ -9,15 +9,13 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_storage::config::location::StoreLocation;
 use vaultaire_storage::config::s3::aws_endpoint;
-use vaultaire_storage::origin::OriginClient;
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::survey::{self, Survey};
 
-use super::store::{self, Store};
 use crate::admin::{AdoptBucketRequest, AdoptionPlanning};
-use crate::grpc::context::AdminContext;
+use crate::adoption::AdoptionContext;
 use crate::grpc::names::is_plain;
-use crate::learning::planner::Planner;
+use crate::learning::adopted::store::{self, Store};
 use crate::outside;
 
 /// AWS answers there for buckets of all regions, if only with the name of the right one.
@@ -28,7 +26,7 @@ const SURVEY_MAX: Duration = Duration::from_secs(12);
 
 /// The former way with the changes that a request asks for, or a new one.
 pub fn asked(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     former: Option<&OriginBucket>,
     request: AdoptBucketRequest,
 ) -> Result<OriginBucket, Error> {
@@ -120,7 +118,7 @@ fn checked_place(url: &str) -> Result<String, Error> {
 
 /// Fails if the key may not list where the log or the inventories are.
 pub async fn check_places(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     origin: &OriginBucket,
     former: Option<&OriginBucket>,
 ) -> Result<(), Error> {
@@ -128,7 +126,7 @@ pub async fn check_places(
     let known: Vec<&String> = known.collect();
     for place in [&origin.log, &origin.inventory] {
         if !place.is_empty() && !known.contains(&place) {
-            let store = Store::open(&ctx.planner, origin)?;
+            let store = Store::open(&ctx.planning.planner, origin)?;
             let (client, prefix) = store.beside(place)?;
             let listed =
                 client.read("", &[("list-type", "2"), ("max-keys", "1"), ("prefix", prefix)]).await;
@@ -189,7 +187,7 @@ fn checked_url(text: &str) -> Result<String, Error> {
 
 /// Looks at an origin, in the region that its store names. The error is for the operator.
 pub async fn find(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     origin: OriginBucket,
 ) -> Result<(OriginBucket, Survey), String> {
     let origin = match survey(ctx, &origin).await {
@@ -201,30 +199,18 @@ pub async fn find(
     look_at(ctx, &origin).await.map(|survey| (origin, survey))
 }
 
-pub async fn look_at(ctx: &AdminContext, origin: &OriginBucket) -> Result<Survey, String> {
+pub async fn look_at(ctx: &AdoptionContext, origin: &OriginBucket) -> Result<Survey, String> {
     judged(ctx, origin, survey(ctx, origin).await)
 }
 
-pub fn client(planner: &Planner, origin: &OriginBucket) -> Result<OriginClient, OriginError> {
-    let unfit = |why: String| OriginError::Unfit { why, region: None };
-    let secret = planner
-        .digests
-        .sealer
-        .unseal_origin_secret(origin)
-        .map_err(|error| unfit(error.to_string()))?;
-    let cluster = planner.objects.proposer.catalog().cluster().cluster;
-    let client = OriginClient::new(cluster, origin.clone(), secret.as_ref().map(Secret::expose));
-    client.map_err(|error| unfit(error.to_string()))
-}
-
-async fn survey(ctx: &AdminContext, origin: &OriginBucket) -> Result<Survey, OriginError> {
-    let client = client(&ctx.planner, origin)?;
+async fn survey(ctx: &AdoptionContext, origin: &OriginBucket) -> Result<Survey, OriginError> {
+    let client = store::client(&ctx.planning.planner, origin)?;
     let late = format!("it has not answered within {} s", SURVEY_MAX.as_secs());
     timeout(SURVEY_MAX, survey::of(&client)).await.unwrap_or(Err(OriginError::Unreachable(late)))
 }
 
 fn judged(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     origin: &OriginBucket,
     outcome: Result<Survey, OriginError>,
 ) -> Result<Survey, String> {

@@ -5,22 +5,22 @@ use vaultaire_learner::live::savings::rounded;
 use vaultaire_learner::live::terms;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::Occasion;
-use vaultaire_proto::object::Version;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::custody::{Audit, Custody};
 use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
 use vaultaire_proto::{BucketId, Operation};
-use vaultaire_router::headers;
 use vaultaire_storage::origin::deed::{self, Deed};
 use vaultaire_storage::origin::survey::Survey;
 
-use super::{Adopted, FRESH, store, tiering};
+use super::FRESH;
 use crate::admin::{self, CustodyOrder, StrayDecision};
+use crate::adoption::AdoptionContext;
 use crate::backends;
 use crate::custody::{self, Estate};
-use crate::garbage::brake::RELEASE;
-use crate::grpc::context::AdminContext;
+use crate::data::brake::RELEASE;
+use crate::data::source_buckets;
 use crate::grpc::names;
+use crate::learning::adopted::{Adopted, store, tiering};
 
 const STRAYS_PAGE: usize = 200;
 
@@ -29,11 +29,11 @@ const UNENCRYPTED: &str = "the source bucket encrypts new objects, but the clust
 
 /// Fails if rows could not stay true to the origin, or would protect its objects less.
 pub async fn check_fit(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     origin: &OriginBucket,
     survey: &Survey,
 ) -> Result<(), Error> {
-    ctx.ensure_supported(&Operation::PurgeOrigin { bucket: BucketId::default() }).await?;
+    ctx.control.ensure_supported(&Operation::PurgeOrigin { bucket: BucketId::default() }).await?;
     let encrypts = queries::key_ring(ctx.proposer.catalog(), FRESH).await?.1 > 0;
     let why = match (survey.versioning.as_deref(), survey.has_expiry) {
         (None, _) => {
@@ -70,7 +70,11 @@ fn is_encrypted(survey: &Survey) -> bool {
 }
 
 /// Why a store that says who owns it does not fit a bucket here, which may be a new one.
-pub fn foreign_deed(ctx: &AdminContext, row: Option<&Bucket>, survey: &Survey) -> Option<String> {
+pub fn foreign_deed(
+    ctx: &AdoptionContext,
+    row: Option<&Bucket>,
+    survey: &Survey,
+) -> Option<String> {
     let found = survey.deed.as_ref()?;
     let is_own =
         row.is_some_and(|row| Deed::new(ctx.proposer.catalog().cluster(), row.id).succeeds(found));
@@ -87,7 +91,7 @@ pub fn foreign_deed(ctx: &AdminContext, row: Option<&Bucket>, survey: &Survey) -
 
 /// Sets a bucket on its way to the mode that was asked for.
 pub async fn steer(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     adopted: &Adopted,
     mode: admin::AdoptionMode,
     keeps_originals: Option<bool>,
@@ -96,8 +100,8 @@ pub async fn steer(
     if mode == admin::AdoptionMode::Own {
         // The tags of plans would move with their objects.
         if !estate.mode.has_rows() {
-            tiering::stop(ctx, &adopted.row).await?;
-            tiering::remove_tags(ctx, adopted).await?;
+            tiering::stop(&ctx.planning, &adopted.row).await?;
+            tiering::remove_tags(&ctx.planning, adopted).await?;
         }
         return estate.own(keeps_originals).await;
     }
@@ -107,12 +111,17 @@ pub async fn steer(
     if mode == admin::AdoptionMode::Shared { estate.go_home().await } else { Ok(()) }
 }
 
-async fn named<'a>(ctx: &'a AdminContext, name: &str) -> Result<Estate<'a>, Error> {
-    Estate::read(&ctx.proposer, &ctx.custodian, names::find_any_bucket(ctx, name).await?.id).await
+async fn named<'a>(ctx: &'a AdoptionContext, name: &str) -> Result<Estate<'a>, Error> {
+    Estate::read(
+        &ctx.proposer,
+        &ctx.custodian,
+        names::find_any_bucket(&ctx.proposer, name).await?.id,
+    )
+    .await
 }
 
 pub async fn order(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     request: admin::OrderCustodyRequest,
 ) -> Result<admin::OrderCustodyResponse, Error> {
     let estate = named(ctx, &request.name).await?;
@@ -120,7 +129,7 @@ pub async fn order(
         CustodyOrder::Unspecified => return Err(Error::Usage("specify the operation".to_owned())),
         CustodyOrder::Compare => estate.compare().await?,
         CustodyOrder::ReleaseBrake => {
-            estate.release_brake(backends::time_after(ctx, RELEASE)).await?
+            estate.release_brake(backends::time_after(&ctx.proposer, RELEASE)).await?
         }
         order @ (CustodyOrder::Finish | CustodyOrder::FinishWithoutStore) => {
             estate.finish(order == CustodyOrder::FinishWithoutStore).await?;
@@ -130,7 +139,7 @@ pub async fn order(
 }
 
 pub async fn resolve(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     request: admin::ResolveStraysRequest,
 ) -> Result<admin::ResolveStraysResponse, Error> {
     let (estate, from) = (named(ctx, &request.name).await?, format!("{}\0", request.after));
@@ -152,7 +161,7 @@ pub async fn resolve(
 
 /// Also returns what is wrong.
 pub async fn status(
-    ctx: &AdminContext,
+    ctx: &AdoptionContext,
     Adopted { row, origin }: &Adopted,
     survey: Option<&Survey>,
 ) -> Result<(Option<admin::Custody>, Vec<String>), Error> {
@@ -184,7 +193,8 @@ pub async fn status(
         let is_deedless =
             survey.is_some_and(|survey| survey.deed != Some(Deed::new(catalog.cluster(), row.id)));
         problems.extend(is_deedless.then(|| custody::without_deed(row)));
-        problems.extend((totals.strays > 0).then(|| custody::with_strays(row, totals.strays)));
+        problems
+            .extend((totals.strays > 0).then(|| source_buckets::with_strays(row, totals.strays)));
 
         // The store's settings may have changed since the bucket was owned.
         if survey.is_some_and(is_encrypted) && queries::key_ring(catalog, FRESH).await?.1 == 0 {
@@ -223,16 +233,4 @@ fn shown(
     Audit { attempt, began, objects, differences, example, .. }: Audit,
 ) -> admin::CustodyAudit {
     admin::CustodyAudit { is_first: attempt == 0, began_ms: began.0, objects, differences, example }
-}
-
-pub fn explain(original: &Version) -> admin::ExplainObjectResponse {
-    let named = |tier: &str| format!("{}{tier}", names::TIERS);
-    admin::ExplainObjectResponse {
-        size_bytes: original.size_bytes,
-        tiers: vec![named(headers::class_of(original))],
-        since_ms: original.modified.0,
-        moves_to: original.tiered.as_ref().map(|sent| named(&sent.tier)).unwrap_or_default(),
-        without_record: "it is still in the source bucket".to_owned(),
-        ..admin::ExplainObjectResponse::default()
-    }
 }

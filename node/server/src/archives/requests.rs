@@ -16,8 +16,8 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{ObjectKey, Operation, Rejection, Response, TimeMs};
 
 use crate::buckets::object_pages::ObjectPages;
-use crate::grpc::context::AdminContext;
-use crate::learning::gather;
+use crate::pricing::gather;
+use crate::tiers::TiersContext;
 use crate::{admin, packs};
 
 const IN_FLIGHT: usize = 64;
@@ -44,7 +44,7 @@ impl RestorePrices {
     /// Adds a version that is in an archive now. A pack is restored whole, and once.
     pub async fn add_stored(
         &mut self,
-        ctx: &AdminContext,
+        ctx: &TiersContext,
         book: Option<&Book>,
         version: &Version,
         days: u32,
@@ -136,7 +136,7 @@ fn price(book: &Book, restore: &Restore, version: &Version, days: u32) -> i128 {
 
 /// Restores objects of one bucket, or only tells what that costs.
 pub struct Restoring {
-    pub ctx: Arc<AdminContext>,
+    pub ctx: Arc<TiersContext>,
     pub bucket: Bucket,
     pub days: u32,
     /// None: nothing is restored.
@@ -168,7 +168,7 @@ impl Restoring {
         prefix: String,
         progress: &ProgressSender,
     ) -> Result<(), Error> {
-        let book = gather::cluster_book(&self.ctx.planner.objects).await.ok();
+        let book = gather::cluster_book(&self.ctx.objects).await.ok();
         let mut tally = Tally::default();
         if let Some((key, version)) = one {
             self.restore(&mut tally, book.as_ref(), vec![(key, version)]).await?;
@@ -225,7 +225,7 @@ impl Restoring {
 
 /// Asks for one version, unless that was done or it can be read.
 pub async fn request(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     bucket: &Bucket,
     key: ObjectKey,
     (version, days, speed): (&Version, u32, RestoreSpeed),

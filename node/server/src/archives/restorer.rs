@@ -21,9 +21,9 @@ use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response, Time
 use vaultaire_storage::backend::{RestoreOrder, RestoreStatus};
 use vaultaire_storage::error::Error as StorageError;
 
+use crate::data::DataContext;
+use crate::data::parking::is_store;
 use crate::tiers::mover::version_move::blobs_of;
-use crate::tiers::parking::is_store;
-use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
@@ -61,7 +61,7 @@ type SharedStatus = Arc<tokio::sync::Mutex<Option<RestoreStatus>>>;
 impl PackStatuses {
     async fn restore(
         &self,
-        context: &WorkerContext,
+        context: &DataContext,
         blob: &Blob,
         order: RestoreOrder,
     ) -> Result<RestoreStatus, StorageError> {
@@ -82,7 +82,7 @@ impl PackStatuses {
 }
 
 impl Restorer {
-    pub async fn step(&mut self, context: &WorkerContext) {
+    pub async fn step(&mut self, context: &DataContext) {
         self.passes.retain(|shard, _| (context.leads)(*shard));
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
             let last = self.passes.get(&shard).copied();
@@ -105,7 +105,7 @@ impl Restorer {
 /// Looks at every restore that is due, and ends those whose copies have expired. Returns how long to
 /// rest. Both are done in turn, so that what is asked for again is not taken back.
 async fn pass(
-    context: &WorkerContext,
+    context: &DataContext,
     shard: GroupId,
     last: Option<TimeMs>,
     now: TimeMs,
@@ -159,7 +159,7 @@ fn looks_within(seconds: u64) -> u32 {
 
 /// The blobs of a version, and what it says about the restore. `None`: it is another one by now.
 async fn version_of(
-    context: &WorkerContext,
+    context: &DataContext,
     row: &RestoreRow,
 ) -> Result<Option<(vaultaire_proto::object::archived::Restore, Vec<Blob>)>, Error> {
     let selector = match row.null {
@@ -177,7 +177,7 @@ async fn version_of(
 
 /// Asks for what is missing, and ends the restore if everything can be read.
 async fn follow(
-    context: &WorkerContext,
+    context: &DataContext,
     packs: &PackStatuses,
     shard: GroupId,
     row: RestoreRow,
@@ -216,7 +216,7 @@ async fn follow(
 }
 
 /// Tells the ledger of a restore. It knows objects by their keys, and so only current versions.
-async fn note(context: &WorkerContext, row: &RestoreRow, time: Range<TimeMs>) -> Result<(), Error> {
+async fn note(context: &DataContext, row: &RestoreRow, time: Range<TimeMs>) -> Result<(), Error> {
     let Some(notes) = &context.notes else { return Ok(()) };
     let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
     let current = queries::version(catalog, stale, row.bucket, row.key.clone(), None).await?;
@@ -230,7 +230,7 @@ async fn note(context: &WorkerContext, row: &RestoreRow, time: Range<TimeMs>) ->
 
 /// Asks for one copy of a blob. If its backend does not answer, another one may.
 async fn restore_blob(
-    context: &WorkerContext,
+    context: &DataContext,
     blob: &Blob,
     order: RestoreOrder,
 ) -> Result<RestoreStatus, StorageError> {
@@ -253,7 +253,7 @@ async fn restore_blob(
 }
 
 /// Gives a version back to its archives. Returns whether that is done.
-async fn end(context: &WorkerContext, shard: GroupId, row: RestoreRow) -> bool {
+async fn end(context: &DataContext, shard: GroupId, row: RestoreRow) -> bool {
     let ended = async {
         let Some(until) = row.until else { return Ok(()) };
         let cluster = context.proposer.catalog().cluster().cluster;
@@ -274,7 +274,7 @@ async fn end(context: &WorkerContext, shard: GroupId, row: RestoreRow) -> bool {
 
 /// Returns whether the command had an effect.
 async fn commit(
-    context: &WorkerContext,
+    context: &DataContext,
     shard: GroupId,
     row: &RestoreRow,
     operation: Operation,

@@ -19,11 +19,11 @@ use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 use vaultaire_storage::registry::Registry;
 
 use crate::backends::blob_label;
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
 
 #[derive(Clone, Copy)]
 pub struct CopySource<'source> {
-    pub context: &'source WorkerContext,
+    pub context: &'source DataContext,
     /// Limits how many bytes are read.
     pub throttle: &'source Throttle,
     pub shard: GroupId,
@@ -57,7 +57,7 @@ impl CopySource<'_> {
         to: BackendId,
         mut lease: KeyLease,
     ) -> Result<Option<KeyLease>, Error> {
-        let WorkerContext { registry, targets, .. } = self.context;
+        let DataContext { registry, targets, .. } = self.context;
         let target = registry.get(to)?;
         for from in targets.read_order(registry, self.blob) {
             self.throttle.take(self.blob.size_bytes).await;
@@ -81,7 +81,7 @@ impl CopySource<'_> {
 
     /// The checked bytes of a small blob, and the names for a new copy. `None`: no copy can be read at the moment.
     pub async fn read(self) -> Option<(Bytes, BlobAttributes)> {
-        let WorkerContext { registry, targets, .. } = self.context;
+        let DataContext { registry, targets, .. } = self.context;
         for from in targets.read_order(registry, self.blob) {
             self.throttle.take(self.blob.size_bytes).await;
             let read = async {

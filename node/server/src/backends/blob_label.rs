@@ -11,11 +11,11 @@ use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_storage::backend::BlobAttributes;
 use vaultaire_storage::envelope::Envelope;
 
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
 
 /// `names` has the bucket and the key, sealed if the blob is encrypted. `copy` is an existing copy.
 pub async fn complete(
-    context: &WorkerContext,
+    context: &DataContext,
     (blob, copy): (&Blob, Location),
     names: BlobAttributes,
 ) -> Result<BlobAttributes, Error> {

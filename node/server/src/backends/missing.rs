@@ -19,7 +19,7 @@ use vaultaire_storage::error::{Class, Error as StorageError};
 use vaultaire_storage::registry::Registry;
 
 use crate::config::settings::NamedBackend;
-use crate::observe::metrics::Metrics;
+use crate::metrics::Metrics;
 
 /// Pause between two attempts to open them.
 pub const PAUSE: Duration = Duration::from_secs(5);

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use tokio::time::timeout;
 use vaultaire_cluster::blobs::client::{PeerBackend, name_with_node};
 use vaultaire_cluster::blobs::relay::RelayedBackend;
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_proto::catalog::queries;
@@ -56,6 +57,14 @@ impl BackendSync {
         self.follow(catalog).await?;
         self.probe().await;
         Ok(())
+    }
+
+    /// Learns how the backends are at this moment, before a request depends on them.
+    pub async fn catch_up(&self, proposer: &Proposer) -> Result<(), Error> {
+        let catalog = proposer.catalog();
+        // From then on this node's rows are as new as the request.
+        queries::cluster_status(catalog, Consistency::Linearizable).await?;
+        self.refresh(catalog).await
     }
 
     /// Makes registry and targets match the rows.

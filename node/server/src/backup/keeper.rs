@@ -24,7 +24,7 @@ use crate::backup::keeper::changes::LoggedChanges;
 use crate::backup::stored;
 use crate::config::gc::millis;
 use crate::config::settings::BackupSettings;
-use crate::observe::metrics::Metrics;
+use crate::metrics::Metrics;
 
 pub const PAUSE: Duration = Duration::from_secs(10);
 

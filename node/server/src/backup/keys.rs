@@ -6,7 +6,7 @@ use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::authority::Authority;
 
-use crate::passphrase::{self, Sealed, Unopened};
+use crate::passphrase::{Sealed, Unopened};
 
 /// What the keys are sealed for.
 const SUBJECT: &str = "backup";
@@ -58,16 +58,12 @@ impl SealedKeys {
     }
 }
 
-/// Refuses a passphrase that can be guessed.
-pub fn check(passphrase: &Secret) -> Result<(), Error> {
-    passphrase::check(passphrase, "a backup contains all keys of the cluster")
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
     use super::*;
+    use crate::passphrase::check_for_backup;
 
     #[test]
     fn keys_open_with_their_passphrase_only() {
@@ -79,6 +75,8 @@ mod tests {
         assert_eq!(sealed.open(&right).unwrap().secrets_key, keys.secrets_key);
         let wrong = sealed.open(&Secret::new("incorrect horse")).err().unwrap();
         assert!(matches!(wrong, Error::Usage(_)), "{wrong}");
-        assert!(check(&right).is_ok() && check(&Secret::new("short")).is_err());
+        assert!(
+            check_for_backup(&right).is_ok() && check_for_backup(&Secret::new("short")).is_err()
+        );
     }
 }

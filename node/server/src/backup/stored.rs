@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -13,11 +14,12 @@ use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendKey, ClusterId, Consistency, TimeMs};
 use vaultaire_storage::backend::{Backend, BlobAttributes};
 use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::registry::Registry;
 
 use crate::admin;
+use crate::backup::BackupContext;
 use crate::backup::changes::{self, StoredObject};
 use crate::backup::create::BackupSource;
-use crate::grpc::context::AdminContext;
 use crate::grpc::names;
 
 /// How many pieces of a backup wait for a slow backend.
@@ -68,12 +70,17 @@ pub async fn store(
 
 /// Moves all backups from one tier to another, with the changes since, and returns the number of backups.
 /// The former one is deleted once the new one is whole.
-pub async fn move_all(ctx: &AdminContext, from: &str, to: &str) -> Result<u64, Error> {
-    let cluster = ctx.proposer.catalog().cluster().cluster;
-    let rows = queries::backends(ctx.proposer.catalog(), Consistency::Linearizable).await?;
+pub async fn move_all(
+    proposer: &Proposer,
+    registry: &Registry,
+    from: &str,
+    to: &str,
+) -> Result<u64, Error> {
+    let cluster = proposer.catalog().cluster().cluster;
+    let rows = queries::backends(proposer.catalog(), Consistency::Linearizable).await?;
     let of_tier = |tier: &str| {
         let own = rows.iter().filter(|row| row.name == tier && !row.state.is_gone());
-        own.filter_map(|row| ctx.registry.get(row.id).ok()).collect::<Vec<_>>()
+        own.filter_map(|row| registry.get(row.id).ok()).collect::<Vec<_>>()
     };
     let (backups, between) = (prefix(cluster), changes::prefix(cluster));
     let mut moved = 0;
@@ -123,7 +130,7 @@ async fn move_object(
 }
 
 pub async fn list(
-    ctx: &AdminContext,
+    ctx: &BackupContext,
     _: admin::ListBackupsRequest,
 ) -> Result<admin::ListBackupsResponse, Error> {
     let catalog = ctx.proposer.catalog();
@@ -156,7 +163,7 @@ pub async fn list(
 
 /// Adds what would be deleted if no backup could refer to it.
 async fn add_kept(
-    ctx: &AdminContext,
+    ctx: &BackupContext,
     mut answer: admin::ListBackupsResponse,
 ) -> Result<admin::ListBackupsResponse, Error> {
     let (catalog, stale) = (ctx.proposer.catalog(), Consistency::Stale);

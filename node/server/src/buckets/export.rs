@@ -12,24 +12,25 @@ use crate::admin::{
     ListObjectsRequest, ListObjectsResponse, ObjectHeader, ObjectSummary, ReadObjectRequest,
     ReadObjectResponse,
 };
+use crate::buckets::BucketsContext;
 use crate::buckets::object_pages::ObjectPages;
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::reads;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
-use crate::handlers;
+use crate::{admin, handlers};
 
 /// How many messages wait for a slow caller, and how large they are at most.
 const MESSAGES_MAX: usize = 4;
 const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
 handlers! {
+    context: BucketsContext;
     ListObjectsRequest => list, reads;
     ReadObjectRequest => read, reads;
 }
 
 async fn read(
-    ctx: &AdminContext,
+    ctx: &BucketsContext,
     request: ReadObjectRequest,
 ) -> Result<Answers<ReadObjectResponse>, Error> {
     let opened = open(ctx, &request).await?;
@@ -37,10 +38,10 @@ async fn read(
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &BucketsContext,
     request: ListObjectsRequest,
 ) -> Result<ListObjectsResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let mut pages = ObjectPages::new(bucket.id, request.prefix).after(request.page_token);
     let objects = pages.next(ctx.proposer.catalog()).await?.unwrap_or_default();
     let summary = |object: vaultaire_proto::catalog::ListedObject| ObjectSummary {
@@ -54,8 +55,8 @@ async fn list(
     })
 }
 
-async fn open(ctx: &AdminContext, request: &ReadObjectRequest) -> Result<OpenObject, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+async fn open(ctx: &BucketsContext, request: &ReadObjectRequest) -> Result<OpenObject, Error> {
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let key = ObjectKey::parse(&request.key);
     let key = key.map_err(|invalid| Error::Usage(invalid.to_string()))?;
     let opened = ctx.reader.open(&bucket, &key).await;

@@ -8,8 +8,8 @@ use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 
 use super::gc::{self, millis};
-use crate::backup::keys;
 use crate::config::settings::{BackupSettings, NamedBackend};
+use crate::passphrase::check_for_backup;
 
 const EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 const CHANGES_EVERY: Duration = Duration::from_secs(5 * 60);
@@ -91,7 +91,7 @@ impl BackupSection {
             )
         })?;
         let passphrase = Secret::new(text.trim());
-        keys::check(&passphrase)
+        check_for_backup(&passphrase)
             .map_err(|error| Error::setting("backup.passphrase_file", error.to_string()))?;
         let (every, keep) = (self.every.unwrap_or(EVERY), self.keep.unwrap_or(KEEP));
         if every < Duration::from_secs(60) || keep < every {

@@ -14,8 +14,7 @@ use vaultaire_storage::config::{BackendConfig, DiskConfig};
 
 use crate::config::file::Config;
 use crate::config::http::HttpSection;
-use crate::config::settings::{FirstStart, FirstUser};
-use crate::users::keys;
+use crate::config::settings::{FirstStart, FirstUser, check_chosen};
 
 pub const ACCESS_KEY: &str = "VAULTAIRE_ROOT_ACCESS_KEY";
 pub const SECRET_KEY: &str = "VAULTAIRE_ROOT_SECRET_KEY";
@@ -92,7 +91,7 @@ fn root_credentials(variables: Variables<'_>) -> Result<Option<Credentials>, Err
             Credentials { access_key, secret_key: Secret::new(secret) }
         }
     };
-    keys::check_chosen(&credentials)
+    check_chosen(&credentials)
         .map_err(|error| Error::setting(format!("{ACCESS_KEY}, {SECRET_KEY}"), error))?;
     Ok(Some(credentials))
 }

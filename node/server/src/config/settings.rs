@@ -2,6 +2,7 @@
 //! and `dev` from its flags, so both run the same kind of node.
 
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,8 +17,8 @@ use vaultaire_storage::backend::BackendKind;
 use vaultaire_storage::config::BackendConfig;
 use vaultaire_storage::config::location::ensure_apart;
 
-use crate::accesses::clock::TimeLapse;
 use crate::config::http::ConsoleSettings;
+use crate::log_clock::TimeLapse;
 
 /// The default number of index shards of a new cluster. It can never be changed.
 pub const SHARDS: u16 = 4;
@@ -371,4 +372,27 @@ impl Settings {
             (NodeKind::Gateway, None) => Ok(()),
         }
     }
+}
+
+/// The lengths of an access key and of a secret that somebody else has chosen.
+const ACCESS_KEY_LEN: RangeInclusive<usize> = 3..=128;
+
+const SECRET_LEN: RangeInclusive<usize> = 8..=128;
+
+/// Refuses a key that a signature cannot name, or that is easily guessed.
+pub fn check_chosen(credentials: &Credentials) -> Result<(), Error> {
+    let (access_key, secret) = (&credentials.access_key, credentials.secret_key.expose());
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let why = if !ACCESS_KEY_LEN.contains(&access_key.len()) || !access_key.bytes().all(plain) {
+        let (least, most) = ACCESS_KEY_LEN.into_inner();
+        format!("an access key may hold letters, digits and . _ - only, {least} to {most}")
+    } else if !SECRET_LEN.contains(&secret.len()) || secret.contains(char::is_control) {
+        let (least, most) = SECRET_LEN.into_inner();
+        format!("a secret is one line of {least} to {most} characters")
+    } else if is_well_known(credentials) {
+        format!("access key {access_key} with this secret is a well-known default; choose another")
+    } else {
+        return Ok(());
+    };
+    Err(Error::Usage(why))
 }

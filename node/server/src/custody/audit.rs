@@ -18,8 +18,9 @@ use vaultaire_storage::origin::deed;
 use vaultaire_storage::origin::listing::{KeyRange, Listing, Scope};
 
 use super::steward::Progress;
-use super::{Estate, KEYS_AT_ONCE, STEP_MAX, failed, unanswered};
+use super::{Estate, KEYS_AT_ONCE, STEP_MAX, unanswered};
 use crate::buckets::object_pages::ObjectPages;
+use crate::data::source_buckets::failed;
 
 /// A write that was forwarded has got its row by then.
 const NOTED_AFTER: Duration = Duration::from_secs(2);

@@ -14,7 +14,8 @@ use vaultaire_proto::{GroupId, ObjectKey};
 use vaultaire_router::custody::evidence::{CopyCheck, DamagedCopy};
 
 use super::steward::Progress;
-use super::{Estate, FRESH, KEYS_AT_ONCE, PAUSE, failed};
+use super::{Estate, FRESH, KEYS_AT_ONCE, PAUSE};
+use crate::data::source_buckets::failed;
 
 /// Reading a copy may cost money, so the pause doubles with each failure, up to this.
 const RETRY_MAX: Duration = Duration::from_secs(3600);

@@ -15,7 +15,7 @@ use vaultaire_proto::{GroupId, ObjectKey};
 use super::remains::Deleter;
 use super::steward::Progress;
 use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX};
-use crate::tiers::mover::MoveLimits;
+use crate::data::limits::MoveLimits;
 use crate::workers::WorkerContext;
 
 const PAGE: usize = 256;

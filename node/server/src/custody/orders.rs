@@ -12,7 +12,8 @@ use vaultaire_proto::row::origin::AdoptionMode::{
 use vaultaire_storage::origin::deed;
 use vaultaire_storage::origin::refusal::OriginError;
 
-use super::{Estate, FRESH, KEYS_AT_ONCE, failed, with_strays};
+use super::{Estate, FRESH, KEYS_AT_ONCE};
+use crate::data::source_buckets::{failed, with_strays};
 
 impl Estate<'_> {
     /// Claims the origin, also anew, and compares it with the rows.

@@ -16,7 +16,7 @@ use super::copies::{self, KeptOriginals};
 use super::steward::Progress;
 use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX};
 use crate::config::settings::GcSettings;
-use crate::garbage::brake::OriginBrake;
+use crate::data::brake::OriginBrake;
 use crate::workers::WorkerContext;
 
 const PAGE: usize = 256;

@@ -17,8 +17,9 @@ use vaultaire_router::custody::Custodian;
 
 use super::copies::FinalCheck;
 use super::remains::Deleter;
-use super::{Estate, PAUSE, audit, homeward, unanswered, with_strays};
-use crate::tiers::mover::MoveLimits;
+use super::{Estate, PAUSE, audit, homeward, unanswered};
+use crate::data::limits::MoveLimits;
+use crate::data::source_buckets::with_strays;
 use crate::workers::WorkerContext;
 
 /// Requests to a store cost money, so the pause doubles with each failure, up to this.

@@ -15,7 +15,7 @@ use vaultaire_proto::{Catalog, Consistency};
 
 use crate::encryption::manager;
 use crate::encryption::renewal::{self, Lifetime};
-use crate::observe::metrics::Metrics;
+use crate::metrics::Metrics;
 
 /// How soon a new key or token is noticed.
 pub const PAUSE: Duration = Duration::from_secs(2);

@@ -3,16 +3,14 @@
 use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::queries;
-use vaultaire_proto::catalog::{ListItem, ListUploads};
+use vaultaire_proto::catalog::{ListItem, ListUploads, queries};
 use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Attributes, VersionEntry};
 use vaultaire_proto::row::named_key::{KeyManager, NUMBER_MIN, NamedKey};
 use vaultaire_proto::{BucketId, Consistency, GroupId, ObjectKey, Operation, Rejection, TimeMs};
 use vaultaire_storage::pipeline::seal;
 
-use crate::encryption::manager;
-use crate::grpc::context::AdminContext;
+use crate::encryption::{EncryptionContext, manager};
 use crate::grpc::handler::Effect;
 use crate::grpc::names::is_plain;
 use crate::outside::{self, Failure};
@@ -27,6 +25,7 @@ const TOKEN_LEN_MAX: usize = 4096;
 const KEYS_MAX: usize = 1000;
 
 handlers! {
+    context: EncryptionContext;
     CreateNamedKeyRequest => create, |request| Effect::on(&request.name);
     SetKeyManagerRequest => set_manager, |request| Effect::on(&request.name);
     RewrapNamedKeyRequest => rewrap, |request| Effect::on(&request.name);
@@ -35,7 +34,7 @@ handlers! {
 }
 
 /// All keys that there ever were.
-pub async fn all(ctx: &AdminContext) -> Result<Vec<NamedKey>, Error> {
+pub async fn all(ctx: &EncryptionContext) -> Result<Vec<NamedKey>, Error> {
     let catalog = ctx.proposer.catalog();
     match queries::knows_roles(catalog).await? {
         true => Ok(queries::named_keys(catalog, FRESH, None).await?),
@@ -43,7 +42,7 @@ pub async fn all(ctx: &AdminContext) -> Result<Vec<NamedKey>, Error> {
     }
 }
 
-async fn find(ctx: &AdminContext, name: &str) -> Result<NamedKey, Error> {
+async fn find(ctx: &EncryptionContext, name: &str) -> Result<NamedKey, Error> {
     let found = all(ctx).await?.into_iter().find(|row| row.name == name && !row.is_deleted);
     found.ok_or_else(|| rejected(&format!("key {name}"), Rejection::NoSuchNamedKey))
 }
@@ -58,7 +57,7 @@ fn check_name(name: &str) -> Result<(), Error> {
 }
 
 fn checked_manager(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     number: u32,
     asked: admin::NewKeyManager,
 ) -> Result<KeyManager, Error> {
@@ -85,13 +84,13 @@ fn unusable(failure: Failure) -> Error {
 }
 
 /// Stores a key once it has been opened as it will be for objects.
-async fn put_tried(ctx: &AdminContext, row: NamedKey) -> Result<(), Error> {
+async fn put_tried(ctx: &EncryptionContext, row: NamedKey) -> Result<(), Error> {
     manager::open(&ctx.sealer, &row).await.map_err(unusable)?;
-    ctx.propose(&format!("key {}", row.name), Operation::PutNamedKey(row)).await
+    ctx.control.propose(&format!("key {}", row.name), Operation::PutNamedKey(row)).await
 }
 
 async fn create(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     request: admin::CreateNamedKeyRequest,
 ) -> Result<admin::CreateNamedKeyResponse, Error> {
     check_name(&request.name)?;
@@ -109,7 +108,7 @@ async fn create(
 }
 
 async fn set_manager(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     request: admin::SetKeyManagerRequest,
 ) -> Result<admin::SetKeyManagerResponse, Error> {
     let mut row = find_managed(ctx, &request.name).await?;
@@ -119,6 +118,7 @@ async fn set_manager(
     // A new token must be accepted during an upgrade too, and if it may only decrypt.
     let warning = match rewrapped(ctx, row).await {
         Ok(operation) => ctx
+            .control
             .propose(&format!("key {}", request.name), operation)
             .await
             .err()
@@ -129,17 +129,17 @@ async fn set_manager(
 }
 
 async fn rewrap(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     request: admin::RewrapNamedKeyRequest,
 ) -> Result<admin::RewrapNamedKeyResponse, Error> {
     let row = find_managed(ctx, &request.name).await?;
     let operation = rewrapped(ctx, row).await.map_err(unusable)?;
-    ctx.propose(&format!("key {}", request.name), operation).await?;
+    ctx.control.propose(&format!("key {}", request.name), operation).await?;
     Ok(admin::RewrapNamedKeyResponse {})
 }
 
 /// Decrypts and encrypts, since Vault's own `rewrap` would need another permission.
-async fn rewrapped(ctx: &AdminContext, mut row: NamedKey) -> Result<Operation, Failure> {
+async fn rewrapped(ctx: &EncryptionContext, mut row: NamedKey) -> Result<Operation, Failure> {
     let key = manager::open(&ctx.sealer, &row).await?;
     let sealed_key = manager::seal(&ctx.sealer, &row, &key).await?;
     let former = std::mem::replace(&mut row.sealed_key, sealed_key);
@@ -151,7 +151,7 @@ async fn rewrapped(ctx: &AdminContext, mut row: NamedKey) -> Result<Operation, F
     Ok(Operation::RewrapNamedKey { number: row.number, former, sealed_key: row.sealed_key })
 }
 
-async fn find_managed(ctx: &AdminContext, name: &str) -> Result<NamedKey, Error> {
+async fn find_managed(ctx: &EncryptionContext, name: &str) -> Result<NamedKey, Error> {
     let row = find(ctx, name).await?;
     if row.manager.is_none() {
         return Err(Error::Unmet(format!(
@@ -163,7 +163,7 @@ async fn find_managed(ctx: &AdminContext, name: &str) -> Result<NamedKey, Error>
 
 /// The manager need not answer: its token may have expired, and can be replaced only once the key is back.
 async fn import(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     request: admin::ImportNamedKeyRequest,
 ) -> Result<admin::ImportNamedKeyResponse, Error> {
     let mut row = NamedKey::from(request.key.unwrap_or_default());
@@ -185,13 +185,13 @@ async fn import(
 
     // Objects name their key by its number, so it serves them without its name too.
     row.is_deleted |= known.iter().any(|other| other.name == row.name && !other.is_deleted);
-    ctx.propose(&subject, Operation::PutNamedKey(row)).await?;
+    ctx.control.propose(&subject, Operation::PutNamedKey(row)).await?;
     Ok(admin::ImportNamedKeyResponse {})
 }
 
 /// A restored row may need a version that Vault has retired since the key was rewrapped.
 async fn import_ciphertext(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     stored: &NamedKey,
     sealed_key: Vec<u8>,
 ) -> Result<(), Error> {
@@ -211,15 +211,15 @@ async fn import_ciphertext(
         former: stored.sealed_key.clone(),
         sealed_key: exported.sealed_key,
     };
-    ctx.propose(&format!("key {}", stored.name), rewrap).await
+    ctx.control.propose(&format!("key {}", stored.name), rewrap).await
 }
 
 async fn delete(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     request: admin::DeleteNamedKeyRequest,
 ) -> Result<admin::DeleteNamedKeyResponse, Error> {
     let NamedKey { name, number, .. } = find(ctx, &request.name).await?;
-    let buckets = buckets::all(ctx).await?;
+    let buckets = buckets::all(&ctx.proposer).await?;
     let in_use = |what: &str, bucket: BucketId, key: ObjectKey| {
         let row = buckets.iter().find(|row| row.id == bucket);
         let bucket = row.map_or_else(|| bucket.to_string(), |row| row.name.to_string());
@@ -239,7 +239,7 @@ async fn delete(
             return Err(in_use("a version of", bucket, key));
         }
     }
-    ctx.propose(&format!("key {name}"), Operation::DeleteNamedKey { name }).await?;
+    ctx.control.propose(&format!("key {name}"), Operation::DeleteNamedKey { name }).await?;
     Ok(admin::DeleteNamedKeyResponse {})
 }
 
@@ -248,7 +248,7 @@ fn is_encrypted_by(attributes: &Attributes, key: u32) -> bool {
 }
 
 async fn upload_of(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     bucket: BucketId,
     number: u32,
 ) -> Result<Option<ObjectKey>, Error> {
@@ -278,7 +278,7 @@ async fn upload_of(
 }
 
 async fn version_of(
-    ctx: &AdminContext,
+    ctx: &EncryptionContext,
     shard: GroupId,
     number: u32,
 ) -> Result<Option<(BucketId, ObjectKey)>, Error> {

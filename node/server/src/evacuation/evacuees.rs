@@ -22,10 +22,10 @@ use vaultaire_proto::{
 
 use crate::admin;
 use crate::archives::requests::{self, RestorePrices};
-use crate::grpc::context::AdminContext;
-use crate::learning::gather;
+use crate::data::parking;
+use crate::pricing::gather;
+use crate::tiers::TiersContext;
 use crate::tiers::mover::version_move::blobs_of;
-use crate::tiers::parking;
 use crate::tiers::transfer::{TierTransfer, selector};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -50,7 +50,7 @@ const RESTORED_DAYS: u32 = 7;
 pub struct TierBackends(BTreeMap<BackendId, String>);
 
 impl TierBackends {
-    pub async fn of(ctx: &AdminContext, tier: &str) -> Result<Self, Error> {
+    pub async fn of(ctx: &TiersContext, tier: &str) -> Result<Self, Error> {
         let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
         let own = rows.into_iter().filter(|row| row.name == tier && !row.state.is_gone());
         Ok(Self(own.map(|row| (row.id, row.name)).collect()))
@@ -103,7 +103,7 @@ impl Cursor {
 
 /// The next versions that have bytes in the tier. No cursor: there are no more.
 pub async fn list(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     tier: &TierBackends,
     mut cursor: Cursor,
 ) -> Result<(Vec<Evacuee>, Option<Cursor>), Error> {
@@ -157,10 +157,10 @@ pub async fn list(
 }
 
 /// Keeps the garbage of a tier, or lets it go.
-pub async fn keep_bytes(ctx: &AdminContext, tier: &str, kept: bool) -> Result<(), Error> {
+pub async fn keep_bytes(ctx: &TiersContext, tier: &str, kept: bool) -> Result<(), Error> {
     for id in TierBackends::of(ctx, tier).await?.0.into_keys() {
         let operation = Operation::KeepGarbage { backend: id, kept };
-        ctx.propose(&format!("the garbage of {tier}"), operation).await?;
+        ctx.control.propose(&format!("the garbage of {tier}"), operation).await?;
     }
     Ok(())
 }
@@ -185,7 +185,7 @@ impl NamedVersion {
 
 /// Asks the archives for versions that cannot be read. Returns how many there were.
 pub async fn restore_all(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     versions: Vec<NamedVersion>,
     (days, speed): (u32, RestoreSpeed),
 ) -> Result<u64, Error> {
@@ -218,7 +218,7 @@ pub enum MoveResult {
 
 /// Moves versions to a tier, and waits a while for them.
 pub struct Evacuation {
-    pub ctx: Arc<AdminContext>,
+    pub ctx: Arc<TiersContext>,
     pub to: String,
     pub speed: RestoreSpeed,
 }
@@ -306,12 +306,12 @@ impl Evacuation {
 
 /// Sums up what has to move, and what that costs.
 pub async fn plan(
-    ctx: &AdminContext,
+    ctx: &TiersContext,
     (from, to): (&str, &str),
     speed: RestoreSpeed,
 ) -> Result<admin::PlanEvacuationResponse, Error> {
     let (catalog, tier) = (ctx.proposer.catalog(), TierBackends::of(ctx, from).await?);
-    let book = gather::cluster_book(&ctx.planner.objects).await.ok();
+    let book = gather::cluster_book(&ctx.objects).await.ok();
     let prices = book.as_ref().and_then(|book| {
         let tier = |name: &str| book.tiers.get(book.tier(name)?);
         Some((book, tier(from)?, tier(to)?))
@@ -374,7 +374,7 @@ fn price((book, from, to): (&Book, &Priced, &Priced), size_bytes: u64, blobs: us
 }
 
 /// The names of backends by id, for the record.
-pub async fn backend_names(ctx: &AdminContext) -> Result<BTreeMap<BackendId, String>, Error> {
+pub async fn backend_names(ctx: &TiersContext) -> Result<BTreeMap<BackendId, String>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
     Ok(rows.into_iter().map(|row| (row.id, row.name)).collect())
 }

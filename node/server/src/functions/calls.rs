@@ -5,14 +5,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use vaultaire_cluster::error::Error;
-use vaultaire_functions_client::call::{Call, Failure, Limits, Output};
+use vaultaire_functions_client::call::{Call, DATA_BYTES_MAX, Failure, Limits, Output};
 use vaultaire_functions_client::client::Runner;
 use vaultaire_learner::policies::own_rule::RuleProgram;
 use vaultaire_proto::BucketId;
 use vaultaire_proto::row::function::Function;
-use vaultaire_router::functions::{Functions, Invocation};
+use vaultaire_router::functions::{self, FailureKind, Functions, Invocation};
 
 use crate::accesses::objects::{InternalBucket, parse_key};
+
+// The router reserves memory for the largest result that the runner returns.
+const _: () = assert!(functions::DATA_BYTES_MAX == DATA_BYTES_MAX);
 
 /// A plan can wait for readers. The runner lets each attempt wait for some seconds.
 const RULE_ATTEMPTS_MAX: usize = 24;
@@ -78,15 +81,19 @@ impl Functions for FunctionCaller {
         &'call self,
         function: &'call Function,
         Invocation { arguments, input, checks_repeatability }: Invocation,
-    ) -> BoxFuture<'call, Result<Output, Failure>> {
+    ) -> BoxFuture<'call, Result<functions::Output, functions::Failure>> {
         let call = Call { checks_repeatability, ..call_of(function, Some(arguments)) };
         Box::pin(async move {
-            match self.send(call.clone(), None, input.clone()).await {
+            let outcome = match self.send(call.clone(), None, input.clone()).await {
                 Err(Failure::UnknownModule) => {
-                    self.send(call, Some(self.module(function).await?), input).await
+                    let module = self.module(function).await.map_err(for_router)?;
+                    self.send(call, Some(module), input).await
                 }
                 outcome => outcome,
-            }
+            };
+
+            let Output { bytes, is_repeatable } = outcome.map_err(for_router)?;
+            Ok(functions::Output { bytes, is_repeatable })
         })
     }
 }
@@ -107,4 +114,22 @@ impl RuleProgram for PlacementRule {
 fn call_of(function: &Function, arguments: Option<Vec<String>>) -> Call {
     let limits = Limits { memory_bytes: function.memory_bytes_max, time_ms: function.time_ms_max };
     Call::new(function.sha256, arguments, limits)
+}
+
+fn for_router(failure: Failure) -> functions::Failure {
+    let detail = failure.to_string();
+    let kind = match failure {
+        Failure::Busy => FailureKind::Busy,
+        Failure::Unavailable(_) | Failure::UnknownModule => FailureKind::Unavailable,
+        // The function's standard error may quote the object, so the client sees only the code.
+        Failure::Exit { code, .. } => {
+            FailureKind::Failed { reason: format!("it ended with code {code}") }
+        }
+        Failure::Invalid(_)
+        | Failure::Time(_)
+        | Failure::Memory(_)
+        | Failure::Output
+        | Failure::Trap(_) => FailureKind::Failed { reason: detail.clone() },
+    };
+    functions::Failure { kind, detail }
 }

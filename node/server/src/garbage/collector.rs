@@ -20,9 +20,9 @@ use vaultaire_proto::steps::{self, CrashPoint};
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation};
 use vaultaire_storage::backend::Backend;
 
+use crate::data::DataContext;
 use crate::garbage::deletions::{DELETES_IN_FLIGHT, Unreferenced, delete_all};
 use crate::garbage::successors::{Dispensable, SuccessorCheck, track_sources};
-use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
@@ -62,7 +62,7 @@ impl Collector {
     }
 
     /// Starts a round on every backend without one, then waits up to `ROUND_WAIT_MAX` for all.
-    pub async fn step(&mut self, context: &WorkerContext) {
+    pub async fn step(&mut self, context: &DataContext) {
         for backend in context.registry.all() {
             let id = backend.id();
             if self.rounds.contains_key(&id) {
@@ -94,7 +94,7 @@ struct Limits {
     reads: Option<Arc<Throttle>>,
 }
 
-async fn track_led_shards(context: &WorkerContext) {
+async fn track_led_shards(context: &DataContext) {
     for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
         if let Err(error) = track_sources(context, shard).await {
             tracing::debug!(%shard, %error, "the sources of moves are not recorded yet");
@@ -103,7 +103,7 @@ async fn track_led_shards(context: &WorkerContext) {
 }
 
 /// Runs one round on a backend, over all shards that this node leads.
-async fn collect_backend(context: &WorkerContext, backend: &Arc<dyn Backend>, limits: &Limits) {
+async fn collect_backend(context: &DataContext, backend: &Arc<dyn Backend>, limits: &Limits) {
     for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
         match collect_shard(context, backend, limits, shard).await {
             Ok(()) => {}
@@ -118,7 +118,7 @@ async fn collect_backend(context: &WorkerContext, backend: &Arc<dyn Backend>, li
 
 /// Deletes until a page is not full, nothing of a page was deleted or postponed, or the brake holds.
 async fn collect_shard(
-    context: &WorkerContext,
+    context: &DataContext,
     backend: &Arc<dyn Backend>,
     limits: &Limits,
     shard: GroupId,
@@ -161,7 +161,7 @@ async fn collect_shard(
 /// Deletes the bytes of a page of garbage. Returns the blobs that are certainly deleted, and an
 /// error if an operator has paused deletions.
 async fn delete_page(
-    context: &WorkerContext,
+    context: &DataContext,
     backend: &Arc<dyn Backend>,
     throttle: &Throttle,
     shard: GroupId,

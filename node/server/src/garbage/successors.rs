@@ -19,7 +19,7 @@ use vaultaire_proto::row::move_source::Successor;
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 
 use self::copies::CopyChecker;
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
 
 /// A source that is kept is checked again after this fraction of its age, within these bounds.
 const RECHECK_AGE_DIVISOR: u64 = 8;
@@ -27,7 +27,7 @@ const RECHECK_MIN_MS: u64 = 2000;
 const RECHECK_MAX_MS: u64 = 24 * 3600 * 1000;
 
 /// Makes a shard record the sources of moves, once every node can apply that.
-pub async fn track_sources(context: &WorkerContext, shard: GroupId) -> Result<(), Error> {
+pub async fn track_sources(context: &DataContext, shard: GroupId) -> Result<(), Error> {
     let catalog = context.proposer.catalog();
     let level = queries::cluster_status(catalog, Consistency::Stale).await?.kinds;
     if level < MOVE_SOURCES_LEVEL {
@@ -54,7 +54,7 @@ impl Dispensable {
 
 /// The checks of one page of a shard's garbage.
 pub struct SuccessorCheck<'page> {
-    context: &'page WorkerContext,
+    context: &'page DataContext,
     shard: GroupId,
     copies: CopyChecker<'page>,
     /// The garbage whose successors were checked, and when its newest source was released.
@@ -63,7 +63,7 @@ pub struct SuccessorCheck<'page> {
 
 impl<'page> SuccessorCheck<'page> {
     pub fn new(
-        context: &'page WorkerContext,
+        context: &'page DataContext,
         reads: Option<&'page Arc<Throttle>>,
         shard: GroupId,
     ) -> Self {

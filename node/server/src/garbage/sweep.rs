@@ -20,9 +20,9 @@ use vaultaire_storage::backend::{Backend, LIST_PAGE_MAX};
 use vaultaire_storage::error::{Class, Error as StorageError};
 
 use crate::config::settings::GcSettings;
-use crate::garbage::brake::{Admitted, Brake};
+use crate::data::DataContext;
+use crate::data::brake::{Admitted, Brake};
 use crate::garbage::deletions::{DELETES_IN_FLIGHT, Unreferenced, delete_all};
-use crate::workers::WorkerContext;
 
 /// Blobs per query to the state machine. A page of a listing holds many times that, since some
 /// backends read a whole folder for each page.
@@ -61,7 +61,7 @@ impl Sweeper {
         Self { throttle: Throttle::new(deletes_per_second.into()), unresponsive: BTreeSet::new() }
     }
 
-    pub async fn step(&mut self, context: &WorkerContext) {
+    pub async fn step(&mut self, context: &DataContext) {
         self.unresponsive.clear();
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
             if let Err(error) = self.sweep_shard(context, shard).await {
@@ -70,7 +70,7 @@ impl Sweeper {
         }
     }
 
-    async fn sweep_shard(&mut self, context: &WorkerContext, shard: GroupId) -> Result<(), Error> {
+    async fn sweep_shard(&mut self, context: &DataContext, shard: GroupId) -> Result<(), Error> {
         let catalog = context.proposer.catalog();
         for epoch in queries::epochs(catalog, Consistency::Linearizable, shard).await? {
             match &epoch.state {
@@ -86,7 +86,7 @@ impl Sweeper {
 
     async fn sweep_epoch(
         &mut self,
-        context: &WorkerContext,
+        context: &DataContext,
         shard: GroupId,
         epoch: &Epoch,
         closed_at: TimeMs,
@@ -143,7 +143,7 @@ impl Sweeper {
 
 /// The sweep of one epoch on one backend.
 struct BackendSweep<'step> {
-    context: &'step WorkerContext,
+    context: &'step DataContext,
     throttle: &'step Throttle,
     shard: GroupId,
     epoch: &'step Epoch,
@@ -286,7 +286,7 @@ fn next_sweep(garbage: &GcSettings, closed_at: TimeMs, done: u32) -> (TimeMs, bo
 }
 
 /// Deletes the spent blob rows of a swept epoch page by page, and finally the row of the epoch.
-async fn prune_epoch(context: &WorkerContext, shard: GroupId, epoch: &Epoch) -> Result<(), Error> {
+async fn prune_epoch(context: &DataContext, shard: GroupId, epoch: &Epoch) -> Result<(), Error> {
     let Epoch { generation, node, id: epoch, .. } = *epoch;
     loop {
         let operation = Operation::PruneEpoch { generation, node, epoch, limit: PRUNE_PAGE };

@@ -13,10 +13,10 @@ use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::backends::memory::faults::Faults;
 
 use crate::config::settings::GcSettings;
+use crate::data::DataContext;
 use crate::garbage::collector::Collector;
 use crate::garbage::hanging_backend::{FAILS_AFTER, HangingBackend};
 use crate::garbage::sweep::Sweeper;
-use crate::workers::WorkerContext;
 use crate::world::{SHARD, TestCluster};
 
 pub const RATE: u32 = 1_000_000;
@@ -31,11 +31,11 @@ pub fn quick() -> GcSettings {
     }
 }
 
-pub async fn collect(context: &WorkerContext) {
+pub async fn collect(context: &DataContext) {
     Collector::new(RATE).step(context).await;
 }
 
-pub async fn sweep(context: &WorkerContext) {
+pub async fn sweep(context: &DataContext) {
     Sweeper::new(RATE).step(context).await;
 }
 
@@ -153,7 +153,7 @@ async fn a_node_that_does_not_lead_deletes_nothing() {
     let orphan = world.upload(b"orphan").await.copies[0];
     world.close_epoch().await;
     world.clock.advance_ms(10_000);
-    let follower = WorkerContext { leads: Arc::new(|_| false), ..world.context.clone() };
+    let follower = DataContext { leads: Arc::new(|_| false), ..world.context.clone() };
     collect(&follower).await;
     sweep(&follower).await;
     assert!(world.holds(replaced).await && world.holds(orphan).await);

@@ -26,7 +26,7 @@ pub struct CallConditions {
 }
 
 impl CallConditions {
-    pub(super) fn from_metadata(metadata: &MetadataMap) -> Result<Self, Error> {
+    pub fn from_metadata(metadata: &MetadataMap) -> Result<Self, Error> {
         let text = |name: &str| {
             metadata.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
         };

@@ -14,9 +14,8 @@ use vaultaire_cluster::status::{self, Reply};
 use vaultaire_proto::row::audit::Attribution;
 
 use crate::grpc::conditions::CallConditions;
-use crate::grpc::context::AdminContext;
+use crate::grpc::control::ControlPlane;
 use crate::grpc::method::{Answer, Answers, Method, decode};
-use crate::{admin, audit};
 
 /// Metadata of every answer and every error: the id under which the call is in the log.
 const REQUEST_ID: &str = "x-request-id";
@@ -24,30 +23,21 @@ const REQUEST_ID: &str = "x-request-id";
 /// Enough for a bucket, a key and a tier.
 const SUBJECT_LEN_MAX: usize = 1500;
 
-/// A request that the server can answer. A method of the protobuf files without one does not compile.
-pub trait Handler: Method {
-    fn effect(&self) -> Effect;
-    fn answer(
-        self,
-        ctx: &Arc<AdminContext>,
-    ) -> impl Future<Output = Result<Self::Answer, Error>> + Send;
-}
-
-/// Gives requests their handlers. Each line has the function that answers, and the [`Effect`].
+/// Declares the handlers of a module, as a function `routes` that binds them to their context. Each
+/// line has the request in `admin`, the function that answers, and the [`Effect`].
 #[macro_export]
 macro_rules! handlers {
-    ($($request:ident => $answer:path, $effect:expr;)*) => { $(
-        impl $crate::grpc::handler::Handler for $crate::admin::$request {
-            fn effect(&self) -> $crate::grpc::handler::Effect {
-                let effect: fn(&Self) -> _ = $effect;
-                effect(self)
-            }
-
-            async fn answer(self, ctx: &std::sync::Arc<AdminContext>) -> Result<Self::Answer, Error> {
-                $answer(ctx, self).await
-            }
+    (context: $context:ty; $($request:ident => $answer:path, $effect:expr;)*) => {
+        pub fn routes(ctx: &std::sync::Arc<$context>) -> Vec<$crate::grpc::handler::Route> {
+            vec![$(
+                $crate::grpc::handler::Route::new::<admin::$request, $context>(
+                    ctx,
+                    $effect,
+                    |ctx, request| Box::pin(async move { $answer(&ctx, request).await }),
+                )
+            ),*]
         }
-    )* };
+    };
 }
 
 /// What a call changes, for the log.
@@ -89,56 +79,71 @@ pub fn reads<R>(_request: &R) -> Effect {
     Effect::default()
 }
 
-/// The handler of a method, without its types.
-#[derive(Clone, Copy, Debug)]
+/// The handler of a method, bound to its context, without its types.
+#[derive(Clone)]
 pub struct Route {
     pub path: &'static str,
-    prepare: fn(Arc<AdminContext>, Bytes) -> Result<PreparedCall, Status>,
+    prepare: Arc<dyn Fn(Bytes) -> Result<PreparedCall, Status> + Send + Sync>,
 }
 
-type PreparedCall = (Effect, BoxFuture<'static, Result<Answers<Bytes>, Error>>);
+type PendingAnswer<T> = BoxFuture<'static, Result<T, Error>>;
+type PreparedCall = (Effect, PendingAnswer<Answers<Bytes>>);
 
 impl Route {
-    pub const fn of<H: Handler>() -> Self {
-        Self {
-            path: H::PATH,
-            prepare: |ctx, message| {
-                let request: H = decode(message)?;
-                let effect = request.effect();
-                Ok((
-                    effect,
-                    Box::pin(async move { request.answer(&ctx).await.map(Answer::into_messages) }),
-                ))
-            },
-        }
+    pub fn new<M: Method, C: Send + Sync + 'static>(
+        ctx: &Arc<C>,
+        effect: fn(&M) -> Effect,
+        answer: fn(Arc<C>, M) -> PendingAnswer<M::Answer>,
+    ) -> Self {
+        let ctx = Arc::clone(ctx);
+        let prepare = move |message: Bytes| -> Result<PreparedCall, Status> {
+            let request: M = decode(message)?;
+            let effect = effect(&request);
+            let ctx = Arc::clone(&ctx);
+            let pending = async move { answer(ctx, request).await.map(Answer::into_messages) };
+            Ok((effect, Box::pin(pending)))
+        };
+        Self { path: M::PATH, prepare: Arc::new(prepare) }
     }
 
-    pub fn find(path: &str) -> Result<Self, Status> {
-        let found = admin::ROUTES.iter().find(|route| route.path == path);
-        found.copied().ok_or_else(|| status::unknown_method(path))
+    /// What a call with this message would change. The handler does not run.
+    pub fn effect(&self, message: Bytes) -> Result<Effect, Status> {
+        (self.prepare)(message).map(|(effect, _)| effect)
+    }
+}
+
+/// The routes of all modules. The admin port and the console both call handlers through it.
+pub struct AdminApi {
+    routes: Vec<Route>,
+    control: ControlPlane,
+}
+
+impl AdminApi {
+    /// Panics unless each of `paths` has exactly one route, which does not depend on any input.
+    pub fn new(routes: Vec<Route>, paths: &[&str], control: ControlPlane) -> Self {
+        for path in paths {
+            let handlers = routes.iter().filter(|route| route.path == *path).count();
+            assert_eq!(handlers, 1, "{path} needs exactly one handler in `start::contexts`");
+        }
+        Self { routes, control }
+    }
+
+    pub fn route(&self, path: &str) -> Result<Route, Status> {
+        let found = self.routes.iter().find(|route| route.path == path);
+        found.cloned().ok_or_else(|| status::unknown_method(path))
     }
 
     /// `caller` says who asks. Its action and subject follow from the call.
-    pub fn answer(
-        self,
-        ctx: Arc<AdminContext>,
-        caller: Attribution,
-        message: Bytes,
-    ) -> BoxFuture<'static, Reply<Answers<Bytes>>> {
-        self.answer_if(ctx, caller, CallConditions::default(), message)
-    }
-
-    /// The same with a request id or an expected revision.
-    pub fn answer_if(
-        self,
-        ctx: Arc<AdminContext>,
+    pub fn answer<'call>(
+        &'call self,
+        route: &'call Route,
         caller: Attribution,
         conditions: CallConditions,
         message: Bytes,
-    ) -> BoxFuture<'static, Reply<Answers<Bytes>>> {
+    ) -> BoxFuture<'call, Reply<Answers<Bytes>>> {
         Box::pin(async move {
-            let (effect, pending) = (self.prepare)(Arc::clone(&ctx), message.clone())?;
-            let action = self.path.rsplit('/').next().unwrap_or_default().to_owned();
+            let (effect, pending) = (route.prepare)(message.clone())?;
+            let action = route.path.rsplit('/').next().unwrap_or_default().to_owned();
             let subject =
                 effect.subject.iter().flat_map(|text| text.chars()).take(SUBJECT_LEN_MAX).collect();
             let caller = Attribution { action, subject, ..caller };
@@ -151,7 +156,7 @@ impl Route {
             let (outcome, unrecorded) =
                 attribution::scope(effect.changes().then(|| caller.clone()), pending).await;
             if let Some(attribution) = unrecorded.filter(|_| outcome.is_ok()) {
-                audit::note(&ctx, attribution).await;
+                self.control.audit(attribution).await;
             }
             reply(caller, effect, outcome)
         })

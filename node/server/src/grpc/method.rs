@@ -15,7 +15,7 @@ use vaultaire_cluster::status;
 pub trait Method: Message + Default + 'static {
     const PATH: &'static str;
     /// One message, or [`Answers`].
-    type Answer: Answer;
+    type Answer: Answer + 'static;
 }
 
 /// On the wire, a single message is a stream of one.

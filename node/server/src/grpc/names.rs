@@ -1,15 +1,15 @@
 //! Resource names of the admin API: a collection, a slash, and the thing's own name. Some
 //! functions only check a name, and those with a context also look it up.
 
-use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::catalog::commands::{Proposer, rejected};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, Bucket, BucketPhase};
 use vaultaire_proto::{BackendId, BucketName, Consistency, NodeId, Rejection, UserId};
+use vaultaire_router::targets::BackendSelector;
 use vaultaire_storage::error::Error as StorageError;
 
-use crate::backends::labels::{full_backend, listed, short_backend};
-use crate::grpc::context::AdminContext;
+use crate::grpc::labels::{full_backend, listed, short_backend};
 
 pub const BUCKETS: &str = "buckets/";
 pub const USERS: &str = "users/";
@@ -64,8 +64,8 @@ pub fn user(name: &str) -> Result<&str, Error> {
 }
 
 /// Finds a bucket with objects of the cluster's own. A command on objects would take an adopted one for empty.
-pub async fn find_bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
-    let row = find_any_bucket(ctx, name).await?;
+pub async fn find_bucket(proposer: &Proposer, name: &str) -> Result<Bucket, Error> {
+    let row = find_any_bucket(proposer, name).await?;
     match row.rules.adoption {
         None => Ok(row),
         Some(_) => Err(rejected(&format!("bucket {}", row.name), Rejection::Adopted)),
@@ -73,8 +73,8 @@ pub async fn find_bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error
 }
 
 /// The same, or an adopted one that the cluster owns.
-pub async fn find_bucket_with_rows(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
-    let row = find_any_bucket(ctx, name).await?;
+pub async fn find_bucket_with_rows(proposer: &Proposer, name: &str) -> Result<Bucket, Error> {
+    let row = find_any_bucket(proposer, name).await?;
     match row.rules.is_forwarded() {
         false => Ok(row),
         true => Err(rejected(&format!("bucket {}", row.name), Rejection::Adopted)),
@@ -82,25 +82,25 @@ pub async fn find_bucket_with_rows(ctx: &AdminContext, name: &str) -> Result<Buc
 }
 
 /// Finds a bucket that is not deleted by its resource name.
-pub async fn find_any_bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
+pub async fn find_any_bucket(proposer: &Proposer, name: &str) -> Result<Bucket, Error> {
     let own = bucket(name)?;
     let subject = format!("bucket {own}");
-    let found = queries::bucket(ctx.proposer.catalog(), Consistency::Linearizable, own).await?;
+    let found = queries::bucket(proposer.catalog(), Consistency::Linearizable, own).await?;
     match found {
         Some(row) if row.phase != BucketPhase::Deleted => Ok(row),
         Some(_) | None => Err(rejected(&subject, Rejection::NoSuchBucket)),
     }
 }
 
-pub async fn find_user(ctx: &AdminContext, name: &str) -> Result<UserId, Error> {
-    let found = queries::user_by_name(ctx.proposer.catalog(), user(name)?).await?;
+pub async fn find_user(proposer: &Proposer, name: &str) -> Result<UserId, Error> {
+    let found = queries::user_by_name(proposer.catalog(), user(name)?).await?;
     found.map(|user| user.id).ok_or_else(|| rejected(name, Rejection::NoSuchUser))
 }
 
 /// The tier of a resource name. The error for an unknown one names those that exist.
-pub fn tier(ctx: &AdminContext, name: &str) -> Result<String, Error> {
+pub fn tier(targets: &BackendSelector, name: &str) -> Result<String, Error> {
     let own = within(TIERS, name)?;
-    let known = ctx.targets.tiers();
+    let known = targets.tiers();
     match known.iter().any(|tier| tier == own) {
         true => Ok(own.to_owned()),
         false => Err(Error::Usage(format!(

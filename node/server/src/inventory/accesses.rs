@@ -11,7 +11,7 @@ use vaultaire_proto::{ObjectKey, TimeMs};
 
 use crate::accesses::objects::InternalBucket;
 use crate::accesses::{PREFIX, upkeep};
-use crate::grpc::context::AdminContext;
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::destination::Destination;
 use crate::inventory::file::{Cell, Cells, Column, ColumnKind};
 use crate::inventory::off_runtime;
@@ -31,12 +31,12 @@ type Lines = csv::Reader<MultiGzDecoder<Cursor<Bytes>>>;
 
 /// Writes the days that may have grown since the last run, and returns their rows.
 pub async fn write(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     destination: &Destination<'_>,
     last_run: Option<TimeMs>,
 ) -> Result<u64, Error> {
-    let (objects, mut rows) = (&ctx.planner.objects, 0);
-    let _not_while_it_is_tidied = ctx.planner.lock.lock().await;
+    let (objects, mut rows) = (&ctx.history.objects, 0);
+    let _not_while_it_is_tidied = ctx.history.lock.lock().await;
     let parts = parts_since(objects, PREFIX, last_run).await?;
     let days = Vec::from_iter(parts.chunk_by(|one, next| one.0 == next.0));
     for day in days {

@@ -26,8 +26,8 @@ use vaultaire_router::local::LocalClient;
 use vaultaire_router::ops::bucket_inventory;
 
 use crate::buckets::object_pages::ObjectPages;
-use crate::grpc::context::AdminContext;
 use crate::grpc::names::{self, BUCKETS};
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::file::{Cells, Column, TableFile, TableFormat};
 use crate::inventory::off_runtime;
 
@@ -50,7 +50,7 @@ const CLAIMS_MAX: usize = 10;
 const REFUSAL_BYTES_MAX: usize = 64 * 1024;
 
 pub struct Destination<'a> {
-    ctx: &'a AdminContext,
+    ctx: &'a AnalyticsContext,
     inventory: &'a Inventory,
     source: Option<&'a Bucket>,
     bucket: Bucket,
@@ -85,12 +85,13 @@ struct WrittenFile {
 impl<'a> Destination<'a> {
     /// The owner of the source writes, or for the whole cluster that of the destination.
     pub async fn open(
-        ctx: &'a AdminContext,
+        ctx: &'a AnalyticsContext,
         inventory: &'a Inventory,
         source: Option<&'a Bucket>,
     ) -> Result<Self, Error> {
         let name = &inventory.destination.bucket;
-        let bucket = names::find_bucket_with_rows(ctx, &format!("{BUCKETS}{name}")).await?;
+        let bucket =
+            names::find_bucket_with_rows(&ctx.proposer, &format!("{BUCKETS}{name}")).await?;
         if bucket.owner != inventory.destination.owner {
             return Err(Error::Unmet(format!(
                 "bucket {name} has a different owner now: set the inventory again to confirm this destination"

@@ -16,10 +16,10 @@ use vaultaire_proto::row::inventory::Inventory;
 use vaultaire_proto::row::{BackendRow, Bucket};
 use vaultaire_proto::{Consistency, ObjectKey, TimeMs};
 
-use crate::grpc::context::AdminContext;
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::reads::{KeyReads, ReadCursor};
-use crate::learning::gather;
 use crate::packs;
+use crate::pricing::gather;
 
 /// What all objects of a bucket share.
 pub struct BucketFacts {
@@ -54,8 +54,8 @@ pub struct ObjectScan {
 }
 
 impl BucketFacts {
-    pub async fn read(ctx: &AdminContext, row: &Bucket) -> Result<Arc<Self>, Error> {
-        let book = match gather::bucket_book(&ctx.planner.objects, row).await {
+    pub async fn read(ctx: &AnalyticsContext, row: &Bucket) -> Result<Arc<Self>, Error> {
+        let book = match gather::bucket_book(&ctx.history.objects, row).await {
             Err(Error::Unmet(_)) => None,
             book => Some(book?),
         };

@@ -17,7 +17,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::TimeMs;
 use vaultaire_router::http_date::iso8601;
 
-use crate::learning::stock::url_encoded;
+use crate::buckets::url_encoded;
 
 /// These two bound the memory of an inventory.
 const FILE_BYTES: usize = 12 << 20;

@@ -12,10 +12,10 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketId, TimeMs};
 
-use crate::accesses::objects::{InternalBucket, ListedObject};
-use crate::grpc::context::AdminContext;
+use crate::accesses::history::AccessHistory;
+use crate::accesses::objects::{InternalBucket, ListedObject, json};
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::off_runtime;
-use crate::learning::planner::{Planner, json};
 
 /// A bucket's id follows, then [`INDEX`] or a page's number, and then the time in milliseconds.
 const FOLDER: &str = "reads/";
@@ -72,10 +72,10 @@ impl KeyReads {
 }
 
 impl ReadLog {
-    pub async fn read(ctx: &AdminContext) -> Result<Self, Error> {
-        let Planner { objects, notes, digests, lock, .. } = &*ctx.planner;
+    pub async fn read(ctx: &AnalyticsContext) -> Result<Self, Error> {
+        let AccessHistory { objects, clock, digests, lock } = &ctx.history;
         let _not_while_planning = lock.lock().await;
-        let until = notes.clock.of(ctx.proposer.clock().now());
+        let until = clock.of(ctx.proposer.clock().now());
         Ok(Self {
             digest: if ctx.has_access_log {
                 Some(digests.of_cluster(objects).await?)
@@ -165,10 +165,9 @@ impl ReadCursor {
 
 impl PublishedReads {
     /// None: no inventory has covered the bucket lately.
-    pub async fn open(planner: &Planner, bucket: BucketId) -> Result<Option<Self>, Error> {
-        let Some(internal) = planner.objects.bucket().await? else { return Ok(None) };
-        let indexes =
-            planner.objects.list(&internal, &format!("{}{INDEX}", folder(bucket)), "").await?;
+    pub async fn open(objects: &InternalBucket, bucket: BucketId) -> Result<Option<Self>, Error> {
+        let Some(internal) = objects.bucket().await? else { return Ok(None) };
+        let indexes = objects.list(&internal, &format!("{}{INDEX}", folder(bucket)), "").await?;
         let Some((index, until)) = indexes.last().and_then(|index| Some((index, time_of(index)?)))
         else {
             return Ok(None);
@@ -176,13 +175,13 @@ impl PublishedReads {
         Ok(Some(Self {
             until,
             bucket,
-            last_keys: load(planner, index.key.as_str()).await?,
+            last_keys: load(objects, index.key.as_str()).await?,
             loaded: None,
         }))
     }
 
     /// It is fastest for keys in their order.
-    pub async fn of(&mut self, planner: &Planner, key: &str) -> Result<KeyReads, Error> {
+    pub async fn of(&mut self, objects: &InternalBucket, key: &str) -> Result<KeyReads, Error> {
         let number = self.last_keys.partition_point(|last| **last < *key);
         let page = match &mut self.loaded {
             _ if number == self.last_keys.len() => return Ok(KeyReads::default()),
@@ -191,7 +190,7 @@ impl PublishedReads {
                 &mut other
                     .insert((
                         number,
-                        load(planner, &page_name(self.bucket, self.until, number)).await?,
+                        load(objects, &page_name(self.bucket, self.until, number)).await?,
                     ))
                     .1
             }
@@ -227,8 +226,9 @@ async fn remove(
 }
 
 /// A missing page must not look like keys that nobody reads.
-async fn load<T: DeserializeOwned>(planner: &Planner, name: &str) -> Result<T, Error> {
-    let found = planner.read(name).await?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+async fn load<T: DeserializeOwned>(objects: &InternalBucket, name: &str) -> Result<T, Error> {
+    let found =
+        objects.get_derived(name).await?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     found.ok_or_else(|| {
         Error::Unmet(
             "the list of last reads was replaced or lost: try again, or \

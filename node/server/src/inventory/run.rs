@@ -3,40 +3,40 @@
 use futures::future::BoxFuture;
 use vaultaire_cluster::catalog::views::ShardViews;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::Operation;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::inventory::{Inventory, NightlyRun};
+use vaultaire_proto::{Operation, TimeMs};
 
-use crate::grpc::context::AdminContext;
 use crate::inventory::columns::{self, ObjectColumn};
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::destination::{Delivery, Destination};
 use crate::inventory::facts::{BucketFacts, ObjectScan};
 use crate::inventory::reads::ReadLog;
-use crate::inventory::{ACCESSES, accesses, covered, off_runtime, schedule};
+use crate::inventory::{ACCESSES, accesses, covered, off_runtime};
 
 /// Writes an inventory, and records how that went.
 pub fn attempt<'a>(
-    ctx: &'a AdminContext,
+    ctx: &'a AnalyticsContext,
     row: &'a Inventory,
 ) -> BoxFuture<'a, Result<NightlyRun, Error>> {
     Box::pin(async move {
         let subject = format!("inventory {}", row.id);
-        let attempt =
-            schedule::observed(ctx, (&subject, row.run.configured), write(ctx, row)).await;
-        ctx.propose(
-            &subject,
-            Operation::NoteInventory {
-                bucket: row.bucket,
-                id: row.id.clone(),
-                attempt: attempt.clone(),
-            },
-        )
-        .await?;
+        let attempt = observed(ctx, (&subject, row.run.configured), write(ctx, row)).await;
+        ctx.control
+            .propose(
+                &subject,
+                Operation::NoteInventory {
+                    bucket: row.bucket,
+                    id: row.id.clone(),
+                    attempt: attempt.clone(),
+                },
+            )
+            .await?;
         Ok(attempt)
     })
 }
 
-async fn write(ctx: &AdminContext, row: &Inventory) -> Result<u64, Error> {
+async fn write(ctx: &AnalyticsContext, row: &Inventory) -> Result<u64, Error> {
     let buckets = covered(ctx, row.bucket).await?;
     let source = match (row.bucket, buckets.first()) {
         (None, _) => None,
@@ -50,7 +50,7 @@ async fn write(ctx: &AdminContext, row: &Inventory) -> Result<u64, Error> {
         return accesses::write(ctx, &destination, row.run.completed).await;
     }
     let log = ReadLog::read(ctx).await?;
-    log.publish(&ctx.planner.objects, &buckets).await?;
+    log.publish(&ctx.history.objects, &buckets).await?;
     let columns = columns::of(row);
     let mut delivery = destination.begin(columns.iter().map(|own| own.column).collect()).await?;
     let rows = deliver(ctx, (row, &columns), (&buckets, &log), &mut delivery).await;
@@ -63,7 +63,7 @@ async fn write(ctx: &AdminContext, row: &Inventory) -> Result<u64, Error> {
 }
 
 async fn deliver(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     (row, columns): (&Inventory, &[ObjectColumn]),
     (buckets, log): (&[Bucket], &ReadLog),
     delivery: &mut Delivery<'_>,
@@ -82,4 +82,33 @@ async fn deliver(
         }
     }
     delivery.finish().await
+}
+
+const PROBLEM_LEN_MAX: usize = 1000;
+
+/// Runs work that counts its rows, one at a time on this node, and tells how it went.
+pub async fn observed(
+    ctx: &AnalyticsContext,
+    (subject, configured): (&str, TimeMs),
+    work: impl Future<Output = Result<u64, Error>>,
+) -> NightlyRun {
+    let _one_at_a_time = ctx.nightly_work.lock().await;
+    let (began, outcome) = (ctx.proposer.clock().now(), work.await);
+    let run =
+        NightlyRun { tried: Some(ctx.proposer.clock().now()), ..NightlyRun::since(configured) };
+    match outcome {
+        Ok(rows) => {
+            tracing::info!(subject, rows, "a nightly export is complete");
+            NightlyRun { completed: Some(began), rows, ..run }
+        }
+        Err(error) => {
+            tracing::warn!(subject, %error, "a nightly export failed; will retry");
+            NightlyRun { problem: problem(&error), ..run }
+        }
+    }
+}
+
+/// As a row keeps it.
+pub fn problem(error: &Error) -> String {
+    error.to_string().chars().take(PROBLEM_LEN_MAX).collect()
 }

@@ -11,7 +11,7 @@ use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Consistency, TimeMs};
 
-use crate::grpc::context::AdminContext;
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::facts::{BucketFacts, ObjectFacts, current, entries};
 use crate::inventory::reads::PublishedReads;
 
@@ -32,7 +32,7 @@ pub struct ObjectFilter {
 
 /// It blocks the thread that polls it while it reads rows, so it needs one of its own.
 pub struct ObjectSearch<'a> {
-    ctx: &'a AdminContext,
+    ctx: &'a AnalyticsContext,
     bucket: Arc<BucketFacts>,
     filter: ObjectFilter,
     now: TimeMs,
@@ -51,18 +51,22 @@ pub struct SearchedPage {
 
 impl<'a> ObjectSearch<'a> {
     pub fn begin(
-        ctx: &'a AdminContext,
+        ctx: &'a AnalyticsContext,
         bucket: &'a Bucket,
         filter: ObjectFilter,
     ) -> BoxFuture<'a, Result<Self, Error>> {
         Box::pin(async move {
-            let reads = PublishedReads::open(&ctx.planner, bucket.id).await?;
+            let reads = PublishedReads::open(&ctx.history.objects, bucket.id).await?;
             if reads.is_none() && filter.not_read_for_days.is_some() {
                 return Err(Error::Unmet(
                     "last reads are known only with the access log and an inventory: set one for this bucket, or run `vaultaire inventory all`".to_owned(),
                 ));
             }
-            let views = if ctx.gateway { None } else { Some(ShardViews::take(&ctx.groups).await?) };
+            let views = if ctx.control.is_gateway {
+                None
+            } else {
+                Some(ShardViews::take(&ctx.groups).await?)
+            };
             Ok(Self {
                 ctx,
                 bucket: BucketFacts::read(ctx, bucket).await?,
@@ -142,7 +146,7 @@ impl<'a> ObjectSearch<'a> {
         let mut known = None;
         if let Some(published) = &mut self.reads {
             let (reads, written) = (
-                published.of(&self.ctx.planner, object.key.as_str()).await?,
+                published.of(&self.ctx.history.objects, object.key.as_str()).await?,
                 object.version.modified,
             );
             let used = reads.last().map_or(written, |read| read.max(written));

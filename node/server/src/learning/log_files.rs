@@ -15,14 +15,14 @@ use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::Bucket;
 
-use crate::accesses::objects::{ListedObject, is_lost};
-use crate::accesses::{self, upkeep};
-use crate::grpc::context::AdminContext;
+use crate::accesses::moves::RecordedMoves;
+use crate::accesses::objects::{ListedObject, is_lost, json};
+use crate::accesses::{self, blocking, upkeep};
 use crate::grpc::handler::reads;
 use crate::grpc::method::Answers;
 use crate::grpc::streams;
-use crate::learning::moves::RecordedMoves;
-use crate::learning::{blocking, gather, planner, stock};
+use crate::learning::{PlanningContext, stock};
+use crate::pricing::gather;
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -41,6 +41,7 @@ pub const PRICES: &str = ".prices.json";
 pub const INVENTORY: &str = "inventory.csv";
 
 handlers! {
+    context: PlanningContext;
     ReadAccessLogRequest => stream, reads;
 }
 
@@ -73,7 +74,7 @@ pub struct PricedTier {
 pub type Chunks = mpsc::Sender<Result<admin::ReadAccessLogResponse, Error>>;
 
 async fn stream(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<PlanningContext>,
     _: admin::ReadAccessLogRequest,
 ) -> Result<Answers<admin::ReadAccessLogResponse>, Error> {
     let shared = Arc::clone(ctx);
@@ -85,7 +86,7 @@ pub type Selection = Arc<dyn Fn(u64, &str) -> Option<String> + Send + Sync>;
 
 /// Sends the parts of the access log. Returns false if the caller has left.
 pub async fn send_log(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     chunks: &Chunks,
     selection: Option<Selection>,
 ) -> Result<bool, Error> {
@@ -109,10 +110,10 @@ pub async fn send_log(
     Ok(true)
 }
 
-async fn send(ctx: &AdminContext, chunks: &Chunks) -> Result<(), Error> {
+async fn send(ctx: &PlanningContext, chunks: &Chunks) -> Result<(), Error> {
     let (objects, clock) = (&ctx.planner.objects, ctx.planner.notes.clock);
     // Adopted buckets cost what their stores ask, and nothing at the cluster's prices.
-    let all = crate::buckets::all(ctx).await?.into_iter();
+    let all = crate::buckets::all(&ctx.proposer).await?.into_iter();
     let (adopted, buckets): (Vec<_>, Vec<_>) = all.partition(|row| row.rules.adoption.is_some());
     let adopted: BTreeSet<String> = adopted.iter().map(|row| row.name.to_string()).collect();
     let selection = (!adopted.is_empty()).then(|| -> Selection {
@@ -148,7 +149,7 @@ async fn send(ctx: &AdminContext, chunks: &Chunks) -> Result<(), Error> {
     }
     let mut lines = Vec::new();
     moves.write(&mut lines).map_err(|error| Error::engine("the moves", error))?;
-    let prices = planner::json(&prices(ctx, &buckets, &sizes).await?)?;
+    let prices = json(&prices(ctx, &buckets, &sizes).await?)?;
     for (name, bytes) in [
         (MOVES, &lines[..]),
         (PRICES, &prices[..]),
@@ -168,7 +169,7 @@ async fn send(ctx: &AdminContext, chunks: &Chunks) -> Result<(), Error> {
 }
 
 async fn read(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     bucket: &Bucket,
     listed: &ListedObject,
 ) -> Result<bytes::Bytes, Error> {
@@ -178,7 +179,7 @@ async fn read(
 }
 
 async fn prices(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     buckets: &[Bucket],
     sizes: &[u64],
 ) -> Result<ClusterPrices, Error> {

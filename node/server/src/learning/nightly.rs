@@ -18,9 +18,11 @@ use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketName, Consistency, TimeMs};
 
-use super::gather::{self, TieredBuckets};
-use super::planner::{PlanOptions, Planner, SAVINGS, json, saved, to_i64};
-use super::{blocking, models, records, renewals, sends, stock};
+use super::planner::{PlanOptions, Planner, SAVINGS, saved, to_i64};
+use super::{models, records, renewals, sends, stock};
+use crate::accesses::blocking;
+use crate::accesses::objects::json;
+use crate::pricing::gather::{self, TieredBuckets};
 
 /// Objects in the internal bucket: the model of the last plans, and the last plan that was carried out.
 const MODEL: &str = "learner/model";

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use serde::Serialize;
 use tokio::sync::Mutex;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::savings::Savings;
@@ -15,15 +14,15 @@ use vaultaire_proto::row::{Tiering, TransitionTotals};
 use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, TimeMs};
 
 use super::budgets::Share;
-use super::digests::{self, Digests};
-use super::gather;
 use super::nightly::NightlyPlan;
-use crate::accesses::notes::AccessLogBuffer;
-use crate::accesses::objects::{InternalBucket, is_lost, parse_key};
-use crate::adoption::ledger::AdoptionLedger;
-use crate::adoption::night::AdoptedNight;
-use crate::adoption::{journal, store_log};
+use crate::access_buffer::AccessLogBuffer;
+use crate::accesses::digests::{self, Digests};
+use crate::accesses::objects::InternalBucket;
 use crate::functions::calls::FunctionCaller;
+use crate::learning::adopted::ledger::AdoptionLedger;
+use crate::learning::adopted::night::AdoptedNight;
+use crate::learning::adopted::{journal, store_log};
+use crate::pricing::gather;
 
 /// The ledger of the cluster's own buckets, in the internal bucket.
 pub const SAVINGS: &str = "learner/savings.json";
@@ -35,7 +34,7 @@ pub struct Planner {
     pub digests: Digests,
     pub functions: Arc<FunctionCaller>,
     /// Held while a plan is made or the log is tidied up.
-    pub lock: Mutex<()>,
+    pub lock: Arc<Mutex<()>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -103,15 +102,7 @@ impl Planner {
     }
 
     pub async fn read(&self, name: &str) -> Result<Option<Bytes>, Error> {
-        let Some(bucket) = self.objects.bucket().await? else { return Ok(None) };
-        match self.objects.get(&bucket, &parse_key(name)?).await {
-            // The learner can recreate all its objects.
-            Err(error) if is_lost(&error) => {
-                tracing::warn!(name, %error, "an object of the tiering planner is lost and will be recreated");
-                Ok(None)
-            }
-            found => found,
-        }
+        self.objects.get_derived(name).await
     }
 
     /// Makes and carries out the plans. `now` is the cluster's time, the midnights are those of the
@@ -203,9 +194,4 @@ pub fn saved(savings: &Savings, bucket: &str) -> u64 {
 
 pub fn to_i64(amount: u64) -> i64 {
     i64::try_from(amount).unwrap_or(i64::MAX)
-}
-
-pub fn json(value: &impl Serialize) -> Result<Bytes, Error> {
-    let text = serde_json::to_vec(value);
-    text.map(Bytes::from).map_err(|error| Error::Engine { what: "JSON", why: error.to_string() })
 }

@@ -13,8 +13,8 @@ use vaultaire_proto::object::archived::Restore;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 
-use super::gather::TieredBuckets;
 use crate::accesses::objects::{InternalBucket, parse_key};
+use crate::pricing::gather::TieredBuckets;
 
 const IN_FLIGHT: usize = 32;
 

@@ -8,17 +8,14 @@ use std::time::Duration;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::calendar::DAY_S;
-use vaultaire_proto::row::{NodePhase, NodeRole};
-use vaultaire_proto::{Catalog, Clock, Consistency, GroupId, NodeId, TimeMs};
+use vaultaire_proto::{Clock, Consistency, GroupId, NodeId, TimeMs};
 
 use super::planner::{PlanOptions, Planner};
+use crate::accesses::history::{GRACE_S, first_learner};
 use crate::accesses::upkeep;
 use crate::workers::Leads;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
-
-/// Planning starts this long after midnight. By then other nodes have stored the end of their day.
-pub const GRACE_S: u64 = 15 * 60;
 
 const RETRY_AFTER_S: u64 = 15 * 60;
 
@@ -128,14 +125,6 @@ impl DailyPlanner {
     fn now_s(&self) -> u64 {
         self.planner.notes.clock.of(self.clock.now()).0 / 1000
     }
-}
-
-/// The Raft learner that does the nightly work, if there is any.
-pub async fn first_learner(catalog: &dyn Catalog) -> Result<Option<NodeId>, Error> {
-    let nodes = queries::nodes(catalog, Consistency::Stale).await?.into_iter();
-    let learners =
-        nodes.filter(|row| row.role == NodeRole::Learner && row.phase == NodePhase::Member);
-    Ok(learners.map(|row| row.id).min())
 }
 
 /// Ignores times more than four days ahead, which come from a wrong clock.

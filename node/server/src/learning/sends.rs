@@ -12,12 +12,12 @@ use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{GroupId, Operation, Rejection, Response};
 
-use super::blocking;
 use super::budgets::Budget;
-use super::gather::TieredBuckets;
 use super::planner::{Planner, saved};
 use super::stock::PlannedVersion;
+use crate::accesses::blocking;
 use crate::accesses::objects::parse_key;
+use crate::pricing::gather::TieredBuckets;
 
 const IN_FLIGHT: usize = 32;
 

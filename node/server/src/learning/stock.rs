@@ -10,8 +10,9 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::{BackendId, BucketId, Consistency, TimeMs, VersionId};
 
-use super::blocking;
-use crate::accesses::clock::LogClock;
+use crate::accesses::blocking;
+use crate::buckets::url_encoded;
+use crate::log_clock::LogClock;
 
 pub const INVENTORY_HEADER: &str = "Bucket,Key,Size,LastModifiedDate\n";
 
@@ -124,20 +125,6 @@ pub fn names_in(inventory: &str) -> impl Iterator<Item = (&str, &str)> {
         let mut fields = line.split(',');
         fields.next().zip(fields.next())
     })
-}
-
-/// Encodes a key like S3 inventories do.
-pub fn url_encoded(key: &str) -> String {
-    let mut text = String::with_capacity(key.len());
-    for byte in key.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' | b'/' => {
-                text.push(char::from(byte));
-            }
-            other => text += &format!("%{other:02X}"),
-        }
-    }
-    text
 }
 
 #[cfg(test)]

@@ -25,8 +25,8 @@ use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection, Response, TimeMs};
 
+use crate::data::DataContext;
 use crate::lifecycle::scan::{BucketScan, DueChanges, DueMove, Preview, TieredRules};
-use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(5);
 
@@ -56,7 +56,7 @@ impl LifecycleWorker {
     }
 
     /// Reads the buckets that are due.
-    pub async fn step(&mut self, context: &WorkerContext) {
+    pub async fn step(&mut self, context: &DataContext) {
         if !(context.leads)(GroupId::CONTROL) {
             self.done.clear();
             return;
@@ -66,7 +66,7 @@ impl LifecycleWorker {
         }
     }
 
-    async fn read_buckets(&mut self, context: &WorkerContext) -> Result<(), Error> {
+    async fn read_buckets(&mut self, context: &DataContext) -> Result<(), Error> {
         let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
         let former = std::mem::take(&mut self.done);
         let mut is_paused = false;
@@ -108,7 +108,7 @@ impl LifecycleWorker {
 
     async fn carry_out(
         &self,
-        context: &WorkerContext,
+        context: &DataContext,
         bucket: &Bucket,
         now: TimeMs,
     ) -> Result<Progress, Error> {
@@ -142,7 +142,7 @@ impl LifecycleWorker {
 
     async fn expire(
         &self,
-        context: &WorkerContext,
+        context: &DataContext,
         bucket: &Bucket,
         expired: Expired,
     ) -> Result<Progress, Error> {
@@ -164,7 +164,7 @@ impl LifecycleWorker {
     /// Lets an object go to another tier. `tiers::mover` moves its bytes.
     async fn send(
         &self,
-        context: &WorkerContext,
+        context: &DataContext,
         bucket: &Bucket,
         due_move: DueMove,
     ) -> Result<Progress, Error> {
@@ -201,7 +201,7 @@ fn after(rejection: Rejection) -> Progress {
 }
 
 /// The rules that a bucket had at the generation of `bucket`, or None if it has changed since.
-async fn rules(context: &WorkerContext, bucket: &Bucket) -> Result<Option<TieredRules>, Error> {
+async fn rules(context: &DataContext, bucket: &Bucket) -> Result<Option<TieredRules>, Error> {
     let (catalog, fresh) = (context.proposer.catalog(), Consistency::Linearizable);
     let extras = queries::bucket_extras(catalog, fresh, bucket.id).await?;
     // Only in this order does an equal generation mean that the rules belong to it.
@@ -224,7 +224,7 @@ pub async fn preview(
 }
 
 /// Lets new rules be carried out, or holds them.
-async fn check(context: &WorkerContext, bucket: &Bucket, now: TimeMs) -> Result<Progress, Error> {
+async fn check(context: &DataContext, bucket: &Bucket, now: TimeMs) -> Result<Progress, Error> {
     let Some(rules) = rules(context, bucket).await? else {
         return Ok(Progress::Again);
     };

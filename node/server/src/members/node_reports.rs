@@ -9,19 +9,19 @@ use vaultaire_proto::row::NodePhase;
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{Consistency, NodeId};
 
-use crate::grpc::context::AdminContext;
+use crate::members::MembersContext;
 
 /// What a node reports about itself, or why it does not answer.
 pub type NodeReply = Result<wire::DescribeResponse, String>;
 
 /// Asks a node for its report.
-pub async fn ask_one(ctx: &AdminContext, node: NodeId) -> NodeReply {
+pub async fn ask_one(ctx: &MembersContext, node: NodeId) -> NodeReply {
     command_level::describe(&ctx.pool, &ctx.about, node).await
 }
 
 /// How many log entries a node is behind the most advanced one, in the group where that is the
 /// most. `None` if it does not answer.
-pub async fn behind(ctx: &AdminContext, node: NodeId) -> Option<u64> {
+pub async fn behind(ctx: &MembersContext, node: NodeId) -> Option<u64> {
     let rows = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await.ok()?;
     let here = rows.iter().filter(|row| row.phase != NodePhase::Removed);
     let replies: Vec<(NodeId, NodeReply)> =

@@ -29,8 +29,8 @@ use vaultaire_router::service::Readiness;
 
 use crate::config::tls::ServerTls;
 use crate::learning::planner::Planner;
+use crate::metrics::{self, Metrics};
 use crate::observe::http::page_guard::PageGuard;
-use crate::observe::metrics::{self, Metrics};
 use crate::observe::readiness::{NodeReadiness, check_leaders};
 
 const METRICS_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";

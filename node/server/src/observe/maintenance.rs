@@ -9,7 +9,7 @@ use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{NodePhase, NodeRole};
 
-use crate::grpc::context::AdminContext;
+use crate::members::MembersContext;
 use crate::members::node_reports::ask_one;
 
 const CHECK_MAX: Duration = Duration::from_secs(10);
@@ -17,13 +17,13 @@ const CHECK_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct MaintenanceCheck {
     /// Weak, because the context holds the readiness that holds this check.
-    admin: Weak<AdminContext>,
+    admin: Weak<MembersContext>,
     /// When the last check began, and its result.
     last: Mutex<Option<(Instant, Result<(), String>)>>,
 }
 
 impl MaintenanceCheck {
-    pub fn new(admin: &Arc<AdminContext>) -> Self {
+    pub fn new(admin: &Arc<MembersContext>) -> Self {
         Self { admin: Arc::downgrade(admin), last: Mutex::default() }
     }
 
@@ -45,7 +45,7 @@ impl MaintenanceCheck {
     }
 }
 
-async fn check_other_voters(admin: &AdminContext) -> Result<(), String> {
+async fn check_other_voters(admin: &MembersContext) -> Result<(), String> {
     let nodes = queries::nodes(admin.proposer.catalog(), Consistency::Linearizable).await;
     let mut nodes = nodes.map_err(|_| "the cluster membership cannot be read")?;
     nodes.retain(|node| node.phase != NodePhase::Removed);

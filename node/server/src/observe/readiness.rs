@@ -32,8 +32,8 @@ use vaultaire_storage::space::Space;
 use crate::backends::missing::MissingBackends;
 use crate::config::certificate::RenewedCertificate;
 use crate::encryption::health::{Fault, KeyHealth};
+use crate::metrics::Metrics;
 use crate::observe::maintenance::MaintenanceCheck;
-use crate::observe::metrics::Metrics;
 use crate::regions::homecoming::Homecoming;
 
 /// The greatest difference between this node's clock and that of a client that signs requests.

@@ -1,33 +1,60 @@
 //! `vaultaire status` and `workers`: how this node and its groups are doing. They need no quorum, and
 //! show what this node has applied.
 
-use std::path::Path;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::journal::TornTail;
+use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::replica::{GroupMetrics, Role};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BucketPhase;
 use vaultaire_proto::row::events::Outbox;
-use vaultaire_proto::{BucketName, Consistency, UserId};
+use vaultaire_proto::{BucketName, Consistency, NodeId, UserId};
 
+use crate::backends::BackendsContext;
+use crate::encryption::health::KeyHealth;
 use crate::encryption::{self, KeyRing};
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
+use crate::members::MembersContext;
+use crate::users::IdentityContext;
+use crate::workers::Workers;
 use crate::{admin, backends, handlers};
 
 /// How many pages are counted before a number means "at least".
 const PAGES_MAX: usize = 100;
 
+/// What the reports about this node and the cluster need.
+#[derive(Debug)]
+pub struct StatusContext {
+    pub proposer: Proposer,
+    pub groups: Arc<Groups>,
+    pub key_health: Arc<KeyHealth>,
+    pub workers: Arc<Workers>,
+    pub node: NodeId,
+    pub node_name: String,
+    pub data_dir: PathBuf,
+    /// The torn tail that the start cut from the journal.
+    pub cut: Option<TornTail>,
+    pub started: Instant,
+    pub backends: Arc<BackendsContext>,
+    pub members: Arc<MembersContext>,
+    pub identity: Arc<IdentityContext>,
+}
+
 handlers! {
+    context: StatusContext;
     GetStatusRequest => status, reads;
     ListWorkersRequest => workers, reads;
     RunWorkerRequest => run_worker, |request| Effect::on(&request.name);
 }
 
 async fn status(
-    ctx: &AdminContext,
+    ctx: &StatusContext,
     _: admin::GetStatusRequest,
 ) -> Result<admin::GetStatusResponse, Error> {
     let catalog = ctx.proposer.catalog();
@@ -50,7 +77,7 @@ async fn status(
         groups: ctx.groups.metrics().iter().map(group).collect(),
         journal: Some(journal(ctx)),
         tables: Some(admin::Tables { size_bytes: tables_bytes.unwrap_or_default() }),
-        backends: backends::all(ctx, Consistency::Stale).await?,
+        backends: backends::all(&ctx.backends, Consistency::Stale).await?,
         counts: Some(counts(ctx).await?),
         nodes: u32::try_from(nodes).unwrap_or(u32::MAX),
         ring_key: ring.as_ref().map_or(0, KeyRing::newest),
@@ -61,7 +88,7 @@ async fn status(
 }
 
 async fn workers(
-    ctx: &AdminContext,
+    ctx: &StatusContext,
     _: admin::ListWorkersRequest,
 ) -> Result<admin::ListWorkersResponse, Error> {
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
@@ -78,7 +105,7 @@ async fn workers(
 }
 
 async fn run_worker(
-    ctx: &AdminContext,
+    ctx: &StatusContext,
     request: admin::RunWorkerRequest,
 ) -> Result<admin::RunWorkerResponse, Error> {
     let Some(before) = ctx.workers.wake(&request.name) else {
@@ -96,7 +123,7 @@ async fn run_worker(
 }
 
 /// What waits for all webhooks together.
-async fn outbox(ctx: &AdminContext) -> Result<Outbox, Error> {
+async fn outbox(ctx: &StatusContext) -> Result<Outbox, Error> {
     let mut sum = Outbox::default();
     for shard in ctx.proposer.shards() {
         let outboxes = queries::outboxes(ctx.proposer.catalog(), Consistency::Stale, shard).await?;
@@ -131,7 +158,7 @@ fn group(metrics: &GroupMetrics) -> admin::Group {
     }
 }
 
-fn journal(ctx: &AdminContext) -> admin::Journal {
+fn journal(ctx: &StatusContext) -> admin::Journal {
     let stats = ctx.groups.journal();
     let (cut_bytes, cut_detail) = match &ctx.cut {
         Some(cut) => {
@@ -166,7 +193,7 @@ fn folder_bytes(folder: &Path) -> u64 {
 }
 
 /// Objects and bytes are exact, since the shards count them as they apply.
-async fn counts(ctx: &AdminContext) -> Result<admin::Counts, Error> {
+async fn counts(ctx: &StatusContext) -> Result<admin::Counts, Error> {
     let mut counts = admin::Counts::default();
     count_buckets(ctx, &mut counts).await?;
     let catalog = ctx.proposer.catalog();
@@ -188,7 +215,7 @@ async fn counts(ctx: &AdminContext) -> Result<admin::Counts, Error> {
     Ok(counts)
 }
 
-async fn count_buckets(ctx: &AdminContext, counts: &mut admin::Counts) -> Result<(), Error> {
+async fn count_buckets(ctx: &StatusContext, counts: &mut admin::Counts) -> Result<(), Error> {
     let catalog = ctx.proposer.catalog();
     let stale = Consistency::Stale;
     let mut after: Option<BucketName> = None;

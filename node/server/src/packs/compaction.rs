@@ -20,9 +20,9 @@ use vaultaire_storage::error::Error as StorageError;
 use super::spill;
 use super::writer::{NewMember, PackWriter, fits};
 use crate::backends::blob_copy;
-use crate::observe::metrics::GaugeShare;
-use crate::tiers::parking::{AttemptError, is_store};
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
+use crate::data::parking::{AttemptError, is_store};
+use crate::metrics::GaugeShare;
 
 /// Every change is a compare-and-set, so old rows do no harm.
 const STALE: Consistency = Consistency::Stale;
@@ -78,7 +78,7 @@ impl Compactor {
     /// Looks at a page of the census. An empty one ends its pass.
     pub async fn visit(
         &mut self,
-        context: &WorkerContext,
+        context: &DataContext,
         throttle: &Throttle,
         page: &[(Location, BlobRow)],
     ) {
@@ -121,7 +121,7 @@ impl Compactor {
     }
 
     /// Records a failure for `reason`, unless the pack is known to be out of use now.
-    async fn note_attempt(&mut self, context: &WorkerContext, pack: Location, reason: &str) {
+    async fn note_attempt(&mut self, context: &DataContext, pack: Location, reason: &str) {
         let former = self.failed.remove(&pack);
         let row = queries::blob_row(context.proposer.catalog(), STALE, pack).await;
         if row.is_ok_and(|row| row.is_none_or(|row| !matches!(row.state, BlobState::Pack(_)))) {
@@ -138,7 +138,7 @@ impl Compactor {
         self.failed.insert(pack, Failure { at, pause_ms, reason: reason.to_owned() });
     }
 
-    fn end_pass(&mut self, context: &WorkerContext) {
+    fn end_pass(&mut self, context: &DataContext) {
         let overdue = std::mem::take(&mut self.overdue);
         let gauge = self.overdue_gauge.get_or_insert_with(|| context.metrics.overdue_packs());
         gauge.replace(overdue.len() as u64);
@@ -169,7 +169,7 @@ impl Merger {
     /// Returns false if compaction is paused.
     async fn run(
         &self,
-        context: &WorkerContext,
+        context: &DataContext,
         throttle: &Throttle,
         (backend, bucket): (BackendId, BucketId),
     ) -> Result<bool, AttemptError> {
@@ -215,7 +215,7 @@ impl Merger {
 }
 
 async fn members_of(
-    context: &WorkerContext,
+    context: &DataContext,
     shard: GroupId,
     pack: Location,
     bucket: BucketId,
@@ -238,7 +238,7 @@ async fn members_of(
 
 /// Also adds the packs whose erasure is overdue to `overdue`.
 async fn due_packs(
-    context: &WorkerContext,
+    context: &DataContext,
     page: &[(Location, BlobRow)],
     overdue: &mut BTreeMap<Location, &'static str>,
 ) -> Result<Vec<(Location, PackUsage)>, Error> {
@@ -293,7 +293,7 @@ async fn due_packs(
 }
 
 impl Home {
-    async fn of(context: &WorkerContext, id: BackendId) -> Result<Self, Error> {
+    async fn of(context: &DataContext, id: BackendId) -> Result<Self, Error> {
         let catalog = context.proposer.catalog();
         let backend = queries::backends(catalog, STALE).await?.into_iter().find(|row| row.id == id);
         let (book, tiers) = queries::tiers(catalog, STALE).await?;

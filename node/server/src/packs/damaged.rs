@@ -7,10 +7,10 @@ use vaultaire_storage::envelope::Envelope;
 use vaultaire_storage::pack;
 
 use super::writer::NewMember;
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
 
 /// The unchecked bytes of a member that is compacted. `None`: it has to stay in its pack.
-pub async fn read(context: &WorkerContext, member: &NewMember) -> Option<(Bytes, BlobAttributes)> {
+pub async fn read(context: &DataContext, member: &NewMember) -> Option<(Bytes, BlobAttributes)> {
     // A move gives up all copies, of which one may be good and out of reach.
     let (None, [copy]) = (member.transition, member.from.as_slice()) else { return None };
     let backend = context.registry.get(copy.backend).ok()?;

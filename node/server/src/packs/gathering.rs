@@ -9,9 +9,9 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::{BackendId, BucketId, GroupId};
 
 use super::writer::{NewMember, PackWriter, fits};
-use crate::tiers::mover::MoveLimits;
-use crate::tiers::parking::AttemptError;
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
+use crate::data::limits::MoveLimits;
+use crate::data::parking::AttemptError;
 
 /// How long a pack waits for members that trickle in.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -93,7 +93,7 @@ impl PlannedPack {
     /// Fails unless all members have arrived.
     pub async fn send(
         self,
-        context: &WorkerContext,
+        context: &DataContext,
         limits: &MoveLimits,
         shard: GroupId,
     ) -> Result<(), AttemptError> {

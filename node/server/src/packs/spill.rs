@@ -9,7 +9,7 @@ use vaultaire_proto::row::{BackendState, BlobOwner, BlobState};
 use vaultaire_proto::{BackendId, Consistency, Operation};
 
 use super::writer::{NewMember, PackWriter};
-use crate::tiers::parking::{AttemptError, is_store};
+use crate::data::parking::{AttemptError, is_store};
 
 const FRESH: Consistency = Consistency::Linearizable;
 

@@ -24,13 +24,13 @@ use vaultaire_storage::pack::TableEntry;
 use vaultaire_storage::pack::index::PackIndex;
 
 use super::compaction::{ERASURE_GRACE_MS, pays};
+use crate::backends::blob_check::{RecordedBlob, UnresponsiveBackends, check_pack};
 use crate::backends::blob_copy::open_copy;
+use crate::data::limits::PACK_QUIET;
 use crate::garbage::tests::swap;
 use crate::repair::Repairer;
-use crate::tiers::mover::PACK_QUIET;
 use crate::tiers::mover::tests::{BYTES, Tiers};
 use crate::tiers::mover::version_move::blobs_of;
-use crate::verify::bytes::{RecordedBlob, UnresponsiveBackends, check_pack};
 use crate::world::START;
 
 async fn packing() -> Tiers {

@@ -26,8 +26,8 @@ use vaultaire_storage::pack::{self, TableEntry};
 use super::damaged;
 use crate::backends::blob_copy::{self, CopyError, CopySource};
 use crate::backends::blob_label;
-use crate::tiers::parking::{self, AttemptError};
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
+use crate::data::parking::{self, AttemptError};
 
 const READS_IN_FLIGHT: usize = 16;
 
@@ -46,7 +46,7 @@ pub struct NewMember {
 }
 
 pub struct PackWriter<'step> {
-    pub context: &'step WorkerContext,
+    pub context: &'step DataContext,
     pub throttle: &'step Throttle,
     pub shard: GroupId,
     pub bucket: BucketId,
@@ -145,7 +145,7 @@ impl PackWriter<'_> {
         &self,
         members: &[NewMember],
     ) -> BTreeMap<Location, (Bytes, BlobAttributes)> {
-        let WorkerContext { registry, targets, .. } = self.context;
+        let DataContext { registry, targets, .. } = self.context;
         let mut packs: BTreeMap<Location, BTreeMap<Extent, &NewMember>> = BTreeMap::new();
         for member in members {
             if let Some((pack, extent)) = targets
@@ -238,7 +238,7 @@ impl PackWriter<'_> {
         pack: Blob,
         members: Vec<PackMember>,
     ) -> Result<BTreeSet<Extent>, Error> {
-        let WorkerContext { proposer, epochs, .. } = self.context;
+        let DataContext { proposer, epochs, .. } = self.context;
         let Some(&first) = pack.copies.first() else { return Ok(BTreeSet::new()) };
         let packed = PackBlobs {
             bucket: self.bucket,

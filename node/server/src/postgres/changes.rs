@@ -14,14 +14,13 @@ use vaultaire_proto::row::events::{PendingEvent, Webhook};
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs, UserId};
 use vaultaire_router::http_date::iso8601;
 
-use crate::buckets;
-use crate::grpc::context::AdminContext;
 use crate::grpc::names::USERS;
-use crate::inventory::schedule::problem;
+use crate::inventory::context::AnalyticsContext;
+use crate::inventory::run::problem;
 use crate::postgres::connection::{Connection, storable};
 use crate::postgres::objects::{ObjectWriter, sequencer};
-use crate::webhooks::sender;
 use crate::workers::WorkerContext;
+use crate::{buckets, outbox};
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
@@ -47,7 +46,7 @@ const NOTE_GAP: &str = "INSERT INTO vaultaire.changes (at, event, size, shard, s
 pub struct ChangeSenders(BTreeMap<(String, TimeMs), AbortOnDropHandle<()>>);
 
 struct ChangeSender {
-    ctx: Arc<AdminContext>,
+    ctx: Arc<AnalyticsContext>,
     worker: WorkerContext,
     row: Webhook,
     connection: Option<Connection>,
@@ -65,8 +64,8 @@ struct ShardReports {
 pub struct UserNames(BTreeMap<UserId, String>);
 
 impl ChangeSenders {
-    pub async fn step(&mut self, ctx: &Arc<AdminContext>, worker: &WorkerContext) {
-        if ctx.gateway {
+    pub async fn step(&mut self, ctx: &Arc<AnalyticsContext>, worker: &WorkerContext) {
+        if ctx.control.is_gateway {
             return;
         }
         let Ok(rows) = queries::webhooks(ctx.proposer.catalog(), Consistency::Stale).await else {
@@ -124,7 +123,7 @@ impl ChangeSender {
                 .metrics
                 .events_sent(waiting.iter().map(|reports| reports.events.len()).sum());
             let remove = |reports: &ShardReports| {
-                Some(sender::remove(
+                Some(outbox::remove(
                     &self.worker,
                     reports.shard,
                     &self.row.name,
@@ -221,7 +220,7 @@ impl ChangeSender {
         if rows.iter().any(|row| {
             row.name == name && row.database.as_ref().is_some_and(|known| known.problem != problem)
         }) && let Err(error) =
-            self.ctx.propose("a database", Operation::NoteDelivery { name, problem }).await
+            self.ctx.control.propose("a database", Operation::NoteDelivery { name, problem }).await
         {
             tracing::debug!(%error, "the status of a database could not be recorded; will retry");
         }
@@ -231,14 +230,14 @@ impl ChangeSender {
 impl UserNames {
     pub async fn of(
         &mut self,
-        ctx: &AdminContext,
+        ctx: &AnalyticsContext,
         user: Option<UserId>,
     ) -> Result<Option<String>, Error> {
         let Some(user) = user else { return Ok(None) };
         if let Some(name) = self.0.get(&user) {
             return Ok(Some(name.clone()));
         }
-        let name = storable(&buckets::owner(ctx, user).await?.replacen(USERS, "", 1));
+        let name = storable(&buckets::owner(&ctx.proposer, user).await?.replacen(USERS, "", 1));
         Ok(Some(self.0.entry(user).or_insert(name).clone()))
     }
 }

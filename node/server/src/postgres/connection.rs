@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::events::Webhook;
 
-use crate::grpc::context::AdminContext;
+use crate::inventory::context::AnalyticsContext;
 use crate::outside;
 
 const CONNECT_MAX: Duration = Duration::from_secs(10);
@@ -41,7 +41,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub async fn open(ctx: &AdminContext, row: &Webhook) -> Result<Self, Error> {
+    pub async fn open(ctx: &AnalyticsContext, row: &Webhook) -> Result<Self, Error> {
         let password =
             ctx.sealer.unseal_webhook_token(&row.name, &row.sealed_token).ok_or_else(|| {
                 Error::Sealed {

@@ -12,12 +12,12 @@ use vaultaire_proto::row::inventory::NightlyRun;
 use vaultaire_proto::{BucketId, BucketName, Consistency, GroupId, Operation, TimeMs};
 use vaultaire_router::http_date::iso8601;
 
-use crate::accesses::MOVES;
-use crate::grpc::context::AdminContext;
+use crate::accesses::{MOVES, moves};
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::facts::{BucketFacts, ObjectScan, dollars};
 use crate::inventory::reads::ReadLog;
-use crate::inventory::{accesses, covered, schedule};
-use crate::learning::moves;
+use crate::inventory::run::observed;
+use crate::inventory::{accesses, covered};
 use crate::postgres::changes::UserNames;
 use crate::postgres::connection::{Connection, SUMS_MAX, storable};
 use crate::postgres::objects::{ObjectWriter, end_of_keys};
@@ -30,24 +30,25 @@ const SUM_UP: &str = "WITH sums AS (INSERT INTO vaultaire.buckets (day, bucket, 
 
 /// Loads a database, and records how that went.
 pub fn attempt<'a>(
-    ctx: &'a AdminContext,
+    ctx: &'a AnalyticsContext,
     row: &'a Webhook,
 ) -> BoxFuture<'a, Result<NightlyRun, Error>> {
     Box::pin(async move {
         let subject = format!("database {}", row.name);
         let configured =
             row.database.as_ref().map(|database| database.load.configured).unwrap_or_default();
-        let attempt = schedule::observed(ctx, (&subject, configured), everything(ctx, row)).await;
-        ctx.propose(
-            &subject,
-            Operation::NoteLoad { name: row.name.clone(), attempt: attempt.clone() },
-        )
-        .await?;
+        let attempt = observed(ctx, (&subject, configured), everything(ctx, row)).await;
+        ctx.control
+            .propose(
+                &subject,
+                Operation::NoteLoad { name: row.name.clone(), attempt: attempt.clone() },
+            )
+            .await?;
         Ok(attempt)
     })
 }
 
-async fn everything(ctx: &AdminContext, row: &Webhook) -> Result<u64, Error> {
+async fn everything(ctx: &AnalyticsContext, row: &Webhook) -> Result<u64, Error> {
     let (database, today) =
         (&Connection::open(ctx, row).await?, iso8601(ctx.proposer.clock().now()));
     database.make_tables().await?;
@@ -64,7 +65,7 @@ async fn everything(ctx: &AdminContext, row: &Webhook) -> Result<u64, Error> {
 
 /// Loads the objects of one bucket or of all, and counts them.
 pub async fn buckets(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     database: &Connection,
     only: Option<BucketId>,
 ) -> Result<u64, Error> {
@@ -85,7 +86,7 @@ pub async fn buckets(
     Ok(objects)
 }
 
-async fn remove_former_buckets(ctx: &AdminContext, database: &Connection) -> Result<(), Error> {
+async fn remove_former_buckets(ctx: &AnalyticsContext, database: &Connection) -> Result<(), Error> {
     let mut after = String::new();
     while let Some(name) = database
         .ask("SELECT bucket FROM vaultaire.objects WHERE bucket > $1 ORDER BY 1 LIMIT 1", &[&after])
@@ -103,15 +104,15 @@ async fn remove_former_buckets(ctx: &AdminContext, database: &Connection) -> Res
 }
 
 /// The table knows buckets by name, and another may have taken that.
-async fn bucket_named(ctx: &AdminContext, name: &str) -> Result<Option<BucketId>, Error> {
+async fn bucket_named(ctx: &AnalyticsContext, name: &str) -> Result<Option<BucketId>, Error> {
     let Ok(name) = BucketName::parse(name) else { return Ok(None) };
     let found = queries::bucket(ctx.proposer.catalog(), Consistency::Linearizable, name).await?;
     Ok(found.filter(|row| !row.rules.is_forwarded()).map(|row| row.id))
 }
 
 /// A new price book changes all days of the ledger.
-async fn savings(ctx: &AdminContext, database: &Connection) -> Result<(), Error> {
-    let days = ctx.planner.savings().await?.unwrap_or_default().days;
+async fn savings(ctx: &AnalyticsContext, database: &Connection) -> Result<(), Error> {
+    let days = ctx.ledger.savings().await?.unwrap_or_default().days;
     let Some(first) = days.first() else { return Ok(()) };
     let rows = Vec::from_iter(days.iter().map(|day| json!({ "day": day.day, "all_hot_usd": dollars(day.all_hot), "paid_usd": dollars(day.paid) })));
     database.begin().await?;
@@ -120,8 +121,8 @@ async fn savings(ctx: &AdminContext, database: &Connection) -> Result<(), Error>
     database.commit().await
 }
 
-async fn recorded_moves(ctx: &AdminContext, database: &Connection) -> Result<(), Error> {
-    let (objects, known) = (&ctx.planner.objects, latest(ctx, database, "moves WHERE true").await?);
+async fn recorded_moves(ctx: &AnalyticsContext, database: &Connection) -> Result<(), Error> {
+    let (objects, known) = (&ctx.history.objects, latest(ctx, database, "moves WHERE true").await?);
     for (_, key) in accesses::parts_since(objects, MOVES, known).await? {
         let part = objects.get_listed(&key).await?.unwrap_or_default();
         for lines in Vec::from_iter(String::from_utf8_lossy(&part).lines()).chunks(queries::PAGE) {
@@ -137,7 +138,7 @@ async fn recorded_moves(ctx: &AdminContext, database: &Connection) -> Result<(),
 
 /// Records come newest first, so all go in one transaction: the next load would not see a gap.
 async fn audit_records(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     database: &Connection,
     group: GroupId,
 ) -> Result<(), Error> {
@@ -180,7 +181,7 @@ async fn audit_records(
 
 /// The time of the newest of some rows, but for those that a wrong clock has put into the future.
 async fn latest(
-    ctx: &AdminContext,
+    ctx: &AnalyticsContext,
     database: &Connection,
     rows: &str,
 ) -> Result<Option<TimeMs>, Error> {

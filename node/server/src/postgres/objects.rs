@@ -12,8 +12,8 @@ use vaultaire_proto::catalog::{ListedObject, queries};
 use vaultaire_proto::{BucketName, Consistency, ObjectKey, VersionId};
 use vaultaire_router::http_date::iso8601;
 
-use crate::grpc::context::AdminContext;
 use crate::inventory::columns::{self, ObjectColumn};
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::facts::{BucketFacts, ObjectFacts, ObjectScan, current};
 use crate::inventory::file::Cell;
 use crate::inventory::off_runtime;
@@ -27,7 +27,7 @@ const SWEPT_MAX: usize = 20_000;
 
 /// A transaction that holds the lock.
 pub struct ObjectWriter<'a> {
-    ctx: &'a AdminContext,
+    ctx: &'a AnalyticsContext,
     database: &'a Connection,
     views: ShardViews,
 }
@@ -40,7 +40,7 @@ struct EncodedObjects {
 }
 
 impl<'a> ObjectWriter<'a> {
-    pub async fn begin(ctx: &'a AdminContext, database: &'a Connection) -> Result<Self, Error> {
+    pub async fn begin(ctx: &'a AnalyticsContext, database: &'a Connection) -> Result<Self, Error> {
         database.begin().await?;
         Ok(Self { ctx, database, views: ShardViews::take(&ctx.groups).await? })
     }

@@ -17,7 +17,7 @@ use vaultaire_proto::{BackendId, BackendKey, Consistency, NodeId};
 use vaultaire_storage::backend::{Backend, BlobAttributes, LIST_PAGE_MAX, one_chunk_stream};
 use vaultaire_storage::error::{Class, Error as StorageError};
 
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
 
 /// Objects that were acknowledged in the last such pause before a loss may not be noticed.
 pub const PAUSE: Duration = Duration::from_secs(10);
@@ -67,7 +67,7 @@ impl Marker {
         Self { folder, written: BTreeMap::new() }
     }
 
-    pub async fn step(&mut self, groups: &Groups, context: &WorkerContext) {
+    pub async fn step(&mut self, groups: &Groups, context: &DataContext) {
         let shards = groups.replicas().iter().filter(|replica| replica.id.is_shard());
         let applied = shards.filter_map(|shard| Some(shard.table.applied()?.index)).sum();
         let mut disks = context.registry.all();

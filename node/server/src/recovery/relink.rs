@@ -5,13 +5,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 
-use crate::backends::losses::SoleCopyScan;
-use crate::grpc::context::AdminContext;
+use crate::decommission::losses::SoleCopyScan;
+use crate::recovery::RecoveryContext;
 use crate::verify::Options;
 use crate::workers::WorkerContext;
 
@@ -27,7 +28,7 @@ pub struct Relinker {
 }
 
 impl Relinker {
-    pub async fn step(&mut self, ctx: &AdminContext, context: &WorkerContext) {
+    pub async fn step(&mut self, ctx: &RecoveryContext, context: &WorkerContext) {
         if (context.leads)(GroupId::CONTROL)
             && let Err(error) = self.search(ctx).await
         {
@@ -35,7 +36,7 @@ impl Relinker {
         }
     }
 
-    async fn search(&mut self, ctx: &AdminContext) -> Result<(), Error> {
+    async fn search(&mut self, ctx: &RecoveryContext) -> Result<(), Error> {
         let catalog = ctx.proposer.catalog();
         if queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since.is_none() {
             return Ok(());
@@ -49,21 +50,21 @@ impl Relinker {
         }
         self.searched.extend(&lost);
 
-        if !has_only_copies(ctx, &lost).await? {
+        if !has_only_copies(&ctx.proposer, &lost).await? {
             return Ok(());
         }
 
         tracing::info!("searching the other backends for objects that have no copy left");
-        ctx.refresh_targets().await?;
+        ctx.backend_sync.catch_up(&ctx.proposer).await?;
         let options = Options { cloud_read_bytes: CLOUD_READ_BYTES_MAX, ..Options::default() };
         super::reconcile(ctx, options).await.map(drop)
     }
 }
 
-async fn has_only_copies(ctx: &AdminContext, lost: &[BackendId]) -> Result<bool, Error> {
+async fn has_only_copies(proposer: &Proposer, lost: &[BackendId]) -> Result<bool, Error> {
     for backend in lost {
-        for shard in ctx.proposer.shards() {
-            let mut scan = SoleCopyScan::new(&ctx.proposer, shard, *backend).await?;
+        for shard in proposer.shards() {
+            let mut scan = SoleCopyScan::new(proposer, shard, *backend).await?;
 
             while let Some(page) = scan.page().await? {
                 if !page.is_empty() {

@@ -9,6 +9,8 @@ mod object;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use candidates::{Candidate, Candidates};
+use object::Salvage;
 use tokio::sync::mpsc;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::object::Location;
@@ -16,15 +18,13 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BackendKey, BlobKey, GroupId, ObjectKey};
 
 use crate::admin::{self, FindingKind};
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
 use crate::handlers;
+use crate::recovery::RecoveryContext;
 use crate::verify::tally::Tally;
 use crate::verify::{Event, Finding, Options, Verifier};
-use candidates::{Candidate, Candidates};
-use object::Salvage;
 
 /// How many answers wait for a slow caller before the next object is made.
 const ANSWERS_MAX: usize = 64;
@@ -39,15 +39,16 @@ const OBJECTS_MAX: usize = 1_000_000;
 const PARTS_MAX: usize = 4_000_000;
 
 handlers! {
+    context: RecoveryContext;
     TakeBackRequest => stream, |request| Effect::on(&request.bucket).unless(request.validate_only);
 }
 
 async fn stream(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<RecoveryContext>,
     request: admin::TakeBackRequest,
 ) -> Result<Answers<admin::TakeBackResponse>, Error> {
     // A bucket that was made after the last backup has to be made again first.
-    names::find_bucket_with_rows(ctx, &request.bucket).await?;
+    names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
     let own = Arc::clone(ctx);
     Ok(streams::start(&ctx.stop, ANSWERS_MAX, move |answers| async move {
         run(&own, request, answers).await
@@ -55,11 +56,11 @@ async fn stream(
 }
 
 async fn run(
-    ctx: &AdminContext,
+    ctx: &RecoveryContext,
     request: admin::TakeBackRequest,
     answers: mpsc::Sender<Result<admin::TakeBackResponse, Error>>,
 ) -> Result<(), Error> {
-    let bucket = names::find_bucket_with_rows(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
     let mut search = search(ctx, &bucket, &request.prefix).await?;
     let objects = std::mem::take(&mut search.objects);
     let salvage = Salvage { ctx, bucket: &bucket, request: &request, search: &search };
@@ -103,11 +104,11 @@ struct Search {
     tally: Tally,
 }
 
-async fn search(ctx: &AdminContext, bucket: &Bucket, prefix: &str) -> Result<Search, Error> {
-    ctx.refresh_targets().await?;
+async fn search(ctx: &RecoveryContext, bucket: &Bucket, prefix: &str) -> Result<Search, Error> {
+    ctx.backend_sync.catch_up(&ctx.proposer).await?;
     let options = Options { unswept: true, ..Options::default() };
     let (events, mut received) = mpsc::channel(EVENTS_MAX);
-    let listing = Verifier::of_admin(ctx, options, events).list_unknown();
+    let listing = Verifier::of_admin(&ctx.verify, options, events).list_unknown();
 
     let gathering = async {
         let mut search = Search::default();
@@ -127,7 +128,7 @@ async fn search(ctx: &AdminContext, bucket: &Bucket, prefix: &str) -> Result<Sea
 }
 
 impl Search {
-    fn add(&mut self, ctx: &AdminContext, finding: Finding) -> Result<(), Error> {
+    fn add(&mut self, ctx: &RecoveryContext, finding: Finding) -> Result<(), Error> {
         self.tally.count(&finding);
         let Some(location) = locate(ctx, &finding) else { return Ok(()) };
         let Ok(key) = ObjectKey::parse(&finding.object_key) else {
@@ -152,7 +153,7 @@ impl Search {
 }
 
 /// `None`: the finding is not about a blob of this cluster that has no row.
-fn locate(ctx: &AdminContext, finding: &Finding) -> Option<Location> {
+fn locate(ctx: &RecoveryContext, finding: &Finding) -> Option<Location> {
     if !matches!(finding.kind, FindingKind::Unswept | FindingKind::Orphan) {
         return None;
     }

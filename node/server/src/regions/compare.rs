@@ -19,11 +19,11 @@ use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, VersionId};
 use vaultaire_storage::region::{Region, RegionError};
 
 use crate::admin::{self, CompareRegionsResponse, DifferenceKind, ReplicaDifference};
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::reads;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
-use crate::{handlers, regions};
+use crate::regions::ReplicationContext;
+use crate::{handlers, region_clients};
 
 const FRESH: Consistency = Consistency::Linearizable;
 /// Versions that are read here at a time, and that one answer is about.
@@ -32,14 +32,15 @@ const PAGE: usize = 5000;
 type Progress = mpsc::Sender<Result<CompareRegionsResponse, Error>>;
 
 handlers! {
+    context: ReplicationContext;
     CompareRegionsRequest => compare, reads;
 }
 
 async fn compare(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<ReplicationContext>,
     request: admin::CompareRegionsRequest,
 ) -> Result<Answers<CompareRegionsResponse>, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let mut rules =
         queries::bucket_extras(ctx.proposer.catalog(), FRESH, bucket.id).await?.replication.rules;
     rules.retain(|rule| rule.is_enabled && ["", &rule.remote].contains(&request.remote.as_str()));
@@ -52,7 +53,7 @@ async fn compare(
         for rules in rules.chunk_by(|one, next| one.link() == next.link()).collect::<Vec<_>>() {
             let ReplicationRule { remote, destination, .. } = &rules[0];
             let (catalog, region) = (own.proposer.catalog(), own.regions.named(remote).await?);
-            let far = regions::far_bucket(catalog, bucket.id, destination.clone()).await?;
+            let far = region_clients::far_bucket(catalog, bucket.id, destination.clone()).await?;
             Comparison { catalog, bucket: bucket.id, rules, remote, region, far }
                 .run(&progress)
                 .await?;

@@ -22,12 +22,11 @@ use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{BackendId, Consistency, ObjectKey, TimeMs};
 use vaultaire_storage::region::RegionError;
 
-use crate::admin;
 use crate::archives::requests::RestorePrices;
-use crate::grpc::context::AdminContext;
-use crate::learning::gather;
+use crate::pricing::gather;
+use crate::regions::ReplicationContext;
 use crate::regions::transfer::RESTORED_DAYS;
-use crate::regions::{self, remotes};
+use crate::{admin, region_clients};
 
 const FRESH: Consistency = Consistency::Linearizable;
 const PAGE: usize = 5000;
@@ -47,7 +46,7 @@ pub struct Planned {
 }
 
 pub async fn estimate(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     bucket: &Bucket,
     mut planned: Planned,
 ) -> Result<admin::ReplicationCost, Error> {
@@ -84,14 +83,14 @@ struct Here {
     tiers: BTreeMap<BackendId, String>,
 }
 
-async fn here(ctx: &AdminContext, bucket: &Bucket) -> Result<Here, Error> {
-    let book = match gather::bucket_book(&ctx.planner.objects, bucket).await {
+async fn here(ctx: &ReplicationContext, bucket: &Bucket) -> Result<Here, Error> {
+    let book = match gather::bucket_book(&ctx.objects, bucket).await {
         Err(Error::Unmet(why)) => Err(why),
         book => Ok(book?),
     };
     let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
     let tiers = rows.into_iter().map(|row| (row.id, row.name)).collect();
-    Ok(Here { book, hot: gather::hot_tier(&ctx.planner.objects), tiers })
+    Ok(Here { book, hot: gather::hot_tier(&ctx.objects), tiers })
 }
 
 /// What the destination has said.
@@ -103,17 +102,20 @@ struct There {
 }
 
 async fn there(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     bucket: &Bucket,
     rules: &[ReplicationRule],
 ) -> Result<There, Error> {
     let Some(ReplicationRule { remote, destination, .. }) = rules.first() else {
         return Ok(There { prices: Ok(Vec::new()), sends_back: false });
     };
-    let to = regions::far_bucket(ctx.proposer.catalog(), bucket.id, destination.clone()).await?;
+    let to =
+        region_clients::far_bucket(ctx.proposer.catalog(), bucket.id, destination.clone()).await?;
     let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
     let request = RegionRequest::Inspect { to, storage_classes, needs_lock: false };
-    let (why, sends_back) = match remotes::ask(&*ctx.regions.named(remote).await?, request).await {
+    let (why, sends_back) = match region_clients::ask(&*ctx.regions.named(remote).await?, request)
+        .await
+    {
         Ok(RegionAnswer::Greeting { prices, sends_back, .. }) if prices.len() == rules.len() => {
             return Ok(There { prices: Ok(prices), sends_back });
         }

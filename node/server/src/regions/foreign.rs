@@ -11,7 +11,7 @@ use vaultaire_router::error::code::Code;
 use vaultaire_router::ops::bucket_replication::as_s3_shows;
 
 use crate::grpc::names::is_plain;
-use crate::regions;
+use crate::region_clients;
 
 const FRESH: Consistency = Consistency::Linearizable;
 const REGION_LEN_MAX: usize = 64;
@@ -23,7 +23,7 @@ pub async fn check_rules_of_client(
     bucket: &Bucket,
     rules: &[ReplicationRule],
 ) -> Result<(), S3Error> {
-    let remotes = regions::all(catalog, FRESH).await?;
+    let remotes = region_clients::all(catalog, FRESH).await?;
     let is_foreign = |name: &str| {
         remotes.iter().any(|remote| remote.name == name && remote.foreign_region.is_some())
     };

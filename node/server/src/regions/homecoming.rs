@@ -22,7 +22,9 @@ use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::regions::Regions;
 use vaultaire_storage::region::{Region, RegionError};
 
-use crate::regions::{self, RegionClients, foreign, remotes, rules};
+use crate::region_clients;
+use crate::region_clients::RegionClients;
+use crate::regions::{foreign, rules};
 
 pub const PAUSE: Duration = Duration::from_millis(500);
 /// How far another region may be behind when clients return.
@@ -114,7 +116,7 @@ impl Homecoming {
     }
 
     async fn look(&self, old_notes: Option<Vec<MarkNote>>) -> Result<Phase, Error> {
-        let mut remotes = regions::all(&*self.catalog, Consistency::Linearizable).await?;
+        let mut remotes = region_clients::all(&*self.catalog, Consistency::Linearizable).await?;
         remotes.retain(|remote| remote.foreign_region.is_none());
         if remotes.is_empty() {
             return Ok(Phase::Home);
@@ -141,7 +143,7 @@ impl Homecoming {
     /// A remote that sends here. One that cannot be reached may be gone for good, so nobody waits for it.
     async fn sender(&self, remote: &Remote) -> Option<(ClusterId, Arc<dyn Region>)> {
         let region = self.clients.of(remote).ok()?;
-        match remotes::ask(&*region, RegionRequest::Greet).await {
+        match region_clients::ask(&*region, RegionRequest::Greet).await {
             Ok(RegionAnswer::Greeting { cluster, sends_back: true, .. }) => Some((cluster, region)),
             _ => None,
         }
@@ -181,8 +183,10 @@ impl Regions for Homecoming {
         }
         let (now, senders) = (Instant::now(), of.senders.lock().clone());
         let request = RegionRequest::CatchUp { destination: bucket.name.clone() };
-        let answers =
-            join_all(senders.values().map(|region| remotes::ask(&**region, request.clone()))).await;
+        let answers = join_all(
+            senders.values().map(|region| region_clients::ask(&**region, request.clone())),
+        )
+        .await;
         *began = Some(now);
         for (remote, error) in
             senders.keys().zip(answers).filter_map(|(remote, answer)| Some((remote, answer.err()?)))

@@ -1,9 +1,8 @@
 //! Remotes: the addresses and keys of other regions, and the keys that this one gives to them.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use reqwest::Url;
-use tokio::time::timeout;
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -11,38 +10,27 @@ use vaultaire_proto::command::changes::UserRulesChange;
 use vaultaire_proto::region::{RegionAnswer, RegionRequest, USER_PREFIX};
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::{Consistency, Operation};
-use vaultaire_storage::region::{Region, RegionError};
+use vaultaire_storage::region::RegionError;
 
-use crate::grpc::context::AdminContext;
+use crate::accounts::{create_key, ensure_user};
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names::is_plain;
-use crate::outside;
-use crate::users::{create_key, ensure_user};
-use crate::{admin, handlers, regions};
+use crate::regions::ReplicationContext;
+use crate::{admin, handlers, outside, region_clients, regions};
 
 const REMOTES_MAX: usize = 8;
 const NAME_LEN_MAX: usize = 32;
-/// How long somebody waits for a remote who asks it something small.
-const ANSWER_MAX: Duration = Duration::from_secs(6);
-
 /// All that another region may do here.
 const POLICY: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Resource": "arn:aws:s3:::*/*",
  "Action": ["s3:ReplicateObject", "s3:ReplicateDelete", "s3:ReplicateTags", "s3:GetObjectVersionForReplication"]}]}"#;
 
 handlers! {
+    context: ReplicationContext;
     CreateRemoteTokenRequest => create_token, |request| Effect::on(&request.name);
     PutRemoteRequest => put, |request| Effect::on(&request.name);
     ListRemotesRequest => list, reads;
     DeleteRemoteRequest => delete, |request| Effect::on(&request.name);
     PauseRemoteRequest => pause, |request| Effect::on(&request.name);
-}
-
-/// Asks for something that takes no time.
-pub async fn ask(region: &dyn Region, request: RegionRequest) -> Result<RegionAnswer, RegionError> {
-    let late = format!("it has not answered within {} s", ANSWER_MAX.as_secs());
-    timeout(ANSWER_MAX, region.ask(request, None))
-        .await
-        .unwrap_or(Err(RegionError::Unreachable(late)))
 }
 
 /// A name is a part of ARNs and of a user's name.
@@ -56,20 +44,20 @@ fn check_name(name: &str) -> Result<(), Error> {
 }
 
 async fn create_token(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     request: admin::CreateRemoteTokenRequest,
 ) -> Result<admin::CreateRemoteTokenResponse, Error> {
     check_name(&request.name)?;
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     // The other region may send as soon as it has the key.
-    ctx.ensure_supported(&Operation::PutRemote(Remote::default())).await?;
+    ctx.control.ensure_supported(&Operation::PutRemote(Remote::default())).await?;
     let user = ensure_user(&ctx.proposer, &format!("{USER_PREFIX}{}", request.name)).await?;
     // An operator may have narrowed the policy.
     let catalog = ctx.proposer.catalog();
     let (rules, _) = queries::user_rules(catalog, Consistency::Linearizable, user.id).await?;
     if rules.policy.is_empty() && rules.groups.is_empty() {
         let change = UserRulesChange::UserPolicy { user: user.id, policy: POLICY.to_owned() };
-        ctx.propose(&user.name, Operation::ChangeUserRules(change)).await?;
+        ctx.control.propose(&user.name, Operation::ChangeUserRules(change)).await?;
     }
     let authority = match &ctx.ca_file {
         Some(path) => {
@@ -105,13 +93,13 @@ fn checked_url(text: &str) -> Result<String, Error> {
 }
 
 async fn put(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     request: admin::PutRemoteRequest,
 ) -> Result<admin::PutRemoteResponse, Error> {
     let admin::PutRemoteRequest { name, url, access_key, secret_key, authority, s3_region } =
         request;
     check_name(&name)?;
-    let others = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
+    let others = region_clients::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     if others.iter().filter(|other| other.name != name).count() >= REMOTES_MAX {
         return Err(Error::Unmet(format!(
             "a cluster has at most {REMOTES_MAX} remotes; delete one first"
@@ -131,11 +119,14 @@ async fn put(
     };
     regions::foreign::check_remote(&remote, &others)?;
     let answer = greet(ctx, &remote).await?;
-    ctx.propose(&format!("remote {}", remote.name), Operation::PutRemote(remote)).await?;
+    ctx.control.propose(&format!("remote {}", remote.name), Operation::PutRemote(remote)).await?;
     Ok(answer)
 }
 
-async fn greet(ctx: &AdminContext, remote: &Remote) -> Result<admin::PutRemoteResponse, Error> {
+async fn greet(
+    ctx: &ReplicationContext,
+    remote: &Remote,
+) -> Result<admin::PutRemoteResponse, Error> {
     let region = ctx.regions.connect(remote)?;
     let refused = |why: String| {
         Error::Unmet(format!("{} at {} {why}; nothing was stored", remote.name, remote.url))
@@ -144,7 +135,7 @@ async fn greet(ctx: &AdminContext, remote: &Remote) -> Result<admin::PutRemoteRe
     // The first request also pays for the connection.
     for _ in 0..2 {
         let began = Instant::now();
-        let greeting = ask(&*region, RegionRequest::Greet).await;
+        let greeting = region_clients::ask(&*region, RegionRequest::Greet).await;
         answer.round_trip_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
         match greeting {
             Ok(RegionAnswer::Greeting { cluster, .. })
@@ -166,10 +157,10 @@ async fn greet(ctx: &AdminContext, remote: &Remote) -> Result<admin::PutRemoteRe
 }
 
 async fn list(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     _: admin::ListRemotesRequest,
 ) -> Result<admin::ListRemotesResponse, Error> {
-    let rows = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
+    let rows = region_clients::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     let shown = |Remote { name, url, access_key, is_paused, foreign_region, .. }| admin::Remote {
         s3_region: foreign_region,
         name,
@@ -181,20 +172,21 @@ async fn list(
 }
 
 async fn delete(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     request: admin::DeleteRemoteRequest,
 ) -> Result<admin::DeleteRemoteResponse, Error> {
-    let name = regions::find(ctx.proposer.catalog(), &request.name).await?.name;
-    ctx.propose(&format!("remote {name}"), Operation::DeleteRemote { name }).await?;
+    let name = region_clients::find(ctx.proposer.catalog(), &request.name).await?.name;
+    ctx.control.propose(&format!("remote {name}"), Operation::DeleteRemote { name }).await?;
     Ok(admin::DeleteRemoteResponse {})
 }
 
 async fn pause(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     request: admin::PauseRemoteRequest,
 ) -> Result<admin::PauseRemoteResponse, Error> {
-    let name = regions::find(ctx.proposer.catalog(), &request.name).await?.name;
-    ctx.propose(&format!("remote {name}"), Operation::PauseRemote { name, paused: request.paused })
+    let name = region_clients::find(ctx.proposer.catalog(), &request.name).await?.name;
+    ctx.control
+        .propose(&format!("remote {name}"), Operation::PauseRemote { name, paused: request.paused })
         .await?;
     Ok(admin::PauseRemoteResponse {})
 }

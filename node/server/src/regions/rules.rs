@@ -18,18 +18,18 @@ use vaultaire_router::ops::bucket_replication::role_of;
 use vaultaire_router::regions::had_versions;
 use vaultaire_storage::region::RegionError;
 
-use crate::buckets;
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::grpc::names;
-use crate::regions::{self, RegionClients, cost, remotes, status};
-use crate::{admin, handlers};
+use crate::region_clients::RegionClients;
+use crate::regions::{ReplicationContext, cost, status};
+use crate::{admin, buckets, handlers, region_clients};
 
 const FRESH: Consistency = Consistency::Linearizable;
 /// Every note names all links to its remote.
 const LINKS_MAX: usize = 1000;
 
 handlers! {
+    context: ReplicationContext;
     ReplicateBucketRequest => replicate, |request| Effect::on(&request.bucket).unless(request.validate_only);
     StopReplicationRequest => stop, |request| Effect::on(&request.bucket);
     HandOverBucketRequest => hand_over, |request| Effect::on(&request.bucket);
@@ -46,7 +46,7 @@ pub async fn check(
     let former = queries::bucket_extras(catalog, FRESH, bucket.id).await?.replication.rules;
     let mut changed: BTreeMap<LinkId, Vec<&ReplicationRule>> = BTreeMap::new();
     for rule in rules.iter().filter(|rule| !former.contains(rule)) {
-        regions::find(catalog, &rule.remote).await.map_err(to_s3)?;
+        region_clients::find(catalog, &rule.remote).await.map_err(to_s3)?;
         if rule.is_enabled {
             changed.entry(rule.link()).or_default().push(rule);
         }
@@ -73,11 +73,12 @@ async fn inspect(
 ) -> Result<(), S3Error> {
     let Some(ReplicationRule { remote, destination, .. }) = rules.first() else { return Ok(()) };
     let region = clients.named(remote).await.map_err(to_s3)?;
-    let to = regions::far_bucket(catalog, bucket.id, destination.clone()).await.map_err(to_s3)?;
+    let to =
+        region_clients::far_bucket(catalog, bucket.id, destination.clone()).await.map_err(to_s3)?;
     let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
     let request =
         RegionRequest::Inspect { to, storage_classes, needs_lock: bucket.rules.lock.is_some() };
-    let (sends_back, has_own) = match remotes::ask(&*region, request).await {
+    let (sends_back, has_own) = match region_clients::ask(&*region, request).await {
         Ok(RegionAnswer::Greeting { sends_back, had_versions, .. }) => (sends_back, had_versions),
         // The versions wait until it was upgraded.
         Err(RegionError::OlderRelease) => return Ok(()),
@@ -120,12 +121,12 @@ fn destination(bucket: &Bucket, named: &str) -> Result<BucketName, Error> {
 }
 
 async fn replicate(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     request: admin::ReplicateBucketRequest,
 ) -> Result<admin::ReplicateBucketResponse, Error> {
     let (catalog, bucket) =
-        (ctx.proposer.catalog(), names::find_bucket(ctx, &request.bucket).await?);
-    let remote = regions::find(catalog, &request.remote).await?.name;
+        (ctx.proposer.catalog(), names::find_bucket(&ctx.proposer, &request.bucket).await?);
+    let remote = region_clients::find(catalog, &request.remote).await?.name;
     if bucket.versioning != Versioning::Enabled {
         return Err(Error::Unmet(format!(
             "only versions can be replicated: `aws s3api put-bucket-versioning --bucket {} --versioning-configuration Status=Enabled` in both regions",
@@ -153,7 +154,7 @@ async fn replicate(
         return Ok(answer);
     }
     if new != former {
-        buckets::change(ctx, &bucket, BucketChange::Replication(new)).await?;
+        buckets::change(&ctx.control, &bucket, BucketChange::Replication(new)).await?;
     } else if request.existing {
         for shard in ctx.proposer.shards() {
             let begin =
@@ -221,11 +222,11 @@ fn with_rule(
 }
 
 async fn stop(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     request: admin::StopReplicationRequest,
 ) -> Result<admin::StopReplicationResponse, Error> {
     let (catalog, bucket) =
-        (ctx.proposer.catalog(), names::find_bucket(ctx, &request.bucket).await?);
+        (ctx.proposer.catalog(), names::find_bucket(&ctx.proposer, &request.bucket).await?);
     let is_meant = |remote: &str, destination: &str| {
         remote == request.remote && ["", destination].contains(&request.destination.as_str())
     };
@@ -243,18 +244,18 @@ async fn stop(
     let stopped = links.iter().filter(|link| is_meant(&link.remote, &link.destination));
     let abandoned = stopped.map(|link| link.waiting + link.parked + link.held).sum();
     let left = if rules.is_empty() { Replication::default() } else { Replication { role, rules } };
-    buckets::change(ctx, &bucket, BucketChange::Replication(left)).await?;
+    buckets::change(&ctx.control, &bucket, BucketChange::Replication(left)).await?;
     Ok(admin::StopReplicationResponse { abandoned })
 }
 
 /// Once this returns, no write of a client is committed any more until the time is over.
 async fn hand_over(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     request: admin::HandOverBucketRequest,
 ) -> Result<admin::HandOverBucketResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     let until = ctx.proposer.clock().now().plus_ms(request.duration_ms);
     let until: Option<TimeMs> = (request.duration_ms > 0).then_some(until);
-    buckets::change(ctx, &bucket, BucketChange::HandOver(until)).await?;
+    buckets::change(&ctx.control, &bucket, BucketChange::HandOver(until)).await?;
     Ok(admin::HandOverBucketResponse {})
 }

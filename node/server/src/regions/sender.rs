@@ -15,10 +15,11 @@ use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::{BucketId, Consistency, GroupId, Operation};
 use vaultaire_router::reader::ObjectReader;
 
-use crate::observe::metrics::LinkGauges;
-use crate::regions::pace::UNLIMITED;
+use crate::metrics::LinkGauges;
+use crate::region_clients;
+use crate::region_clients::RegionClients;
+use crate::region_clients::pace::UNLIMITED;
 use crate::regions::shipment::Shipment;
-use crate::regions::{self, RegionClients};
 use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_millis(250);
@@ -88,7 +89,7 @@ impl ReplicaSender {
         if links.links.is_empty() && self.shipments.is_empty() {
             return Ok(());
         }
-        let mut remotes = regions::all(catalog, Consistency::Stale).await?;
+        let mut remotes = region_clients::all(catalog, Consistency::Stale).await?;
         remotes.retain(|remote| !remote.is_paused);
         self.shipments.retain(|(of, _), running| *of != shard || remotes.contains(&running.remote));
         for remote in remotes {

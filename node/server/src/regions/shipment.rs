@@ -31,8 +31,8 @@ use vaultaire_proto::{BucketId, Consistency, GroupId, LinkId, Operation};
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_storage::region::{Region, RegionError};
 
+use crate::region_clients::pace::UNLIMITED;
 use crate::regions::board::{Board, Job};
-use crate::regions::pace::UNLIMITED;
 use crate::regions::transfer::Transfer;
 use crate::regions::transfer::foreign::WriteOrder;
 use crate::workers::WorkerContext;

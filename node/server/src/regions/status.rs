@@ -14,15 +14,16 @@ use vaultaire_proto::{
 };
 
 use crate::admin::{self, ExistingVersions, ReplicationLink};
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::{handlers, regions};
+use crate::regions::ReplicationContext;
+use crate::{handlers, region_clients};
 
 const FRESH: Consistency = Consistency::Linearizable;
 const STALE: Consistency = Consistency::Stale;
 
 handlers! {
+    context: ReplicationContext;
     GetReplicationStatusRequest => status, reads;
     RequeueReplicasRequest => requeue, |request| Effect::on(&request.bucket);
 }
@@ -35,13 +36,13 @@ struct LinkPart<'a> {
 }
 
 async fn status(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     request: admin::GetReplicationStatusRequest,
 ) -> Result<admin::GetReplicationStatusResponse, Error> {
     let catalog = ctx.proposer.catalog();
     let bucket = match request.bucket.as_str() {
         "" => None,
-        name => Some(names::find_bucket(ctx, name).await?.id),
+        name => Some(names::find_bucket(&ctx.proposer, name).await?.id),
     };
     if !queries::knows_regions(catalog, FRESH).await? {
         return Ok(admin::GetReplicationStatusResponse::default());
@@ -69,7 +70,7 @@ async fn name_of(catalog: &dyn Catalog, bucket: BucketId) -> Result<String, Erro
 
 /// The links of one bucket or of all, and a time that nothing written so far is later than.
 pub async fn links(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     bucket: Option<BucketId>,
 ) -> Result<(Vec<ReplicationLink>, TimeMs), Error> {
     let (catalog, mut of_shards) = (ctx.proposer.catalog(), Vec::new());
@@ -87,7 +88,7 @@ pub async fn links(
             parts.entry((progress.link.bucket, progress.link.id)).or_default().push(part);
         }
     }
-    let (remotes, mut shown) = (regions::all(catalog, STALE).await?, Vec::new());
+    let (remotes, mut shown) = (region_clients::all(catalog, STALE).await?, Vec::new());
     for parts in parts.values() {
         let mut link = summed(catalog, parts, now).await?;
         link.is_paused =
@@ -191,10 +192,10 @@ async fn notes(
 }
 
 async fn requeue(
-    ctx: &AdminContext,
+    ctx: &ReplicationContext,
     request: admin::RequeueReplicasRequest,
 ) -> Result<admin::RequeueReplicasResponse, Error> {
-    let bucket = names::find_bucket(ctx, &request.bucket).await?;
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
     if !bucket.rules.has_replication {
         return Err(Error::Unmet(format!("bucket {} does not replicate", bucket.name)));
     }

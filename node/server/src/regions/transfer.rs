@@ -10,7 +10,6 @@ use futures::{StreamExt, TryStreamExt, stream};
 use prometheus_client::metrics::counter::Counter;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::runtime::throttle::Throttle;
-use vaultaire_proto::ObjectKey;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::archives::RequestRestore;
 use vaultaire_proto::command::{Target, VersionSelector, shard_of};
@@ -19,14 +18,14 @@ use vaultaire_proto::object::guards::Encryption;
 use vaultaire_proto::object::{Body, Part, Version, VersionEntry};
 use vaultaire_proto::region::{self, FarBucket, RegionAnswer, RegionRequest, Replica, Verdict};
 use vaultaire_proto::row::link::{Lane, Unsent};
-use vaultaire_proto::{BucketId, BucketName, CatalogError, Consistency, Operation};
+use vaultaire_proto::{BucketId, BucketName, CatalogError, Consistency, ObjectKey, Operation};
 use vaultaire_router::reader::ObjectReader;
 use vaultaire_storage::error::Class;
 use vaultaire_storage::region::{Payload, Region, RegionError};
 
+use crate::region_clients::far_bucket;
+use crate::region_clients::pace::paced;
 use crate::regions::board::{Job, Outcome, Parcel};
-use crate::regions::far_bucket;
-use crate::regions::pace::paced;
 
 /// Parts of one object that are on their way at a time, so that the line is busy while one is synced.
 const PARTS_AT_ONCE: usize = 4;

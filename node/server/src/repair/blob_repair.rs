@@ -16,10 +16,10 @@ use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
 use vaultaire_storage::backend::BlobAttributes;
 
 use crate::backends::blob_copy::{self, CopySource};
-use crate::regions::holders::{Holding, Rests};
+use crate::data::DataContext;
+use crate::region_clients::holders::{Holding, Rests};
 use crate::repair::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::repair::fetch::Fetcher;
-use crate::workers::WorkerContext;
 
 /// Backends that must not keep copies, as the shard knows them.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub struct BackendStates {
 
 /// The repair of a blob, found by one of its live copies.
 pub struct BlobRepair<'step> {
-    pub context: &'step WorkerContext,
+    pub context: &'step DataContext,
     pub throttle: &'step Throttle,
     pub fetcher: Option<&'step Fetcher>,
     /// The surplus copies whose drop has failed after a paid read. `None`: no copy is dropped.

@@ -6,8 +6,8 @@ use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_storage::registry::Registry;
 
-use crate::verify::bytes::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
-use crate::workers::WorkerContext;
+use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
+use crate::data::DataContext;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CopyCondition {
@@ -25,7 +25,7 @@ pub enum CopyCondition {
 /// Reads a copy whole, also where its provider charges for that: the result decides which copy is
 /// deleted. Of an archived copy only the size can be checked.
 pub async fn inspect(
-    context: &WorkerContext,
+    context: &DataContext,
     throttle: &Throttle,
     blob: &Blob,
     copy: Location,

@@ -20,14 +20,14 @@ use vaultaire_proto::{BackendId, Consistency};
 use vaultaire_router::custody::Custodian;
 
 use crate::backends::blob_copy::{self, CopySource};
-use crate::regions::holders::Holding;
+use crate::data::DataContext;
+use crate::region_clients::holders::Holding;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::repair::fetch::Fetcher;
 use crate::repair::move_sources::{MoveSources, sources_of};
 use crate::repair::suspects::note_condition;
 use crate::repair::{COPIES_IN_FLIGHT, PAGE, backend_states, originals};
-use crate::workers::WorkerContext;
 
 /// How long a copy waits that could not be replaced, as when the others do not answer.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
@@ -67,7 +67,7 @@ impl DamagedCopyQueue {
     /// Looks after a page of the reported copies.
     pub async fn step(
         &mut self,
-        context: &WorkerContext,
+        context: &DataContext,
         throttle: &Throttle,
         fetcher: Option<&Fetcher>,
     ) {
@@ -133,7 +133,7 @@ impl DamagedCopyQueue {
         }
     }
 
-    fn count(&mut self, context: &WorkerContext, backend: BackendId) {
+    fn count(&mut self, context: &DataContext, backend: BackendId) {
         context.metrics.copy_replaced();
         let now = Instant::now();
         let (since, count) = self.replaced.entry(backend).or_insert((now, 0));
@@ -149,7 +149,7 @@ impl DamagedCopyQueue {
 }
 
 /// Whether another attempt may pay for reading this copy, or for reading the one that replaces it.
-async fn has_copy_in_cloud(context: &WorkerContext, copy: Location) -> bool {
+async fn has_copy_in_cloud(context: &DataContext, copy: Location) -> bool {
     let catalog = context.proposer.catalog();
     let blob = queries::blob_of(catalog, Consistency::Stale, copy.key.shard, copy).await;
     let copies = blob.ok().flatten().map_or_else(|| vec![copy], |blob| blob.copies);
@@ -163,7 +163,7 @@ fn paid_retry_after(attempts: u32) -> Duration {
 
 /// Replaces a copy if it is damaged.
 async fn replace(
-    context: &WorkerContext,
+    context: &DataContext,
     throttle: &Throttle,
     (fetcher, sources): (Option<&Fetcher>, &MoveSources),
     copy: Location,

@@ -24,9 +24,9 @@ use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 
 use crate::backends::blob_copy::{self, CopyError};
 use crate::backends::blob_label;
-use crate::regions::RegionClients;
-use crate::regions::holders::{Holders, Holding, Rests, SharedBlob};
-use crate::regions::pace::paced;
+use crate::region_clients::RegionClients;
+use crate::region_clients::holders::{Holders, Holding, Rests, SharedBlob};
+use crate::region_clients::pace::paced;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::condition::{CopyCondition, inspect};
 

@@ -15,7 +15,7 @@ use vaultaire_storage::error::Error as StorageError;
 
 use crate::backends::blob_copy::{self, CopyError};
 use crate::backends::blob_label;
-use crate::regions::holders::Rests;
+use crate::region_clients::holders::Rests;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
 use crate::repair::condition::is_in_cloud;
 use crate::repair::damaged::PAID_RETRY_AFTER_MAX;

@@ -10,11 +10,11 @@ use vaultaire_proto::row::{BlobOwner, BlobState};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::custody::evidence::CopyCheck;
 
-use crate::custody::failed;
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
+use crate::data::source_buckets::failed;
 
 pub async fn revert(
-    context: &WorkerContext,
+    context: &DataContext,
     custodian: &Custodian,
     copy: Location,
 ) -> Result<(), Error> {

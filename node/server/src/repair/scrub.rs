@@ -25,10 +25,10 @@ use vaultaire_proto::row::{BlobRow, BlobState};
 use vaultaire_proto::{BackendId, BackendKey, BlobKey, Consistency, GroupId};
 use vaultaire_storage::backend::Backend;
 
+use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
+use crate::data::DataContext;
 use crate::repair::first_location;
 use crate::repair::scrub::passes::{Pass, PassFile};
-use crate::verify::bytes::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
-use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
@@ -69,7 +69,7 @@ impl Scrubber {
     }
 
     /// Looks at one page of each backend that is due.
-    pub async fn step(&mut self, context: &WorkerContext) {
+    pub async fn step(&mut self, context: &DataContext) {
         if self.every.is_zero() {
             return;
         }
@@ -105,7 +105,7 @@ impl Scrubber {
     /// The rate at which a backend is read. It is found once for each pass.
     async fn throttle(
         &mut self,
-        context: &WorkerContext,
+        context: &DataContext,
         backend: BackendId,
         pass: &Pass,
     ) -> Arc<Throttle> {
@@ -126,7 +126,7 @@ impl Scrubber {
 
     fn advance(
         &mut self,
-        context: &WorkerContext,
+        context: &DataContext,
         backend: &Arc<dyn Backend>,
         mut pass: Pass,
         page: &ScrubbedPage,
@@ -155,7 +155,7 @@ impl Scrubber {
 }
 
 async fn scrub_page(
-    context: &WorkerContext,
+    context: &DataContext,
     backend: &Arc<dyn Backend>,
     pass: &Pass,
     throttle: &Throttle,
@@ -177,7 +177,7 @@ async fn scrub_page(
 
 /// The rows of a backend after a location, and whether others follow.
 async fn rows_after(
-    context: &WorkerContext,
+    context: &DataContext,
     (shard, start): (GroupId, Location),
     limit: usize,
 ) -> Result<Vec<(Location, BlobRow)>, Error> {
@@ -189,7 +189,7 @@ async fn rows_after(
 
 /// Reads the next copies of a disk.
 async fn read_page(
-    context: &WorkerContext,
+    context: &DataContext,
     backend: &Arc<dyn Backend>,
     position: (GroupId, Location),
     throttle: &Throttle,
@@ -236,7 +236,7 @@ async fn read_page(
 
 /// Compares the next write epoch of a store with the list of its keys.
 async fn compare_epoch(
-    context: &WorkerContext,
+    context: &DataContext,
     backend: &Arc<dyn Backend>,
     (shard, start): (GroupId, Location),
     throttle: &Throttle,
@@ -278,7 +278,7 @@ async fn compare_epoch(
 
 /// The sizes of all keys that a store has of an epoch.
 async fn list_epoch(
-    context: &WorkerContext,
+    context: &DataContext,
     backend: &Arc<dyn Backend>,
     epoch: &BlobKey,
     throttle: &Throttle,

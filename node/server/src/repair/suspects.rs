@@ -9,14 +9,14 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
 use vaultaire_proto::object::Location;
 
+use crate::data::DataContext;
 use crate::repair::condition::is_in_cloud;
 use crate::repair::move_sources::sources_of;
-use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_millis(250);
 
 /// Records the reports of this node's reads and scrubs.
-pub async fn step(context: &WorkerContext) {
+pub async fn step(context: &DataContext) {
     let damaged = &context.targets.damaged;
 
     for copy in damaged.unrecorded() {

@@ -7,10 +7,10 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::role::TrustedTokens;
 
 use crate::admin;
-use crate::grpc::context::AdminContext;
 use crate::outside::{self, Failure};
 use crate::roles::TRUSTED_MAX;
 use crate::roles::providers::{KeySet, OpenIdProviders, token_purpose};
+use crate::users::IdentityContext;
 
 /// The longest audience or subject.
 const CLAIM_LEN_MAX: usize = 512;
@@ -19,7 +19,7 @@ const KEY_SET_BYTES_MAX: usize = 32 * 1024;
 
 /// A provider gives tokens to all of its customers, so audience and subjects must be named.
 pub fn from_proto(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     asked: admin::TrustedTokens,
     stored: Option<&TrustedTokens>,
 ) -> Result<TrustedTokens, Error> {
@@ -59,7 +59,7 @@ pub fn to_proto(trusted: TrustedTokens) -> admin::TrustedTokens {
 
 /// Fetches the provider's keys. A wrong setting is an error, and an outage is returned as a warning.
 pub async fn check(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     trusted: &TrustedTokens,
     stored: Option<&TrustedTokens>,
 ) -> Result<Option<String>, Error> {
@@ -88,7 +88,7 @@ pub async fn check(
 }
 
 fn sealed_token(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     asked: &admin::TrustedTokens,
     stored: Option<&TrustedTokens>,
 ) -> Result<Vec<u8>, Error> {

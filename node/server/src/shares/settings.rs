@@ -9,15 +9,15 @@ use vaultaire_proto::row::share::{LIFETIME_MAX_MS, ShareSettings};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketId, Consistency, Operation, Response};
 
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::users::revisions;
+use crate::users::{IdentityContext, revisions};
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
 handlers! {
+    context: IdentityContext;
     GetShareSettingsRequest => get, reads;
     SetShareSettingsRequest => set, |request| {
         let scope = if request.bucket.is_empty() { "the cluster" } else { &request.bucket };
@@ -26,7 +26,7 @@ handlers! {
 }
 
 /// The stricter of the bucket's and the cluster's.
-pub async fn effective(ctx: &AdminContext, bucket: BucketId) -> Result<ShareSettings, Error> {
+pub async fn effective(ctx: &IdentityContext, bucket: BucketId) -> Result<ShareSettings, Error> {
     let catalog = ctx.proposer.catalog();
     let (status, extras) = futures::try_join!(
         queries::cluster_status(catalog, FRESH),
@@ -36,7 +36,7 @@ pub async fn effective(ctx: &AdminContext, bucket: BucketId) -> Result<ShareSett
 }
 
 async fn get(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::GetShareSettingsRequest,
 ) -> Result<admin::GetShareSettingsResponse, Error> {
     let catalog = ctx.proposer.catalog();
@@ -45,7 +45,7 @@ async fn get(
 
     let mut own = of_cluster;
     if !request.bucket.is_empty() {
-        let bucket = names::find_any_bucket(ctx, &request.bucket).await?;
+        let bucket = names::find_any_bucket(&ctx.proposer, &request.bucket).await?;
         let extras = queries::bucket_extras(catalog, FRESH, bucket.id).await?;
         revision = bucket_revision(&bucket, &extras);
         own = extras.sharing;
@@ -61,7 +61,7 @@ async fn get(
 }
 
 async fn set(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::SetShareSettingsRequest,
 ) -> Result<admin::SetShareSettingsResponse, Error> {
     let admin::ShareSettings { is_disabled, lifetime_max_ms } =
@@ -87,13 +87,14 @@ async fn set(
 }
 
 async fn set_for_bucket(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     name: &str,
     settings: ShareSettings,
 ) -> Result<(), Error> {
     let catalog = ctx.proposer.catalog();
     // A bucket takes one change at a time.
-    let bucket = settle_bucket(catalog, names::find_any_bucket(ctx, name).await?).await?.id;
+    let bucket =
+        settle_bucket(catalog, names::find_any_bucket(&ctx.proposer, name).await?).await?.id;
 
     let operation = Operation::ChangeBucket { bucket, change: BucketChange::Sharing(settings) };
     let response = revisions::propose(ctx, name, Entity::Bucket(bucket), operation).await?;

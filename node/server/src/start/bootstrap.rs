@@ -21,12 +21,13 @@ use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
+use crate::accounts::{create_key, ensure_user};
 use crate::backends::existing;
 use crate::backends::missing::MissingBackends;
 use crate::config::settings::{GcSettings, NamedBackend, Settings, Takes};
-use crate::regions;
+use crate::region_clients;
 use crate::start::environment;
-use crate::users::{create_key, ensure_user, keys};
+use crate::users::keys;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -122,7 +123,7 @@ pub async fn open_backends(
     let is_alone = nodes.iter().all(|row| row.id == node || row.phase == NodePhase::Removed);
     if is_alone
         && opened.registry.all().is_empty()
-        && !regions::takes_part(proposer.catalog()).await?
+        && !region_clients::takes_part(proposer.catalog()).await?
     {
         opened.absent.names().iter().try_for_each(|name| opened.absent.refuse(name))?;
     }

@@ -1,19 +1,52 @@
 //! Where the console is plugged into a node. It is a client of S3 and of the admin API, so its crate
 //! lies above this one.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::http::Request;
 use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_router::reply::{Payload, Reply};
 use vaultaire_router::server::Responder;
 use vaultaire_router::service::S3Service;
+use vaultaire_router::targets::BackendSelector;
 
 use crate::config::http::ConsoleSettings;
-use crate::grpc::context::AdminContext;
+use crate::decommission::DecommissionContext;
+use crate::grpc::control::ControlPlane;
+use crate::grpc::handler::AdminApi;
+use crate::inventory::context::AnalyticsContext;
+use crate::learning::planner::Planner;
 use crate::shares;
+use crate::users::IdentityContext;
+use crate::workers::Workers;
 
-pub type StartConsole = fn(S3Service, Arc<AdminContext>, ConsoleSettings) -> ConsoleResponders;
+pub type StartConsole = fn(S3Service, ConsoleContext, ConsoleSettings) -> ConsoleResponders;
+
+/// What the console needs besides the S3 service.
+pub struct ConsoleContext {
+    pub api: Arc<AdminApi>,
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub planner: Arc<Planner>,
+    pub targets: Arc<BackendSelector>,
+    pub sealer: Arc<Sealer>,
+    pub workers: Arc<Workers>,
+    pub node_name: String,
+    pub data_dir: PathBuf,
+    /// The base URL of links to the S3 port.
+    pub s3_url: String,
+    /// The base URL of links to the console.
+    pub console_url: String,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+    pub identity: Arc<IdentityContext>,
+    pub analytics: Arc<AnalyticsContext>,
+    pub decommission: Arc<DecommissionContext>,
+}
 
 pub struct ConsoleResponders {
     /// For the HTTP port.

@@ -40,7 +40,7 @@ use crate::backends::sync::BackendSync;
 use crate::backends::trials::Trials;
 use crate::backends::write_to::WriteTo;
 use crate::config::settings::{NodeKind, SHARDS, Settings};
-use crate::garbage::brake::Brake;
+use crate::data::brake::Brake;
 use crate::recovery::{generations, put_back, survivor};
 use crate::start::bootstrap::{self, OpenedBackends};
 use crate::start::stopwatch::Stopwatch;

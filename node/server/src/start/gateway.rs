@@ -20,7 +20,7 @@ use vaultaire_proto::{Answer, ClusterId, Consistency, GroupId, Query};
 use vaultaire_router::epochs::Epochs;
 
 use crate::config::settings::{NodeKind, Settings};
-use crate::garbage::brake::Brake;
+use crate::data::brake::Brake;
 use crate::start::bootstrap;
 use crate::start::engine::{self, Engine, PeerState, StartInputs};
 use crate::start::stopwatch::Stopwatch;

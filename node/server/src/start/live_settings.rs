@@ -10,8 +10,8 @@ use vaultaire_router::cors;
 
 use crate::config::certificate::RenewedCertificate;
 use crate::config::settings::Settings;
-use crate::regions::pace::UNLIMITED;
-use crate::tiers::mover::MoveLimits;
+use crate::data::limits::MoveLimits;
+use crate::region_clients::pace::UNLIMITED;
 
 #[derive(Debug)]
 pub struct LiveSettings {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use tokio::net::TcpListener;
@@ -13,6 +13,7 @@ use vaultaire_cluster::data_dir::discovery::{self, Announcement, StartingNode};
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::startup;
@@ -24,37 +25,37 @@ use vaultaire_router::local::LocalClient;
 use vaultaire_router::server::Server;
 use vaultaire_router::service::{S3Service, ServiceDeps};
 
-use crate::accesses::clock::LogClock;
-use crate::accesses::notes::AccessLogBuffer;
+use crate::access_buffer::AccessLogBuffer;
+use crate::accesses::digests::Digests;
 use crate::accesses::objects::InternalBucket;
 use crate::accesses::writer::{self, AccessLogWriter, NodeRun};
 use crate::config::settings::Settings;
 use crate::config::tls::{self, ServerTls};
 use crate::encryption::unsealer::SecretUnsealer;
 use crate::functions::calls::FunctionCaller;
-use crate::grpc::context::AdminContext;
-use crate::grpc::recent_requests::RecentRequests;
-use crate::learning::digests::Digests;
+use crate::grpc::control::ControlPlane;
 use crate::learning::planner::Planner;
+use crate::log_clock::LogClock;
+use crate::metrics::Metrics;
 use crate::observe::http::page_guard::PageGuard;
 use crate::observe::http::{self, HttpState};
 use crate::observe::maintenance::MaintenanceCheck;
-use crate::observe::metrics::Metrics;
 use crate::observe::readiness::{NodeReadiness, Watched};
-use crate::regions::RegionClients;
+use crate::region_clients::RegionClients;
 use crate::regions::homecoming::Homecoming;
 use crate::roles::providers::OpenIdProviders;
 use crate::start::console::{S3Port, StartConsole};
+use crate::start::contexts::NodeParts;
 use crate::start::engine::{Engine, PeerPort, StartInputs};
 use crate::start::listen::{self, Listeners, address, url};
 use crate::start::live_settings::LiveSettings;
 use crate::start::stopwatch::{Stopwatch, Timing};
-use crate::start::workers::{WorkerParts, spawn_all, worker_context};
+use crate::start::workers::{WorkerParts, data_context, spawn_all};
 use crate::start::{gateway, open_files};
 use crate::verify::compare::Comparer;
 use crate::webhooks::greeter::Greeter;
 use crate::workers::{Worker, Workers};
-use crate::{grpc, time};
+use crate::{admin_port, time};
 
 /// How long a stop waits for the servers to finish the requests in progress.
 const SERVERS_STOP_MAX: Duration = Duration::from_secs(35);
@@ -261,7 +262,7 @@ impl Node {
                 folder: self.data_dir.path().join("learner"),
                 sealer: Arc::clone(&engine.sealer),
             },
-            lock: Mutex::default(),
+            lock: Arc::default(),
         });
         // Nothing else sets this cell, so the call cannot fail.
         let _ = http_state.planner.set(Arc::clone(&planner));
@@ -294,8 +295,8 @@ impl Node {
             },
         });
         self.ready.watch_origins(service.origins());
-        let (reader, salvager, custodian) =
-            (service.reader(), service.salvager(), service.custodian());
+        let reader = service.reader();
+        let custodian = service.custodian();
         let comparer = Arc::new(Comparer::new(
             engine.proposer.clone(),
             Arc::clone(&engine.pool),
@@ -303,75 +304,47 @@ impl Node {
             Arc::clone(&engine.groups),
             Arc::clone(&metrics),
         ));
-        let stores = settings.backends.iter().filter_map(|backend| backend.config.store());
-        let admin = Arc::new(AdminContext {
-            proposer: engine.proposer.clone().answering_within(WAIT_MAX),
-            clock: Arc::clone(&engine.clock),
-            registry: Arc::clone(&engine.backends.registry),
-            targets: Arc::clone(&engine.watch.targets),
-            backend_sync: Arc::clone(&engine.watch),
-            planner: Arc::clone(&planner),
-            has_access_log: notes.is_some(),
-            has_backup_retention: settings.backup.as_ref().is_some_and(|backup| backup.kept_ms > 0),
-            key_health: Arc::clone(&self.ready.key_health),
-            nightly_work: Mutex::default(),
-            s3: LocalClient::of_cluster(service.clone()),
-            reader: reader.clone(),
-            salvager,
-            custodian: custodian.clone(),
-            regions: Arc::clone(&regions),
-            ca_file: self.announcement.ca_file.clone(),
-            s3_url: settings
-                .console
-                .s3_public_url
-                .as_ref()
-                .unwrap_or(&self.announcement.s3_url)
-                .clone(),
-            console_url: settings
-                .console
-                .public_url
-                .as_ref()
-                .unwrap_or(&self.announcement.http_url)
-                .clone(),
-            stores: stores.map(|store| store.location).collect(),
-            absent: Arc::clone(&engine.backends.absent),
-            sealer: Arc::clone(&engine.sealer),
-            groups: Arc::clone(&engine.groups),
-            authority: engine.authority.clone(),
-            node: engine.node,
-            gateway: engine.gateway.is_some(),
-            node_name: settings.node_name.clone(),
-            data_dir: self.data_dir.path().to_owned(),
-            pool: Arc::clone(&engine.pool),
-            about: Arc::clone(&engine.about),
-            comparer: Arc::clone(&comparer),
-            cut: engine.cut,
-            started: Instant::now(),
-            deletions: RecentRequests::default(),
-            brake: Arc::clone(&engine.brake),
-            move_limits: Arc::clone(&self.live.moves),
-            releases: RecentRequests::default(),
-            workers: Arc::clone(&self.workers),
-            stop: self.stop_rest.clone(),
-        });
-        self.ready.watch_voters(MaintenanceCheck::new(&admin));
-        let console =
-            (ports.console)(service.clone(), Arc::clone(&admin), settings.console.clone());
+        let s3 = LocalClient::of_cluster(service.clone());
+        let contexts = NodeParts {
+            engine: &engine,
+            settings,
+            announcement: &self.announcement,
+            data_dir: self.data_dir.path(),
+            control: control_plane(&engine),
+            service: &service,
+            s3: &s3,
+            custodian: &custodian,
+            planner: &planner,
+            regions: &regions,
+            comparer: &comparer,
+            key_health: &self.ready.key_health,
+            move_limits: &self.live.moves,
+            workers: &self.workers,
+            stop: &self.stop_rest,
+        }
+        .assemble();
+        self.ready.watch_voters(MaintenanceCheck::new(&contexts.members));
+        let console = (ports.console)(service.clone(), contexts.console, settings.console.clone());
         let _ = http_state.console.set(console.pages);
         let tls = ports.server_tls.map(|tls| tls.server);
         let server = Server::new(ports.s3, Arc::new(S3Port { service, links: console.links }), tls)
             .at_most(self.connections_max)
             .idle_timeout(settings.idle_timeout);
         self.s3.spawn(server.run(self.stop_s3.clone()));
-        let serving = grpc::serve(ports.admin, Arc::clone(&admin), ports.token);
+        let serving =
+            admin_port::serve(ports.admin, contexts.api, ports.token, self.stop_rest.clone());
         self.rest.spawn(async move {
             if let Err(error) = serving.await {
                 tracing::error!(%error, "the admin port stopped");
             }
         });
+        let data = data_context(&engine, settings, metrics, notes);
         let parts = WorkerParts {
-            admin,
-            context: worker_context(&engine, settings, metrics, notes),
+            context: data.worker(),
+            data,
+            recovery: contexts.recovery,
+            analytics: contexts.analytics,
+            s3,
             support: engine.support(),
             engine,
             ready: Arc::clone(&self.ready),
@@ -431,6 +404,14 @@ impl Node {
         let persisted = self.groups.persist().await;
         self.groups.shutdown().await.and(persisted)
     }
+}
+
+/// Admin calls wait for a quorum for a limited time, unlike workers.
+fn control_plane(engine: &Engine) -> ControlPlane {
+    let proposer = engine.proposer.clone().answering_within(WAIT_MAX);
+    let command_levels =
+        CommandLevelCheck::new(&proposer, &engine.pool, &engine.about, engine.groups.kinds());
+    ControlPlane { proposer, command_levels, is_gateway: engine.gateway.is_some() }
 }
 
 /// Waits for stopping servers, for `SERVERS_STOP_MAX` at most.

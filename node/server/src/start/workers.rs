@@ -13,37 +13,39 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::PACKS_LEVEL;
 use vaultaire_proto::{Consistency, GroupId};
 use vaultaire_router::custody::Custodian;
+use vaultaire_router::local::LocalClient;
 use vaultaire_router::reader::ObjectReader;
 
-use crate::accesses::notes::AccessLogBuffer;
+use crate::access_buffer::AccessLogBuffer;
 use crate::archives::restorer::{self, Restorer};
 use crate::backends::{missing, sync};
 use crate::backup::create::BackupSource;
 use crate::backup::keeper::{self, BackupKeeper};
 use crate::config::settings::{BackupSettings, Settings};
 use crate::custody::{self, Stewards};
+use crate::data::DataContext;
+use crate::export_schedule::NightShift;
 use crate::garbage::collector::{self, Collector};
 use crate::garbage::epochs;
 use crate::garbage::sweep::{self, Sweeper};
-use crate::grpc::context::AdminContext;
-use crate::inventory::schedule::NightShift;
+use crate::inventory::context::AnalyticsContext;
 use crate::learning::planner::Planner;
 use crate::learning::schedule::{self, DailyPlanner};
 use crate::lifecycle::worker::{self, LifecycleWorker};
 use crate::members::leaders::{self, LeaderBalancer};
 use crate::members::{fences, membership};
-use crate::observe::metrics::Metrics;
+use crate::metrics::Metrics;
 use crate::observe::readiness::{self, NodeReadiness};
 use crate::postgres::changes::{self, ChangeSenders};
 use crate::quotas::warnings::{self, QuotaWatch};
-use crate::recovery::generations;
 use crate::recovery::marks::{self, MarkFolder, Marker};
 use crate::recovery::relink::{self, Relinker};
+use crate::recovery::{RecoveryContext, generations};
+use crate::region_clients::RegionClients;
 use crate::regions::sender::ReplicaSender;
-use crate::regions::{self, RegionClients, homecoming};
+use crate::regions::{self, homecoming};
 use crate::repair::scrub::{self, Scrubber};
-use crate::repair::suspects;
-use crate::repair::{self, Repairer};
+use crate::repair::{self, Repairer, suspects};
 use crate::start::engine::Engine;
 use crate::start::live_settings::LiveSettings;
 use crate::tiers::mover::{self, Mover};
@@ -51,13 +53,16 @@ use crate::users::last_use;
 use crate::verify::compare::{self, Comparer};
 use crate::webhooks::sender::{self, EventSender};
 use crate::workers::{Worker, WorkerContext, Workers};
-use crate::{encryption, inventory, settle, time};
+use crate::{encryption, export_schedule, settle, time};
 
 /// The parts of a node that its workers share.
 pub struct WorkerParts {
     pub engine: Engine,
-    pub admin: Arc<AdminContext>,
     pub context: WorkerContext,
+    pub data: DataContext,
+    pub recovery: Arc<RecoveryContext>,
+    pub analytics: Arc<AnalyticsContext>,
+    pub s3: LocalClient,
     pub support: CommandLevelCheck,
     pub ready: Arc<NodeReadiness>,
     pub comparer: Arc<Comparer>,
@@ -109,7 +114,7 @@ pub fn spawn_all(
         "time", time::PAUSE, ()
             => |(), node| time::step(&node.engine.clock, &node.engine.proposer, &node.support);
         "generations", generations::PAUSE, ()
-            => |(), node| generations::step(&node.context.registry, &node.engine.pool);
+            => |(), node| generations::step(&node.data.registry, &node.engine.pool);
         "command-level", command_level::PAUSE, () => |(), node| node.agree_on_level();
         "membership", membership::PAUSE, () => |(), WorkerParts { engine, .. }| {
             membership::step(&engine.groups, &engine.proposer, &engine.pool)
@@ -119,53 +124,53 @@ pub fn spawn_all(
         "fences", fences::PAUSE, () => |(), node| fences::step(&node.context);
         "compare", compare::PAUSE, () => |(), node| node.comparer.step();
         "marks", marks::PAUSE, Marker::new(marks)
-            => |marker, node| marker.step(&node.engine.groups, &node.context);
+            => |marker, node| marker.step(&node.engine.groups, &node.data);
 
         "backends", sync::PAUSE, ()
             => |(), node| node.engine.watch.step(node.engine.proposer.catalog());
         "missing-backends", missing::PAUSE, () => |(), node| {
-            node.engine.backends.absent.step(&node.context.registry, &node.context.metrics)
+            node.engine.backends.absent.step(&node.data.registry, &node.context.metrics)
         };
         "settle", settle::PAUSE, () => |(), node| settle::step(&node.engine.proposer);
         "encryption", encryption::PAUSE, () => |(), node| node.make_first_key();
-        "key-managers", encryption::health::PAUSE, () => |(), WorkerParts { admin, context, .. }| {
-            admin.key_health.step(admin.proposer.catalog(), &admin.sealer, &context.metrics)
+        "key-managers", encryption::health::PAUSE, () => |(), WorkerParts { engine, ready, context, .. }| {
+            ready.key_health.step(engine.proposer.catalog(), &engine.sealer, &context.metrics)
         };
         "key-usage", last_use::PAUSE, () => |(), node| node.store_key_usage();
         "quotas", warnings::PAUSE, QuotaWatch::default() => |watch, node| watch.step(&node.context);
         "lifecycle", worker::PAUSE, LifecycleWorker::new(rate)
-            => |worker, node| worker.step(&node.context);
+            => |worker, node| worker.step(&node.data);
 
         "epochs", epochs::PAUSE, () => |(), WorkerParts { engine, .. }| {
             epochs::step(Arc::clone(&engine.epochs), engine.proposer.shared_clock())
         };
         "garbage", collector::PAUSE, Collector::new(rate).with_read_limit(Arc::clone(&live.repair))
-            => |collector, node| collector.step(&node.context);
+            => |collector, node| collector.step(&node.data);
         "sweep", sweep::pause(&settings.garbage), Sweeper::new(rate)
-            => |sweeper, node| sweeper.step(&node.context);
+            => |sweeper, node| sweeper.step(&node.data);
         "repair", repair::PAUSE, Repairer::new(Arc::clone(&live.repair)).with_regions(Arc::clone(&parts.regions), Arc::clone(&planner.objects.keys)).with_origins(parts.custodian.clone())
-            => |repairer, node| repairer.step(&node.context);
-        "corrupt-copies", suspects::PAUSE, () => |(), node| suspects::step(&node.context);
+            => |repairer, node| repairer.step(&node.data);
+        "corrupt-copies", suspects::PAUSE, () => |(), node| suspects::step(&node.data);
         "relink", relink::PAUSE, Relinker::default()
-            => |relinker, node| relinker.step(&node.admin, &node.context);
+            => |relinker, node| relinker.step(&node.recovery, &node.context);
         "scrub", scrub::PAUSE, Scrubber::new(settings.repair.scrub_every, data_dir)
-            => |scrubber, node| scrubber.step(&node.context);
+            => |scrubber, node| scrubber.step(&node.data);
 
         "planner", schedule::PAUSE, parts.daily_planner(planner) => |planner, _| planner.step();
         "transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves)).with_origins(parts.custodian.clone())
-            => |mover, node| mover.step(&node.context);
+            => |mover, node| mover.step(&node.data);
         "custody", custody::PAUSE, Stewards::new(parts.custodian.clone(), Arc::clone(&live.moves))
             => |stewards, node| stewards.step(&node.context);
         "restores", restorer::PAUSE, Restorer::default()
-            => |restorer, node| restorer.step(&node.context);
+            => |restorer, node| restorer.step(&node.data);
         "replication", regions::sender::PAUSE, ReplicaSender::new(Arc::clone(&parts.regions), parts.reader.clone()).limited(Arc::clone(&live.replication))
             => |sender, node| sender.step(&node.context);
         "homecoming", homecoming::PAUSE, () => |(), node| node.ready.come_home();
 
-        "inventories", inventory::schedule::PAUSE, NightShift { ctx: Arc::clone(&parts.admin), leads: Arc::clone(&context.leads), tidied_day: 0 }
+        "inventories", export_schedule::PAUSE, NightShift { ctx: Arc::clone(&parts.analytics), leads: Arc::clone(&context.leads), tidied_day: 0 }
             => |shift, _| shift.step();
         "postgres", changes::PAUSE, ChangeSenders::default()
-            => |senders, node| senders.step(&node.admin, &node.context);
+            => |senders, node| senders.step(&node.analytics, &node.context);
     }
     if let Some(backup) = &settings.backup {
         spawn! { workers, parts:
@@ -192,14 +197,14 @@ pub fn spawn_all(
     }
 }
 
-pub fn worker_context(
+pub fn data_context(
     engine: &Engine,
     settings: &Settings,
     metrics: Arc<Metrics>,
     notes: Option<Arc<AccessLogBuffer>>,
-) -> WorkerContext {
+) -> DataContext {
     let groups = Arc::clone(&engine.groups);
-    WorkerContext {
+    DataContext {
         proposer: engine.proposer.clone(),
         registry: Arc::clone(&engine.backends.registry),
         leads: Arc::new(move |group| {
@@ -226,7 +231,7 @@ impl WorkerParts {
         let status =
             queries::cluster_status(self.engine.proposer.catalog(), Consistency::Stale).await;
         if status.is_ok_and(|status| status.kinds >= PACKS_LEVEL) {
-            self.context.registry.allow_packs();
+            self.data.registry.allow_packs();
         }
     }
 
@@ -237,7 +242,7 @@ impl WorkerParts {
     }
 
     async fn store_key_usage(&self) {
-        if let Err(error) = last_use::flush(&self.engine.proposer, &self.admin.s3).await {
+        if let Err(error) = last_use::flush(&self.engine.proposer, &self.s3).await {
             tracing::debug!(%error, "the last use of access keys was not stored");
         }
     }
@@ -258,7 +263,7 @@ impl WorkerParts {
         BackupKeeper {
             settings: settings.clone(),
             source: BackupSource::new(proposer, groups, sealer, authority.as_ref()),
-            registry: Arc::clone(&self.context.registry),
+            registry: Arc::clone(&self.data.registry),
             proposer: proposer.clone(),
             support: self.support.clone(),
             metrics: Arc::clone(&self.context.metrics),

@@ -21,20 +21,19 @@ use futures::future::join_all;
 use futures::{FutureExt, StreamExt, stream};
 use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_router::custody::Custodian;
 
-use crate::config::settings::TieringSettings;
+use crate::data::DataContext;
+use crate::data::limits::MoveLimits;
+use crate::data::parking::{self, AttemptError};
 use crate::garbage::successors::track_sources;
-use crate::observe::metrics::GaugeShare;
+use crate::metrics::GaugeShare;
 use crate::packs::PackTiers;
 use crate::packs::gathering::{Gathering, PlannedPack};
 use crate::tiers::mover::version_move::{MoveOutcome, ObjectMove};
-use crate::tiers::parking::{self, AttemptError};
-use crate::workers::WorkerContext;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
@@ -44,9 +43,6 @@ const PAGE: usize = 256;
 const STEP_MAX: Duration = Duration::from_secs(5);
 
 const OBJECTS_IN_FLIGHT: usize = 8;
-
-/// Longer than the pause between two steps of whoever sends objects.
-pub const PACK_QUIET: Duration = Duration::from_millis(1500);
 
 /// Pause before objects that could not be moved are tried again, doubled each time.
 const REST_MIN: Duration = Duration::from_secs(5);
@@ -59,25 +55,6 @@ pub struct Mover {
     /// None: it leaves the originals of owned buckets where they are.
     custodian: Option<Custodian>,
     shards: BTreeMap<GroupId, ShardProgress>,
-}
-
-/// Rate limits for the node's disks and network, and for commands in the log.
-#[derive(Debug)]
-pub struct MoveLimits {
-    pub bytes: Throttle,
-    pub commands: Throttle,
-    /// A pack that is not full leaves when nothing has come for this long.
-    pub pack_quiet: Duration,
-}
-
-impl MoveLimits {
-    pub fn new(tiering: &TieringSettings) -> Self {
-        Self {
-            bytes: Throttle::new(tiering.bytes_per_second),
-            commands: Throttle::new(tiering.commands_per_second),
-            pack_quiet: PACK_QUIET,
-        }
-    }
 }
 
 /// The position in a shard's queue of transitions.
@@ -94,7 +71,7 @@ struct ShardProgress {
 }
 
 impl ShardProgress {
-    fn new(context: &WorkerContext) -> Self {
+    fn new(context: &DataContext) -> Self {
         Self {
             after: 0,
             blocked: None,
@@ -116,7 +93,7 @@ impl Mover {
     }
 
     /// Moves objects of all shards for up to `STEP_MAX`.
-    pub async fn step(&mut self, context: &WorkerContext) {
+    pub async fn step(&mut self, context: &DataContext) {
         self.shards.retain(|shard, _| (context.leads)(*shard));
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
             self.shards.entry(shard).or_insert_with(|| ShardProgress::new(context));
@@ -135,7 +112,7 @@ impl Mover {
 impl ShardProgress {
     async fn advance(
         &mut self,
-        context: &WorkerContext,
+        context: &DataContext,
         limits: &MoveLimits,
         custodian: Option<&Custodian>,
         shard: GroupId,
@@ -220,7 +197,7 @@ impl ShardProgress {
 
     async fn send_packs(
         &mut self,
-        context: &WorkerContext,
+        context: &DataContext,
         limits: &MoveLimits,
         shard: GroupId,
         packs: Vec<PlannedPack>,
@@ -238,7 +215,7 @@ impl ShardProgress {
 
     async fn record_failures(
         &mut self,
-        context: &WorkerContext,
+        context: &DataContext,
         shard: GroupId,
         failed: &[(u64, &AttemptError)],
     ) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
-use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::catalog::commands::{Proposer, rejected};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::{MoveBlobs, SendToTier, Target, VersionSelector, shard_of};
@@ -19,12 +19,12 @@ use vaultaire_proto::{
 };
 
 use crate::buckets::object_pages::ObjectPages;
-use crate::grpc::context::AdminContext;
+use crate::data::{parking, source_buckets};
 use crate::grpc::handler::Effect;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
-use crate::tiers::parking;
-use crate::{admin, custody, handlers};
+use crate::tiers::TiersContext;
+use crate::{admin, handlers};
 
 /// How many messages wait for a slow caller.
 const MESSAGES_MAX: usize = 4;
@@ -42,6 +42,7 @@ const ATTEMPTS_MAX: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 handlers! {
+    context: TiersContext;
     SendToTierRequest => stream, |request| {
         let subject = format!("{}/{} to {}", request.bucket, request.key, request.tier);
         Effect::on(&subject).unless(request.validate_only)
@@ -50,17 +51,17 @@ handlers! {
 
 /// Checks the request, and sends the objects in a task of its own.
 async fn stream(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<TiersContext>,
     request: admin::SendToTierRequest,
 ) -> Result<Answers<admin::SendToTierResponse>, Error> {
-    ctx.ensure_groups()?;
-    ctx.refresh_targets().await?;
-    let tier = names::tier(ctx, &request.tier)?;
-    let bucket = names::find_bucket_with_rows(ctx, &request.bucket).await?;
+    ctx.control.ensure_groups()?;
+    ctx.backend_sync.catch_up(&ctx.proposer).await?;
+    let tier = names::tier(&ctx.targets, &request.tier)?;
+    let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
     let copies = bucket.copies.unwrap_or_default();
     let fits = ctx.targets.choose_in_tier(&ctx.registry, &tier, &[], copies);
     fits.map_err(|unfit| Error::Unmet(unfit.to_string()))?;
-    ensure_archive_allowed(ctx, &bucket, &tier).await?;
+    ensure_archive_allowed(&ctx.proposer, &bucket, &tier).await?;
     let transfer =
         TierTransfer { ctx: Arc::clone(ctx), bucket, tier, dry_run: request.validate_only };
     let selection = selection(&request)?;
@@ -97,12 +98,12 @@ fn selection(request: &admin::SendToTierRequest) -> Result<Selection, Error> {
 
 /// Refuses to send objects to an archive if those of their bucket may not go there.
 pub async fn ensure_archive_allowed(
-    ctx: &AdminContext,
+    proposer: &Proposer,
     bucket: &Bucket,
     tier: &str,
 ) -> Result<(), Error> {
-    let catalog = ctx.proposer.catalog();
-    let is_archive = archives(ctx).await?.iter().any(|archive| archive == tier);
+    let catalog = proposer.catalog();
+    let is_archive = archives(proposer).await?.iter().any(|archive| archive == tier);
     if !is_archive || queries::bucket_extras(catalog, FRESH, bucket.id).await?.archive.is_some() {
         return Ok(());
     }
@@ -114,8 +115,8 @@ pub async fn ensure_archive_allowed(
 }
 
 /// The names of all tiers that are archives.
-pub async fn archives(ctx: &AdminContext) -> Result<Vec<String>, Error> {
-    let (_, tiers) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
+pub async fn archives(proposer: &Proposer) -> Result<Vec<String>, Error> {
+    let (_, tiers) = queries::tiers(proposer.catalog(), FRESH).await?;
     let archives = tiers.into_iter().filter(|tier| tier.archive_class().is_some());
     Ok(archives.map(|tier| tier.name).collect())
 }
@@ -128,7 +129,7 @@ pub enum Selection {
 
 /// Sends objects of one bucket to one tier.
 pub struct TierTransfer {
-    pub ctx: Arc<AdminContext>,
+    pub ctx: Arc<TiersContext>,
     pub bucket: Bucket,
     pub tier: String,
     pub dry_run: bool,
@@ -157,7 +158,7 @@ struct Tally {
 impl TierTransfer {
     pub async fn ensure_supported(&self) -> Result<(), Error> {
         let any = MoveBlobs { transition: 0, blobs: Vec::new(), finished: false };
-        self.ctx.ensure_supported(&Operation::MoveBlobs { moved: any, archive: None }).await
+        self.ctx.control.ensure_supported(&Operation::MoveBlobs { moved: any, archive: None }).await
     }
 
     pub async fn run(
@@ -222,7 +223,7 @@ impl TierTransfer {
         key: &ObjectKey,
         version: Option<VersionSelector>,
     ) -> Result<Version, Error> {
-        find_version(&self.ctx, &self.bucket, key, version).await
+        find_version(&self.ctx.proposer, &self.bucket, key, version).await
     }
 
     fn target(&self, key: &ObjectKey) -> Target {
@@ -317,7 +318,7 @@ impl TierTransfer {
     /// Whether the tier would keep every blob where it is. The parts of one object may lie on
     /// different disks of the tier.
     fn holds(&self, blobs: &[Vec<BackendId>], copies: CopyPolicy) -> bool {
-        let AdminContext { targets, registry, .. } = &*self.ctx;
+        let TiersContext { targets, registry, .. } = &*self.ctx;
         blobs.iter().all(|held| {
             let chosen = targets.choose_in_tier(registry, &self.tier, held, copies);
             chosen.is_ok_and(|chosen| held.iter().all(|id| chosen.contains(id)))
@@ -358,7 +359,7 @@ impl TierTransfer {
         match queries::origin_totals(self.ctx.proposer.catalog(), FRESH, self.bucket.id).await? {
             totals @ OriginTotals { strays: 0, .. } => Ok(totals),
             OriginTotals { strays, .. } => {
-                Err(Error::Unmet(custody::with_strays(&self.bucket, strays)))
+                Err(Error::Unmet(source_buckets::with_strays(&self.bucket, strays)))
             }
         }
     }
@@ -366,12 +367,12 @@ impl TierTransfer {
 
 /// The selected version of an object, or the current one.
 pub async fn find_version(
-    ctx: &AdminContext,
+    proposer: &Proposer,
     bucket: &Bucket,
     key: &ObjectKey,
     version: Option<VersionSelector>,
 ) -> Result<Version, Error> {
-    let catalog = ctx.proposer.catalog();
+    let catalog = proposer.catalog();
     let found = queries::version(catalog, FRESH, bucket.id, key.clone(), version).await?;
     let subject = format!("s3://{}/{key}", bucket.name);
     match found {

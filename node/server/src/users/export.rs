@@ -11,14 +11,12 @@ use vaultaire_proto::catalog::queries::{self, PAGE};
 use vaultaire_proto::region::USER_PREFIX;
 use vaultaire_proto::row::identity::{ChangeRecord, Entity, SsoAccount};
 use vaultaire_proto::row::quota::Quota;
-use vaultaire_proto::row::role;
-use vaultaire_proto::row::{BucketPhase, CorsRule};
+use vaultaire_proto::row::{BucketPhase, CorsRule, role};
 use vaultaire_proto::{Catalog, Consistency, UserId};
 
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::passphrase::{self, Sealed, Unopened};
-use crate::users::{directory, revisions};
+use crate::users::{IdentityContext, directory, revisions};
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -39,6 +37,7 @@ pub const FILE_BYTES_MAX: usize = 15 * 1024 * 1024;
 const PAGES_MAX: usize = 1000;
 
 handlers! {
+    context: IdentityContext;
     ExportUsersRequest => export, |_| Effect::on("all users");
 }
 
@@ -244,7 +243,7 @@ impl ExportFile {
 }
 
 async fn export(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::ExportUsersRequest,
 ) -> Result<admin::ExportUsersResponse, Error> {
     let passphrase = Secret::new(request.passphrase);
@@ -252,7 +251,7 @@ async fn export(
 
     // Without its SSO accounts, an export could give a user's permissions to a namesake.
     if !revisions::is_upgraded(ctx).await? {
-        ctx.ensure_groups()?;
+        ctx.control.ensure_groups()?;
     }
 
     let rights = Rights::of(ctx).await?.portable();
@@ -276,7 +275,7 @@ async fn export(
 
 impl Rights {
     /// Those of this cluster. What is made meanwhile may be missing, but nothing refers to it.
-    pub async fn of(ctx: &AdminContext) -> Result<Self, Error> {
+    pub async fn of(ctx: &IdentityContext) -> Result<Self, Error> {
         let catalog = ctx.proposer.catalog();
         let groups = queries::user_groups(catalog, FRESH).await?.into_iter();
         let mut rights = Self {
@@ -344,7 +343,7 @@ impl Rights {
         Ok(names)
     }
 
-    async fn read_keys(&mut self, ctx: &AdminContext, names: &Names) -> Result<(), Error> {
+    async fn read_keys(&mut self, ctx: &IdentityContext, names: &Names) -> Result<(), Error> {
         for row in directory::keys(ctx.proposer.catalog(), None).await? {
             let Some(user) = names.get(&row.user).cloned() else { continue };
             let secret = ctx.sealer.unseal(&row.access_key, &row.sealed_secret)?;
@@ -362,7 +361,7 @@ impl Rights {
         Ok(())
     }
 
-    async fn read_buckets(&mut self, ctx: &AdminContext, names: &Names) -> Result<(), Error> {
+    async fn read_buckets(&mut self, ctx: &IdentityContext, names: &Names) -> Result<(), Error> {
         let catalog = ctx.proposer.catalog();
         let mut after = None;
         for _ in 0..PAGES_MAX {

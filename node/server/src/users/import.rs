@@ -10,24 +10,25 @@ use vaultaire_proto::row::{AccessKey, Bucket};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{Consistency, Operation, TimeMs};
 
-use crate::grpc::context::AdminContext;
+use crate::accounts::{create_key, ensure_user};
 use crate::grpc::handler::Effect;
 use crate::grpc::names;
 use crate::quotas::{self, QuotaOwner};
 use crate::users::export::{ExportFile, History, Rights, UserRights};
 use crate::users::plan::{Plan, Step};
-use crate::users::{create_key, ensure_user, revisions};
+use crate::users::{IdentityContext, revisions};
 use crate::{admin, handlers};
 
 handlers! {
+    context: IdentityContext;
     ImportUsersRequest => import, |request| Effect::on("all users").unless(request.validate_only);
 }
 
 async fn import(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::ImportUsersRequest,
 ) -> Result<admin::ImportUsersResponse, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let file = ExportFile::parse(&request.file).map_err(Error::Usage)?;
     let mut wanted = file.open(Secret::new(request.passphrase)).await?;
     if wanted.needs_upgrade() {
@@ -68,13 +69,15 @@ enum GrantTime {
 }
 
 async fn carry_out(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     subject: &str,
     step: Step,
     grant_time: GrantTime,
 ) -> Result<(), Error> {
-    let user = async |name: &str| names::find_user(ctx, &format!("{}{name}", names::USERS)).await;
-    let replay = |change, at_ms| ctx.propose(subject, imported(change, at_ms));
+    let user = async |name: &str| {
+        names::find_user(&ctx.proposer, &format!("{}{name}", names::USERS)).await
+    };
+    let replay = |change, at_ms| ctx.control.propose(subject, imported(change, at_ms));
     let is_upgraded = revisions::is_upgraded(ctx).await?;
     let change = |rules, at_ms| {
         let operation = if is_upgraded && grant_time == GrantTime::OfFile {
@@ -82,7 +85,7 @@ async fn carry_out(
         } else {
             Operation::ChangeUserRules(rules)
         };
-        ctx.propose(subject, operation)
+        ctx.control.propose(subject, operation)
     };
 
     match step {
@@ -108,7 +111,7 @@ async fn carry_out(
         Step::RestrictUser { name } => {
             let restrict =
                 IdentityChange::SetRestricted { user: user(&name).await?, is_restricted: true };
-            ctx.propose(subject, restrict.into()).await
+            ctx.control.propose(subject, restrict.into()).await
         }
         Step::DeleteUser { name, at_ms } => {
             replay(IdentityChange::DeleteUser { user: user(&name).await? }, at_ms).await
@@ -120,7 +123,7 @@ async fn carry_out(
             change(UserRulesChange::UserGroups { user: user(&name).await?, groups }, at_ms).await
         }
         Step::UserQuota { name, quota } => {
-            quotas::replace(ctx, &QuotaOwner::User(user(&name).await?), quota).await
+            quotas::replace(&ctx.control, &QuotaOwner::User(user(&name).await?), quota).await
         }
         Step::BucketPolicy { name, policy, at_ms } => {
             let bucket = bucket(ctx, &name).await?.id;
@@ -129,7 +132,7 @@ async fn carry_out(
             } else {
                 Operation::SetPolicy { bucket, policy }
             };
-            ctx.propose(subject, operation).await?;
+            ctx.control.propose(subject, operation).await?;
 
             let catalog = ctx.proposer.catalog();
             let row = queries::bucket_by_id(catalog, Consistency::Linearizable, bucket).await?;
@@ -140,10 +143,11 @@ async fn carry_out(
         }
         Step::BucketCors { name, rules } => {
             let bucket = bucket(ctx, &name).await?.id;
-            ctx.propose(subject, Operation::SetCors { bucket, rules }).await
+            ctx.control.propose(subject, Operation::SetCors { bucket, rules }).await
         }
         Step::BucketQuota { name, quota } => {
-            quotas::replace(ctx, &QuotaOwner::Bucket(bucket(ctx, &name).await?), quota).await
+            quotas::replace(&ctx.control, &QuotaOwner::Bucket(bucket(ctx, &name).await?), quota)
+                .await
         }
         Step::Key { name, credentials, .. } if !is_upgraded => {
             create_key(&ctx.proposer, &ctx.sealer, user(&name).await?, &credentials).await.map(drop)
@@ -161,7 +165,7 @@ async fn carry_out(
             replay(IdentityChange::SetKeyStatus { access_key, is_inactive }, at_ms).await
         }
         Step::DeleteKey { access_key } => {
-            ctx.propose(subject, Operation::DeleteAccessKey { access_key }).await
+            ctx.control.propose(subject, Operation::DeleteAccessKey { access_key }).await
         }
     }
 }
@@ -173,7 +177,7 @@ fn imported(change: IdentityChange, at_ms: u64) -> Operation {
 }
 
 /// A bucket that can be changed: only a settled one can.
-async fn bucket(ctx: &AdminContext, name: &str) -> Result<Bucket, Error> {
-    let row = names::find_any_bucket(ctx, &format!("{}{name}", names::BUCKETS)).await?;
+async fn bucket(ctx: &IdentityContext, name: &str) -> Result<Bucket, Error> {
+    let row = names::find_any_bucket(&ctx.proposer, &format!("{}{name}", names::BUCKETS)).await?;
     Ok(settle_bucket(ctx.proposer.catalog(), row).await?)
 }

@@ -1,7 +1,5 @@
 //! Long-term access keys in the admin API. A secret is returned only when it is created.
 
-use std::ops::RangeInclusive;
-
 use futures::future::try_join_all;
 use ring::digest;
 use vaultaire_cluster::catalog::commands::{accepted, rejected, request_id, unexpected};
@@ -15,25 +13,22 @@ use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::identity::{Entity, KeyLimits};
 use vaultaire_proto::{Catalog, Consistency, GroupId, Operation, Rejection, Response};
 
+use crate::accounts::{create_key, ensure_user};
 use crate::buckets::owner;
-use crate::config::settings::is_well_known;
-use crate::grpc::context::AdminContext;
+use crate::config::settings::check_chosen;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
 use crate::grpc::pages::page_size;
-use crate::users::{create_key, ensure_user, revisions, rules};
+use crate::users::{IdentityContext, revisions, rules};
 use crate::{admin, handlers};
 
 const PAGE_MAX: usize = 1000;
-
-/// The lengths of an access key and of a secret that somebody else has chosen.
-const ACCESS_KEY_LEN: RangeInclusive<usize> = 3..=128;
-const SECRET_LEN: RangeInclusive<usize> = 8..=128;
 
 const DESCRIPTION_LEN_MAX: usize = 256;
 const VALID_MS_MAX: u64 = 36_525 * 24 * 60 * 60 * 1000;
 
 handlers! {
+    context: IdentityContext;
     ListKeysRequest => list_keys, reads;
     GetKeyRequest => get_key, reads;
     CreateKeyRequest => generate_key,
@@ -59,7 +54,7 @@ pub async fn stored(catalog: &dyn Catalog, access_key: &str) -> Result<Option<Ac
 }
 
 async fn list_keys(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::ListKeysRequest,
 ) -> Result<admin::ListKeysResponse, Error> {
     let limit = page_size(request.page_size, PAGE_MAX);
@@ -67,7 +62,7 @@ async fn list_keys(
     let catalog = ctx.proposer.catalog();
     let user = match request.user.as_str() {
         "" => None,
-        name => Some(names::find_user(ctx, name).await?),
+        name => Some(names::find_user(&ctx.proposer, name).await?),
     };
     let rows = queries::access_keys(catalog, Consistency::Linearizable, user, after, limit).await?;
     let next_page_token = match rows.last() {
@@ -80,7 +75,7 @@ async fn list_keys(
 }
 
 async fn get_key(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::GetKeyRequest,
 ) -> Result<admin::GetKeyResponse, Error> {
     let key = describe(ctx, names::within(names::KEYS, &request.name)?).await?;
@@ -89,7 +84,7 @@ async fn get_key(
 }
 
 async fn generate_key(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::CreateKeyRequest,
 ) -> Result<admin::CreateKeyResponse, Error> {
     let name = names::user(&request.user)?;
@@ -121,7 +116,7 @@ async fn generate_key(
     } else {
         Operation::CreateAccessKey { user, access_key, sealed_secret }
     };
-    ctx.ensure_supported(&operation).await?;
+    ctx.control.ensure_supported(&operation).await?;
 
     match ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await? {
         Response::AccessKey(row) if row.sealed_secret == sealed => Ok(admin::CreateKeyResponse {
@@ -141,7 +136,7 @@ async fn generate_key(
 }
 
 async fn checked_limits(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     valid_ms: u64,
     policy: &str,
     description: &str,
@@ -164,7 +159,7 @@ async fn checked_limits(
 }
 
 async fn add_key(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::AddKeyRequest,
 ) -> Result<admin::AddKeyResponse, Error> {
     let admin::AddKeyRequest { user, access_key, secret_key, valid_ms, policy, description } =
@@ -186,7 +181,7 @@ async fn add_key(
         };
         return Ok(admin::AddKeyResponse { key: Some(to_proto(row, user)) });
     };
-    let holder = owner(ctx, row.user).await?;
+    let holder = owner(&ctx.proposer, row.user).await?;
     if holder != user {
         let holder = names::within(names::USERS, &holder)?;
         return Err(Error::Unmet(format!("access key {access_key} belongs to {holder}")));
@@ -209,7 +204,7 @@ async fn add_key(
 }
 
 async fn create_limited_key(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     key: AccessKey,
     credentials: &Credentials,
 ) -> Result<AccessKey, Error> {
@@ -219,6 +214,7 @@ async fn create_limited_key(
 
     let subject = format!("access key {access_key}");
     match ctx
+        .control
         .propose_anywhere(&subject, revisions::of_caller(IdentityChange::CreateKey { key }))
         .await?
     {
@@ -227,26 +223,8 @@ async fn create_limited_key(
     }
 }
 
-/// Refuses a key that a signature cannot name, or that is easily guessed.
-pub(crate) fn check_chosen(credentials: &Credentials) -> Result<(), Error> {
-    let (access_key, secret) = (&credentials.access_key, credentials.secret_key.expose());
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    let why = if !ACCESS_KEY_LEN.contains(&access_key.len()) || !access_key.bytes().all(plain) {
-        let (least, most) = ACCESS_KEY_LEN.into_inner();
-        format!("an access key may hold letters, digits and . _ - only, {least} to {most}")
-    } else if !SECRET_LEN.contains(&secret.len()) || secret.contains(char::is_control) {
-        let (least, most) = SECRET_LEN.into_inner();
-        format!("a secret is one line of {least} to {most} characters")
-    } else if is_well_known(credentials) {
-        format!("access key {access_key} with this secret is a well-known default; choose another")
-    } else {
-        return Ok(());
-    };
-    Err(Error::Usage(why))
-}
-
 async fn set_status(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::SetKeyStatusRequest,
 ) -> Result<admin::SetKeyStatusResponse, Error> {
     let access_key = names::within(names::KEYS, &request.name)?.to_owned();
@@ -258,7 +236,7 @@ async fn set_status(
 }
 
 async fn delete_key(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::DeleteKeyRequest,
 ) -> Result<admin::DeleteKeyResponse, Error> {
     let access_key = names::within(names::KEYS, &request.name)?.to_owned();
@@ -270,17 +248,17 @@ async fn delete_key(
     if let Some(revision) = revisions::expected(ctx, &subject, &entity).await? {
         operation = operation.if_revision(entity, revision);
     }
-    ctx.ensure_supported(&operation).await?;
+    ctx.control.ensure_supported(&operation).await?;
 
     let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
     accepted(&subject, response)?;
     Ok(admin::DeleteKeyResponse {})
 }
 
-async fn describe(ctx: &AdminContext, access_key: &str) -> Result<Option<admin::Key>, Error> {
+async fn describe(ctx: &IdentityContext, access_key: &str) -> Result<Option<admin::Key>, Error> {
     let revision = revisions::current(ctx, &Entity::Key(access_key.to_owned())).await?;
     let Some(row) = stored(ctx.proposer.catalog(), access_key).await? else { return Ok(None) };
-    let user = owner(ctx, row.user).await?;
+    let user = owner(&ctx.proposer, row.user).await?;
     Ok(Some(admin::Key { revision, ..to_proto(row, user) }))
 }
 

@@ -7,10 +7,9 @@ use vaultaire_proto::policy::Policy;
 use vaultaire_proto::row::identity::{Entity, SsoAccount};
 use vaultaire_proto::{Consistency, Rejection, UserId};
 
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::Effect;
 use crate::grpc::names;
-use crate::users::{revisions, rules};
+use crate::users::{IdentityContext, revisions, rules};
 use crate::{admin, buckets, handlers, outside};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -21,6 +20,7 @@ const BUCKETS_NAMED_MAX: usize = 20;
 const CLAIM_LEN_MAX: usize = 512;
 
 handlers! {
+    context: IdentityContext;
     CreateUserRequest => create, |request| Effect::on(&request.user).with_revision();
     SetUserStatusRequest => set_status,
         |request| effect(&request.user, if request.is_disabled { "disabled" } else { "enabled" });
@@ -35,7 +35,7 @@ handlers! {
 }
 
 async fn create(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::CreateUserRequest,
 ) -> Result<admin::CreateUserResponse, Error> {
     let admin::CreateUserRequest { user, policy, groups, is_unrestricted } = request;
@@ -60,20 +60,20 @@ async fn create(
 }
 
 async fn set_status(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::SetUserStatusRequest,
 ) -> Result<admin::SetUserStatusResponse, Error> {
-    let user = names::find_user(ctx, &request.user).await?;
+    let user = names::find_user(&ctx.proposer, &request.user).await?;
     let is_disabled = request.is_disabled;
     change(ctx, &request.user, IdentityChange::SetUserStatus { user, is_disabled }).await?;
     Ok(admin::SetUserStatusResponse {})
 }
 
 async fn delete(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::DeleteUserRequest,
 ) -> Result<admin::DeleteUserResponse, Error> {
-    let user = names::find_user(ctx, &request.user).await?;
+    let user = names::find_user(&ctx.proposer, &request.user).await?;
     match change(ctx, &request.user, IdentityChange::DeleteUser { user }).await {
         Ok(()) => Ok(admin::DeleteUserResponse {}),
         Err(Error::Rejected { rejection: Rejection::UserOwnsBuckets, .. }) => {
@@ -88,10 +88,10 @@ async fn delete(
 }
 
 async fn set_restricted(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::SetUserRestrictedRequest,
 ) -> Result<admin::SetUserRestrictedResponse, Error> {
-    let user = names::find_user(ctx, &request.user).await?;
+    let user = names::find_user(&ctx.proposer, &request.user).await?;
     let is_restricted = request.is_restricted;
     let (rules, _) = queries::user_rules(ctx.proposer.catalog(), FRESH, user).await?;
     if !is_restricted && rules.has_policies() {
@@ -105,17 +105,17 @@ async fn set_restricted(
 }
 
 async fn link(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::LinkUserRequest,
 ) -> Result<admin::LinkUserResponse, Error> {
     let account = request.sso.map(checked_account).transpose()?;
-    let user = names::find_user(ctx, &request.user).await?;
+    let user = names::find_user(&ctx.proposer, &request.user).await?;
     change(ctx, &request.user, IdentityChange::LinkAccount { user, account }).await?;
     Ok(admin::LinkUserResponse {})
 }
 
 /// Bucket policies name users, so a new user would get what they granted to a deleted namesake.
-async fn refuse_inheritance(ctx: &AdminContext, name: &str) -> Result<(), Error> {
+async fn refuse_inheritance(ctx: &IdentityContext, name: &str) -> Result<(), Error> {
     let catalog = ctx.proposer.catalog();
     if queries::deleted_user(catalog, FRESH, name.to_owned()).await?.is_none()
         || queries::user_by_name(catalog, name).await?.is_some()
@@ -124,7 +124,7 @@ async fn refuse_inheritance(ctx: &AdminContext, name: &str) -> Result<(), Error>
     }
 
     let mut naming = Vec::new();
-    for bucket in buckets::all(ctx).await? {
+    for bucket in buckets::all(&ctx.proposer).await? {
         if bucket.has_policy && naming.len() < BUCKETS_NAMED_MAX {
             let extras = queries::bucket_extras(catalog, FRESH, bucket.id).await?;
             if names_user(&extras.policy, bucket.name.as_str(), name) {
@@ -152,7 +152,7 @@ pub(super) fn names_user(text: &str, bucket: &str, name: &str) -> bool {
         || compares("aws:principalarn", format!("/{name}\""))
 }
 
-async fn transfer_commands(ctx: &AdminContext, user: UserId) -> Result<String, Error> {
+async fn transfer_commands(ctx: &IdentityContext, user: UserId) -> Result<String, Error> {
     let catalog = ctx.proposer.catalog();
     let owned =
         queries::buckets_of(catalog, FRESH, Some(user), None, String::new(), BUCKETS_NAMED_MAX)
@@ -176,7 +176,7 @@ fn checked_account(account: admin::SsoAccount) -> Result<SsoAccount, Error> {
     Ok(SsoAccount { issuer, subject })
 }
 
-async fn change(ctx: &AdminContext, user: &str, change: IdentityChange) -> Result<(), Error> {
+async fn change(ctx: &IdentityContext, user: &str, change: IdentityChange) -> Result<(), Error> {
     revisions::change(ctx, user, Entity::User(names::user(user)?.to_owned()), change).await
 }
 

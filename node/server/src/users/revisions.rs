@@ -11,26 +11,27 @@ use vaultaire_proto::row::role;
 use vaultaire_proto::{CatalogError, Consistency, Operation, Rejection, Response};
 
 use crate::grpc::conditions;
-use crate::grpc::context::AdminContext;
+use crate::users::IdentityContext;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
 /// Whether the cluster has recorded that every node supports revisions and the lifecycle of users.
-pub async fn is_upgraded(ctx: &AdminContext) -> Result<bool, Error> {
+pub async fn is_upgraded(ctx: &IdentityContext) -> Result<bool, Error> {
     Ok(queries::knows(ctx.proposer.catalog(), IDENTITY_LEVEL).await?)
 }
 
 /// Records that now if necessary, or fails with the reason why it cannot.
-pub async fn require_upgraded(ctx: &AdminContext) -> Result<(), Error> {
+pub async fn require_upgraded(ctx: &IdentityContext) -> Result<(), Error> {
     if !is_upgraded(ctx).await? {
-        ctx.propose_anywhere("the command level", Operation::RaiseKinds { kinds: IDENTITY_LEVEL })
+        ctx.control
+            .propose_anywhere("the command level", Operation::RaiseKinds { kinds: IDENTITY_LEVEL })
             .await?;
     }
     Ok(())
 }
 
 /// The same for callers that also work while a node is older or cannot be asked.
-pub async fn try_upgrade(ctx: &AdminContext) -> Result<bool, Error> {
+pub async fn try_upgrade(ctx: &IdentityContext) -> Result<bool, Error> {
     match require_upgraded(ctx).await {
         Ok(()) => Ok(true),
         Err(Error::Catalog(CatalogError::Unsupported) | Error::Unmet(_)) => Ok(false),
@@ -39,7 +40,7 @@ pub async fn try_upgrade(ctx: &AdminContext) -> Result<bool, Error> {
 }
 
 /// Read it before the entity: a change in between then causes a conflict, and is not overwritten.
-pub async fn current(ctx: &AdminContext, entity: &Entity) -> Result<u64, Error> {
+pub async fn current(ctx: &IdentityContext, entity: &Entity) -> Result<u64, Error> {
     if is_upgraded(ctx).await? {
         return Ok(queries::revision(ctx.proposer.catalog(), FRESH, entity.clone()).await?);
     }
@@ -48,7 +49,7 @@ pub async fn current(ctx: &AdminContext, entity: &Entity) -> Result<u64, Error> 
 
 /// Commits a command, unless the running call expects another revision of the entity.
 pub async fn propose(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     subject: &str,
     entity: Entity,
     mut operation: Operation,
@@ -56,12 +57,12 @@ pub async fn propose(
     if let Some(revision) = expected(ctx, subject, &entity).await? {
         operation = operation.if_revision(entity, revision);
     }
-    ctx.propose_anywhere(subject, operation).await
+    ctx.control.propose_anywhere(subject, operation).await
 }
 
 /// The same for a change that needs an upgraded cluster.
 pub async fn change(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     subject: &str,
     entity: Entity,
     change: IdentityChange,
@@ -80,7 +81,7 @@ pub fn of_caller(change: IdentityChange) -> Operation {
 
 /// The revision that is left for `apply` to check.
 pub async fn expected(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     subject: &str,
     entity: &Entity,
 ) -> Result<Option<u64>, Error> {
@@ -95,7 +96,7 @@ pub async fn expected(
 }
 
 /// What `state::revision::of` answers without change records, from queries that older nodes know.
-async fn unrecorded(ctx: &AdminContext, entity: &Entity) -> Result<Option<u64>, Error> {
+async fn unrecorded(ctx: &IdentityContext, entity: &Entity) -> Result<Option<u64>, Error> {
     let catalog = ctx.proposer.catalog();
     let user = match entity {
         Entity::User(name) | Entity::UserPolicy(name) | Entity::UserGroups(name) => name.clone(),

@@ -10,10 +10,9 @@ use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::row::rules::UserRules;
 use vaultaire_proto::{Consistency, Operation, UserId};
 
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names;
-use crate::users::revisions;
+use crate::users::{IdentityContext, revisions};
 use crate::{admin, handlers};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -22,6 +21,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 const GROUP_LEN_MAX: usize = 64;
 
 handlers! {
+    context: IdentityContext;
     GetUserRulesRequest => user_rules, reads;
     SetUserPolicyRequest => set_user_policy, |request| Effect::on(&request.user).with_revision();
     SetUserGroupsRequest => set_user_groups, |request| Effect::on(&request.user).with_revision();
@@ -32,11 +32,11 @@ handlers! {
 }
 
 async fn change_group(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     name: String,
     change: UserRulesChange,
 ) -> Result<(), Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let subject = format!("group {name}");
     revisions::propose(ctx, &subject, Entity::Group(name), Operation::ChangeUserRules(change))
         .await
@@ -44,12 +44,12 @@ async fn change_group(
 }
 
 async fn change_user(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     resource: &str,
     user: UserId,
     change: UserRulesChange,
 ) -> Result<(), Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let entity = Entity::User(names::user(resource)?.to_owned());
     if revisions::try_upgrade(ctx).await? {
         return revisions::propose(ctx, resource, entity, Operation::ChangeUserRules(change))
@@ -60,7 +60,7 @@ async fn change_user(
     revisions::expected(ctx, resource, &entity).await?;
     let (rules, _) = queries::user_rules(ctx.proposer.catalog(), FRESH, user).await?;
     for change in keeping_restricted(user, &rules, change) {
-        ctx.propose(resource, Operation::ChangeUserRules(change)).await?;
+        ctx.control.propose(resource, Operation::ChangeUserRules(change)).await?;
     }
     Ok(())
 }
@@ -89,7 +89,7 @@ fn keeping_restricted(
 }
 
 /// Refuses a new policy that would not work, before anybody loses access by it.
-pub async fn check_policy(ctx: &AdminContext, text: &str) -> Result<(), Error> {
+pub async fn check_policy(ctx: &IdentityContext, text: &str) -> Result<(), Error> {
     if text.is_empty() {
         return Ok(());
     }
@@ -111,12 +111,12 @@ fn check_group(name: &str) -> Result<(), Error> {
 }
 
 async fn user_rules(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::GetUserRulesRequest,
 ) -> Result<admin::GetUserRulesResponse, Error> {
     let entity = Entity::User(names::user(&request.user)?.to_owned());
     let revision = revisions::current(ctx, &entity).await?;
-    let user = names::find_user(ctx, &request.user).await?;
+    let user = names::find_user(&ctx.proposer, &request.user).await?;
     let (row, _) = queries::user_rules(ctx.proposer.catalog(), FRESH, user).await?;
     Ok(admin::GetUserRulesResponse {
         is_restricted: row.needs_grants(),
@@ -127,28 +127,28 @@ async fn user_rules(
 }
 
 async fn set_user_policy(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::SetUserPolicyRequest,
 ) -> Result<admin::SetUserPolicyResponse, Error> {
     check_policy(ctx, &request.policy).await?;
-    let user = names::find_user(ctx, &request.user).await?;
+    let user = names::find_user(&ctx.proposer, &request.user).await?;
     let policy = request.policy;
     change_user(ctx, &request.user, user, UserRulesChange::UserPolicy { user, policy }).await?;
     Ok(admin::SetUserPolicyResponse {})
 }
 
 async fn set_user_groups(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::SetUserGroupsRequest,
 ) -> Result<admin::SetUserGroupsResponse, Error> {
-    let user = names::find_user(ctx, &request.user).await?;
+    let user = names::find_user(&ctx.proposer, &request.user).await?;
     let groups = request.groups;
     change_user(ctx, &request.user, user, UserRulesChange::UserGroups { user, groups }).await?;
     Ok(admin::SetUserGroupsResponse {})
 }
 
 async fn list_groups(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     _: admin::ListUserGroupsRequest,
 ) -> Result<admin::ListUserGroupsResponse, Error> {
     let rows = queries::user_groups(ctx.proposer.catalog(), FRESH).await?;
@@ -160,7 +160,7 @@ async fn list_groups(
 }
 
 async fn put_group(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::PutUserGroupRequest,
 ) -> Result<admin::PutUserGroupResponse, Error> {
     let admin::UserGroup { name, policy } = request.group.unwrap_or_default();
@@ -171,7 +171,7 @@ async fn put_group(
 }
 
 async fn delete_group(
-    ctx: &AdminContext,
+    ctx: &IdentityContext,
     request: admin::DeleteUserGroupRequest,
 ) -> Result<admin::DeleteUserGroupResponse, Error> {
     change_group(ctx, request.name.clone(), UserRulesChange::DeleteGroup { name: request.name })

@@ -8,19 +8,19 @@ use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 
 use crate::admin::verify_response::Event as ProtoEvent;
-use crate::backends::labels::short_backend;
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
+use crate::grpc::labels::short_backend;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
 use crate::verify::compare::{GroupComparison, ReplicaDigest};
-use crate::verify::{Event, Finding, Options, Verifier};
+use crate::verify::{Event, Finding, Options, Verifier, VerifyContext};
 use crate::{admin, backends, handlers};
 
 /// How many events wait for a slow caller before the check waits too.
 const EVENTS_MAX: usize = 64;
 
 handlers! {
+    context: VerifyContext;
     VerifyRequest => stream, effect;
     CompareReplicasRequest => compare, reads;
 }
@@ -33,15 +33,15 @@ fn effect(request: &admin::VerifyRequest) -> Effect {
 
 /// Starts a check that ends when the caller goes away or the node stops.
 async fn stream(
-    ctx: &AdminContext,
+    ctx: &VerifyContext,
     request: admin::VerifyRequest,
 ) -> Result<Answers<admin::VerifyResponse>, Error> {
     let backend = match request.backend.as_str() {
         "" => None,
-        name => Some(backends::named(ctx, name).await?.id()),
+        name => Some(backends::named(&ctx.backends, name).await?.id()),
     };
     // A disk may have come back on another node a moment ago.
-    ctx.refresh_targets().await?;
+    ctx.backend_sync.catch_up(&ctx.proposer).await?;
     let display_names = display_names(ctx).await?;
     let options = Options {
         checksums: request.checksums,
@@ -65,7 +65,7 @@ async fn stream(
 /// Maps the names that this node uses for backends to those that the admin API shows.
 type DisplayNames = BTreeMap<String, String>;
 
-async fn display_names(ctx: &AdminContext) -> Result<DisplayNames, Error> {
+async fn display_names(ctx: &VerifyContext) -> Result<DisplayNames, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), Consistency::Stale).await?;
     let here = rows.iter().filter(|row| !row.state.is_gone()).map(|row| {
         let of_other = row.node.filter(|node| *node != ctx.node);
@@ -112,10 +112,10 @@ fn finding_to_proto(finding: Finding, display_names: &DisplayNames) -> admin::Ve
 }
 
 async fn compare(
-    ctx: &AdminContext,
+    ctx: &VerifyContext,
     _: admin::CompareReplicasRequest,
 ) -> Result<admin::CompareReplicasResponse, Error> {
-    ctx.ensure_groups()?;
+    ctx.control.ensure_groups()?;
     let groups = ctx.comparer.compare().await?;
     Ok(admin::CompareReplicasResponse {
         groups: groups.into_iter().map(comparison_to_proto).collect(),

@@ -25,7 +25,7 @@ use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{GroupId, NodeId, Operation, RequestId};
 
-use crate::observe::metrics::Metrics;
+use crate::metrics::Metrics;
 
 /// How often the worker checks whether a comparison is due; when the first one is due after a start
 /// or a failure; and the time between two.

@@ -11,8 +11,8 @@ use vaultaire_proto::row::{BlobOwner, BlobState};
 use vaultaire_proto::{Consistency, GroupId};
 use vaultaire_router::salvage::examination::{Examination, Obstacle};
 
+use crate::backends::blob_check::{CopyStatus, RecordedBlob, check_copy};
 use crate::verify::Verifier;
-use crate::verify::bytes::{CopyStatus, RecordedBlob, check_copy};
 use crate::verify::missing::{Loss, MissingCopy};
 use crate::verify::orphans::UnknownBlob;
 

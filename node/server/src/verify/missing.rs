@@ -12,9 +12,9 @@ use vaultaire_proto::{Catalog, Consistency, TimeMs};
 use vaultaire_router::salvage::examination::Examination;
 use vaultaire_storage::backend::BlobAttributes;
 
+use crate::backends::blob_check::CopyStatus;
 use crate::backends::blob_copy;
 use crate::backends::blob_label::{md5_in, version_label, version_of};
-use crate::verify::bytes::CopyStatus;
 
 const FRESH: Consistency = Consistency::Linearizable;
 

@@ -21,10 +21,9 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests, Sums};
 use vaultaire_storage::pipeline::expand::expanded;
 
 use crate::admin::FindingKind;
-use crate::tiers::relink;
-use crate::verify::Verifier;
 use crate::verify::missing::{Loss, MissingCopy};
 use crate::verify::orphans::UnknownBlob;
+use crate::verify::{Verifier, relink};
 
 const FRESH: Consistency = Consistency::Linearizable;
 

@@ -15,11 +15,11 @@ use vaultaire_proto::{Consistency, GroupId};
 use vaultaire_storage::pack::TableEntry;
 
 use crate::admin::{FindingKind, VerifyPhase};
-use crate::backends::labels::short_backend;
-use crate::regions;
-use crate::regions::holders::SharedBlob;
+use crate::backends::blob_check::{CopyStatus, RecordedBlob, check_copy, check_pack};
+use crate::grpc::labels::short_backend;
+use crate::region_clients;
+use crate::region_clients::holders::SharedBlob;
 use crate::repair::suspects::note_condition;
-use crate::verify::bytes::{CopyStatus, RecordedBlob, check_copy, check_pack};
 use crate::verify::missing::Loss;
 use crate::verify::{Finding, Verifier};
 
@@ -193,7 +193,7 @@ impl Verifier {
         }
         let fresh = Consistency::Linearizable;
         let live = queries::live_data(self.proposer.catalog(), fresh).await?;
-        let advice = match regions::takes_part(self.proposer.catalog()).await? {
+        let advice = match region_clients::takes_part(self.proposer.catalog()).await? {
             true => "; `vaultaire backend losses` shows which can be recovered from other regions",
             false => "",
         };

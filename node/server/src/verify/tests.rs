@@ -15,12 +15,12 @@ use vaultaire_storage::pipeline::checksum::{Algorithms, Digests};
 use crate::admin::{FindingKind, VerifySummary};
 use crate::backends::blob_label;
 use crate::config::settings::GcSettings;
+use crate::data::DataContext;
 use crate::garbage::collector::Collector;
 use crate::garbage::sweep::Sweeper;
 use crate::tiers::mover::tests::Tiers;
 use crate::verify::rows::Unchecked;
 use crate::verify::{Event, Events, Finding, Options, Verifier};
-use crate::workers::WorkerContext;
 use crate::world::TestCluster;
 
 fn quick() -> GcSettings {
@@ -32,8 +32,8 @@ fn quick() -> GcSettings {
     }
 }
 
-fn verifier(context: &WorkerContext, options: Options, events: Events) -> Verifier {
-    let WorkerContext { proposer, registry, targets, .. } = context.clone();
+fn verifier(context: &DataContext, options: Options, events: Events) -> Verifier {
+    let DataContext { proposer, registry, targets, .. } = context.clone();
     Verifier::new(proposer, registry, targets, options, events)
 }
 

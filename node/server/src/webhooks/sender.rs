@@ -9,16 +9,15 @@ use std::time::Duration;
 use reqwest::StatusCode;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{PendingEvent, Webhook};
-use vaultaire_proto::{Consistency, GroupId, Operation, Response};
+use vaultaire_proto::{Consistency, GroupId};
 
-use crate::outside;
 use crate::webhooks::message;
 use crate::workers::WorkerContext;
+use crate::{outbox, outside};
 
 pub const PAUSE: Duration = Duration::from_millis(500);
 
@@ -145,7 +144,7 @@ async fn send_all(
         let webhooks = queries::webhooks(catalog, fresh).await?;
         let Some(webhook) = webhooks.into_iter().find(|row| row.name == name) else {
             // Nobody can take these any more.
-            return remove(context, shard, name, u64::MAX).await;
+            return outbox::remove(context, shard, name, u64::MAX).await;
         };
         if webhook.database.is_some() {
             // These are sent by `postgres::changes`.
@@ -159,7 +158,7 @@ async fn send_all(
         match post(client, sealer, &webhook, body).await {
             Ok(()) => {
                 context.metrics.events_sent(page.len());
-                remove(context, shard, name, last).await?;
+                outbox::remove(context, shard, name, last).await?;
             }
             Err(PostError::Refused(_)) if page.len() > 1 => {
                 send_singly(context, client, sealer, (shard, &webhook), &page).await?;
@@ -205,7 +204,7 @@ async fn send_singly(
             "a webhook rejects this event while accepting others, so the event is dropped");
     }
     if let Some(until) = until {
-        remove(context, shard, &webhook.name, until).await?;
+        outbox::remove(context, shard, &webhook.name, until).await?;
     }
     failed.map_or(Ok(()), |error| Err(error.into()))
 }
@@ -260,22 +259,5 @@ pub(super) async fn post(
         status if status.is_success() => Ok(()),
         status if is_about_message(status) => Err(PostError::Refused(status)),
         status => Err(PostError::Other(Error::Unmet(format!("it answered {status}")))),
-    }
-}
-
-/// Removes the reports up to a number.
-pub async fn remove(
-    context: &WorkerContext,
-    shard: GroupId,
-    webhook: &str,
-    until: u64,
-) -> Result<(), Error> {
-    loop {
-        let sent = Operation::EventsSent { webhook: webhook.to_owned(), until };
-        match context.proposer.commit(shard, sent).await? {
-            Response::Pruned { more: true } => {}
-            Response::Pruned { more: false } => return Ok(()),
-            other => return Err(unexpected(webhook, "sent events", other)),
-        }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use vaultaire_proto::BackendId;
 use vaultaire_server::admin::{Backend, BackendState, MemberRole, NodeInfo};
-use vaultaire_server::backends::losses;
+use vaultaire_server::decommission::losses;
 
 use crate::html::parts::named_link;
 use crate::html::words::bare;
@@ -29,7 +29,7 @@ pub async fn alarms(visit: &Visit<'_>, nodes: &[NodeInfo], backends: &[Backend])
         return outages.into_iter().map(|outage| outage.alarm).collect();
     }
 
-    let reachable = losses::answering(&visit.console.admin).await;
+    let reachable = losses::answering(&visit.console.admin.decommission).await;
     let deadline = Instant::now() + SEARCH_MAX;
     for outage in &mut outages {
         if outage.backends.is_empty() {
@@ -64,7 +64,8 @@ async fn impact(
     }
 
     let _turn = visit.turn_to_scan().await?;
-    let only_copies = losses::only_copies(&visit.console.admin, &failed, reachable).await?;
+    let only_copies =
+        losses::only_copies(&visit.console.admin.decommission, &failed, reachable).await?;
     Ok(if only_copies.blobs == 0 { Impact::Redundant } else { Impact::NoReachableCopy })
 }
 

@@ -16,7 +16,7 @@ use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_router::damage::DamagedCopies;
 use vaultaire_storage::registry::Registry;
 
-use crate::verify::bytes::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
+use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
 
 const CHECKS_IN_FLIGHT: usize = 8;
 

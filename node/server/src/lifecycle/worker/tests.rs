@@ -9,6 +9,7 @@ use vaultaire_proto::time::ManualClock;
 
 use super::*;
 use crate::config::settings::GcSettings;
+use crate::data::DataContext;
 use crate::world::{START, TestCluster};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
@@ -34,7 +35,7 @@ async fn world(keys: &[&str], rules: Vec<LifecycleRule>) -> TestCluster {
 }
 
 /// One step checks new rules, and the next one carries them out.
-async fn steps(context: &WorkerContext) {
+async fn steps(context: &DataContext) {
     let mut worker = LifecycleWorker::new(1_000_000);
     for _ in 0..3 {
         worker.step(context).await;
@@ -87,7 +88,7 @@ async fn objects_go_to_the_tier_that_a_rule_names_when_most_clocks_say_so() {
     steps(&world.context).await;
     let ahead = Arc::new(ManualClock::new(START.plus_ms(50 * 365 * DAY_MS)));
     let proposer = Proposer::new(world.context.proposer.shared_catalog(), ahead);
-    steps(&WorkerContext { proposer, ..world.context.clone() }).await;
+    steps(&DataContext { proposer, ..world.context.clone() }).await;
     assert_eq!(tier().await, None);
     world.clock.advance_ms(3 * DAY_MS);
     steps(&world.context).await;
@@ -115,7 +116,7 @@ async fn a_node_whose_clock_is_decades_ahead_lets_nothing_expire() {
     steps(&world.context).await;
     let ahead = Arc::new(ManualClock::new(START.plus_ms(50 * 365 * DAY_MS)));
     let proposer = Proposer::new(world.context.proposer.shared_catalog(), ahead);
-    steps(&WorkerContext { proposer, ..world.context.clone() }).await;
+    steps(&DataContext { proposer, ..world.context.clone() }).await;
     assert_eq!(keys(&world).await, ["a"]);
 }
 
@@ -126,7 +127,7 @@ async fn nothing_expires_while_deletions_are_paused_or_another_node_leads() {
     let world = world(&["a", "b"], rules).await;
     steps(&world.context).await;
     world.clock.advance_ms(9 * DAY_MS);
-    let follower = WorkerContext { leads: Arc::new(|_| false), ..world.context.clone() };
+    let follower = DataContext { leads: Arc::new(|_| false), ..world.context.clone() };
     steps(&follower).await;
     let pause = |paused| {
         let pause = Operation::PauseDeletions { paused };

@@ -9,7 +9,7 @@ use vaultaire_proto::{BucketId, Consistency, ObjectKey};
 use vaultaire_router::salvage::examination::Examination;
 
 use super::candidates::{Candidate, Candidates};
-use crate::grpc::context::AdminContext;
+use crate::recovery::RecoveryContext;
 
 /// The most parts of an upload, as in S3.
 const PARTS_MAX: usize = 10_000;
@@ -18,7 +18,7 @@ const FRESH: Consistency = Consistency::Linearizable;
 
 /// Adds the known parts of a key's open uploads to the contents that they belong to.
 pub async fn add(
-    ctx: &AdminContext,
+    ctx: &RecoveryContext,
     (bucket, key): (BucketId, &ObjectKey),
     found: &mut Candidates,
 ) -> Result<(), Error> {
@@ -61,7 +61,7 @@ pub async fn add(
 
 /// If the object has moved since, reconcile has relinked the part to a copy that names its version.
 async fn belongs_to(
-    ctx: &AdminContext,
+    ctx: &RecoveryContext,
     (row, copy): (&UploadPart, Location),
     upload_name: &str,
     name: &str,
@@ -72,7 +72,7 @@ async fn belongs_to(
     let Ok(backend) = ctx.registry.get(copy.backend) else { return true };
 
     let key = copy.key.backend_key(ctx.proposer.catalog().cluster().cluster);
-    let keys = Some(&*ctx.planner.objects.keys);
+    let keys = Some(&*ctx.keys);
     let examined = Box::pin(Examination::of(&*backend, &key, row.part.blob.size_bytes, keys)).await;
 
     // A part that cannot be examined may belong. It then fails the salvage, instead of being left out.

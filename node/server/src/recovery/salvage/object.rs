@@ -12,7 +12,7 @@ use vaultaire_router::salvage::{Destination, FoundBlob};
 use super::candidates::{Blobs, Candidate, Candidates, Content, Form, MAY_BE_ABORTED};
 use super::{Search, known_parts};
 use crate::admin;
-use crate::grpc::context::AdminContext;
+use crate::recovery::RecoveryContext;
 
 const FRESH: Consistency = Consistency::Linearizable;
 const EXISTS: &str = "an object with this key exists";
@@ -30,7 +30,7 @@ enum Outcome {
 }
 
 pub(super) struct Salvage<'run> {
-    pub ctx: &'run AdminContext,
+    pub ctx: &'run RecoveryContext,
     pub bucket: &'run Bucket,
     pub request: &'run admin::TakeBackRequest,
     pub search: &'run Search,

@@ -18,11 +18,12 @@ use vaultaire_storage::backend::{Backend, collect};
 use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::backends::memory::faults::Faults;
 
-use super::{MoveLimits, Mover, REST_MAX, REST_MIN};
+use super::{Mover, REST_MAX, REST_MIN};
 use crate::config::settings::{GcSettings, TieringSettings};
+use crate::data::limits::MoveLimits;
+use crate::data::parking::{self, ATTEMPTS_MAX, PAID_ATTEMPTS_MAX};
 use crate::garbage::tests::{add_memory, collect as collect_garbage, swap};
-use crate::tiers::parking::{self, ATTEMPTS_MAX, PAID_ATTEMPTS_MAX};
-use crate::tiers::relink;
+use crate::verify::relink;
 use crate::world::{SHARD, START, TestCluster};
 
 pub const BYTES: &[u8] = b"the bytes of an object";

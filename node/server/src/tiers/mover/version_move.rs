@@ -21,14 +21,13 @@ use vaultaire_router::custody::fetch::Fetch;
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_storage::backend::BlobAttributes;
 
-use super::MoveLimits;
 use crate::backends::blob_copy::{self, CopySource};
-use crate::custody;
+use crate::data::limits::MoveLimits;
+use crate::data::parking::{self, AttemptError};
+use crate::data::{DataContext, source_buckets};
 use crate::packs::PackTiers;
 use crate::packs::gathering::Destination;
 use crate::packs::writer::NewMember;
-use crate::tiers::parking::{self, AttemptError};
-use crate::workers::WorkerContext;
 
 /// Blobs of one object that are copied concurrently.
 const BLOBS_IN_FLIGHT: usize = 4;
@@ -38,7 +37,7 @@ const BATCH_BYTES_MAX: u64 = 4 << 30;
 
 /// The move that a transition row asks for.
 pub struct ObjectMove<'step> {
-    pub context: &'step WorkerContext,
+    pub context: &'step DataContext,
     pub limits: &'step MoveLimits,
     pub custodian: Option<&'step Custodian>,
     pub shard: GroupId,
@@ -228,7 +227,7 @@ impl ObjectMove<'_> {
         let (catalog, stale) = (self.context.proposer.catalog(), Consistency::Stale);
         let strays = queries::origin_totals(catalog, stale, bucket.id).await?.strays;
         if strays > 0 && bucket.rules.adoption == Some(AdoptionMode::Owned) {
-            return Ok(MoveOutcome::Retry(custody::with_strays(&bucket, strays)));
+            return Ok(MoveOutcome::Retry(source_buckets::with_strays(&bucket, strays)));
         }
         let pace = &|size_bytes| {
             async move {
@@ -240,7 +239,7 @@ impl ObjectMove<'_> {
             .boxed()
         };
         let (bucket, Transition { key, tier, .. }) =
-            (&custodian.open(bucket).await.map_err(custody::failed)?, &self.row);
+            (&custodian.open(bucket).await.map_err(source_buckets::failed)?, &self.row);
         let fetch = Fetch {
             bucket,
             key,
@@ -250,7 +249,7 @@ impl ObjectMove<'_> {
             archive: self.archive,
             pace,
         };
-        if fetch.run().await.map_err(custody::failed)? {
+        if fetch.run().await.map_err(source_buckets::failed)? {
             self.context.metrics.copies_sent(1, original.size_bytes);
             if let Some(notes) = &self.context.notes {
                 notes.moved(
@@ -343,7 +342,7 @@ impl ObjectMove<'_> {
         copies: CopyPolicy,
     ) -> Result<Option<BlobMove>, String> {
         let held: Vec<BackendId> = blob.copies.iter().map(|copy| copy.backend).collect();
-        let WorkerContext { registry, targets, .. } = self.context;
+        let DataContext { registry, targets, .. } = self.context;
         let to = targets.choose_in_tier(registry, &self.row.tier, &held, copies);
         let to = to.map_err(|unfit| unfit.to_string())?;
         let set = |ids: &[BackendId]| ids.iter().copied().collect::<BTreeSet<_>>();

@@ -8,11 +8,11 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::row::inventory::NightlyRun;
-use vaultaire_proto::{Consistency, GroupId, TimeMs};
+use vaultaire_proto::{Consistency, GroupId};
 
-use crate::grpc::context::AdminContext;
+use crate::accesses::history::{GRACE_S, first_learner};
+use crate::inventory::context::AnalyticsContext;
 use crate::inventory::{reads, run};
-use crate::learning::schedule::{GRACE_S, first_learner};
 use crate::postgres::load;
 use crate::workers::Leads;
 
@@ -26,10 +26,8 @@ const TAKEOVER_AFTER_S: u64 = 6 * 60 * 60;
 /// The first Sunday of 1970. AWS writes weekly inventories on Sundays too.
 const SUNDAY_S: u64 = 3 * DAY_S;
 
-const PROBLEM_LEN_MAX: usize = 1000;
-
 pub struct NightShift {
-    pub ctx: Arc<AdminContext>,
+    pub ctx: Arc<AnalyticsContext>,
     pub leads: Leads,
     /// The day on which old lists of reads were removed last.
     pub tidied_day: u64,
@@ -37,7 +35,7 @@ pub struct NightShift {
 
 impl NightShift {
     pub async fn step(&mut self) {
-        if !self.ctx.gateway
+        if !self.ctx.control.is_gateway
             && let Err(error) = self.do_what_is_due().await
         {
             tracing::debug!(%error, "inventories could not be processed; will retry");
@@ -73,7 +71,7 @@ impl NightShift {
             }
         }
         if std::mem::replace(&mut self.tidied_day, now_s / DAY_S) != now_s / DAY_S {
-            reads::remove_outdated(&ctx.planner.objects, now_s).await?;
+            reads::remove_outdated(&ctx.history.objects, now_s).await?;
         }
         Ok(())
     }
@@ -94,35 +92,10 @@ fn due_s(run: &NightlyRun, days: u64, now_s: u64) -> u64 {
     }
 }
 
-/// Runs work that counts its rows, one at a time on this node, and tells how it went.
-pub async fn observed(
-    ctx: &AdminContext,
-    (subject, configured): (&str, TimeMs),
-    work: impl Future<Output = Result<u64, Error>>,
-) -> NightlyRun {
-    let _one_at_a_time = ctx.nightly_work.lock().await;
-    let (began, outcome) = (ctx.proposer.clock().now(), work.await);
-    let run =
-        NightlyRun { tried: Some(ctx.proposer.clock().now()), ..NightlyRun::since(configured) };
-    match outcome {
-        Ok(rows) => {
-            tracing::info!(subject, rows, "a nightly export is complete");
-            NightlyRun { completed: Some(began), rows, ..run }
-        }
-        Err(error) => {
-            tracing::warn!(subject, %error, "a nightly export failed; will retry");
-            NightlyRun { problem: problem(&error), ..run }
-        }
-    }
-}
-
-/// As a row keeps it.
-pub fn problem(error: &Error) -> String {
-    error.to_string().chars().take(PROBLEM_LEN_MAX).collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::TimeMs;
+
     use super::*;
 
     #[test]

@@ -8,11 +8,11 @@ use vaultaire_storage::backends::memory::Memory;
 use vaultaire_storage::backends::memory::faults::Faults;
 
 use super::*;
+use crate::data::DataContext;
 use crate::garbage::collector::Collector;
 use crate::garbage::hanging_backend::HangingBackend;
 use crate::garbage::tests::{RATE, add_memory, collect, garbage, is_unswept, quick, swap, sweep};
-use crate::observe::metrics::{self, Metrics};
-use crate::workers::WorkerContext;
+use crate::metrics::{self, Metrics};
 use crate::world::{SHARD, TestCluster};
 
 const OLD: &[u8] = b"1234";
@@ -280,7 +280,7 @@ async fn a_hold_is_said_once_and_shown_as_long_as_it_lasts() {
     let mut registry = prometheus_client::registry::Registry::default();
     let metrics = Arc::new(Metrics::register(&mut registry));
     let (context, registry) =
-        (WorkerContext { metrics, ..world.context.clone() }, RwLock::new(registry));
+        (DataContext { metrics, ..world.context.clone() }, RwLock::new(registry));
     let shown = || {
         let text = metrics::text(&registry);
         let line = text.lines().find(|line| line.starts_with("vaultaire_gc_held{")).unwrap();

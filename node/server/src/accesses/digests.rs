@@ -36,7 +36,7 @@ const FREE_BYTES_MIN: u64 = 1 << 30;
 /// A digest is at most so many times as large as its compressed log.
 const GROWTH_MAX: u64 = 8;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Digests {
     pub folder: PathBuf,
     pub sealer: Arc<Sealer>,

@@ -17,13 +17,13 @@ use vaultaire_proto::row::move_source::MoveSource;
 use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 
-use crate::backends::labels::full_backend;
-use crate::backends::needed_sources::NeededSources;
-use crate::grpc::context::AdminContext;
+use crate::decommission::DecommissionContext;
+use crate::decommission::needed_sources::NeededSources;
 use crate::grpc::handler::reads;
+use crate::grpc::labels::full_backend;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
-use crate::regions::holders::{Holders, Holding, SharedBlob};
+use crate::region_clients::holders::{Holders, Holding, SharedBlob};
 use crate::repair::first_location;
 use crate::repair::move_sources::sources_of;
 use crate::{admin, handlers};
@@ -47,12 +47,13 @@ const SOURCE_MAY_EXIST: &str = "the source of a recent move may still exist, and
 const NEW_COPY_IS_BAD: &str = "the new copy is corrupt, missing or unreachable, and repair can still use the one on this backend";
 
 handlers! {
+    context: DecommissionContext;
     ListLossesRequest => list, reads;
 }
 
 /// Streams every blob of a backend that has no copy elsewhere.
 async fn list(
-    ctx: &AdminContext,
+    ctx: &DecommissionContext,
     request: admin::ListLossesRequest,
 ) -> Result<Answers<admin::Loss>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
@@ -108,7 +109,7 @@ async fn stream_shard(
 }
 
 /// The backends that this node can reach, and that identify themselves correctly.
-pub async fn answering(ctx: &AdminContext) -> BTreeSet<BackendId> {
+pub async fn answering(ctx: &DecommissionContext) -> BTreeSet<BackendId> {
     let asked = ctx.registry.all().into_iter().map(|backend| async move {
         let answer = timeout(ANSWER_MAX, backend.identify()).await;
         matches!(answer, Ok(Ok(()))).then(|| backend.id())
@@ -148,7 +149,7 @@ impl fmt::Display for OnlyCopies {
 
 /// Counts the blobs that are on these backends, and on no other that answers, nor in a region that does.
 pub async fn only_copies(
-    ctx: &AdminContext,
+    ctx: &DecommissionContext,
     going: &[BackendId],
     answering: &BTreeSet<BackendId>,
 ) -> Result<OnlyCopies, Error> {

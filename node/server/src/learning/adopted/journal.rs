@@ -12,9 +12,10 @@ use vaultaire_learner::spill::spool::Spool;
 use vaultaire_proto::BucketId;
 
 use super::ledger;
-use crate::learning::blocking;
-use crate::learning::digests::{Keeping, Recipe};
-use crate::learning::planner::{Planner, json};
+use crate::accesses::blocking;
+use crate::accesses::digests::{Keeping, Recipe};
+use crate::accesses::objects::json;
+use crate::learning::planner::Planner;
 
 /// So many objects are noted in one part.
 pub const BATCH: usize = 2_000;

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::lifecycle::tags::StoreRules;
 use vaultaire_learner::logs::times;
@@ -9,12 +10,12 @@ use vaultaire_proto::TimeMs;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::{Book, Requests, books};
 use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_storage::config::s3::aws_endpoint;
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::{OriginClient, lifecycle};
 
-use super::origin;
-use crate::accesses::clock::LogClock;
 use crate::learning::planner::Planner;
+use crate::log_clock::LogClock;
 use crate::tiers::book_text;
 
 pub struct Store<'a> {
@@ -27,9 +28,8 @@ pub struct Store<'a> {
 /// The book that was named, or else that of its region at AWS. None: there is none.
 pub fn book(origin: &OriginBucket) -> Result<Option<Book>, Error> {
     if origin.prices.is_empty() {
-        return Ok(
-            books::named(&format!("aws-{}", origin.region)).filter(|_| origin::is_at(origin, None))
-        );
+        return Ok(books::named(&format!("aws-{}", origin.region))
+            .filter(|_| origin.url == aws_endpoint(&origin.region)));
     }
     Book::parse(&book_text(&origin.prices)?)
         .map(Some)
@@ -59,7 +59,7 @@ pub fn needed_book(origin: &OriginBucket) -> Result<Book, Error> {
 
 impl<'a> Store<'a> {
     pub fn open(planner: &'a Planner, origin: &OriginBucket) -> Result<Self, Error> {
-        let client = origin::client(planner, origin).map_err(|error| failure(origin, &error))?;
+        let client = client(planner, origin).map_err(|error| failure(origin, &error))?;
         Ok(Self { planner, client, book: needed_book(origin)?, spent: AtomicI64::new(0) })
     }
 
@@ -67,10 +67,7 @@ impl<'a> Store<'a> {
     pub fn beside<'b>(&self, place: &'b str) -> Result<(OriginClient, &'b str), Error> {
         let (name, prefix) = place.split_once('/').unwrap_or((place, ""));
         let origin = OriginBucket { name: name.to_owned(), ..self.client.origin().clone() };
-        Ok((
-            origin::client(self.planner, &origin).map_err(|error| failure(&origin, &error))?,
-            prefix,
-        ))
+        Ok((client(self.planner, &origin).map_err(|error| failure(&origin, &error))?, prefix))
     }
 
     pub async fn rules(&self) -> Result<StoreRules, Error> {
@@ -126,4 +123,16 @@ pub fn in_log(clock: LogClock, at_s: u64) -> u64 {
 
 pub fn failure(origin: &OriginBucket, error: &OriginError) -> Error {
     Error::Unmet(format!("bucket {} at {} {error}", origin.name, origin.url))
+}
+
+pub fn client(planner: &Planner, origin: &OriginBucket) -> Result<OriginClient, OriginError> {
+    let unfit = |why: String| OriginError::Unfit { why, region: None };
+    let secret = planner
+        .digests
+        .sealer
+        .unseal_origin_secret(origin)
+        .map_err(|error| unfit(error.to_string()))?;
+    let cluster = planner.objects.proposer.catalog().cluster().cluster;
+    let client = OriginClient::new(cluster, origin.clone(), secret.as_ref().map(Secret::expose));
+    client.map_err(|error| unfit(error.to_string()))
 }

@@ -12,10 +12,10 @@ use vaultaire_proto::row::{NodePhase, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
 
 use crate::encryption::health::Fault;
-use crate::grpc::context::AdminContext;
 use crate::grpc::handler::reads;
 use crate::grpc::names;
 use crate::members::node_reports::{NodeReply, ask_one, entries_behind, furthest};
+use crate::observe::status::StatusContext;
 use crate::{admin, functions, handlers, members, shares, users};
 
 /// `info` must answer without a quorum too.
@@ -23,12 +23,13 @@ const WARNINGS_WAIT_MAX: Duration = Duration::from_secs(2);
 const WARNINGS_PER_SUBJECT_MAX: usize = 50;
 
 handlers! {
+    context: StatusContext;
     GetInfoRequest => info, reads;
     ListWarningsRequest => list_warnings, reads;
 }
 
 async fn info(
-    ctx: &AdminContext,
+    ctx: &StatusContext,
     _: admin::GetInfoRequest,
 ) -> Result<admin::GetInfoResponse, Error> {
     let rows = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await?;
@@ -37,7 +38,7 @@ async fn info(
     // Errors are ignored: a gateway may ask an older node, which does not know this query.
     let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Stale);
     let status = command_level::answer(status);
-    let replies = join_all(rows.iter().map(|row| ask_one(ctx, row.id)));
+    let replies = join_all(rows.iter().map(|row| ask_one(&ctx.members, row.id)));
     let (replies, status) = join(replies, status).await;
     let furthest = furthest(&replies);
     let nodes = rows.iter().zip(replies).map(|(row, reply)| to_proto(row, reply, &furthest));
@@ -51,13 +52,13 @@ async fn info(
 
 /// Separate from `info`, which the console polls.
 async fn list_warnings(
-    ctx: &AdminContext,
+    ctx: &StatusContext,
     _: admin::ListWarningsRequest,
 ) -> Result<admin::ListWarningsResponse, Error> {
     let (functions, policies, links) = join3(
-        bounded("functions", functions::warnings(ctx)),
-        bounded("policies", users::warnings(ctx)),
-        bounded("share links", shares::warnings(ctx)),
+        bounded("functions", functions::warnings(&ctx.proposer)),
+        bounded("policies", users::warnings(&ctx.proposer)),
+        bounded("share links", shares::warnings(&ctx.identity)),
     )
     .await;
 

@@ -2,19 +2,22 @@
 
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::savings::{Planned, Savings};
+use vaultaire_proto::object::Version;
+use vaultaire_router::headers;
 
 use super::ledger::AdoptionLedger;
 use super::{Adopted, store};
 use crate::admin;
-use crate::grpc::context::AdminContext;
-use crate::learning::gather;
+use crate::grpc::names;
+use crate::learning::PlanningContext;
+use crate::pricing::gather;
 
 const YEAR_DAYS: i64 = 365;
 const YEAR_MONTHS: i64 = 12;
 
 /// Also returns what is wrong. None: nobody plans for it.
 pub async fn saving(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     Adopted { row, origin }: &Adopted,
 ) -> Result<(Option<admin::AdoptionSaving>, Vec<String>), Error> {
     let tiering = gather::tiering(&ctx.planner.objects, row.id).await?;
@@ -58,4 +61,16 @@ pub async fn saving(
         staying: staying.filter(|staying| staying.objects > 0).collect(),
     };
     Ok((Some(saving), ledger.problems))
+}
+
+pub fn explain_original(original: &Version) -> admin::ExplainObjectResponse {
+    let named = |tier: &str| format!("{}{tier}", names::TIERS);
+    admin::ExplainObjectResponse {
+        size_bytes: original.size_bytes,
+        tiers: vec![named(headers::class_of(original))],
+        since_ms: original.modified.0,
+        moves_to: original.tiered.as_ref().map(|sent| named(&sent.tier)).unwrap_or_default(),
+        without_record: "it is still in the source bucket".to_owned(),
+        ..admin::ExplainObjectResponse::default()
+    }
 }

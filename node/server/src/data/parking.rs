@@ -10,7 +10,7 @@ use vaultaire_proto::row::{MoveFailures, Transition};
 use vaultaire_proto::{BackendId, Catalog, Consistency, GroupId, Operation};
 use vaultaire_storage::error::Class;
 
-use crate::workers::WorkerContext;
+use crate::data::DataContext;
 
 /// Each discarded copy in a store may be billed for the minimum storage duration.
 pub const PAID_ATTEMPTS_MAX: u32 = 5;
@@ -37,13 +37,13 @@ impl<E: Into<Error>> From<E> for AttemptError {
 }
 
 /// Whether a provider charges for transfers of this backend.
-pub fn is_store(context: &WorkerContext, backend: BackendId) -> bool {
+pub fn is_store(context: &DataContext, backend: BackendId) -> bool {
     context.registry.get(backend).is_ok_and(|open| !open.kind().is_of_node())
 }
 
 /// Whether a failed write is known to have stored its bytes. If the backend cannot say,
 /// [`ATTEMPTS_MAX`] is the limit.
-pub async fn was_stored(context: &WorkerContext, copy: Location, error: &Error) -> bool {
+pub async fn was_stored(context: &DataContext, copy: Location, error: &Error) -> bool {
     let Error::Storage(error) = error else { return false };
     if error.class() != Class::Unknown {
         return error.class() == Class::Corrupt;

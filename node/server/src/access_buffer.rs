@@ -12,7 +12,7 @@ use vaultaire_learner::logs::Renewal;
 use vaultaire_proto::TimeMs;
 use vaultaire_router::accesses::{Access, AccessKind, AccessLog, Arrival};
 
-use crate::accesses::clock::LogClock;
+use crate::log_clock::LogClock;
 
 /// Enough buffers for threads to seldom wait for each other.
 const BUFFERS: usize = 8;

@@ -13,10 +13,9 @@ use vaultaire_proto::{
     BackendId, Consistency, GroupId, NodeId, Operation, RequestId, Response, TimeMs,
 };
 
-use crate::backends::labels::short_backend;
-use crate::backends::losses;
-use crate::backends::needed_sources::NeededSources;
-use crate::grpc::context::AdminContext;
+use crate::decommission::needed_sources::NeededSources;
+use crate::decommission::{DecommissionContext, losses};
+use crate::grpc::labels::short_backend;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -42,7 +41,7 @@ pub async fn set_state(
 /// Checks whether a change is allowed. `apply` refuses most of this too, but gives no advice, and
 /// does not know all shards.
 pub async fn ensure_allowed(
-    ctx: &AdminContext,
+    ctx: &DecommissionContext,
     row: &BackendRow,
     all: &[BackendRow],
     to: BackendState,
@@ -98,7 +97,7 @@ pub async fn ensure_allowed(
 /// A disk cannot be emptied while a bucket wants copies on more nodes than there are without it: the
 /// drain would wait for ever.
 async fn ensure_room_for_copies(
-    ctx: &AdminContext,
+    ctx: &DecommissionContext,
     row: &BackendRow,
     all: &[BackendRow],
     name: &str,
@@ -136,7 +135,11 @@ async fn ensure_room_for_copies(
 }
 
 /// Checks that nothing needs the garbage of a backend that has no live blobs.
-async fn ensure_dispensable(ctx: &AdminContext, row: &BackendRow, name: &str) -> Result<(), Error> {
+async fn ensure_dispensable(
+    ctx: &DecommissionContext,
+    row: &BackendRow,
+    name: &str,
+) -> Result<(), Error> {
     let needed = NeededSources::on(ctx, row).await?;
     if needed.count > 0 {
         return Err(Error::Unmet(format!("backend {name} {}", needed.refusal(name))));
@@ -145,7 +148,11 @@ async fn ensure_dispensable(ctx: &AdminContext, row: &BackendRow, name: &str) ->
 }
 
 /// What a drain has copied elsewhere is still where backups look for it.
-async fn ensure_unneeded(ctx: &AdminContext, row: &BackendRow, name: &str) -> Result<(), Error> {
+async fn ensure_unneeded(
+    ctx: &DecommissionContext,
+    row: &BackendRow,
+    name: &str,
+) -> Result<(), Error> {
     let catalog = ctx.proposer.catalog();
     let kept_ms = queries::cluster_status(catalog, FRESH).await?.kept_for_backups_ms;
     if kept_ms == 0 {
@@ -170,7 +177,7 @@ async fn ensure_unneeded(ctx: &AdminContext, row: &BackendRow, name: &str) -> Re
     }
 }
 
-async fn is_archive(ctx: &AdminContext, row: &BackendRow) -> Result<bool, Error> {
+async fn is_archive(ctx: &DecommissionContext, row: &BackendRow) -> Result<bool, Error> {
     let (_, tiers) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
     Ok(tiers.iter().any(|tier| tier.name == row.name && tier.archive_class().is_some()))
 }
@@ -179,7 +186,7 @@ async fn is_archive(ctx: &AdminContext, row: &BackendRow) -> Result<bool, Error>
 /// the only copy of something is given up only if the caller accepts the number of blobs that may
 /// be lost.
 pub async fn ensure_lost(
-    ctx: &AdminContext,
+    ctx: &DecommissionContext,
     row: &BackendRow,
     all: &[BackendRow],
     accepted_losses: Option<u64>,
@@ -234,7 +241,7 @@ pub async fn ensure_lost(
 }
 
 /// Whether silence means that a backend is gone: it is this node's disk, or known to it.
-fn can_judge_silence(ctx: &AdminContext, row: &BackendRow) -> bool {
+fn can_judge_silence(ctx: &DecommissionContext, row: &BackendRow) -> bool {
     row.node == Some(ctx.node)
         || ctx.registry.get(row.id).is_ok()
         || ctx.absent.why(row.id).is_some()
@@ -251,7 +258,7 @@ pub enum DiskRemoval {
 
 /// Removes the disks of a node that leaves the cluster. If this fails, the node has to stay.
 pub async fn give_up_disks(
-    ctx: &AdminContext,
+    ctx: &DecommissionContext,
     node: NodeId,
     disks: DiskRemoval,
     validate_only: bool,
@@ -290,7 +297,7 @@ pub async fn give_up_disks(
 }
 
 async fn ensure_empty(
-    ctx: &AdminContext,
+    ctx: &DecommissionContext,
     row: &BackendRow,
     all: &[BackendRow],
 ) -> Result<(), Error> {
@@ -308,7 +315,7 @@ async fn ensure_empty(
 /// A node that is named by its id is not mistaken for another, so its disks may still answer. But
 /// they must not have the only copy of more blobs than the caller accepts.
 async fn ensure_copied(
-    ctx: &AdminContext,
+    ctx: &DecommissionContext,
     node: NodeId,
     own: &[&BackendRow],
     accepted_losses: u64,

@@ -21,11 +21,12 @@ use super::ledger::{self, AdoptionLedger};
 use super::store::{self, Store, in_log};
 use super::tags::Tagger;
 use super::{Adopted, with_origin};
+use crate::accesses::blocking;
+use crate::accesses::digests::Keeping;
 use crate::admin;
-use crate::grpc::context::AdminContext;
 use crate::grpc::names;
-use crate::learning::digests::Keeping;
-use crate::learning::{self, blocking, gather, records};
+use crate::learning::{self, PlanningContext, records};
+use crate::pricing::gather;
 
 /// The default class, and the colder ones that programs can read from as before.
 pub fn usable_classes(book: &Book) -> Vec<String> {
@@ -63,7 +64,7 @@ pub fn unmet(
 
 /// Returns the classes and the budget that a request asks for.
 pub async fn wanted(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     bucket: &Bucket,
     request: &admin::SetTieringRequest,
     former: &Tiering,
@@ -75,7 +76,7 @@ pub async fn wanted(
             bucket.name
         )));
     }
-    let Adopted { origin, .. } = with_origin(ctx, bucket.clone()).await?;
+    let Adopted { origin, .. } = with_origin(&ctx.proposer, bucket.clone()).await?;
     let store = Store::open(&ctx.planner, &origin)?;
     let mut classes = usable_classes(&store.book);
     let asked = request
@@ -122,7 +123,7 @@ pub async fn wanted(
 }
 
 /// Begins to watch a bucket whose prices are known, unless somebody has said otherwise.
-pub async fn watch(ctx: &AdminContext, Adopted { row, origin }: &Adopted) -> Result<(), Error> {
+pub async fn watch(ctx: &PlanningContext, Adopted { row, origin }: &Adopted) -> Result<(), Error> {
     let classes = store::book(origin)?.as_ref().map(usable_classes).unwrap_or_default();
     if colder(&classes).is_empty()
         || gather::tiering(&ctx.planner.objects, row.id).await?.generation > 0
@@ -133,17 +134,17 @@ pub async fn watch(ctx: &AdminContext, Adopted { row, origin }: &Adopted) -> Res
 }
 
 async fn set(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     bucket: &Bucket,
     tiers: Vec<String>,
     budget_nano_usd: u64,
 ) -> Result<(), Error> {
     let set = SetTiering { bucket: bucket.id, live: false, tiers, budget_nano_usd };
-    ctx.propose(&format!("bucket {}", bucket.name), Operation::SetTiering(set)).await
+    ctx.control.propose(&format!("bucket {}", bucket.name), Operation::SetTiering(set)).await
 }
 
 /// Ends all planning for a bucket.
-pub async fn stop(ctx: &AdminContext, bucket: &Bucket) -> Result<(), Error> {
+pub async fn stop(ctx: &PlanningContext, bucket: &Bucket) -> Result<(), Error> {
     let former = gather::tiering(&ctx.planner.objects, bucket.id).await?;
     if former.tiers.is_empty() {
         Ok(())
@@ -154,7 +155,7 @@ pub async fn stop(ctx: &AdminContext, bucket: &Bucket) -> Result<(), Error> {
 
 /// Takes off every tag that the journal knows of, and returns their number. It can be repeated.
 pub async fn remove_tags(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     Adopted { row, origin }: &Adopted,
 ) -> Result<u64, Error> {
     let journal = Journal::open(&ctx.planner, row.id, Keeping::Temporary).await?;
@@ -181,11 +182,12 @@ pub async fn remove_tags(
 }
 
 pub async fn rules(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     request: admin::GetAdoptionRulesRequest,
 ) -> Result<admin::GetAdoptionRulesResponse, Error> {
     let Adopted { row, origin } =
-        with_origin(ctx, names::find_any_bucket(ctx, &request.name).await?).await?;
+        with_origin(&ctx.proposer, names::find_any_bucket(&ctx.proposer, &request.name).await?)
+            .await?;
     let store = Store::open(&ctx.planner, &origin)?;
     let mut classes = gather::tiering(&ctx.planner.objects, row.id).await?.tiers;
     if classes.is_empty() {
@@ -203,11 +205,11 @@ pub async fn rules(
 }
 
 pub async fn explain(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     bucket: Bucket,
     key: &str,
 ) -> Result<admin::ExplainObjectResponse, Error> {
-    let Adopted { row, origin } = with_origin(ctx, bucket).await?;
+    let Adopted { row, origin } = with_origin(&ctx.proposer, bucket).await?;
     let (store, planner) = (Store::open(&ctx.planner, &origin)?, &ctx.planner);
     let head = Original { client: &store.client, key, version: None }
         .head()

@@ -8,8 +8,8 @@ use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::row::move_source::MoveSource;
 
+use crate::decommission::DecommissionContext;
 use crate::garbage::successors::copies::CopyChecker;
-use crate::grpc::context::AdminContext;
 use crate::repair::first_location;
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -29,7 +29,7 @@ pub struct NeededSources {
 impl NeededSources {
     /// Reads the new copies that are on disks. A blob that still has a live copy on the backend is
     /// not counted, because `losses` counts it.
-    pub async fn on(ctx: &AdminContext, row: &BackendRow) -> Result<Self, Error> {
+    pub async fn on(ctx: &DecommissionContext, row: &BackendRow) -> Result<Self, Error> {
         let backend = row.id;
         let catalog = ctx.proposer.catalog();
         let mut found = Self::default();

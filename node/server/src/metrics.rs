@@ -535,8 +535,8 @@ mod tests {
     /// panel stays empty.
     #[test]
     fn alerts_and_dashboard_ask_for_metrics_that_exist() {
-        let alerts = include_str!("../../../../deploy/alerts.yml");
-        let dashboard = include_str!("../../../../deploy/dashboard.json");
+        let alerts = include_str!("../../../deploy/alerts.yml");
+        let dashboard = include_str!("../../../deploy/dashboard.json");
         let is_of_name = |character: char| character.is_ascii_alphanumeric() || character == '_';
         for (file, mark) in [(alerts, "expr: "), (dashboard, "\"expr\": ")] {
             let expressions = file.lines().filter_map(|line| line.trim().strip_prefix(mark));

@@ -9,7 +9,8 @@ use vaultaire_learner::digest::adopted::Holdback;
 use vaultaire_learner::live::savings::Savings;
 use vaultaire_proto::BucketId;
 
-use crate::learning::planner::{Planner, json};
+use crate::accesses::objects::json;
+use crate::learning::planner::Planner;
 
 const NAME: &str = "ledger.json";
 

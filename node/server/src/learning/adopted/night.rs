@@ -31,10 +31,12 @@ use super::review::{EFFECT_DAYS_MAX, Review};
 use super::store::Store;
 use super::tags::Tagger;
 use super::{FRESH, store_log, tiering};
+use crate::accesses::blocking;
+use crate::accesses::digests::Keeping;
 use crate::accesses::upkeep::DAYS_MAX;
-use crate::learning::digests::Keeping;
 use crate::learning::planner::{Planner, saved, to_i64};
-use crate::learning::{blocking, gather, models, records};
+use crate::learning::{models, records};
+use crate::pricing::gather;
 
 /// Amazon asks $0.01 a month for 10,000 tags. Price books have no line for that.
 const TAG_MONTH_NANO_USD: i64 = 1_000;

@@ -10,13 +10,13 @@ use vaultaire_storage::origin::azure::objects::tier_of;
 use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
 use vaultaire_storage::origin::survey;
 
-use super::{Adopted, origin, store, with_origin};
+use super::{Adopted, store, with_origin};
 use crate::admin;
-use crate::grpc::context::AdminContext;
+use crate::buckets::url_encoded;
 use crate::grpc::method::Answers;
 use crate::grpc::{names, streams};
+use crate::learning::PlanningContext;
 use crate::learning::log_files::{CHUNKS_MAX, Chunks, INVENTORY, send_file, send_log};
-use crate::learning::stock::url_encoded;
 
 /// The last file. Without it, a node that stops would leave an inventory that seems whole.
 pub const END: &str = ".end";
@@ -24,10 +24,12 @@ pub const END: &str = ".end";
 const HEADER: &str = "Bucket,Key,Size,LastModifiedDate,StorageClass,IsLatest\n";
 
 pub async fn stream(
-    ctx: &Arc<AdminContext>,
+    ctx: &Arc<PlanningContext>,
     request: admin::ReadAdoptedBucketRequest,
 ) -> Result<Answers<admin::ReadAccessLogResponse>, Error> {
-    let adopted = with_origin(ctx, names::find_any_bucket(ctx, &request.name).await?).await?;
+    let adopted =
+        with_origin(&ctx.proposer, names::find_any_bucket(&ctx.proposer, &request.name).await?)
+            .await?;
     let shared = Arc::clone(ctx);
     Ok(streams::start(&ctx.stop, CHUNKS_MAX, |chunks| async move {
         if request.with_log {
@@ -49,12 +51,12 @@ pub async fn stream(
 }
 
 async fn send_inventory(
-    ctx: &AdminContext,
+    ctx: &PlanningContext,
     Adopted { origin, .. }: &Adopted,
     chunks: &Chunks,
 ) -> Result<(), Error> {
     let failed = |error| store::failure(origin, &error);
-    let client = origin::client(&ctx.planner, origin).map_err(failed)?;
+    let client = store::client(&ctx.planner, origin).map_err(failed)?;
     let has_versions = survey::of(&client)
         .await
         .map_err(failed)?

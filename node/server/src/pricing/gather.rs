@@ -10,8 +10,8 @@ use vaultaire_proto::row::{Bucket, BucketPhase, Tiering};
 use vaultaire_proto::{BucketId, Consistency};
 
 use crate::accesses::objects::InternalBucket;
-use crate::learning::book;
 use crate::packs::PackTiers;
+use crate::pricing::book;
 
 const FRESH: Consistency = Consistency::Linearizable;
 

@@ -13,9 +13,9 @@ use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal};
 
 use super::inventory::pages;
 use super::store::{Store, failure};
+use crate::accesses::blocking;
+use crate::accesses::digests::{Digests, Keeping, add_fingerprint};
 use crate::accesses::upkeep::DAYS_MAX;
-use crate::learning::blocking;
-use crate::learning::digests::{Digests, Keeping, add_fingerprint};
 
 const FETCHES_IN_FLIGHT: usize = 8;
 

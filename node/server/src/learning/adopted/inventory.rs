@@ -18,8 +18,8 @@ use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scop
 use vaultaire_storage::origin::{OriginClient, OriginRequest};
 
 use super::store::{Store, failure, in_log};
-use crate::accesses::clock::LogClock;
-use crate::learning::blocking;
+use crate::accesses::blocking;
+use crate::log_clock::LogClock;
 
 const MANIFEST: &str = "manifest.json";
 

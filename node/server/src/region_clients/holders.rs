@@ -20,7 +20,8 @@ use vaultaire_router::regions::mending;
 use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::region::{Region, RegionError};
 
-use crate::regions::{self, RegionClients, remotes};
+use crate::region_clients;
+use crate::region_clients::RegionClients;
 
 const STALE: Consistency = Consistency::Stale;
 /// No version has so many parts. A region that has the version refuses this place as `InvalidPartNumber`,
@@ -81,7 +82,7 @@ impl SharedBlob {
         let Some(place) = place.and_then(|place| u32::try_from(place).ok()) else {
             return Ok(None);
         };
-        let remotes = regions::all(catalog, STALE).await?;
+        let remotes = region_clients::all(catalog, STALE).await?;
         let mut unasked = match version.replication.status == ReplicationStatus::Replica {
             true => unknown_sender(catalog, *bucket, &remotes).await?,
             false => None,
@@ -132,7 +133,7 @@ async fn sources(
     let Some(row) = queries::bucket_by_id(catalog, STALE, bucket).await? else {
         return Ok(Vec::new());
     };
-    let own = regions::far_bucket(catalog, bucket, row.name).await?;
+    let own = region_clients::far_bucket(catalog, bucket, row.name).await?;
     let rules = queries::bucket_extras(catalog, STALE, bucket).await?.replication.rules;
     let mut sources = Vec::new();
     for remote in remotes {
@@ -293,7 +294,7 @@ impl Holders {
 
     /// One blob that a region cannot give must not keep the others waiting, so a greeting decides.
     async fn rest_if_silent(&self, name: &str, region: &dyn Region) {
-        let Err(error) = remotes::ask(region, RegionRequest::Greet).await else { return };
+        let Err(error) = region_clients::ask(region, RegionRequest::Greet).await else { return };
         if self.silent.failed(name.to_owned(), &format!("{name} may have it, but {error}")) {
             tracing::warn!(remote = name, %error, "lost data cannot be fetched from a remote yet");
         }

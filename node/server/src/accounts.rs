@@ -1,0 +1,45 @@
+//! Creates users and access keys without an admin call, for start-up, replication and identity.
+
+use vaultaire_cluster::catalog::commands::{Proposer, accepted};
+use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::{AccessKey, User};
+use vaultaire_proto::{GroupId, Operation, Rejection, Response, UserId};
+
+/// Finds the user of this name, or creates it.
+pub async fn ensure_user(proposer: &Proposer, name: &str) -> Result<User, Error> {
+    let operation = Operation::CreateUser { name: name.to_owned() };
+    let found = match proposer.commit(GroupId::CONTROL, operation).await? {
+        Response::User(user) => Some(user),
+        Response::Rejected(Rejection::AlreadyExists) => {
+            queries::user_by_name(proposer.catalog(), name).await?
+        }
+        other => {
+            accepted(&format!("user {name}"), other)?;
+            None
+        }
+    };
+    found.ok_or(Error::UnexpectedAnswer { question: "create user" })
+}
+
+/// Commits an access key, with its secret encrypted by the key file that all members have.
+pub async fn create_key(
+    proposer: &Proposer,
+    sealer: &Sealer,
+    user: UserId,
+    credentials: &Credentials,
+) -> Result<AccessKey, Error> {
+    let Credentials { access_key, secret_key } = credentials;
+    let subject = format!("access key {access_key}");
+    let operation = Operation::CreateAccessKey {
+        user,
+        access_key: access_key.clone(),
+        sealed_secret: sealer.seal(access_key, secret_key),
+    };
+    let response = proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await?;
+    let Response::AccessKey(row) = response else {
+        return Err(Error::UnexpectedAnswer { question: "create access key" });
+    };
+    Ok(row)
+}
