@@ -2,7 +2,8 @@
 //!
 //! `sync` keeps a node's backends in line with the rows, with `trials` of those that fail and
 //! `write_to` for new objects. A start may find some `missing`, or `existing`. `blob_copy` takes bytes
-//! from one to another, and `blob_check` compares a copy with its metadata.
+//! from one to another, `blob_check` compares a copy with its metadata, and `condition`
+//! judges the result.
 
 pub mod sync;
 pub mod trials;
@@ -12,6 +13,7 @@ pub mod existing;
 pub mod blob_copy;
 pub mod blob_label;
 pub mod blob_check;
+pub mod condition;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

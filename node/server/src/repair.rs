@@ -10,7 +10,6 @@
 //! copy is good, R1 reads from another region.
 
 mod blob_repair;
-mod condition;
 mod damaged;
 pub mod move_sources;
 mod fetch;

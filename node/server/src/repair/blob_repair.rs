@@ -16,9 +16,9 @@ use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
 use vaultaire_storage::backend::BlobAttributes;
 
 use crate::backends::blob_copy::{self, CopySource};
+use crate::backends::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::data::DataContext;
 use crate::region_clients::holders::{Holding, Rests};
-use crate::repair::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::repair::fetch::Fetcher;
 
 /// Backends that must not keep copies, as the shard knows them.

@@ -20,10 +20,10 @@ use vaultaire_proto::{BackendId, Consistency};
 use vaultaire_router::custody::Custodian;
 
 use crate::backends::blob_copy::{self, CopySource};
+use crate::backends::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::data::DataContext;
 use crate::region_clients::holders::Holding;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
-use crate::repair::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::repair::fetch::Fetcher;
 use crate::repair::move_sources::{MoveSources, sources_of};
 use crate::repair::suspects::note_condition;

@@ -15,9 +15,9 @@ use vaultaire_storage::error::Error as StorageError;
 
 use crate::backends::blob_copy::{self, CopyError};
 use crate::backends::blob_label;
+use crate::backends::condition::is_in_cloud;
 use crate::region_clients::holders::Rests;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
-use crate::repair::condition::is_in_cloud;
 use crate::repair::damaged::PAID_RETRY_AFTER_MAX;
 
 /// The sources of the blob that has this live copy.

@@ -9,8 +9,8 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
 use vaultaire_proto::object::Location;
 
+use crate::backends::condition::is_on_disk;
 use crate::data::DataContext;
-use crate::repair::condition::is_in_cloud;
 use crate::repair::move_sources::sources_of;
 
 pub const PAUSE: Duration = Duration::from_millis(250);
@@ -20,7 +20,7 @@ pub async fn step(context: &DataContext) {
     let damaged = &context.targets.damaged;
 
     for copy in damaged.unrecorded() {
-        if is_in_cloud(&context.registry, copy)
+        if !is_on_disk(&context.registry, copy)
             && let Err(error) = note_condition(&context.proposer, copy, true).await
         {
             tracing::debug!(?copy, %error, "a corrupt copy is not recorded yet");
