@@ -36,6 +36,7 @@ const GROUPS: [(Layer, &str, &[&str]); 10] = [
             "outbox",
             "outside",
             "passphrase",
+            "providers",
             "settle",
             "time",
             "workers",

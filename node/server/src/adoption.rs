@@ -30,7 +30,7 @@ use crate::grpc::names;
 use crate::learning::PlanningContext;
 use crate::learning::adopted::ledger::AdoptionLedger;
 use crate::learning::adopted::{Adopted, ledger, status, store, tiering, with_origin};
-use crate::{admin, buckets, handlers};
+use crate::{admin, buckets, handlers, providers};
 
 const FRESH: Consistency = Consistency::Linearizable;
 const SURVEYS_AT_ONCE: usize = 16;
@@ -337,6 +337,7 @@ async fn shown(
         origin: origin.name,
         access_key: origin.access_key,
         requester_pays: origin.requester_pays,
+        store: survey.as_ref().map(|survey| providers::of_source(&survey.capabilities)),
         survey: survey.map(|survey| admin::OriginSurvey {
             may_read: survey.may_read,
             versioning: survey.versioning,

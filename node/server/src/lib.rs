@@ -77,6 +77,7 @@ pub mod settle;
 pub mod time;
 pub mod passphrase;
 pub mod outside;
+pub mod providers;
 
 #[cfg(test)]
 mod world;

@@ -25,6 +25,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_router::custody::Custodian;
+use vaultaire_storage::backoff::Backoff;
 
 use crate::data::DataContext;
 use crate::data::limits::MoveLimits;
@@ -47,6 +48,7 @@ const OBJECTS_IN_FLIGHT: usize = 8;
 /// Pause before objects that could not be moved are tried again, doubled each time.
 const REST_MIN: Duration = Duration::from_secs(5);
 const REST_MAX: Duration = Duration::from_secs(300);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
 
 /// Moves objects in every shard that this node leads.
 #[derive(Debug)]
@@ -242,7 +244,7 @@ impl ShardProgress {
             Some(why) => {
                 tracing::warn!(%shard, why, "some objects cannot move to their tier yet; will retry");
                 self.retry_at = Some(Instant::now() + self.retry_pause);
-                self.retry_pause = (self.retry_pause * 2).min(REST_MAX);
+                self.retry_pause = BACKOFF.after(self.retry_pause);
             }
         }
     }
