@@ -22,7 +22,7 @@ use crate::grpc::handler::Effect;
 use crate::grpc::names;
 use crate::region_clients::RegionClients;
 use crate::regions::{ReplicationContext, cost, status};
-use crate::{admin, buckets, handlers, region_clients};
+use crate::{admin, buckets, handlers, region_clients, regions};
 
 const FRESH: Consistency = Consistency::Linearizable;
 /// Every note names all links to its remote.
