@@ -17,7 +17,7 @@ use vaultaire_storage::provider::Support;
 use vaultaire_storage::region::foreign::ForeignStore;
 
 use crate::grpc::names::is_plain;
-use crate::{admin, providers, regions};
+use crate::{admin, providers, region_clients};
 
 const FRESH: Consistency = Consistency::Linearizable;
 const REGION_LEN_MAX: usize = 64;
@@ -30,7 +30,7 @@ pub async fn check_rules_of_client(
     bucket: &Bucket,
     rules: &[ReplicationRule],
 ) -> Result<(), S3Error> {
-    let remotes = regions::all(catalog, FRESH).await?;
+    let remotes = region_clients::all(catalog, FRESH).await?;
     let is_foreign = |name: &str| {
         remotes.iter().any(|remote| remote.name == name && remote.foreign_region.is_some())
     };

@@ -32,9 +32,9 @@ use vaultaire_router::reader::ObjectReader;
 use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::region::{Region, RegionError};
 
+use crate::region_clients::pace::UNLIMITED;
 use crate::regions::board::{Board, Job};
 use crate::regions::destination::Destinations;
-use crate::regions::pace::UNLIMITED;
 use crate::regions::transfer::Transfer;
 use crate::regions::transfer::foreign::WriteOrder;
 use crate::workers::WorkerContext;

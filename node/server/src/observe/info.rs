@@ -1,0 +1,111 @@
+//! `vaultaire info`: asks every node for its state, and names those that do not answer.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::{join, join_all, join3};
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::command_level;
+use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::{NodePhase, NodeRow};
+use vaultaire_proto::wire::v1 as wire;
+
+use crate::encryption::health::Fault;
+use crate::grpc::handler::reads;
+use crate::grpc::names;
+use crate::members::node_reports::{NodeReply, ask_one, entries_behind, furthest};
+use crate::observe::status::StatusContext;
+use crate::{admin, functions, handlers, members, shares, users};
+
+/// `info` must answer without a quorum too.
+const WARNINGS_WAIT_MAX: Duration = Duration::from_secs(2);
+const WARNINGS_PER_SUBJECT_MAX: usize = 50;
+
+handlers! {
+    context: StatusContext;
+    GetInfoRequest => info, reads;
+    ListWarningsRequest => list_warnings, reads;
+}
+
+async fn info(
+    ctx: &StatusContext,
+    _: admin::GetInfoRequest,
+) -> Result<admin::GetInfoResponse, Error> {
+    let rows = queries::nodes(ctx.proposer.catalog(), Consistency::Stale).await?;
+    let rows: Vec<NodeRow> =
+        rows.into_iter().filter(|row| row.phase != NodePhase::Removed).collect();
+    // Errors are ignored: a gateway may ask an older node, which does not know this query.
+    let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Stale);
+    let status = command_level::answer(status);
+    let replies = join_all(rows.iter().map(|row| ask_one(&ctx.members, row.id)));
+    let (replies, status) = join(replies, status).await;
+    let furthest = furthest(&replies);
+    let nodes = rows.iter().zip(replies).map(|(row, reply)| to_proto(row, reply, &furthest));
+    let status = status.unwrap_or_default();
+    Ok(admin::GetInfoResponse {
+        nodes: nodes.collect(),
+        deletions_paused_since_ms: status.deletions_wait_since().map(|at| at.0),
+        has_unknown: status.unknown_since.is_some(),
+    })
+}
+
+/// Separate from `info`, which the console polls.
+async fn list_warnings(
+    ctx: &StatusContext,
+    _: admin::ListWarningsRequest,
+) -> Result<admin::ListWarningsResponse, Error> {
+    let (functions, policies, links) = join3(
+        bounded("functions", functions::warnings(&ctx.proposer)),
+        bounded("policies", users::warnings(&ctx.proposer)),
+        bounded("share links", shares::warnings(&ctx.identity)),
+    )
+    .await;
+
+    let tokens = ctx.key_health.messages(Fault::TokenExpiring);
+    Ok(admin::ListWarningsResponse { warnings: [tokens, functions, policies, links].concat() })
+}
+
+async fn bounded(
+    subject: &str,
+    check: impl Future<Output = Result<Vec<String>, Error>>,
+) -> Vec<String> {
+    let mut warnings = match tokio::time::timeout(WARNINGS_WAIT_MAX, check).await {
+        Ok(Ok(warnings)) => warnings,
+        Ok(Err(error)) => vec![format!("{subject} could not be checked: {error}")],
+        Err(_) => vec![format!("{subject} could not be checked in time")],
+    };
+
+    if let omitted @ 1.. = warnings.len().saturating_sub(WARNINGS_PER_SUBJECT_MAX) {
+        warnings.truncate(WARNINGS_PER_SUBJECT_MAX);
+        warnings.push(format!("{omitted} more warnings about {subject} are not shown"));
+    }
+    warnings
+}
+
+fn to_proto(row: &NodeRow, reply: NodeReply, furthest: &BTreeMap<u32, u64>) -> admin::NodeInfo {
+    let (report, error) = match reply {
+        Ok(report) => (report, String::new()),
+        Err(why) => (wire::DescribeResponse::default(), why),
+    };
+    let behind_entries = entries_behind(&report, furthest);
+    let leads = report.groups.iter().filter(|state| state.leads);
+    admin::NodeInfo {
+        name: format!("{}{}", names::NODES, row.id),
+        node_name: row.name.clone(),
+        role: members::role_of(row).into(),
+        phase: members::phase_of(row).into(),
+        zone: row.zone.clone(),
+        region: row.region.clone(),
+        version: report.version,
+        uptime_ms: report.uptime_ms,
+        leads: leads.map(|state| format!("{}{}", names::GROUPS, state.group)).collect(),
+        term: report.groups.iter().map(|state| state.term).max().unwrap_or_default(),
+        behind_entries,
+        disk_free_bytes: report.disk_free_bytes,
+        disk_total_bytes: report.disk_total_bytes,
+        error,
+        clock_ms: report.clock_ms,
+        problems: report.problems,
+    }
+}
