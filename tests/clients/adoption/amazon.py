@@ -116,6 +116,7 @@ class Amazon:
         self.hangs_up = False
         # The next GET of each of these keys ends in the middle of its body.
         self.breaks_off = set()
+        self.failing_share = FAILING_SHARE
         self.dice = random.Random(case.args.seed)
         store = self
 
@@ -194,7 +195,7 @@ class Amazon:
 
     def answer(self, method, name, key, query, headers, body):
         kind = "list" if "list-type" in query else method + "".join(f" {part}" for part in sorted(query) if part != "versionId")
-        if self.dice.random() < FAILING_SHARE:
+        if self.dice.random() < self.failing_share:
             # After a 500, a write of an object may have taken effect, so a client must not simply repeat it.
             is_slowed = kind in ("PUT", "DELETE") or self.dice.random() < 0.5
             return error(503, "SlowDown") if is_slowed else error(500, "InternalError")

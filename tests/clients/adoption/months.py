@@ -96,6 +96,8 @@ def pass_night(here, store, midnight_s):
 def two_months(case):
     """Direct readers, rules of its own, Intelligent-Tiering: the ledger and the promise hold against the store's own bill."""
     store, dice, count = Amazon(case), random.Random(1), case.args.objects
+    # The pauses before retries would lengthen the longest case.
+    store.failing_share = 0
     classes = {
         "direct": lambda _: "STANDARD",
         "ruled": lambda key: "STANDARD_IA" if key.startswith("raw/") else "STANDARD",
