@@ -5,6 +5,7 @@
 pub mod archive;
 pub mod audit;
 pub mod custody;
+pub mod endpoint;
 pub mod events;
 pub mod function;
 pub mod identity;

@@ -1,6 +1,7 @@
 //! The configuration of backends, as written in a file. `registry.rs` opens them.
 
 pub mod azure;
+pub mod connection;
 pub mod google;
 pub mod location;
 pub mod monthly;
@@ -13,6 +14,7 @@ use serde::Deserialize;
 use vaultaire_proto::row::archive_class;
 
 use self::azure::AzureConfig;
+use self::connection::ConnectionKeys;
 use self::google::GoogleConfig;
 use self::location::StoreLocation;
 use self::monthly::MonthlyCaps;
@@ -130,6 +132,27 @@ impl BackendConfig {
             Self::Azure(config) => config.check(),
             Self::Google(config) => config.check(),
         }
+    }
+
+    /// How a store is reached. `None`: the backend is local.
+    pub fn connection(&self) -> Option<ConnectionKeys<'_>> {
+        match self {
+            Self::Disk(_) | Self::Memory(_) => None,
+            Self::S3(config) => Some(config.connection()),
+            Self::Azure(config) => Some(config.connection()),
+            Self::Google(config) => Some(config.connection()),
+        }
+    }
+
+    /// The certificate files that it names.
+    pub fn certificate_files(&mut self) -> Vec<&mut PathBuf> {
+        let files = match self {
+            Self::Disk(_) | Self::Memory(_) => return Vec::new(),
+            Self::S3(config) => [&mut config.ca_file, &mut config.pinned_certificate_file],
+            Self::Azure(config) => [&mut config.ca_file, &mut config.pinned_certificate_file],
+            Self::Google(config) => [&mut config.ca_file, &mut config.pinned_certificate_file],
+        };
+        files.into_iter().flatten().collect()
     }
 
     /// Its secrets, with the names of their settings.

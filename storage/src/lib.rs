@@ -11,11 +11,10 @@ pub mod export;
 pub mod label;
 pub mod layer;
 pub mod origin;
+pub mod outbound;
 pub mod pack;
 pub mod pipeline;
 pub mod probe;
 pub mod region;
 pub mod registry;
 pub mod space;
-
-mod sigv4;

@@ -1,8 +1,6 @@
 //! The origin of an adopted bucket: a bucket at an S3 service or a container of Azure, which gets requests for its own keys. It is no
 //! backend. Answers are not interpreted, except that a fault of the store or of the cluster's key is told from
 //! the refusal of one request.
-//!
-//! It uses hyper itself, since reqwest resolves the dots in a key such as `a/../b`.
 
 pub mod refusal;
 pub mod survey;
@@ -13,37 +11,33 @@ pub mod writes;
 pub mod deed;
 pub mod azure;
 pub mod documents;
-pub mod connector;
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use aws_credential_types::Credentials;
-use aws_sigv4::http_request::{SignableBody, SignableRequest, sign};
-use aws_sigv4::sign::v4::SigningParams;
+use aws_sigv4::http_request::SignableBody;
 use bytes::{Bytes, BytesMut};
-use futures::stream::{self, BoxStream};
+use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
-use http_body::Frame;
-use http_body_util::{BodyExt, Full, StreamBody};
-use object_store::StaticCredentialProvider;
-use object_store::aws::{AwsCredential, AwsCredentialProvider};
 use object_store::azure::AzureCredentialProvider;
-use parking_lot::Mutex;
 use percent_encoding::utf8_percent_encode;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::Semaphore;
 use vaultaire_proto::ClusterId;
 use vaultaire_proto::row::origin::OriginBucket;
 
 use self::azure::Container;
-use self::connector::{RequestBody, Transport};
 use self::refusal::OriginError;
-use crate::backends::cloud::credentials;
 use crate::error::Source;
-use crate::sigv4::{self, ESCAPED, ESCAPED_IN_PATH};
+use crate::outbound::client::{Body, HttpClient, SendOptions};
+use crate::outbound::endpoint::Endpoint;
+use crate::outbound::failure::Failure;
+use crate::outbound::operation;
+use crate::outbound::retry::{Idempotency, RetryPolicy};
+use crate::outbound::signer::{ESCAPED_IN_PATH, Signer, SigningError, query_string};
+use crate::outbound::traffic::Role;
+use crate::outbound::transport::Transport;
 
 /// The clusters that a request has passed. One that finds itself there ends the loop.
 pub const VIA: &str = "x-vaultaire-via";
@@ -54,6 +48,10 @@ const READ_SILENCE_MAX: Duration = Duration::from_secs(30);
 const WRITE_SILENCE_MAX: Duration = Duration::from_secs(90);
 /// A store that hangs must leave connections for the other buckets.
 const REQUESTS_MAX: usize = 2048;
+/// The writes that may be repeated after a lost response. A repeated conditional write would meet its
+/// own effect, and any other write of an object could undo a change that somebody made in between.
+const IDEMPOTENT_WRITES: [&str; 3] =
+    ["PutObjectTagging", "DeleteObjectTagging", "AbortMultipartUpload"];
 /// A page of a thousand long keys, each byte escaped.
 const DOCUMENT_BYTES_MAX: usize = 16 << 20;
 
@@ -61,13 +59,23 @@ pub struct OriginClient {
     origin: OriginBucket,
     via: HeaderValue,
     dialect: Dialect,
-    transport: Arc<dyn Transport>,
+    http: HttpClient,
     slots: Arc<Semaphore>,
 }
 
 enum Dialect {
-    S3(AwsCredentialProvider),
+    S3(Signer),
     Azure(AzureCredentialProvider),
+}
+
+/// How persistently a request is sent.
+#[derive(Clone, Copy)]
+struct Effort {
+    retries: RetryPolicy,
+    /// The caller knows that a repeat is harmless, whatever the operation.
+    is_idempotent: bool,
+    /// Set if the caller reads the whole answer, which can then be retried if it breaks off.
+    answer_bytes_max: Option<usize>,
 }
 
 #[derive(Default)]
@@ -94,15 +102,15 @@ pub enum Payload {
 pub type AnswerBody = BoxStream<'static, Result<Bytes, OriginError>>;
 
 impl OriginClient {
-    /// Without a secret, the key is looked for as by AWS's tools. The process must have installed its TLS
-    /// provider.
+    /// Without a secret, the key is looked for as by AWS's tools.
     pub fn new(
         from: ClusterId,
         origin: OriginBucket,
         secret: Option<&str>,
     ) -> Result<Self, Source> {
-        let transport = Arc::new(connector::client(&origin)?);
-        Self::over(transport, from, origin, secret)
+        let endpoint = Endpoint::new(&origin.authority, &origin.endpoint);
+        let http = HttpClient::new(&endpoint, Role::Source, &name_in_metrics(&origin))?;
+        Self::with_client(http, from, origin, secret)
     }
 
     /// The same over something else than the network.
@@ -112,19 +120,24 @@ impl OriginClient {
         origin: OriginBucket,
         secret: Option<&str>,
     ) -> Result<Self, Source> {
-        let dialect = match secret {
-            _ if !origin.azure_account.is_empty() => {
-                Dialect::Azure(azure::credentials(&origin, secret)?)
-            }
-            Some(secret) => Dialect::S3(Arc::new(StaticCredentialProvider::new(AwsCredential {
-                key_id: origin.access_key.clone(),
-                secret_key: secret.to_owned(),
-                token: None,
-            }))),
-            None => Dialect::S3(credentials::looked_up(&origin.name, None, &origin.region)?),
+        let http = HttpClient::over(transport, Role::Source, &name_in_metrics(&origin));
+        Self::with_client(http, from, origin, secret)
+    }
+
+    fn with_client(
+        http: HttpClient,
+        from: ClusterId,
+        origin: OriginBucket,
+        secret: Option<&str>,
+    ) -> Result<Self, Source> {
+        let dialect = if origin.azure_account.is_empty() {
+            let key = secret.map(|secret| (origin.access_key.as_str(), secret));
+            Dialect::S3(Signer::with_key_or_chain(&origin.name, &origin.region, key)?)
+        } else {
+            Dialect::Azure(azure::credentials(&origin, secret)?)
         };
         let via = HeaderValue::try_from(from.to_string())?;
-        Ok(Self { origin, via, dialect, transport, slots: Arc::new(Semaphore::new(REQUESTS_MAX)) })
+        Ok(Self { origin, via, dialect, http, slots: Arc::new(Semaphore::new(REQUESTS_MAX)) })
     }
 
     pub fn origin(&self) -> &OriginBucket {
@@ -139,13 +152,38 @@ impl OriginClient {
         }
     }
 
-    /// Returns a success, or 304.
+    /// Returns a success, or 304. Transient failures are retried where that is safe, so callers need
+    /// no loop of their own.
     pub async fn send(
         &self,
         request: OriginRequest<'_>,
     ) -> Result<Response<AnswerBody>, OriginError> {
+        self.send_with(request, Effort::STANDARD).await
+    }
+
+    /// For a client's request that is forwarded. The client's SDK retries it.
+    pub async fn send_once(
+        &self,
+        request: OriginRequest<'_>,
+    ) -> Result<Response<AnswerBody>, OriginError> {
+        self.send_with(request, Effort { retries: RetryPolicy::NEVER, ..Effort::STANDARD }).await
+    }
+
+    /// For a write that may be repeated even if its response was lost.
+    pub async fn send_idempotent(
+        &self,
+        request: OriginRequest<'_>,
+    ) -> Result<Response<AnswerBody>, OriginError> {
+        self.send_with(request, Effort { is_idempotent: true, ..Effort::STANDARD }).await
+    }
+
+    async fn send_with(
+        &self,
+        request: OriginRequest<'_>,
+        effort: Effort,
+    ) -> Result<Response<AnswerBody>, OriginError> {
         let is_head = request.method == Method::HEAD;
-        let answer = self.exchange(request).await?;
+        let answer = self.exchange(request, effort).await?;
         if answer.status().is_success() || answer.status() == StatusCode::NOT_MODIFIED {
             return Ok(answer);
         }
@@ -154,7 +192,8 @@ impl OriginClient {
         // The answer to a HEAD does not say whether the key is at fault.
         if is_head && is_vague {
             let query = vec![("list-type", "2"), ("max-keys", "1")];
-            let list = self.exchange(OriginRequest { query, ..OriginRequest::default() }).await?;
+            let request = OriginRequest { query, ..OriginRequest::default() };
+            let list = self.exchange(request, effort).await?;
             if !list.status().is_success()
                 && let unfit @ OriginError::Unfit { .. } = refusal::of(list).await
             {
@@ -166,92 +205,113 @@ impl OriginClient {
 
     /// Reads a document of the bucket, or of one of its objects.
     pub async fn read(&self, key: &str, query: &[(&str, &str)]) -> Result<Bytes, OriginError> {
-        let request = OriginRequest { key, query: query.to_vec(), ..OriginRequest::default() };
-        whole(self.send(request).await?.into_body()).await
+        self.read_with(key, query, RetryPolicy::STANDARD, DOCUMENT_BYTES_MAX).await
+    }
+
+    /// The same for one step of a long job, which should outlast a short outage.
+    pub async fn read_patiently(
+        &self,
+        key: &str,
+        query: &[(&str, &str)],
+    ) -> Result<Bytes, OriginError> {
+        self.read_with(key, query, RetryPolicy::PATIENT, DOCUMENT_BYTES_MAX).await
     }
 
     /// Reads an object that may be larger than a document.
     pub async fn read_within(&self, key: &str, bytes_max: usize) -> Result<Bytes, OriginError> {
-        let request = OriginRequest { key, ..OriginRequest::default() };
-        whole_within(self.send(request).await?.into_body(), bytes_max).await
+        self.read_with(key, &[], RetryPolicy::STANDARD, bytes_max).await
+    }
+
+    async fn read_with(
+        &self,
+        key: &str,
+        query: &[(&str, &str)],
+        retries: RetryPolicy,
+        bytes_max: usize,
+    ) -> Result<Bytes, OriginError> {
+        let request = OriginRequest { key, query: query.to_vec(), ..OriginRequest::default() };
+        let effort = Effort { retries, answer_bytes_max: Some(bytes_max), ..Effort::STANDARD };
+        whole_within(self.send_with(request, effort).await?.into_body(), bytes_max).await
     }
 
     async fn exchange(
         &self,
         request: OriginRequest<'_>,
+        effort: Effort,
     ) -> Result<Response<AnswerBody>, OriginError> {
-        let credentials = match &self.dialect {
-            Dialect::S3(credentials) => credentials,
+        match &self.dialect {
+            Dialect::S3(signer) => self.transmit(self.signed(request, signer).await?, effort).await,
             // Boxed, so that requests to S3 do not carry its size.
             Dialect::Azure(credentials) => {
-                return Box::pin(Container { client: self, credentials }.answer(request)).await;
+                Box::pin(Container { client: self, credentials, effort }.answer(request)).await
             }
-        };
-        let key = credentials.get_credential().await.map_err(|error| refusal::keyless(&error))?;
-        let progress = Arc::new(Mutex::new(Instant::now()));
-        let signed = self.signed(request, &key, Arc::clone(&progress));
-        self.transmit(
-            signed.map_err(|error| OriginError::Unsendable(error.to_string()))?,
-            Some(progress),
-        )
-        .await
+        }
     }
 
-    /// `progress` is when the request's body has last given bytes.
     async fn transmit(
         &self,
-        signed: Request<RequestBody>,
-        progress: Option<Arc<Mutex<Instant>>>,
+        request: Request<Body>,
+        effort: Effort,
     ) -> Result<Response<AnswerBody>, OriginError> {
         let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| {
             OriginError::Unreachable(format!("{REQUESTS_MAX} requests to it are already pending"))
         })?;
-        let silence_max =
-            if signed.method().is_safe() { READ_SILENCE_MAX } else { WRITE_SILENCE_MAX };
-        let progress = progress.unwrap_or_else(|| Arc::new(Mutex::new(Instant::now())));
-        let mut answer = self.transport.carry(signed);
-        let answer = loop {
-            let seen = *progress.lock();
-            match timeout_at(seen + silence_max, &mut answer).await {
-                Ok(answer) => break answer?,
-                Err(_) if *progress.lock() == seen => return Err(refusal::silent(silence_max)),
-                Err(_) => {}
-            }
-        };
-        Ok(answer.map(|body| chunks(body, silence_max, slot)))
+
+        let options = effort.options(&request);
+        let answer = self.http.send(request, options).await?;
+        Ok(answer.map(|chunks| {
+            let chunks = chunks.map_err(move |failure| {
+                // The request keeps its slot until its answer is dropped.
+                let _held = &slot;
+                OriginError::from(failure)
+            });
+            chunks.boxed()
+        }))
     }
 
-    fn signed(
+    async fn signed(
         &self,
         OriginRequest { method, key, query, mut headers, payload }: OriginRequest<'_>,
-        credential: &AwsCredential,
-        progress: Arc<Mutex<Instant>>,
-    ) -> Result<Request<RequestBody>, Source> {
-        let mut url = format!("{}/{}", self.origin.url, self.place_of(key));
-        for (number, (name, value)) in query.into_iter().enumerate() {
-            url.extend([if number == 0 { "?" } else { "&" }, name, "="]);
-            url.extend(utf8_percent_encode(value, ESCAPED));
-        }
+        signer: &Signer,
+    ) -> Result<Request<Body>, OriginError> {
         headers.append(VIA, self.via.clone());
         if self.origin.requester_pays {
             headers.insert("x-amz-request-payer", HeaderValue::from_static("requester"));
         }
-        let AwsCredential { key_id, secret_key, token } = credential;
-        let identity = Credentials::from_keys(key_id, secret_key, token.clone()).into();
-        let params = SigningParams::builder().identity(&identity).region(&self.origin.region);
-        let params =
-            params.name("s3").time(SystemTime::now()).settings(sigv4::settings()).build()?;
-        let covered = headers.iter().filter(|(name, _)| sigv4::covers(name.as_str()));
-        let covered =
-            covered.map(|(name, value)| Ok((name.as_str(), str::from_utf8(value.as_bytes())?)));
-        let covered = covered.collect::<Result<Vec<_>, Source>>()?.into_iter();
-        let signable = SignableRequest::new(method.as_str(), &url, covered, payload.signable())?;
-        let signature = sign(signable, &params.into())?.into_parts().0;
-        let mut request =
-            Request::builder().method(method).uri(url).body(payload.body(progress))?;
-        *request.headers_mut() = headers;
-        signature.apply_to_request_http1x(&mut request);
-        Ok(request)
+
+        let url = format!("{}/{}{}", self.origin.url, self.place_of(key), query_string(&query));
+        let request = Request::builder().method(method).uri(url).body(());
+        let request = request.map_err(|error| OriginError::Unsendable(error.to_string()))?;
+        let (mut head, ()) = request.into_parts();
+        head.headers = headers;
+
+        let signable = payload.signable();
+        signer.sign(&mut head, signable).await.map_err(|error| match error {
+            SigningError::NoCredentials(cause) => refusal::keyless(&cause),
+            SigningError::Malformed(cause) => OriginError::Unsendable(cause.to_string()),
+        })?;
+        Ok(Request::from_parts(head, payload.into_body()))
+    }
+}
+
+impl Effort {
+    const STANDARD: Self =
+        Self { retries: RetryPolicy::STANDARD, is_idempotent: false, answer_bytes_max: None };
+
+    fn options(self, request: &Request<Body>) -> SendOptions {
+        let operation = operation::of(request, 1);
+        let is_read = request.method().is_safe();
+        let is_idempotent = is_read || self.is_idempotent || IDEMPOTENT_WRITES.contains(&operation);
+
+        // Every answer but an object is a document. That of a forwarded request is passed on as it comes.
+        let is_document = operation != "GetObject" && self.retries != RetryPolicy::NEVER;
+        SendOptions {
+            operation,
+            idle_max: if is_read { READ_SILENCE_MAX } else { WRITE_SILENCE_MAX },
+            retries: self.retries,
+            idempotency: Idempotency::when(is_idempotent),
+            buffered_bytes_max: self.answer_bytes_max.or(is_document.then_some(DOCUMENT_BYTES_MAX)),
+        }
     }
 }
 
@@ -271,25 +331,19 @@ impl Payload {
         }
     }
 
-    fn body(self, progress: Arc<Mutex<Instant>>) -> RequestBody {
+    fn into_body(self) -> Body {
         match self {
-            Self::Empty => Full::default().boxed_unsync(),
-            Self::Document(bytes) => Full::new(bytes).boxed_unsync(),
-            Self::Plain(chunks) | Self::Trailed(chunks) => {
-                let watched = chunks.inspect(move |_| *progress.lock() = Instant::now());
-                StreamBody::new(watched.map(|chunk| Ok(Frame::data(chunk)))).boxed_unsync()
-            }
+            Self::Empty => Body::Bytes(Bytes::new()),
+            Self::Document(bytes) => Body::Bytes(bytes),
+            Self::Plain(chunks) | Self::Trailed(chunks) => Body::Stream(chunks.map(Ok).boxed()),
         }
     }
 }
 
-/// The request keeps its slot until its answer was read.
-fn chunks(body: AnswerBody, silence_max: Duration, slot: OwnedSemaphorePermit) -> AnswerBody {
-    Box::pin(stream::try_unfold((body, slot), move |(mut body, slot)| async move {
-        let chunk = timeout(silence_max, body.try_next()).await;
-        let chunk = chunk.map_err(|_| refusal::silent(silence_max))??;
-        Ok(chunk.map(|chunk| (chunk, (body, slot))))
-    }))
+/// Buckets of the same name may be adopted from different stores.
+fn name_in_metrics(origin: &OriginBucket) -> String {
+    let host = origin.url.split_once("://").map_or(origin.url.as_str(), |(_, host)| host);
+    format!("{host}/{}", origin.name)
 }
 
 /// The rest of an answer that is a document.
@@ -302,7 +356,7 @@ async fn whole_within(mut body: AnswerBody, bytes_max: usize) -> Result<Bytes, O
     while let Some(chunk) = body.try_next().await? {
         document.extend_from_slice(&chunk);
         if document.len() > bytes_max {
-            return Err(OriginError::Unreachable("its answer is too long".to_owned()));
+            return Err(Failure::TooLong.into());
         }
     }
     Ok(document.freeze())

@@ -16,6 +16,7 @@ use vaultaire_server::grpc::names::{BUCKETS, USERS};
 use self::planning::PlanningArgs;
 use self::source::Source;
 use crate::client::Target;
+use crate::endpoint::{self, EndpointArgs};
 use crate::output::{Output, bare, line, print_note, time};
 use crate::owner;
 use crate::remote::read_text;
@@ -58,6 +59,8 @@ pub struct Args {
     /// A PEM file of CA certificates for the source, used instead of the system's.
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    connection: EndpointArgs,
     /// Accept the charges of a Requester Pays bucket for the requests of all clients.
     #[arg(long)]
     requester_pays: bool,
@@ -198,6 +201,7 @@ fn request(args: Args) -> Result<admin::AdoptBucketRequest, Error> {
         access_key: args.access_key,
         secret_key: args.secret_key_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
         authority: args.ca_file.as_deref().map(read_text).transpose()?,
+        endpoint: Some(args.connection.read()?),
         requester_pays: args.requester_pays.then_some(true),
         planning: Some(args.planning.request()?),
     })
@@ -267,6 +271,9 @@ fn facts(adoption: &admin::Adoption) -> Vec<Line> {
         ("source", format!("bucket {origin} at {url}, in {region}")),
         ("key", format!("{key}{pays}")),
     ];
+    if adoption.endpoint.is_some() {
+        lines.push(("connection", endpoint::in_words(adoption.endpoint.as_ref())));
+    }
     lines.extend(adoption.survey.as_ref().map(|survey| ("settings", settings(survey))));
     lines.extend(adoption.problems.iter().map(|problem| ("problem", problem.clone())));
     lines
@@ -369,6 +376,7 @@ fn to_json(adoption: &admin::Adoption) -> Value {
         "mode": mode_name(adoption),
         "since_ms": adoption.since_ms,
         "url": adoption.url,
+        "connection": endpoint::to_json(adoption.endpoint.as_ref()),
         "azure_account": Some(&adoption.azure_account).filter(|account| !account.is_empty()),
         "region": adoption.region,
         "origin": adoption.origin,

@@ -43,6 +43,9 @@ pub fn run(args: Args, output: Output) -> Result<(), Error> {
         }
     }
     for named in &mut settings.backends {
+        if let Some(Err((setting, why))) = named.config.connection().map(|keys| keys.read()) {
+            return Err(Error::setting(format!("backends.{}.{setting}", named.name), why));
+        }
         // A missing secret should be found now, and not at the first start.
         for (setting, secret) in named.config.secrets() {
             let key = format!("backends.{}.{setting}", named.name);

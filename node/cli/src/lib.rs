@@ -19,6 +19,7 @@ mod compression;
 pub mod console;
 pub mod costs;
 pub mod dev;
+mod endpoint;
 pub mod evacuate;
 pub mod explain;
 pub mod export;

@@ -9,6 +9,7 @@ use vaultaire_server::admin;
 use vaultaire_server::grpc::names::BUCKETS;
 
 use crate::client::{Client, NodeArgs, refused};
+use crate::endpoint;
 use crate::inventory::{cut_short, run_in_words, run_to_json};
 use crate::output::{Output, all_bare, table};
 
@@ -31,6 +32,9 @@ pub enum Command {
         /// The CA certificate of the server, if the system does not trust it.
         #[arg(long)]
         ca_file: Option<PathBuf>,
+        /// A PEM file with the only server certificates to accept, whatever their issuer, names and dates.
+        #[arg(long, value_name = "FILE", conflicts_with = "ca_file")]
+        pinned_certificate: Option<PathBuf>,
     },
     /// Load a bucket, then stream its changes to the database within seconds.
     Follow { name: String, bucket: String },
@@ -51,13 +55,23 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 &json!({ "databases": Vec::from_iter(databases.iter().map(to_json)) }),
                 || {
                     table(
-                        &["DATABASE", "URL", "FOLLOWS", "PENDING", "LOST", "LAST LOAD"],
+                        &[
+                            "DATABASE",
+                            "URL",
+                            "FOLLOWS",
+                            "PENDING",
+                            "LOST",
+                            "LAST LOAD",
+                            "CONNECTION",
+                        ],
                         databases.iter().map(row),
                     )
                 },
             )
         }
-        Command::Set { name, url, password_file, ca_file } => {
+        Command::Set { name, url, password_file, ca_file, pinned_certificate } => {
+            let pinned_certificates =
+                pinned_certificate.as_deref().map(endpoint::read_pin).transpose()?;
             let password = text_of(password_file)?.lines().next().unwrap_or_default().to_owned();
             client
                 .call(admin::PutDatabaseRequest {
@@ -65,6 +79,10 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                     url,
                     password,
                     authority: text_of(ca_file)?,
+                    endpoint: Some(admin::EndpointOptions {
+                        pinned_certificates,
+                        ..Default::default()
+                    }),
                 })
                 .await?;
             output.print(&json!({ "name": name, "arn": format!("arn:vaultaire:sqs::{name}:postgresql") }), || {
@@ -131,7 +149,7 @@ fn text_of(path: Option<PathBuf>) -> Result<String, Error> {
 }
 
 fn row(database: &admin::Database) -> Vec<String> {
-    let admin::Database { name, url, buckets, waiting, lost, problem, load } = database;
+    let admin::Database { name, url, buckets, waiting, lost, problem, load, endpoint } = database;
     let waiting =
         if problem.is_empty() { waiting.to_string() } else { format!("{waiting} ({problem})") };
     vec![
@@ -141,13 +159,15 @@ fn row(database: &admin::Database) -> Vec<String> {
         waiting,
         lost.to_string(),
         load.as_ref().map(run_in_words).unwrap_or_default(),
+        endpoint::in_words(endpoint.as_ref()),
     ]
 }
 
 fn to_json(database: &admin::Database) -> Value {
-    let admin::Database { name, url, buckets, waiting, lost, problem, load } = database;
+    let admin::Database { name, url, buckets, waiting, lost, problem, load, endpoint } = database;
     json!({
         "name": name, "url": url, "buckets": all_bare(buckets), "waiting": waiting, "lost": lost, "problem": problem,
+        "connection": endpoint::to_json(endpoint.as_ref()),
         "load": load.as_ref().map(run_to_json),
     })
 }

@@ -11,6 +11,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 
 use crate::client::{Client, NodeArgs};
+use crate::endpoint::{self, EndpointArgs};
 use crate::output::{Output, table};
 use crate::replication;
 
@@ -46,7 +47,7 @@ pub struct SetArgs {
     #[arg(long)]
     url: String,
     /// A file containing the output of `vaultaire remote token` on the remote.
-    #[arg(long, value_name = "FILE", required_unless_present = "access_key")]
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["access_key", "s3_region"])]
     token_file: Option<PathBuf>,
     /// With --admin: a file containing the admin token (--token-file in other commands).
     #[arg(long, value_name = "FILE", env = "VAULTAIRE_TOKEN_FILE")]
@@ -59,13 +60,16 @@ pub struct SetArgs {
     #[arg(long, requires = "access_key")]
     secret_key_file: Option<PathBuf>,
     /// The remote is another S3 service (AWS, Ceph, MinIO) in this region. It receives only the
-    /// latest version of each key.
-    #[arg(long, value_name = "REGION", requires = "access_key")]
+    /// latest version of each key. Without --access-key, each node uses its AWS credential chain,
+    /// including its role.
+    #[arg(long, value_name = "REGION")]
     s3_region: Option<String>,
     /// A PEM file of CA certificates for the remote [default: those in the token, or else the
     /// system's].
     #[arg(long)]
     ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    connection: EndpointArgs,
 }
 
 #[derive(Default, Deserialize, Serialize)]
@@ -128,11 +132,23 @@ fn parse_token(text: &str) -> Option<Token> {
 }
 
 async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error> {
-    let SetArgs { name, url, token_file, access_key, secret_key_file, ca_file, s3_region, .. } =
-        args;
+    let SetArgs {
+        name,
+        url,
+        token_file,
+        access_key,
+        secret_key_file,
+        ca_file,
+        s3_region,
+        connection,
+        ..
+    } = args;
     let is_foreign = s3_region.is_some();
     let Token { access_key, secret_key, authority } = match (access_key.zip(secret_key_file), token_file) {
         (Some((access_key, path)), _) => Token { access_key, secret_key: read_text(&path)?, ..Token::default() },
+        (None, Some(_)) if is_foreign => {
+            return Err(Error::Usage("a token is for another Vaultaire region; with --s3-region, use --access-key or the nodes' own AWS credentials".to_owned()));
+        }
         (None, Some(path)) => parse_token(&read_text(&path)?).ok_or_else(|| {
             Error::Usage(format!("{} contains no complete token; create one in the other region with `vaultaire remote token NAME`", path.display()))
         })?,
@@ -146,6 +162,7 @@ async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error>
         secret_key,
         authority,
         s3_region,
+        endpoint: Some(connection.read()?),
     };
     let admin::PutRemoteResponse { round_trip_ms, takes_replicas, clock_ahead_ms, is_paused } =
         client.call(request).await?;
@@ -170,13 +187,27 @@ async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error>
 
 async fn list(client: Client, output: Output) -> Result<(), Error> {
     let remotes = client.call(admin::ListRemotesRequest {}).await?.remotes;
-    let to_json = |remote: &admin::Remote| json!({ "name": remote.name, "url": remote.url, "access_key": remote.access_key, "is_paused": remote.is_paused, "s3_region": remote.s3_region });
-    let row = |admin::Remote { name, url, access_key, is_paused, s3_region }| {
+    let to_json = |remote: &admin::Remote| {
+        json!({
+            "name": remote.name,
+            "url": remote.url,
+            "access_key": remote.access_key,
+            "is_paused": remote.is_paused,
+            "s3_region": remote.s3_region,
+            "connection": endpoint::to_json(remote.endpoint.as_ref()),
+        })
+    };
+    let row = |admin::Remote { name, url, access_key, is_paused, s3_region, endpoint }| {
         let kind = s3_region.map_or("Vaultaire".to_owned(), |region| format!("S3 in {region}"));
-        vec![name, kind, url, access_key, if is_paused { "paused" } else { "active" }.to_owned()]
+        let key = if access_key.is_empty() { "each node's own".to_owned() } else { access_key };
+        let state = if is_paused { "paused" } else { "active" };
+        vec![name, kind, url, key, state.to_owned(), endpoint::in_words(endpoint.as_ref())]
     };
     output.print(&json!({ "remotes": remotes.iter().map(to_json).collect::<Vec<_>>() }), || {
-        table(&["REMOTE", "KIND", "URL", "ACCESS KEY", "STATE"], remotes.iter().cloned().map(row))
+        table(
+            &["REMOTE", "KIND", "URL", "ACCESS KEY", "STATE", "CONNECTION"],
+            remotes.iter().cloned().map(row),
+        )
     })
 }
 

@@ -12,6 +12,7 @@ use vaultaire_server::grpc::names::USERS;
 use vaultaire_server::roles::ROLES;
 
 use crate::client::NodeArgs;
+use crate::endpoint::{self, EndpointArgs};
 use crate::output::{Output, table, time};
 use crate::policy;
 use crate::remote::read_text;
@@ -31,6 +32,7 @@ pub enum RoleCommand {
 
 #[derive(Debug, clap::Args)]
 #[command(group(ArgGroup::new("trust").required(true).multiple(true)))]
+#[command(group(endpoint::requiring("trust_issuer")))]
 pub struct SetArgs {
     name: String,
     /// The role's IAM policy (JSON without Principal), or `-` for stdin.
@@ -51,11 +53,13 @@ pub struct SetArgs {
     /// A PEM file of CA certificates for the provider, used instead of the system's.
     #[arg(long, requires = "trust_issuer")]
     ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    connection: EndpointArgs,
     /// A file with a bearer token for the provider's discovery document and keys, as Kubernetes requires.
     #[arg(long, value_name = "FILE", requires = "trust_issuer")]
     issuer_token_file: Option<PathBuf>,
     /// The provider's public keys as a JSON Web Key Set. Nodes then never contact the provider.
-    #[arg(long, value_name = "FILE", requires = "trust_issuer", conflicts_with_all = ["issuer_token_file", "ca_file"])]
+    #[arg(long, value_name = "FILE", requires = "trust_issuer", conflicts_with_all = ["issuer_token_file", "ca_file", "pinned_certificate", "proxy"])]
     jwks_file: Option<PathBuf>,
     /// Store the role without first fetching the provider's keys.
     #[arg(long, requires = "trust_issuer")]
@@ -101,7 +105,10 @@ pub async fn run_role(args: RoleArgs, output: Output) -> Result<(), Error> {
             let roles = client.call(admin::ListRolesRequest {}).await?.roles;
             let value = json!({ "roles": roles.iter().map(role_json).collect::<Vec<_>>() });
             output.print(&value, || {
-                table(&["ROLE", "ARN", "TRUSTS", "MAX DURATION"], roles.iter().map(role_row))
+                table(
+                    &["ROLE", "ARN", "TRUSTS", "MAX DURATION", "CONNECTION"],
+                    roles.iter().map(role_row),
+                )
             })
         }
         RoleCommand::Set(set) => {
@@ -134,6 +141,7 @@ fn role_of(args: SetArgs) -> Result<admin::AccessRole, Error> {
     let authority = args.ca_file.as_deref().map(read_text).transpose()?.unwrap_or_default();
     let token = read_optional(args.issuer_token_file)?;
     let key_set = read_optional(args.jwks_file)?;
+    let endpoint = Some(args.connection.read()?);
     let (audience, subjects) = (args.audience.unwrap_or_default(), args.subject);
     Ok(admin::AccessRole {
         name: args.name,
@@ -145,6 +153,7 @@ fn role_of(args: SetArgs) -> Result<admin::AccessRole, Error> {
             audience,
             subjects,
             authority,
+            endpoint,
             token,
             key_set,
             has_token: false,
@@ -165,7 +174,10 @@ fn role_row(role: &admin::AccessRole) -> Vec<String> {
     let issuer = role.trusted_tokens.iter().map(|tokens| &tokens.issuer);
     let trusts: Vec<&str> = role.trusted_users.iter().chain(issuer).map(String::as_str).collect();
     let longest = humantime::format_duration(Duration::from_secs(role.duration_max_s.into()));
-    vec![role.name.clone(), role.arn.clone(), trusts.join(", "), longest.to_string()]
+    let connection =
+        role.trusted_tokens.as_ref().map(|tokens| endpoint::in_words(tokens.endpoint.as_ref()));
+    let connection = connection.unwrap_or_else(|| "-".to_owned());
+    vec![role.name.clone(), role.arn.clone(), trusts.join(", "), longest.to_string(), connection]
 }
 
 fn role_json(role: &admin::AccessRole) -> Value {
@@ -175,6 +187,7 @@ fn role_json(role: &admin::AccessRole) -> Value {
             "audience": tokens.audience,
             "subjects": tokens.subjects,
             "has_token": tokens.has_token,
+            "connection": endpoint::to_json(tokens.endpoint.as_ref()),
             "has_key_set": !tokens.key_set.is_empty(),
         })
     });

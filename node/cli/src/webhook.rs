@@ -9,7 +9,9 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 
 use crate::client::NodeArgs;
+use crate::endpoint::{self, EndpointArgs};
 use crate::output::{Output, table, time};
+use crate::remote::read_text;
 
 pub type Args = NodeArgs<Command>;
 
@@ -18,6 +20,8 @@ pub enum Command {
     /// List webhooks and their pending events.
     List,
     /// Create or replace a webhook.
+    // A webhook may use plain HTTP without this flag.
+    #[command(mut_arg("allow_http", |flag| flag.hide(true)))]
     Set {
         name: String,
         /// The URL that receives events, such as https://example.com/hook.
@@ -26,6 +30,11 @@ pub enum Command {
         /// A file containing a token to send as `Authorization: Bearer`.
         #[arg(long)]
         bearer_file: Option<PathBuf>,
+        /// A PEM file of CA certificates for the webhook, used instead of the system's.
+        #[arg(long, value_name = "FILE")]
+        ca_file: Option<PathBuf>,
+        #[command(flatten)]
+        connection: EndpointArgs,
     },
     /// Delete a webhook that no bucket's notification configuration uses.
     Delete { name: String },
@@ -40,11 +49,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             let webhooks = listed.webhooks;
             let value = json!({ "webhooks": webhooks.iter().map(to_json).collect::<Vec<_>>() });
             output.print(&value, || {
-                let header = ["WEBHOOK", "URL", "PENDING", "SINCE", "LOST"];
+                let header = ["WEBHOOK", "URL", "PENDING", "SINCE", "LOST", "CONNECTION"];
                 table(&header, webhooks.iter().map(row))
             })
         }
-        Command::Set { name, url, bearer_file } => {
+        Command::Set { name, url, bearer_file, ca_file, connection } => {
             let token = match bearer_file {
                 Some(path) => std::fs::read_to_string(&path)
                     .map_err(|source| Error::file("read", &path, source))?
@@ -52,7 +61,19 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                     .to_owned(),
                 None => String::new(),
             };
-            let request = admin::PutWebhookRequest { name: name.clone(), url, token };
+            let endpoint = connection.read()?;
+            if endpoint.allow_http == Some(false) {
+                return Err(Error::Usage(
+                    "the URL of a webhook decides on plain HTTP; use https://".to_owned(),
+                ));
+            }
+            let request = admin::PutWebhookRequest {
+                name: name.clone(),
+                url,
+                token,
+                authority: ca_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
+                endpoint: Some(endpoint),
+            };
             client.call(request).await?;
             let arn = format!("arn:vaultaire:sqs::{name}:webhook");
             output.print(&json!({ "name": name, "arn": arn }), || {
@@ -74,6 +95,7 @@ fn row(webhook: &admin::Webhook) -> Vec<String> {
         webhook.waiting.to_string(),
         webhook.waiting_since_ms.map_or_else(|| "-".to_owned(), time),
         webhook.lost.to_string(),
+        endpoint::in_words(webhook.endpoint.as_ref()),
     ]
 }
 
@@ -85,5 +107,6 @@ fn to_json(webhook: &admin::Webhook) -> Value {
         "waiting": webhook.waiting,
         "waiting_since_ms": webhook.waiting_since_ms,
         "lost": webhook.lost,
+        "connection": endpoint::to_json(webhook.endpoint.as_ref()),
     })
 }

@@ -335,6 +335,7 @@ async fn shown(
         mode: mode.into(),
         since_ms: row.created.0,
         url: origin.url,
+        endpoint: crate::outside::options::shown(&origin.authority, origin.endpoint),
         azure_account: origin.azure_account,
         region: origin.region,
         origin: origin.name,

@@ -1,22 +1,27 @@
 //! Asks services outside the cluster that an operator has named, and that decide who reads what.
 
-use std::net::IpAddr;
+pub mod options;
+pub mod request;
+
 use std::time::Duration;
 
-use reqwest::redirect::{Action, Attempt, Policy};
-use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url};
+use http::StatusCode;
+use reqwest::Url;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::time::timeout;
 use vaultaire_cluster::error::Error;
+use vaultaire_storage::outbound::client::collect;
+use vaultaire_storage::outbound::{endpoint, failure};
+
+use self::request::Request;
 
 /// A client of S3 waits for the answer.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 const REASON_CHARS_MAX: usize = 400;
-const REDIRECTS_MAX: usize = 3;
 const URL_BYTES_MAX: usize = 2048;
-const AUTHORITY_BYTES_MAX: usize = 32 * 1024;
 
 /// Why a service gave no answer that is of use.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -47,15 +52,13 @@ fn parenthesized(reason: &str) -> String {
     if reason.is_empty() { String::new() } else { format!(" ({reason})") }
 }
 
-impl From<reqwest::Error> for Failure {
-    fn from(error: reqwest::Error) -> Self {
-        Self::Other(told(error))
+impl From<failure::Failure> for Failure {
+    fn from(failure: failure::Failure) -> Self {
+        match failure {
+            failure::Failure::TooLong => Self::Invalid(failure.to_string()),
+            _ => Self::Other(failure.to_string()),
+        }
     }
-}
-
-/// An error with its causes. Its address is left out, which may hold a secret.
-pub fn told(error: reqwest::Error) -> String {
-    with_causes(&error.without_url())
 }
 
 pub fn with_causes(error: &dyn std::error::Error) -> String {
@@ -63,96 +66,51 @@ pub fn with_causes(error: &dyn std::error::Error) -> String {
     causes.fold(error.to_string(), |told, cause| format!("{told}: {cause}"))
 }
 
-/// Whether nobody on the way can read or change what is sent there.
-pub fn is_private(url: &Url) -> bool {
-    url.scheme() == "https" || url.scheme() == "http" && is_loopback(url)
-}
-
-pub fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-}
-
-/// Refuses an address that paths cannot be added to, or that is not private.
-pub fn check_url(text: &str, example: &str) -> Result<(), Error> {
-    let is_bare = |url: &Url| (url.query(), url.fragment(), url.username()) == (None, None, "");
-    let is_fit = Url::parse(text).is_ok_and(|url| is_bare(&url) && is_private(&url));
-    match is_fit && text.len() <= URL_BYTES_MAX {
-        true => Ok(()),
-        false => Err(Error::Usage(format!(
-            "{text:?} is not an address such as {example}; only one on this machine may begin with http://"
-        ))),
-    }
-}
-
-pub fn check_authority(pem: &str) -> Result<(), Error> {
-    match pem.len() <= AUTHORITY_BYTES_MAX && (pem.is_empty() || pem.contains("BEGIN CERTIFICATE"))
-    {
-        true => Ok(()),
-        false => Err(Error::Usage(
-            "the CA file must contain a few PEM certificates, each starting with -----BEGIN \
-             CERTIFICATE-----"
-                .to_owned(),
-        )),
-    }
-}
-
-/// A client for one address. With an authority it trusts no other.
-pub fn client(url: &str, authority: &str) -> Result<Client, Failure> {
-    let url = Url::parse(url).ok().filter(is_private);
-    let url =
-        url.ok_or_else(|| Failure::Other("its address does not begin with https://".to_owned()))?;
-    let builder = Client::builder()
-        .user_agent(concat!("vaultaire/", env!("CARGO_PKG_VERSION")))
-        .timeout(ANSWER_MAX)
-        .referer(false)
-        .redirect(Policy::custom(follow));
-    let builder = match (url.scheme(), authority) {
-        ("http", _) => builder.no_proxy().tls_certs_only([]),
-        (_, "") => builder,
-        (_, pem) => builder.tls_certs_only(Certificate::from_pem_bundle(pem.as_bytes())?),
+/// Refuses an address that paths cannot be added to, or with plain HTTP that is not allowed.
+pub fn check_url(text: &str, example: &str, allow_http: bool) -> Result<(), Error> {
+    let is_bare = |url: &Url| {
+        ["http", "https"].contains(&url.scheme())
+            && (url.query(), url.fragment(), url.username(), url.password())
+                == (None, None, "", None)
     };
-    Ok(builder.build()?)
+    let url = Url::parse(text).ok().filter(|url| is_bare(url) && text.len() <= URL_BYTES_MAX);
+    let url =
+        url.ok_or_else(|| Error::Usage(format!("{text:?} is not an address such as {example}")))?;
+    check_scheme(&url, allow_http)
 }
 
-/// A standby of Vault redirects to the active server, and providers redirect to their keys. A redirect
-/// cannot leave TLS, or take a plain request off this machine.
-fn follow(attempt: Attempt<'_>) -> Action {
-    if attempt.previous().len() > REDIRECTS_MAX {
-        attempt.error("too many redirects")
-    } else if attempt.previous().iter().all(|from| may_redirect(from, attempt.url())) {
-        attempt.follow()
-    } else {
-        attempt.error("the redirect changes the scheme, or is not encrypted")
-    }
+/// Refuses plain HTTP to another machine, unless it is allowed.
+pub fn check_scheme(url: &Url, allow_http: bool) -> Result<(), Error> {
+    let origin = url.origin().ascii_serialization();
+    let uri =
+        origin.parse().map_err(|_| Error::Usage(format!("{origin} is not a valid address")))?;
+    endpoint::check_scheme(&uri, allow_http).map_err(Error::Usage)
 }
 
-fn may_redirect(from: &Url, to: &Url) -> bool {
-    from.scheme() == to.scheme() && is_private(to)
-}
-
-pub async fn json<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, Failure> {
-    let answer = request.send().await?;
-    let status = answer.status();
-    let body = read_body(answer).await;
-    if !status.is_success() {
-        return Err(Failure::Status(status, reason(&body.unwrap_or_default())));
-    }
+/// Sends a request, follows redirects, and parses the answer.
+pub async fn json<T: DeserializeOwned>(request: Request) -> Result<T, Failure> {
+    let exchange = async {
+        let (head, body) = request.send_following_redirects().await?.into_parts();
+        let body = collect(body, ANSWER_BYTES_MAX).await;
+        if !head.status.is_success() {
+            return Err(Failure::Status(head.status, reason(&body.unwrap_or_default())));
+        }
+        Ok(body?)
+    };
+    let body = within(ANSWER_MAX, exchange).await?;
 
     // The parser's message could quote a key.
-    serde_json::from_slice(&body?)
+    serde_json::from_slice(&body)
         .map_err(|_| Failure::Invalid("its answer is not the JSON that was expected".to_owned()))
 }
 
-async fn read_body(mut answer: Response) -> Result<Vec<u8>, Failure> {
-    let mut body = Vec::new();
-    while let Some(chunk) = answer.chunk().await? {
-        body.extend_from_slice(&chunk);
-        if body.len() > ANSWER_BYTES_MAX {
-            return Err(Failure::Invalid("its answer is too long".to_owned()));
-        }
-    }
-    Ok(body)
+/// Limits the total time of an exchange.
+pub async fn within<T>(
+    time: Duration,
+    exchange: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let late = |_| Failure::Other(format!("it timed out after {} s", time.as_secs()));
+    timeout(time, exchange).await.map_err(late)?
 }
 
 /// The error fields of Vault, OAuth and Kubernetes. The rest of a body could echo the request.
@@ -169,22 +127,4 @@ pub fn one_line(text: &str) -> String {
     let words = text.split(|letter: char| letter.is_whitespace() || letter.is_control());
     let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
     words.join(" ").chars().take(REASON_CHARS_MAX).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_redirect_never_exposes_a_token() {
-        let url = |text: &str| Url::parse(text).expect("the addresses are valid");
-        for (from, to, is_allowed) in [
-            ("https://a.example", "https://b.example", true),
-            ("https://a.example", "http://a.example", false),
-            ("https://a.example", "http://localhost", false),
-            ("http://localhost", "http://a.example", false),
-        ] {
-            assert_eq!(may_redirect(&url(from), &url(to)), is_allowed, "{from} to {to}");
-        }
-    }
 }

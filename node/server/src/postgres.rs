@@ -54,10 +54,10 @@ async fn list(
     _: admin::ListDatabasesRequest,
 ) -> Result<admin::ListDatabasesResponse, Error> {
     let mut databases = Vec::new();
-    for Webhook { name, url, database, .. } in
+    for Webhook { name, url, database, endpoint, .. } in
         queries::webhooks(ctx.proposer.catalog(), Consistency::Linearizable).await?
     {
-        let Some(Database { load, problem, .. }) = database else { continue };
+        let Some(Database { authority, load, problem }) = database else { continue };
         let ((outbox, _), buckets) =
             (webhooks::backlog(ctx, &name).await?, followed(ctx, &name).await?);
         // The node that has noted it may be gone.
@@ -70,6 +70,7 @@ async fn list(
             lost: outbox.lost,
             problem,
             load: Some(load.into()),
+            endpoint: outside::options::shown(&authority, endpoint),
         });
     }
     Ok(admin::ListDatabasesResponse { databases })
@@ -91,9 +92,12 @@ async fn put(
     ctx: &AdminContext,
     request: admin::PutDatabaseRequest,
 ) -> Result<admin::PutDatabaseResponse, Error> {
-    let admin::PutDatabaseRequest { name, url, password, authority } = request;
+    let admin::PutDatabaseRequest { name, url, password, authority, endpoint } = request;
     webhooks::check_name("database", &name)?;
-    outside::check_authority(&authority)?;
+    let endpoint = outside::options::checked(&authority, endpoint)?;
+    if !endpoint.proxy.is_empty() || endpoint.allow_http {
+        return Err(Error::Usage("`proxy` and `allow_http` do not apply to PostgreSQL".to_owned()));
+    }
     if password.len() > PASSWORD_BYTES_MAX {
         return Err(Error::Usage(format!("the password has more than {PASSWORD_BYTES_MAX} bytes")));
     }
@@ -105,6 +109,8 @@ async fn put(
         sealed_token,
         created: TimeMs(0),
         database: Some(Database { authority, ..Database::default() }),
+        authority: String::new(),
+        endpoint,
     };
     let put = Operation::PutWebhook(row.clone());
     ctx.ensure_supported(&put).await?;

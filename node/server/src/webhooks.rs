@@ -17,7 +17,7 @@ use crate::admin::{
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names::is_plain;
-use crate::handlers;
+use crate::{handlers, outside};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -52,6 +52,7 @@ async fn list(
         }
         let (Outbox { waiting, lost }, since) = backlog(ctx, &row.name).await?;
         webhooks.push(admin::Webhook {
+            endpoint: outside::options::shown(&row.authority, row.endpoint),
             name: row.name,
             url: row.url,
             has_token: !row.sealed_token.is_empty(),
@@ -89,7 +90,7 @@ pub fn check_name(kind: &str, name: &str) -> Result<(), Error> {
 }
 
 async fn put(ctx: &AdminContext, request: PutWebhookRequest) -> Result<PutWebhookResponse, Error> {
-    let PutWebhookRequest { name, url, token } = request;
+    let PutWebhookRequest { name, url, token, authority, endpoint } = request;
     check_name("webhook", &name)?;
     let is_web = |url: &reqwest::Url| ["http", "https"].contains(&url.scheme()) && url.has_host();
     if url.len() > URL_LEN_MAX || !reqwest::Url::parse(&url).as_ref().is_ok_and(is_web) {
@@ -100,12 +101,21 @@ async fn put(ctx: &AdminContext, request: PutWebhookRequest) -> Result<PutWebhoo
     if token.contains(|letter: char| !letter.is_ascii_graphic()) {
         return Err(Error::Usage("the token may hold visible ASCII characters only".to_owned()));
     }
+    let endpoint = outside::options::checked(&authority, endpoint)?;
     let sealed_token = match token.as_str() {
         "" => Vec::new(),
         token => ctx.sealer.seal_webhook_token(&name, &Secret::new(token)),
     };
     let subject = format!("webhook {name}");
-    let webhook = Webhook { name, url, sealed_token, created: TimeMs(0), database: None };
+    let webhook = Webhook {
+        name,
+        url,
+        sealed_token,
+        created: TimeMs(0),
+        database: None,
+        authority,
+        endpoint,
+    };
     ctx.propose(&subject, Operation::PutWebhook(webhook)).await?;
     Ok(PutWebhookResponse {})
 }

@@ -18,9 +18,11 @@ use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
 use crate::object::{Attributes, Blob, ChecksumAlgorithm, VersionEntry};
 use crate::row::audit::Attribution;
+use crate::row::endpoint::EndpointOptions;
 use crate::row::events::{EventRule, Webhook};
 use crate::row::function::FunctionInput;
 use crate::row::lifecycle::LifecycleRule;
+use crate::row::named_key::NamedKey;
 use crate::row::replication::ReplicationRule;
 use crate::row::role::Role;
 use crate::row::share::ShareStanding;
@@ -91,7 +93,8 @@ impl Operation {
                 .with_bytes(pairs_bytes(&new.tags)),
             Self::ChangeBucket { change, .. } => row(level_of_bucket(change), Control, Remembered)
                 .with_bytes(change_bytes(change)),
-            Self::AdoptBucket { origin, .. } => row(15, Control, Remembered).with_bytes(origin.authority.len()),
+            Self::AdoptBucket { origin, .. } => row(15, Control, Remembered)
+                .with_bytes(origin.authority.len()).with_endpoint(&origin.endpoint),
             Self::ForgetOrigin { .. }      => row(15, Control, Remembered),
             Self::ChangeCustody { .. }     => row(16, Control, Remembered),
             Self::BeginSharing { .. }      => row(8, Control, Harmless),
@@ -131,8 +134,9 @@ impl Operation {
             Self::DeleteShare { .. }       => row(17, Control, Remembered),
             Self::NoteChange(attribution)  => row(level_of_audit(attribution), Control, Remembered)
                 .with_bytes(attribution.text_bytes()),
-            Self::PutNamedKey(key)         => row(14, Control, Remembered)
-                .with_bytes(key.manager.as_ref().map_or(0, |manager| manager.authority.len())),
+            Self::PutNamedKey(NamedKey { manager: Some(manager), .. }) => row(14, Control, Remembered)
+                .with_bytes(manager.authority.len()).with_endpoint(&manager.endpoint),
+            Self::PutNamedKey(_)           => row(14, Control, Remembered),
             Self::DeleteNamedKey { .. }    => row(14, Control, Remembered),
             Self::RewrapNamedKey { .. }    => row(22, Control, Remembered),
             Self::RecoverBackend { .. }    => row(22, Control, Harmless),
@@ -164,15 +168,16 @@ impl Operation {
             Self::NoteInventory { attempt, .. } | Self::NoteLoad { attempt, .. }
                                            => row(18, Control, Harmless).with_bytes(attempt.problem.len()),
             Self::NoteDelivery { problem, .. } => row(18, Control, Harmless).with_bytes(problem.len()),
-            Self::PutWebhook(Webhook { url, sealed_token, database: Some(database), .. })
+            Self::PutWebhook(Webhook { url, sealed_token, database: Some(database), endpoint, .. })
                                            => row(18, Control, Remembered)
-                .with_bytes(url.len() + sealed_token.len() + database.authority.len()),
-            Self::PutWebhook(webhook)      => row(8, Control, Remembered)
-                .with_bytes(webhook.url.len() + webhook.sealed_token.len()),
+                .with_bytes(url.len() + sealed_token.len() + database.authority.len()).with_endpoint(endpoint),
+            Self::PutWebhook(webhook)      => row(if webhook.authority.is_empty() { 8 } else { 22 }, Control, Remembered)
+                .with_bytes(webhook.url.len() + webhook.sealed_token.len() + webhook.authority.len())
+                .with_endpoint(&webhook.endpoint),
             Self::DeleteWebhook { .. }     => row(8, Control, Remembered),
             Self::PutPriceBook { text }    => row(5, Control, Harmless).with_bytes(text.len()),
-            Self::PutRemote(remote)        => row(13, Control, Remembered)
-                .with_bytes(remote.url.len() + remote.authority.len()),
+            Self::PutRemote(remote)        => row(if remote.uses_credential_chain() { 22 } else { 13 }, Control, Remembered)
+                .with_bytes(remote.url.len() + remote.authority.len()).with_endpoint(&remote.endpoint),
             Self::DeleteRemote { .. }      => row(13, Control, Remembered),
             Self::PauseRemote { .. }       => row(13, Control, Remembered),
             // A repeat only counts one more round.
@@ -356,6 +361,12 @@ impl<'a> CommandProfile<'a> {
     fn with_bytes(self, variable_bytes: usize) -> Self {
         Self { variable_bytes, ..self }
     }
+
+    /// An older node would drop these options, and connect without the pin or the proxy.
+    fn with_endpoint(self, endpoint: &EndpointOptions) -> Self {
+        let level = if endpoint.is_default() { self.level } else { self.level.max(22) };
+        Self { level, variable_bytes: self.variable_bytes + endpoint.text_bytes(), ..self }
+    }
 }
 
 /// A repeated request for a key or a link has a new random secret, so only its id identifies it.
@@ -376,7 +387,12 @@ fn profile_of_role(role: &Role, policy: &str) -> CommandProfile<'static> {
     let newer_bytes = tokens.map_or(0, |tokens| tokens.sealed_token.len() + tokens.key_set.len());
     let authority_bytes = tokens.map_or(0, |tokens| tokens.authority.len());
     let level = if newer_bytes > 0 { 22 } else { 14 };
-    row(level, Control, Remembered).with_bytes(policy.len() + authority_bytes + newer_bytes)
+    let profile =
+        row(level, Control, Remembered).with_bytes(policy.len() + authority_bytes + newer_bytes);
+    match tokens {
+        Some(tokens) => profile.with_endpoint(&tokens.endpoint),
+        None => profile,
+    }
 }
 
 fn level_of_session(key: &AccessKey) -> u32 {
@@ -499,6 +515,7 @@ fn level_of_bucket(change: &BucketChange) -> u32 {
         BucketChange::Packing(_) | BucketChange::SetFunction { .. } => 20,
         BucketChange::Compression(_) => 19,
         BucketChange::Subscribe { .. } => 18,
+        BucketChange::Origin { origin, .. } if !origin.endpoint.is_default() => 22,
         BucketChange::Origin { mode, .. } if mode.has_rows() => 16,
         BucketChange::Origin { .. } => 15,
         BucketChange::EncryptionRule(_)
@@ -532,7 +549,9 @@ fn change_bytes(change: &BucketChange) -> usize {
         BucketChange::Events(rules) => rules.iter().map(EventRule::text_bytes).sum(),
         BucketChange::Replication(new) => new.rules.iter().map(ReplicationRule::text_bytes).sum(),
         BucketChange::Website(Some(website)) => website.text_bytes(),
-        BucketChange::Origin { origin, .. } => origin.authority.len(),
+        BucketChange::Origin { origin, .. } => {
+            origin.authority.len() + origin.endpoint.text_bytes()
+        }
         _ => 0,
     }
 }

@@ -11,7 +11,7 @@ use crate::command::{Operation, Reported};
 use crate::row::events::{EventRule, Origin, Outbox, PendingEvent, ShardEvents, Webhook};
 use crate::wire::v1 as wire;
 
-record!(Webhook, "webhook", { name, url, sealed_token, database }, renamed { created: created_ms });
+record!(Webhook, "webhook", { name, url, sealed_token, database, authority, endpoint }, renamed { created: created_ms });
 record!(EventRule, "rule for events", { id, webhook, arn, events, prefix, suffix });
 record!(ShardEvents, "rules for events of a shard", { generation, bucket, owner, rules });
 record!(Origin, "origin of a change", { how, user, address, request });

@@ -4,6 +4,7 @@ use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::command::changes::{BucketChange, Guard, SetGuard, UserRulesChange};
 use crate::object::guards::{Acl, Encryption, Grant, Grantee, Guards, KeyProof, Retention};
 use crate::row::RingKey;
+use crate::row::endpoint::EndpointOptions;
 use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleTransition};
 use crate::row::named_key::{KeyManager, NamedKey};
 use crate::row::origin::OriginBucket;
@@ -83,14 +84,18 @@ record!(
     NamedKey, "named key", { name, number, sealed_key, manager, is_deleted },
     renamed { created: created_ms }
 );
-record!(KeyManager, "key manager", { url, key, sealed_token, authority });
+record!(KeyManager, "key manager", { url, key, sealed_token, authority, endpoint });
+record!(
+    EndpointOptions, "options of an endpoint", { pinned_certificates, proxy, allow_http },
+    absent Some(Self::default())
+);
 record!(
     EncryptionRule, "rule for encryption", { key_id, has_bucket_key, blocked_types },
     absent Some(Self::default())
 );
 record!(
     OriginBucket, "origin of a bucket",
-    { url, region, name, access_key, sealed_secret, authority, requester_pays, prices, log, inventory, sees_all_reads, copies_up, nodes_in, azure_account }
+    { url, region, name, access_key, sealed_secret, authority, endpoint, requester_pays, prices, log, inventory, sees_all_reads, copies_up, nodes_in, azure_account }
 );
 record!(Website, "website", { redirect_all, index_suffix, error_key, rules });
 record!(RoutingRule, "routing rule", { prefix, error_status, redirect });
@@ -100,7 +105,7 @@ record!(
     { policy, groups, changed, quota, sessions, sessions_revoked, is_disabled, is_restricted, sso_issuer, sso_subject }
 );
 record!(Role, "role", { name, user, trusted_users, trusted_tokens, duration_max_s });
-record!(TrustedTokens, "trusted tokens", { issuer, audience, subjects, authority, sealed_token, key_set });
+record!(TrustedTokens, "trusted tokens", { issuer, audience, subjects, authority, sealed_token, key_set, endpoint });
 record!(
     Session, "session",
     { name, token, policy, issuer, issued, issuer_digest, web_issuer, web_subject, assumed_by },

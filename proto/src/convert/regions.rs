@@ -28,7 +28,7 @@ record!(
     ReplicationState, "replication of a version", { status, tags_changed, manifest },
     absent Some(Self::default())
 );
-record!(Remote, "remote", { name, url, access_key, sealed_secret, authority, is_paused, foreign_region });
+record!(Remote, "remote", { name, url, access_key, sealed_secret, authority, endpoint, is_paused, foreign_region });
 record!(Replication, "replication of a bucket", { role, rules }, absent Some(Self::default()));
 record!(
     ReplicationRule, "replication rule",

@@ -3,6 +3,7 @@
 use crate::etag::ETag;
 use crate::id::{UserId, VersionId};
 use crate::name::{BucketName, ObjectKey};
+use crate::row::endpoint::EndpointOptions;
 use crate::row::inventory::Database;
 use crate::time::TimeMs;
 
@@ -16,6 +17,9 @@ pub struct Webhook {
     pub created: TimeMs,
     /// None: it takes messages over HTTP.
     pub database: Option<Database>,
+    /// Trusted CA certificates, as PEM. Empty: those of the system. A database has its own.
+    pub authority: String,
+    pub endpoint: EndpointOptions,
 }
 
 /// Reports changes of a bucket's objects to a webhook.

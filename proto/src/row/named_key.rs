@@ -1,5 +1,6 @@
 //! Keys that clients ask for by name, as they do with AWS's key management service.
 
+use crate::row::endpoint::EndpointOptions;
 use crate::time::TimeMs;
 
 /// Numbers of named keys begin here. Those below are the ring's, so a blob names either kind by its number.
@@ -33,6 +34,7 @@ pub struct KeyManager {
     pub sealed_token: Vec<u8>,
     /// Certificates that are trusted for it, as PEM. Empty: those of the system.
     pub authority: String,
+    pub endpoint: EndpointOptions,
 }
 
 /// The name in a key id, which may be an alias or an ARN of any region and account.

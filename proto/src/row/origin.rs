@@ -1,6 +1,8 @@
 //! Adopted buckets. Their objects are in a bucket at another store, the origin, and have no rows here until the
 //! cluster owns it.
 
+use crate::row::endpoint::EndpointOptions;
+
 /// Who has the truth about an adopted bucket, and what clients may do with it.
 ///
 /// ```text
@@ -83,6 +85,7 @@ pub struct OriginBucket {
     pub nodes_in: String,
     /// It is a container of this account at Azure. Empty: its store speaks S3.
     pub azure_account: String,
+    pub endpoint: EndpointOptions,
 }
 
 impl OriginBucket {

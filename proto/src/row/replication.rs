@@ -3,6 +3,7 @@
 
 use crate::id::{BucketId, ClusterId, GroupId, LinkId};
 use crate::name::{BucketName, ObjectKey};
+use crate::row::endpoint::EndpointOptions;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::time::TimeMs;
 
@@ -20,6 +21,14 @@ pub struct Remote {
     pub is_paused: bool,
     /// What requests are signed for, if it is any S3 service and no cluster of this kind.
     pub foreign_region: Option<String>,
+    pub endpoint: EndpointOptions,
+}
+
+impl Remote {
+    /// Whether each node signs with the credentials that AWS's own tools would find.
+    pub fn uses_credential_chain(&self) -> bool {
+        self.foreign_region.is_some() && self.access_key.is_empty()
+    }
 }
 
 /// The replication configuration of a bucket.

@@ -3,6 +3,7 @@
 use crate::id::UserId;
 use crate::policy::Facts;
 use crate::policy::pattern::Pattern;
+use crate::row::endpoint::EndpointOptions;
 use crate::time::TimeMs;
 
 /// A role acts as the user of its name with this in front. No other user's name has a slash.
@@ -37,6 +38,7 @@ pub struct TrustedTokens {
     pub sealed_token: Vec<u8>,
     /// A JSON Web Key Set that replaces discovery. Empty: the provider is asked.
     pub key_set: String,
+    pub endpoint: EndpointOptions,
 }
 
 impl TrustedTokens {

@@ -10,9 +10,9 @@ use tokio::time::Instant;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::{BucketId, BucketName};
-use vaultaire_storage::origin::connector::Transport;
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::{AnswerBody, OriginClient, OriginRequest};
+use vaultaire_storage::outbound::transport::Transport;
 
 use super::answer;
 use crate::access::rules;
@@ -88,7 +88,7 @@ impl Origin {
                 OriginClient::over(transport, cluster, row, secret.as_ref().map(Secret::expose))
             }
             None => {
-                // It reads the system's certificates from the disk.
+                // Parsing a CA bundle would hold up other requests.
                 let connect =
                     move || OriginClient::new(cluster, row, secret.as_ref().map(Secret::expose));
                 tokio::task::spawn_blocking(connect).await.unwrap_or_else(|error| Err(error.into()))
@@ -103,7 +103,7 @@ impl Origin {
 
     pub async fn send(&self, request: OriginRequest<'_>) -> Result<Response<AnswerBody>, Error> {
         let key = request.key;
-        let answer = self.client.send(request).await;
+        let answer = self.client.send_once(request).await;
         let (name, url) = (&self.bucket, &self.client.origin().url);
         let fault = match &answer {
             Ok(_) | Err(OriginError::Refused(_) | OriginError::Unsendable(_)) => None,

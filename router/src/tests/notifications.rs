@@ -30,6 +30,8 @@ async fn world() -> World {
         sealed_token: Vec::new(),
         database: None,
         created: TimeMs(0),
+        authority: String::new(),
+        endpoint: Default::default(),
     };
     assert_eq!(world.control(Operation::PutWebhook(webhook)).await, Response::Done);
     world

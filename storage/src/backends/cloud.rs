@@ -118,14 +118,14 @@ pub struct Cloud {
 impl Cloud {
     pub async fn open_s3(claim: impl Into<Claim>, config: &S3Config) -> Result<Self, Error> {
         let claim = claim.into();
-        let http = Http::connect(&claim.name, config.allow_http)?;
+        let http = Http::to_s3(&claim.name, config)?;
         let clients = amazon::clients(&claim.name, config, http)?;
         Self::open(claim, BackendKind::S3, config.store(), clients, Budget::of_backend()).await
     }
 
     pub async fn open_azure(claim: impl Into<Claim>, config: &AzureConfig) -> Result<Self, Error> {
         let claim = claim.into();
-        let http = Http::connect(&claim.name, config.allow_http)?;
+        let http = Http::to_azure(&claim.name, config)?;
         let clients = azure::clients(&claim.name, config, http)?;
         Self::open(claim, BackendKind::Azure, config.store(), clients, Budget::of_backend()).await
     }
@@ -135,7 +135,7 @@ impl Cloud {
         config: &GoogleConfig,
     ) -> Result<Self, Error> {
         let claim = claim.into();
-        let http = Http::connect(&claim.name, config.allow_http)?;
+        let http = Http::to_google(&claim.name, config)?;
         let clients = google::clients(&claim.name, config, http)?;
         Self::open(claim, BackendKind::Google, config.store(), clients, Budget::of_backend()).await
     }
@@ -146,16 +146,15 @@ impl Cloud {
         config: &'a BackendConfig,
     ) -> BoxFuture<'a, Result<Option<Identity>, Error>> {
         Box::pin(async move {
-            let http = |allow_http| Http::connect(name, allow_http);
             let (clients, settings) = match config {
                 BackendConfig::S3(own) => {
-                    (amazon::clients(name, own, http(own.allow_http)?)?, own.store())
+                    (amazon::clients(name, own, Http::to_s3(name, own)?)?, own.store())
                 }
                 BackendConfig::Azure(own) => {
-                    (azure::clients(name, own, http(own.allow_http)?)?, own.store())
+                    (azure::clients(name, own, Http::to_azure(name, own)?)?, own.store())
                 }
                 BackendConfig::Google(own) => {
-                    (google::clients(name, own, http(own.allow_http)?)?, own.store())
+                    (google::clients(name, own, Http::to_google(name, own)?)?, own.store())
                 }
                 BackendConfig::Disk(_) | BackendConfig::Memory(_) => return Ok(None),
             };

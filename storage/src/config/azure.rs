@@ -1,7 +1,10 @@
 //! The configuration of a container of Azure Blob Storage.
 
+use std::path::PathBuf;
+
 use serde::Deserialize;
 
+use super::connection::ConnectionKeys;
 use super::location::StoreLocation;
 use super::monthly::MonthlyCaps;
 use super::secret::SecretSource;
@@ -31,6 +34,15 @@ pub struct AzureConfig {
     /// Whether the endpoint may be plain `http://`.
     #[serde(default)]
     pub allow_http: bool,
+    /// CA certificates for the endpoint, in PEM, instead of the system trust store.
+    #[serde(default)]
+    pub ca_file: Option<PathBuf>,
+    /// The only certificates that the endpoint may present, in PEM.
+    #[serde(default)]
+    pub pinned_certificate_file: Option<PathBuf>,
+    /// The URL of a proxy, or `none`. By default the environment decides.
+    #[serde(default)]
+    pub proxy: Option<String>,
     /// The access tier of all blobs. By default the account's.
     #[serde(default)]
     pub storage_class: Option<String>,
@@ -47,6 +59,15 @@ impl AzureConfig {
         match &self.endpoint {
             Some(endpoint) => endpoint.trim_end_matches('/').to_owned(),
             None => format!("https://{}.blob.core.windows.net", self.account),
+        }
+    }
+
+    pub fn connection(&self) -> ConnectionKeys<'_> {
+        ConnectionKeys {
+            ca_file: &self.ca_file,
+            pinned_certificate_file: &self.pinned_certificate_file,
+            proxy: &self.proxy,
+            allow_http: self.allow_http,
         }
     }
 

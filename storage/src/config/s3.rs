@@ -1,7 +1,10 @@
 //! The configuration of a bucket behind an S3 endpoint.
 
+use std::path::PathBuf;
+
 use serde::Deserialize;
 
+use super::connection::ConnectionKeys;
 use super::location::StoreLocation;
 use super::monthly::MonthlyCaps;
 use super::secret::SecretSource;
@@ -35,6 +38,15 @@ pub struct S3Config {
     /// Whether the endpoint may be plain `http://`.
     #[serde(default)]
     pub allow_http: bool,
+    /// CA certificates for the endpoint, in PEM, instead of the system trust store.
+    #[serde(default)]
+    pub ca_file: Option<PathBuf>,
+    /// The only certificates that the endpoint may present, in PEM.
+    #[serde(default)]
+    pub pinned_certificate_file: Option<PathBuf>,
+    /// The URL of a proxy, or `none`. By default the environment decides.
+    #[serde(default)]
+    pub proxy: Option<String>,
     /// The storage class of all blobs, as the provider calls it. By default the provider chooses.
     /// Blobs keep their class.
     #[serde(default)]
@@ -71,6 +83,9 @@ impl S3Config {
             profile: None,
             path_style: true,
             allow_http: true,
+            ca_file: None,
+            pinned_certificate_file: None,
+            proxy: None,
             storage_class: None,
             conditional_put: true,
             delete_versions: None,
@@ -94,6 +109,15 @@ impl S3Config {
         match &self.endpoint {
             Some(endpoint) => endpoint.trim_end_matches('/').to_owned(),
             None => aws_endpoint(&self.region),
+        }
+    }
+
+    pub fn connection(&self) -> ConnectionKeys<'_> {
+        ConnectionKeys {
+            ca_file: &self.ca_file,
+            pinned_certificate_file: &self.pinned_certificate_file,
+            proxy: &self.proxy,
+            allow_http: self.allow_http,
         }
     }
 

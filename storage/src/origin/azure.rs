@@ -11,21 +11,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::stream;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
-use http_body_util::{BodyExt, Full};
 use object_store::StaticCredentialProvider;
 use object_store::azure::{
     AzureAccessKey, AzureAuthorizer, AzureCredential, AzureCredentialProvider,
     MicrosoftAzureBuilder, split_sas,
 };
 use object_store::client::HttpRequestBody;
-use percent_encoding::utf8_percent_encode;
 use quick_xml::escape::escape;
 use vaultaire_proto::row::origin::OriginBucket;
 
 use super::refusal::{self, OriginError};
-use super::{AnswerBody, OriginClient, OriginRequest, documents, whole};
+use super::{AnswerBody, Effort, OriginClient, OriginRequest, documents, whole};
 use crate::error::Source;
-use crate::sigv4::ESCAPED;
+use crate::outbound::client::Body;
+use crate::outbound::signer::query_string;
 
 type Answer = Response<AnswerBody>;
 
@@ -74,6 +73,7 @@ struct Read<'a> {
 pub(super) struct Container<'a> {
     pub client: &'a OriginClient,
     pub credentials: &'a AzureCredentialProvider,
+    pub effort: Effort,
 }
 
 impl Container<'_> {
@@ -132,7 +132,7 @@ impl Container<'_> {
         let signed = self.signed(&credential, method, (key, query), headers);
         let signed = signed.map_err(|error| OriginError::Unsendable(error.to_string()))?;
         let answer =
-            self.client.transmit(signed.map(|_| Full::default().boxed_unsync()), None).await?;
+            self.client.transmit(signed.map(|_| Body::Bytes(Bytes::new())), self.effort).await?;
         let (status, code) = (answer.status(), answer.headers().get("x-ms-error-code"));
         let Some(code) =
             code.and_then(|code| code.to_str().ok()).filter(|_| status.as_u16() >= 400)
@@ -163,11 +163,7 @@ impl Container<'_> {
         let has_account =
             url.parse::<Uri>()?.host().is_some_and(|host| host.starts_with(&format!("{account}.")));
         let mut url = if has_account { url.clone() } else { format!("{url}/{account}") };
-        url.extend(["/", &self.client.place_of(key)]);
-        for (number, (name, value)) in query.iter().enumerate() {
-            url.extend([if number == 0 { "?" } else { "&" }, name, "="]);
-            url.extend(utf8_percent_encode(value, ESCAPED));
-        }
+        url.extend(["/", &self.client.place_of(key), &query_string(query)]);
         let mut request =
             Request::builder().method(method).uri(url).body(HttpRequestBody::empty())?;
         *request.headers_mut() = headers;

@@ -79,7 +79,7 @@ impl Deed {
     async fn write(&self, client: &OriginClient, expected: Expected) -> Result<(), OriginError> {
         let payload = Payload::Document(serde_json::to_vec(self).unwrap_or_default().into());
         let request = OriginRequest { payload, ..file(client).request(Method::PUT, None) };
-        client.send(expected.added_to(request)?).await.map(drop)
+        client.send_idempotent(expected.added_to(request)?).await.map(drop)
     }
 }
 

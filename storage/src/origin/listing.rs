@@ -1,7 +1,5 @@
 //! Lists all objects of an origin, a page at a time.
 
-use std::time::Duration;
-
 use chrono::DateTime;
 use percent_encoding::percent_decode_str;
 use vaultaire_proto::row::custody::Fingerprint;
@@ -10,10 +8,6 @@ use vaultaire_proto::{ETag, TimeMs};
 use super::OriginClient;
 use super::documents::{records, texts};
 use super::refusal::OriginError;
-
-/// A listing of hours must not end with one hiccup.
-const ATTEMPTS_MAX: u32 = 6;
-const PAUSE_FIRST: Duration = Duration::from_millis(250);
 
 /// A version that has bytes.
 #[derive(Debug, PartialEq, Eq)]
@@ -112,15 +106,7 @@ impl<'a> Listing<'a> {
             Scope::AllVersions => query.push(("versions", "")),
         }
         query.extend(markers.iter().map(|(name, value)| (*name, value.as_str())));
-        for attempt in 1..ATTEMPTS_MAX {
-            match self.client.read("", &query).await {
-                Err(OriginError::Unreachable(_)) => {}
-                Err(OriginError::Refused(refusal)) if refusal.status.is_server_error() => {}
-                outcome => return outcome,
-            }
-            tokio::time::sleep(PAUSE_FIRST * (1 << attempt)).await;
-        }
-        self.client.read("", &query).await
+        self.client.read_patiently("", &query).await
     }
 }
 

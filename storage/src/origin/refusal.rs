@@ -1,11 +1,11 @@
 //! Why an origin has not done what it was asked. Only a refusal of the very request is the client's affair.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use http::{HeaderMap, Response, StatusCode};
 
 use super::{AnswerBody, documents, whole};
+use crate::outbound::failure::{Failure, describe};
 
 /// The code with which a cluster refuses a request that it has sent itself.
 pub const LOOP: &str = "LoopDetected";
@@ -46,6 +46,12 @@ pub enum OriginError {
 impl OriginError {
     pub fn has_status(&self, status: StatusCode) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.status == status)
+    }
+}
+
+impl From<Failure> for OriginError {
+    fn from(failure: Failure) -> Self {
+        Self::Unreachable(failure.to_string())
     }
 }
 
@@ -104,22 +110,9 @@ fn classify(status: StatusCode, headers: HeaderMap, document: &[u8]) -> OriginEr
 
 pub(super) fn keyless(error: &(dyn std::error::Error + 'static)) -> OriginError {
     OriginError::Unfit {
-        why: format!("this node finds no key for it: {}", cause(error)),
+        why: format!("this node finds no key for it: {}", describe(error)),
         region: None,
     }
-}
-
-pub(super) fn silent(time: Duration) -> OriginError {
-    OriginError::Unreachable(format!("it transferred no data for {} s", time.as_secs()))
-}
-
-pub(super) fn unreachable(error: &(dyn std::error::Error + 'static)) -> OriginError {
-    OriginError::Unreachable(cause(error))
-}
-
-/// The innermost cause says most: a refused connection, an unknown certificate.
-fn cause(error: &(dyn std::error::Error + 'static)) -> String {
-    std::iter::successors(Some(error), |cause| cause.source()).last().unwrap_or(error).to_string()
 }
 
 #[cfg(test)]

@@ -2,19 +2,22 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::stream;
+use futures::TryStreamExt;
 use http::{HeaderMap, Method, StatusCode};
-use reqwest::Response;
 use sha2::{Digest, Sha256};
 use vaultaire_proto::ClusterId;
 use vaultaire_proto::convert::Stored;
-use vaultaire_proto::region::{PARAMETER, RegionAnswer, RegionCall, RegionRequest};
+use vaultaire_proto::region::{
+    MESSAGE_BYTES_MAX, PARAMETER, RegionAnswer, RegionCall, RegionRequest,
+};
 use vaultaire_proto::row::replication::Remote;
 
-use super::connection::{Connection, next_chunk, refusal, whole};
+use super::connection::{Connection, Response, Unsigned, refusal, whole};
 use super::{Payload, Region, RegionError};
 use crate::backend::ByteStream;
 use crate::error::{Error, Source};
+use crate::outbound::client::SendOptions;
+use crate::outbound::retry::{Idempotency, RetryPolicy};
 
 /// Nodes accept a signature for any region.
 const SIGNING_REGION: &str = "us-east-1";
@@ -26,7 +29,6 @@ pub struct RegionClient {
 }
 
 impl RegionClient {
-    /// The process must have installed its TLS provider.
     pub fn new(from: ClusterId, remote: &Remote, secret_key: &str) -> Result<Self, Source> {
         Ok(Self { from, connection: Connection::new(remote, SIGNING_REGION, secret_key)? })
     }
@@ -37,13 +39,18 @@ impl RegionClient {
         request: RegionRequest,
         payload: Option<Payload>,
     ) -> Result<Response, RegionError> {
+        let options = send_options(&request);
         let message = RegionCall { from: self.from, request }.encode();
-        let mut url = self.connection.url();
-        url.set_query(Some(&format!("{PARAMETER}={}", hex::encode(Sha256::digest(&message)))));
         let length = u32::try_from(message.len()).unwrap_or(u32::MAX);
-        let head = Bytes::from([&length.to_be_bytes()[..], &message].concat());
-        let answer =
-            self.connection.send(Method::POST, url, HeaderMap::new(), head, payload).await?;
+        let unsigned = Unsigned {
+            method: Method::POST,
+            target: format!("/?{PARAMETER}={}", hex::encode(Sha256::digest(&message))),
+            headers: HeaderMap::new(),
+            document: Bytes::from([&length.to_be_bytes()[..], &message].concat()),
+            payload,
+        };
+
+        let answer = self.connection.send(unsigned, move |_| options).await?;
         match answer.status() {
             StatusCode::OK => Ok(answer),
             StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED => {
@@ -66,12 +73,34 @@ impl Region for RegionClient {
     }
 
     async fn fetch(&self, request: RegionRequest) -> Result<ByteStream, RegionError> {
-        let chunks = stream::try_unfold(self.send(request, None).await?, |mut answer| async move {
-            let chunk = next_chunk(&mut answer)
-                .await
-                .map_err(|error| Error::Body { source: error.into() })?;
-            Ok(chunk.map(|chunk| (chunk, answer)))
-        });
-        Ok(Box::pin(chunks))
+        let chunks = self.send(request, None).await?.into_body();
+        let unreadable = |failure| Error::Body { source: RegionError::from(failure).into() };
+        Ok(Box::pin(chunks.map_err(unreadable)))
+    }
+}
+
+/// After a lost response only reads are repeated here. The replication worker repeats the others.
+fn send_options(request: &RegionRequest) -> SendOptions {
+    use Idempotency::{Idempotent, NotIdempotent};
+
+    let (operation, idempotency) = match request {
+        RegionRequest::Greet => ("Greet", Idempotent),
+        RegionRequest::Inspect { .. } => ("Inspect", Idempotent),
+        RegionRequest::List { .. } => ("List", Idempotent),
+        RegionRequest::Fetch { .. } => ("Fetch", Idempotent),
+        RegionRequest::Note(_) => ("Note", NotIdempotent),
+        RegionRequest::Offer { .. } => ("Offer", NotIdempotent),
+        RegionRequest::Put { .. } => ("Put", NotIdempotent),
+        RegionRequest::Begin { .. } => ("Begin", NotIdempotent),
+        RegionRequest::PutPart { .. } => ("PutPart", NotIdempotent),
+        RegionRequest::Complete { .. } => ("Complete", NotIdempotent),
+        RegionRequest::CatchUp { .. } => ("CatchUp", NotIdempotent),
+    };
+    let is_message = !matches!(request, RegionRequest::Fetch { .. });
+    SendOptions {
+        retries: RetryPolicy::STANDARD,
+        idempotency,
+        buffered_bytes_max: is_message.then_some(MESSAGE_BYTES_MAX),
+        ..SendOptions::once(operation)
     }
 }

@@ -14,7 +14,6 @@ use futures::{StreamExt, TryStreamExt, stream};
 use http::{HeaderMap, Method, StatusCode};
 use parking_lot::Mutex;
 use percent_encoding::utf8_percent_encode;
-use reqwest::Response;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
@@ -24,11 +23,11 @@ use vaultaire_proto::row::replication::{Receipt, Remote};
 use vaultaire_proto::{BucketName, ClusterId, TimeMs};
 
 use self::objects::OpenUploads;
-use super::connection::{Connection, refusal, whole};
+use super::connection::{Connection, Response, Unsigned, refusal, whole};
 use super::{Payload, Region, RegionError};
 use crate::backend::ByteStream;
 use crate::error::Source;
-use crate::sigv4::ESCAPED;
+use crate::outbound::signer::{ESCAPED, query_string};
 
 /// The code of a refusal that keeps all versions out of a bucket, as between regions.
 pub const UNFIT: &str = "InvalidBucketState";
@@ -76,18 +75,15 @@ impl ForeignStore {
 
     /// `path` is escaped already. Returns an answer of any status.
     async fn send(&self, path: &str, call: Call<'_>) -> Result<Response, RegionError> {
-        let mut url = self.connection.url();
-        url.set_path(path);
-        // The library resolves such segments, also escaped ones, and so do proxies.
-        if url.path() != path {
+        // Many services and proxies resolve such segments, and would write another key.
+        if path.split('/').any(|segment| matches!(segment, "." | "..")) {
             let why = "a key with . or .. between slashes cannot be written in a URL";
             return Err(refused("InvalidArgument", why));
         }
-        let pair = |(name, value): &(&str, &str)| format!("{name}={}", escaped(value));
-        let query = call.query.iter().map(pair).collect::<Vec<_>>().join("&");
-        url.set_query(Some(query.as_str()).filter(|query| !query.is_empty()));
-        let Call { method, headers, document, payload, .. } = call;
-        let answer = self.connection.send(method, url, headers, document, payload).await;
+        let Call { method, query, headers, document, payload } = call;
+        let target = format!("{path}{}", query_string(query));
+        let request = Unsigned { method, target, headers, document, payload };
+        let answer = self.connection.send_s3(request).await;
         answer.inspect_err(|_| self.ids.lock().clear())
     }
 
@@ -95,7 +91,7 @@ impl ForeignStore {
     async fn call(&self, path: &str, call: Call<'_>) -> Result<(HeaderMap, Bytes), RegionError> {
         let answer = self.send(path, call).await?;
         let (status, headers) = (answer.status(), answer.headers().clone());
-        let body = whole(answer).await?.freeze();
+        let body = whole(answer).await?;
         match status.is_success() {
             true => Ok((headers, body)),
             false => Err(failure(status, &body)),

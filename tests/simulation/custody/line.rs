@@ -12,9 +12,8 @@ use http_body_util::BodyExt;
 use hyper::header::{CONTENT_LENGTH, HeaderValue};
 use hyper::{Method, Request, Response};
 use tokio::time::sleep;
-use vaultaire_storage::origin::AnswerBody;
-use vaultaire_storage::origin::connector::{RequestBody, Transport};
-use vaultaire_storage::origin::refusal::OriginError;
+use vaultaire_storage::outbound::failure::Failure;
+use vaultaire_storage::outbound::transport::{Chunks, RequestBody, Transport};
 
 use super::{World, clients};
 use crate::dice::Dice;
@@ -34,18 +33,17 @@ impl Transport for Line {
     fn carry(
         &self,
         request: Request<RequestBody>,
-    ) -> BoxFuture<'static, Result<Response<AnswerBody>, OriginError>> {
+    ) -> BoxFuture<'static, Result<Response<Chunks>, Failure>> {
         let (world, dice) = (self.world.upgrade(), self.dice.fork("request"));
         Box::pin(async move {
-            let world =
-                world.ok_or_else(|| OriginError::Unreachable("the run is over".to_owned()))?;
+            let world = world.ok_or_else(|| Failure::Interrupted("the run is over".to_owned()))?;
             let (head, body) = request.into_parts();
-            let Ok(body) = body.collect().await;
+            let body = body.collect().await.expect("the bodies of an origin never fail");
             let answer = carry(&world, &dice, Request::from_parts(head, body.to_bytes()))
                 .await
                 .map_err(|fault| {
                     world.count(fault);
-                    OriginError::Unreachable(fault.to_owned())
+                    Failure::Interrupted(fault.to_owned())
                 })?;
             Ok(answer.map(|body| stream::iter([Ok(body)]).boxed()))
         })

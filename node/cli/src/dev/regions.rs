@@ -163,8 +163,15 @@ async fn set_remote(from: &RunningNode, to: &RunningNode) -> Result<(), Error> {
     let admin::CreateRemoteTokenResponse { access_key, secret_key, authority } =
         client(to).await?.call(request).await?;
     let (name, url) = (to.member.name(), to.text("s3_url").to_owned());
-    let request =
-        admin::PutRemoteRequest { name, url, access_key, secret_key, authority, s3_region: None };
+    let request = admin::PutRemoteRequest {
+        name,
+        url,
+        access_key,
+        secret_key,
+        authority,
+        s3_region: None,
+        endpoint: None,
+    };
     client(from).await?.call(request).await.map(drop)
 }
 

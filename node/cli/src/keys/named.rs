@@ -9,6 +9,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 
 use crate::client::Target;
+use crate::endpoint::{self, EndpointArgs};
 use crate::output::{Output, table, time};
 use crate::remote::read_text;
 
@@ -37,6 +38,7 @@ pub enum Command {
 }
 
 #[derive(Debug, clap::Args)]
+#[command(group(endpoint::requiring("vault_url")))]
 pub struct ManagerArgs {
     /// The URL of a Vault or OpenBao transit engine, such as https://vault.example.com/v1/transit.
     #[arg(long, requires = "vault_token_file")]
@@ -50,6 +52,8 @@ pub struct ManagerArgs {
     /// A PEM file of CA certificates for the key manager, used instead of the system's.
     #[arg(long, requires = "vault_url")]
     ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    connection: EndpointArgs,
 }
 
 impl ManagerArgs {
@@ -62,6 +66,7 @@ impl ManagerArgs {
             key: self.vault_key.unwrap_or_else(|| name.to_owned()),
             token: read_text(&token_file)?,
             authority: self.ca_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
+            endpoint: Some(self.connection.read()?),
         }))
     }
 }
@@ -123,14 +128,22 @@ fn list(ring: admin::GetKeyRingResponse, output: Output) -> Result<(), Error> {
 }
 
 fn row(key: &admin::NamedKey) -> Vec<String> {
-    let keeper = key.manager.as_ref().map(|manager| format!("{} as {}", manager.url, manager.key));
+    let keeper = key.manager.as_ref().map(|manager| {
+        let connection = manager
+            .endpoint
+            .as_ref()
+            .map(|options| format!(" ({})", endpoint::in_words(Some(options))));
+        format!("{} as {}{}", manager.url, manager.key, connection.unwrap_or_default())
+    });
     vec![key.name.clone(), time(key.created_ms), keeper.unwrap_or_else(|| "the cluster".to_owned())]
 }
 
 fn to_json(key: &admin::NamedKey, problem: Option<&String>) -> Value {
     let manager =
         key.manager.as_ref().map(|manager| json!({ "url": manager.url, "key": manager.key }));
-    json!({ "name": key.name, "created_ms": key.created_ms, "manager": manager, "problem": problem })
+    let connection =
+        key.manager.as_ref().map(|manager| endpoint::to_json(manager.endpoint.as_ref()));
+    json!({ "name": key.name, "created_ms": key.created_ms, "manager": manager, "connection": connection, "problem": problem })
 }
 
 /// A key as the cluster stores it, with its bytes in hexadecimal. One of a manager still needs that.
@@ -150,13 +163,28 @@ struct ExportedManager {
     key: String,
     sealed_token: String,
     authority: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pinned_certificates: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    proxy: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    allow_http: Option<bool>,
 }
 
 impl From<admin::NamedKey> for ExportedKey {
     fn from(key: admin::NamedKey) -> Self {
         let admin::NamedKey { name, number, sealed_key, manager, created_ms, is_deleted } = key;
-        let manager = manager.map(|admin::KeyManager { url, key, sealed_token, authority }| {
-            ExportedManager { url, key, sealed_token: hex::encode(sealed_token), authority }
+        let manager = manager.map(|manager| {
+            let endpoint = manager.endpoint.unwrap_or_default();
+            ExportedManager {
+                url: manager.url,
+                key: manager.key,
+                sealed_token: hex::encode(manager.sealed_token),
+                authority: manager.authority,
+                pinned_certificates: endpoint.pinned_certificates,
+                proxy: endpoint.proxy,
+                allow_http: endpoint.allow_http,
+            }
         });
         Self { name, number, created_ms, is_deleted, sealed_key: hex::encode(sealed_key), manager }
     }
@@ -167,8 +195,17 @@ impl From<ExportedKey> for admin::NamedKey {
     fn from(key: ExportedKey) -> Self {
         let ExportedKey { name, number, created_ms, is_deleted, sealed_key, manager } = key;
         let bytes = |digits: String| hex::decode(digits).unwrap_or_default();
-        let manager = manager.map(|ExportedManager { url, key, sealed_token, authority }| {
-            admin::KeyManager { url, key, sealed_token: bytes(sealed_token), authority }
+        let manager = manager.map(|manager| admin::KeyManager {
+            url: manager.url,
+            key: manager.key,
+            sealed_token: bytes(manager.sealed_token),
+            authority: manager.authority,
+            endpoint: Some(admin::EndpointOptions {
+                pinned_certificates: manager.pinned_certificates,
+                proxy: manager.proxy,
+                allow_http: manager.allow_http,
+                has_authority: false,
+            }),
         });
         Self { name, number, sealed_key: bytes(sealed_key), manager, created_ms, is_deleted }
     }

@@ -2,10 +2,12 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use reqwest::Method;
 use serde_json::Value;
 use vaultaire_router::attributes::url_encode;
 use vaultaire_router::ops::sts::IdentityProviders;
 use vaultaire_server::config::http::OidcSettings;
+use vaultaire_server::outside::request::Request;
 use vaultaire_server::outside::{self, Failure};
 
 use crate::company::attempt::Attempt;
@@ -81,8 +83,10 @@ impl Account {
 
     async fn merge_user_info(&mut self, oidc: &OidcSettings) -> Outcome<()> {
         let Some((url, token)) = &self.user_info else { return Ok(()) };
-        let client = outside::client(url, &oidc.tokens.authority).map_err(unusable)?;
-        let info: Value = match outside::json(client.get(url).bearer_auth(token)).await {
+        let request = Request::to_identity_provider(&oidc.tokens, Method::GET, url)
+            .and_then(|request| request.bearer_auth(token))
+            .map_err(unusable)?;
+        let info: Value = match outside::json(request).await {
             Ok(info) => info,
             // Taking the groups for absent could drop a Deny.
             Err(failure) if failure.is_transient() || self.lacks_groups(oidc) => {
@@ -120,12 +124,8 @@ async fn redeem_code(
         ("code_verifier", &attempt.verifier),
     ];
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-    let asked = outside::client(url, &oidc.tokens.authority)?
-        .post(url)
-        .basic_auth(
-            url_encode(&oidc.tokens.audience),
-            Some(url_encode(oidc.client_secret.expose())),
-        )
-        .header("content-type", "application/x-www-form-urlencoded");
+    let asked = Request::to_identity_provider(&oidc.tokens, Method::POST, url)?
+        .basic_auth(&url_encode(&oidc.tokens.audience), &url_encode(oidc.client_secret.expose()))?
+        .header("content-type", "application/x-www-form-urlencoded")?;
     outside::json(asked.body(body)).await
 }

@@ -101,6 +101,7 @@ pub async fn put_webhook(visit: &Visit<'_>) -> Outcome {
             name: visit.text("name"),
             url: visit.text("url"),
             token: visit.text("token"),
+            ..Default::default()
         })
         .await?;
     visit.done(

@@ -14,7 +14,7 @@ use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::survey::{self, Survey};
 
 use super::store::{self, Store};
-use crate::admin::{AdoptBucketRequest, AdoptionPlanning};
+use crate::admin::{AdoptBucketRequest, AdoptionPlanning, EndpointOptions};
 use crate::grpc::context::AdminContext;
 use crate::grpc::names::is_plain;
 use crate::learning::planner::Planner;
@@ -39,6 +39,7 @@ pub fn asked(
         access_key,
         secret_key,
         authority,
+        endpoint,
         requester_pays,
         planning,
         azure_account,
@@ -47,9 +48,8 @@ pub fn asked(
     let new = || OriginBucket { name: name.unwrap_or_default(), ..OriginBucket::default() };
     let mut origin = in_region(former.cloned().unwrap_or_else(new), region.as_deref())?;
     check_name(&origin.name)?;
-    if let Some(url) = url {
-        origin.url = checked_url(&url)?;
-    }
+    origin = with_endpoint(origin, authority, endpoint)?;
+    origin.url = checked_url(url.as_deref().unwrap_or(&origin.url), origin.endpoint.allow_http)?;
     if let Some(account) = azure_account {
         if !account.bytes().all(|letter| letter.is_ascii_alphanumeric())
             || account.is_empty()
@@ -58,10 +58,6 @@ pub fn asked(
             return Err(Error::Usage(format!("{account:?} is not a valid Azure storage account")));
         }
         origin.azure_account = account;
-    }
-    if let Some(authority) = authority {
-        outside::check_authority(&authority)?;
-        origin.authority = authority;
     }
     origin.requester_pays = requester_pays.unwrap_or(origin.requester_pays);
     if let Some(access_key) = access_key {
@@ -74,6 +70,25 @@ pub fn asked(
         origin.access_key = access_key;
     }
     with_planning(origin, planning.unwrap_or_default())
+}
+
+/// A CA file and a pinned certificate replace each other.
+fn with_endpoint(
+    mut origin: OriginBucket,
+    authority: Option<String>,
+    asked: Option<EndpointOptions>,
+) -> Result<OriginBucket, Error> {
+    if let Some(authority) = authority {
+        origin.authority = authority;
+        origin.endpoint.pinned_certificates.clear();
+    }
+    origin.endpoint = outside::options::merged(origin.endpoint, asked);
+    if !origin.endpoint.pinned_certificates.is_empty() {
+        origin.authority.clear();
+    }
+
+    outside::options::check(&origin.authority, &origin.endpoint)?;
+    Ok(origin)
 }
 
 fn with_planning(
@@ -146,7 +161,7 @@ pub async fn check_places(
 /// Whether an origin is at this address, or at AWS if there is none.
 pub fn is_at(origin: &OriginBucket, url: Option<&str>) -> bool {
     match url {
-        Some(url) => checked_url(url).is_ok_and(|url| url == origin.url),
+        Some(url) => checked_url(url, true).is_ok_and(|url| url == origin.url),
         None => origin.url == aws_endpoint(&origin.region),
     }
 }
@@ -177,9 +192,9 @@ fn check_name(name: &str) -> Result<(), Error> {
     }
 }
 
-fn checked_url(text: &str) -> Result<String, Error> {
+fn checked_url(text: &str, allow_http: bool) -> Result<String, Error> {
     let example = "https://s3.example.com";
-    outside::check_url(text, example)?;
+    outside::check_url(text, example, allow_http)?;
     let url = Url::parse(text).ok().filter(|url| url.path() == "/");
     let url = url.ok_or_else(|| {
         Error::Usage(format!("{text:?} has a path; specify only the endpoint, such as {example}"))

@@ -344,6 +344,9 @@ impl Config {
             if let BackendConfig::Disk(disk) = backend {
                 resolve(&mut disk.path);
             }
+            for path in backend.certificate_files() {
+                resolve(path);
+            }
             for (_, secret) in backend.secrets() {
                 if let SecretSource::File(path) = secret {
                     resolve(path);

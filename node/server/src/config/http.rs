@@ -9,6 +9,7 @@ use serde::Deserialize;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::role::TrustedTokens;
+use vaultaire_storage::config::connection::ConnectionKeys;
 use vaultaire_storage::config::secret::SecretSource;
 
 use crate::config::file::TlsSection;
@@ -43,6 +44,14 @@ pub struct OidcSection {
     pub client_secret: SecretSource,
     /// CA certificates for the provider, in PEM. Default: the system trust store.
     pub ca_file: Option<PathBuf>,
+    /// The only certificates that the provider may present, in PEM, instead of `ca_file`.
+    pub pinned_certificate_file: Option<PathBuf>,
+    /// URL of the [proxy](../security/tls.md#outbound-connections) to the provider, or `"none"`.
+    /// Default: the proxy in the node's environment.
+    pub proxy: Option<String>,
+    /// Whether a provider on another machine may use plain `http://`. Default: `false`.
+    #[serde(default)]
+    pub allow_http: bool,
     /// Scopes to request. Default: `"openid profile email"`.
     pub scope: Option<String>,
     /// Maps values of the `groups` claim to Vaultaire groups, such as
@@ -76,6 +85,7 @@ impl HttpSection {
             self.tls.iter_mut().flat_map(|tls| [&mut tls.cert_file, &mut tls.key_file]).collect();
         if let Some(oidc) = &mut self.oidc {
             paths.extend(&mut oidc.ca_file);
+            paths.extend(&mut oidc.pinned_certificate_file);
             if let SecretSource::File(path) = &mut oidc.client_secret {
                 paths.push(path);
             }
@@ -102,13 +112,17 @@ impl HttpSection {
 
 impl OidcSection {
     fn settle(self) -> Result<OidcSettings, Error> {
-        let read = |path: PathBuf| {
-            std::fs::read_to_string(&path).map_err(|source| Error::file("read", &path, source))
+        let keys = ConnectionKeys {
+            ca_file: &self.ca_file,
+            pinned_certificate_file: &self.pinned_certificate_file,
+            proxy: &self.proxy,
+            allow_http: self.allow_http,
         };
-        let authority = self.ca_file.map(read).transpose()?.unwrap_or_default();
+        let endpoint =
+            keys.read().map_err(|(key, why)| Error::setting(format!("http.oidc.{key}"), why))?;
+
         let wrong = |why: String| Error::setting("http.oidc", why);
-        outside::check_url(&self.issuer, "https://login.example.com")
-            .and(outside::check_authority(&authority))
+        outside::check_url(&self.issuer, "https://login.example.com", self.allow_http)
             .map_err(|error| wrong(error.to_string()))?;
         let secret =
             self.client_secret.read("client_secret").map_err(|error| wrong(error.to_string()))?;
@@ -116,7 +130,8 @@ impl OidcSection {
             tokens: TrustedTokens {
                 issuer: self.issuer,
                 audience: self.client_id,
-                authority,
+                authority: endpoint.ca_certificates,
+                endpoint: endpoint.options,
                 ..TrustedTokens::default()
             },
             client_secret: Secret::new(secret.reveal()),

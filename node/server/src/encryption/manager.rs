@@ -3,12 +3,13 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use reqwest::{Method, RequestBuilder, StatusCode};
+use http::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_proto::row::named_key::{KeyManager, NamedKey};
 
+use crate::outside::request::Request;
 use crate::outside::{self, Failure};
 
 #[derive(Deserialize)]
@@ -76,12 +77,11 @@ pub(super) fn request(
     manager: &KeyManager,
     method: Method,
     url: &str,
-) -> Result<RequestBuilder, Failure> {
+) -> Result<Request, Failure> {
     let token = sealer
         .unseal_manager_token(number, &manager.sealed_token)
         .ok_or_else(|| foreign(sealer))?;
-    let client = outside::client(url, &manager.authority)?;
-    Ok(client.request(method, url).header("x-vault-token", token.expose()))
+    Request::to_key_manager(manager, method, url)?.header("x-vault-token", token.expose())
 }
 
 fn foreign(sealer: &Sealer) -> Failure {

@@ -62,9 +62,9 @@ fn checked_manager(
     number: u32,
     asked: admin::NewKeyManager,
 ) -> Result<KeyManager, Error> {
-    let admin::NewKeyManager { url, key, token, authority } = asked;
-    outside::check_url(&url, "https://vault.example.com/v1/transit")?;
-    outside::check_authority(&authority)?;
+    let admin::NewKeyManager { url, key, token, authority, endpoint } = asked;
+    let endpoint = outside::options::checked(&authority, endpoint)?;
+    outside::check_url(&url, "https://vault.example.com/v1/transit", endpoint.allow_http)?;
     check_name(&key)?;
     if !(1..=TOKEN_LEN_MAX).contains(&token.len())
         || !token.bytes().all(|byte| byte.is_ascii_graphic())
@@ -74,7 +74,13 @@ fn checked_manager(
         ));
     }
     let sealed_token = ctx.sealer.seal_manager_token(number, &Secret::new(token));
-    Ok(KeyManager { url: url.trim_end_matches('/').to_owned(), key, sealed_token, authority })
+    Ok(KeyManager {
+        url: url.trim_end_matches('/').to_owned(),
+        key,
+        sealed_token,
+        authority,
+        endpoint,
+    })
 }
 
 fn unusable(failure: Failure) -> Error {
@@ -300,8 +306,9 @@ async fn version_of(
 impl From<NamedKey> for admin::NamedKey {
     fn from(row: NamedKey) -> Self {
         let NamedKey { name, number, sealed_key, manager, created, is_deleted } = row;
-        let manager = manager.map(|KeyManager { url, key, sealed_token, authority }| {
-            admin::KeyManager { url, key, sealed_token, authority }
+        let manager = manager.map(|KeyManager { url, key, sealed_token, authority, endpoint }| {
+            let endpoint = outside::options::shown(&authority, endpoint);
+            admin::KeyManager { url, key, sealed_token, authority, endpoint }
         });
         Self { name, number, sealed_key, manager, created_ms: created.0, is_deleted }
     }
@@ -310,9 +317,11 @@ impl From<NamedKey> for admin::NamedKey {
 impl From<admin::NamedKey> for NamedKey {
     fn from(key: admin::NamedKey) -> Self {
         let admin::NamedKey { name, number, sealed_key, manager, created_ms, is_deleted } = key;
-        let manager = manager.map(|admin::KeyManager { url, key, sealed_token, authority }| {
-            KeyManager { url, key, sealed_token, authority }
-        });
+        let manager =
+            manager.map(|admin::KeyManager { url, key, sealed_token, authority, endpoint }| {
+                let endpoint = outside::options::merged(Default::default(), endpoint);
+                KeyManager { url, key, sealed_token, authority, endpoint }
+            });
         Self { name, number, sealed_key, manager, created: TimeMs(created_ms), is_deleted }
     }
 }

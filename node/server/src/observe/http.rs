@@ -193,6 +193,7 @@ async fn metrics_text(State(state): State<HttpState>) -> Response {
     state.metrics.observe_certificate(state.ready.certificate_expires());
     state.metrics.observe_data_space(state.ready.data_space());
     state.metrics.observe_time(state.ready.holds_time());
+    state.metrics.observe_outbound();
     let text = metrics::text(&state.registry);
     ([(header::CONTENT_TYPE, METRICS_TYPE)], text).into_response()
 }

@@ -17,6 +17,7 @@ use vaultaire_cluster::journal::Stats;
 use vaultaire_cluster::raft::replica::{GroupMetrics, Role};
 use vaultaire_proto::{GroupId, TimeMs};
 use vaultaire_router::targets::Condition;
+use vaultaire_storage::outbound::traffic::{self, Usage};
 use vaultaire_storage::space::Space;
 
 /// The prefix of every name. The router adds it by itself.
@@ -46,6 +47,21 @@ struct BucketLabel {
 struct LinkLabel {
     bucket: String,
     remote: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OutboundLabel {
+    role: &'static str,
+    store: String,
+    operation: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OutboundOutcomeLabel {
+    role: &'static str,
+    store: String,
+    operation: &'static str,
+    outcome: &'static str,
 }
 
 /// How a bucket is doing with a remote, in the shards that this node leads.
@@ -84,6 +100,7 @@ type GroupNumbers = Family<GroupLabel, Number>;
 type GroupCounts = Family<GroupLabel, Counter>;
 type BackendNumbers = Family<BackendLabel, Number>;
 type WebhookNumbers = Family<WebhookLabel, Number>;
+type OutboundCounts = Family<OutboundLabel, Counter>;
 type LinkNumbers = Family<LinkLabel, Number>;
 
 /// Declares the metrics in the order in which they are shown: field, type, name and help text. The
@@ -132,6 +149,14 @@ metrics! {
         "Events dropped because a webhook rejected them while accepting others";
     waiting_events: WebhookNumbers = "events_waiting",
         "Events awaiting delivery, in shards that this node leads";
+    outbound_requests: Family<OutboundOutcomeLabel, Counter> = "outbound_requests",
+        "Requests to stores and other outside services, retries included";
+    outbound_retries: OutboundCounts = "outbound_retries",
+        "Outbound requests that repeated a failed one";
+    outbound_sent: OutboundCounts = "outbound_sent_bytes",
+        "Body bytes of outbound requests";
+    outbound_received: OutboundCounts = "outbound_received_bytes",
+        "Body bytes of the responses to outbound requests";
     replication_lag: Family<LinkLabel, Gauge<f64, AtomicU64>> = "replication_lag_seconds",
         "Replication lag: the age of the oldest pending change, in shards that this node leads";
     replication_waiting: LinkNumbers = "replication_waiting",
@@ -469,6 +494,24 @@ impl Metrics {
         let space = space.unwrap_or_default();
         self.data_free.set(space.free_bytes);
         self.data_total.set(space.total_bytes);
+    }
+
+    /// Copies the counts of the outbound client, whenever metrics are read.
+    pub fn observe_outbound(&self) {
+        for usage in traffic::usage() {
+            let Usage { store, operation, .. } = usage;
+            let role = usage.role.as_str();
+            for (outcome, count) in usage.requests {
+                let outcome = outcome.as_str();
+                let label = OutboundOutcomeLabel { role, store: store.clone(), operation, outcome };
+                copy_count(&self.outbound_requests.get_or_create(&label), count);
+            }
+
+            let label = OutboundLabel { role, store, operation };
+            copy_count(&self.outbound_retries.get_or_create(&label), usage.retries);
+            copy_count(&self.outbound_sent.get_or_create(&label), usage.sent_bytes);
+            copy_count(&self.outbound_received.get_or_create(&label), usage.received_bytes);
+        }
     }
 
     /// Copies the state of the backends into the gauges, whenever metrics are read.

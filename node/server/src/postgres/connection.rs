@@ -4,10 +4,6 @@
 use std::time::Duration;
 
 use reqwest::Url;
-use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
-use rustls_platform_verifier::ConfigVerifierExt;
 use serde_json::Value;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
@@ -17,6 +13,9 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::events::Webhook;
+use vaultaire_storage::outbound::endpoint::{Endpoint, is_loopback};
+use vaultaire_storage::outbound::failure::tls_advice;
+use vaultaire_storage::outbound::tls::{self, NameCheck};
 
 use crate::grpc::context::AdminContext;
 use crate::outside;
@@ -50,10 +49,10 @@ impl Connection {
                 }
             })?;
         let authority = row.database.as_ref().map_or("", |database| &database.authority);
-        let mut config = config(&row.url, authority)?;
-        let tls = tls(&config, authority).map_err(|error| {
-            Error::Usage(format!("the certificates to trust cannot be read: {error}"))
-        })?;
+        let endpoint = Endpoint::new(authority, &row.endpoint);
+        let (mut config, names) = config(&row.url, &endpoint)?;
+        let tls = tls::client_config(&endpoint, names)
+            .map_err(|error| Error::Usage(error.to_string()))?;
         let (client, socket) = within(
             CONNECT_MAX,
             config.password(password.expose()).connect(MakeRustlsConnect::new(tls)),
@@ -150,7 +149,7 @@ pub fn storable(text: &str) -> String {
 }
 
 /// TLS is on unless the address says otherwise or is of this machine, and it always checks the certificate.
-fn config(text: &str, authority: &str) -> Result<Config, Error> {
+fn config(text: &str, endpoint: &Endpoint) -> Result<(Config, NameCheck), Error> {
     // The address is not repeated, since it may hold a password.
     let wrong = |why: &str| {
         Error::Usage(format!(
@@ -166,11 +165,14 @@ fn config(text: &str, authority: &str) -> Result<Config, Error> {
         Url::parse(text).ok().filter(is_fit).ok_or_else(|| wrong("is not a PostgreSQL URL"))?;
     let (modes, others): (Vec<_>, Vec<_>) =
         url.query().unwrap_or_default().split('&').partition(|pair| pair.starts_with("sslmode="));
-    let mode = match modes.last().and_then(|pair| pair.strip_prefix("sslmode=")) {
-        None if outside::is_loopback(&url) && authority.is_empty() => SslMode::Disable,
+    let asked = modes.last().and_then(|pair| pair.strip_prefix("sslmode="));
+    let names = if asked == Some("verify-ca") { NameCheck::Skipped } else { NameCheck::Required };
+    let is_local = url.host_str().is_some_and(is_loopback);
+    let mode = match asked {
+        None if is_local && *endpoint == Endpoint::default() => SslMode::Disable,
         Some("disable") => SslMode::Disable,
         None | Some("require" | "verify-ca" | "verify-full") => SslMode::Require,
-        Some(_) => return Err(wrong("supports only sslmode=verify-full or sslmode=disable")),
+        Some(_) => return Err(wrong("supports only sslmode=verify-full, verify-ca or disable")),
     };
     url.set_query(Some(&others.join("&")));
     let mut config: Config = url
@@ -186,18 +188,7 @@ fn config(text: &str, authority: &str) -> Result<Config, Error> {
         return Err(wrong("names no user"));
     }
     config.ssl_mode(mode).application_name("vaultaire").keepalives_idle(STATEMENT_MAX);
-    Ok(config)
-}
-
-fn tls(config: &Config, authority: &str) -> Result<ClientConfig, Box<dyn std::error::Error>> {
-    if config.get_ssl_mode() != SslMode::Disable && authority.is_empty() {
-        return Ok(ClientConfig::with_platform_verifier()?);
-    }
-    let mut trusted = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(authority.as_bytes()) {
-        trusted.add(certificate?)?;
-    }
-    Ok(ClientConfig::builder().with_root_certificates(trusted).with_no_client_auth())
+    Ok((config, names))
 }
 
 async fn within<T>(
@@ -210,6 +201,10 @@ async fn within<T>(
 
 /// What has gone wrong, and the next step.
 fn told(error: tokio_postgres::Error) -> Error {
+    if let Some(advice) = tls_advice(&error) {
+        return Error::Unmet(format!("PostgreSQL: {advice}"));
+    }
+
     let why = error
         .as_db_error()
         .map_or_else(|| outside::with_causes(&error), |said| said.message().to_owned());
@@ -223,7 +218,6 @@ fn told(error: tokio_postgres::Error) -> Error {
         }
         Some(&SqlState::READ_ONLY_SQL_TRANSACTION) => "; name the primary, not a standby",
         Some(&SqlState::UNDEFINED_TABLE) => "; `vaultaire postgres load` recreates the tables",
-        None if why.contains("UnknownIssuer") => "; specify its CA certificate with --ca-file",
         None if why.contains("not support TLS") => {
             "; turn that on, or add ?sslmode=disable to the address"
         }
@@ -245,7 +239,10 @@ mod tests {
             ("localhost/a?sslmode=verify-full&channel_binding=require", SslMode::Require),
         ] {
             assert_eq!(
-                config(&format!("postgres://me@{rest}"), "").unwrap().get_ssl_mode(),
+                config(&format!("postgres://me@{rest}"), &Endpoint::default())
+                    .unwrap()
+                    .0
+                    .get_ssl_mode(),
                 mode,
                 "{rest}"
             );
@@ -256,7 +253,10 @@ mod tests {
             "host=db password=hunter2",
             "postgres://db/a",
         ] {
-            assert!(!config(wrong, "").unwrap_err().to_string().contains("hunter2"), "{wrong}");
+            assert!(
+                !config(wrong, &Endpoint::default()).unwrap_err().to_string().contains("hunter2"),
+                "{wrong}"
+            );
         }
     }
 }

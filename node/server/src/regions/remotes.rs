@@ -87,7 +87,7 @@ async fn create_token(
     })
 }
 
-fn checked_url(text: &str) -> Result<String, Error> {
+fn checked_url(text: &str, allow_http: bool) -> Result<String, Error> {
     let is_bare = |url: &Url| {
         ["http", "https"].contains(&url.scheme())
             && (url.path(), url.query(), url.username(), url.password()) == ("/", None, "", None)
@@ -95,21 +95,23 @@ fn checked_url(text: &str) -> Result<String, Error> {
     let url = Url::parse(text).ok().filter(is_bare).ok_or_else(|| {
         Error::Usage("the address must be that of the other region's S3 port, without a path, such as https://s3.us.example.com".to_owned())
     })?;
-    let host = url.host_str().unwrap_or_default();
-    match outside::is_private(&url) {
-        true => Ok(url.origin().ascii_serialization()),
-        false => Err(Error::Usage(format!(
-            "with http://, anyone on the network path to {host} could read and change objects; use https://"
-        ))),
-    }
+    outside::check_scheme(&url, allow_http)?;
+    Ok(url.origin().ascii_serialization())
 }
 
 async fn put(
     ctx: &AdminContext,
     request: admin::PutRemoteRequest,
 ) -> Result<admin::PutRemoteResponse, Error> {
-    let admin::PutRemoteRequest { name, url, access_key, secret_key, authority, s3_region } =
-        request;
+    let admin::PutRemoteRequest {
+        name,
+        url,
+        access_key,
+        secret_key,
+        authority,
+        s3_region,
+        endpoint,
+    } = request;
     check_name(&name)?;
     let others = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
     if others.iter().filter(|other| other.name != name).count() >= REMOTES_MAX {
@@ -117,15 +119,19 @@ async fn put(
             "a cluster has at most {REMOTES_MAX} remotes; delete one first"
         )));
     }
-    outside::check_authority(&authority)?;
+    if access_key.is_empty() && !secret_key.is_empty() {
+        return Err(Error::Usage("a secret key needs its access key".to_owned()));
+    }
+    let endpoint = outside::options::checked(&authority, endpoint)?;
     let is_paused = others.iter().any(|other| other.name == name && other.is_paused);
     let sealed_secret = ctx.sealer.seal_remote_secret(&name, &Secret::new(secret_key));
     let remote = Remote {
         name,
-        url: checked_url(&url)?,
+        url: checked_url(&url, endpoint.allow_http)?,
         access_key,
         sealed_secret,
         authority,
+        endpoint,
         is_paused,
         foreign_region: s3_region,
     };
@@ -170,12 +176,13 @@ async fn list(
     _: admin::ListRemotesRequest,
 ) -> Result<admin::ListRemotesResponse, Error> {
     let rows = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
-    let shown = |Remote { name, url, access_key, is_paused, foreign_region, .. }| admin::Remote {
-        s3_region: foreign_region,
-        name,
-        url,
-        access_key,
-        is_paused,
+    let shown = |remote: Remote| admin::Remote {
+        name: remote.name,
+        url: remote.url,
+        access_key: remote.access_key,
+        is_paused: remote.is_paused,
+        s3_region: remote.foreign_region,
+        endpoint: outside::options::shown(&remote.authority, remote.endpoint),
     };
     Ok(admin::ListRemotesResponse { remotes: rows.into_iter().map(shown).collect() })
 }
@@ -215,7 +222,7 @@ mod tests {
             ("https://user:secret@s3.us.example.com", None),
             ("s3.us.example.com:443", None),
         ] {
-            assert_eq!(checked_url(text).ok().as_deref(), stored, "{text}");
+            assert_eq!(checked_url(text, false).ok().as_deref(), stored, "{text}");
         }
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::TryFutureExt;
+use http::Method;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -14,7 +15,9 @@ use vaultaire_proto::row::role::TrustedTokens;
 use vaultaire_router::error::Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::ops::sts::IdentityProviders;
+use vaultaire_storage::outbound::endpoint::Endpoint;
 
+use crate::outside::request::Request;
 use crate::outside::{self, Failure};
 use crate::roles::key_cache::{self, KeyCache};
 use crate::roles::signatures::PublicKey;
@@ -30,8 +33,8 @@ pub struct OpenIdProviders {
     caches: Mutex<BTreeMap<Source, Arc<KeyCache>>>,
 }
 
-/// Issuer, authority and sealed token: one role's wrong token must not fail another role.
-type Source = (String, String, Vec<u8>);
+/// Issuer, endpoint and sealed token: one role's wrong token must not fail another role.
+type Source = (String, Endpoint, Vec<u8>);
 
 #[derive(Deserialize)]
 pub struct Discovery {
@@ -76,7 +79,7 @@ impl OpenIdProviders {
         trusted: &TrustedTokens,
         url: &str,
     ) -> Result<T, Failure> {
-        let mut request = outside::client(url, &trusted.authority)?.get(url);
+        let mut request = Request::to_identity_provider(trusted, Method::GET, url)?;
         if !trusted.sealed_token.is_empty() {
             let purpose = token_purpose(&trusted.issuer);
             let token = self
@@ -85,7 +88,7 @@ impl OpenIdProviders {
                 .and_then(|sealer| sealer.unseal_ticket(&purpose, &trusted.sealed_token));
             let token = token
                 .ok_or_else(|| Failure::Other("its stored token cannot be decrypted".to_owned()))?;
-            request = request.bearer_auth(token);
+            request = request.bearer_auth(&token)?;
         }
         outside::json(request).await
     }
@@ -100,8 +103,8 @@ impl OpenIdProviders {
             return Ok(key_cache::matching(&KeySet::parse(&trusted.key_set)?.usable(), id));
         }
 
-        let source =
-            (trusted.issuer.clone(), trusted.authority.clone(), trusted.sealed_token.clone());
+        let endpoint = Endpoint::new(&trusted.authority, &trusted.endpoint);
+        let source = (trusted.issuer.clone(), endpoint, trusted.sealed_token.clone());
         let cache = Arc::clone(self.caches.lock().entry(source).or_default());
         let fetch = self.fetch(trusted).inspect_err(|failure| {
             tracing::warn!(issuer = trusted.issuer, %failure, "the keys of an identity provider cannot be fetched");

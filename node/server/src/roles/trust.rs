@@ -24,9 +24,14 @@ pub fn from_proto(
     stored: Option<&TrustedTokens>,
 ) -> Result<TrustedTokens, Error> {
     let sealed_token = sealed_token(ctx, &asked, stored)?;
-    let admin::TrustedTokens { issuer, audience, subjects, authority, key_set, .. } = asked;
-    outside::check_url(&issuer, "https://token.actions.githubusercontent.com")?;
-    outside::check_authority(&authority)?;
+    let admin::TrustedTokens { issuer, audience, subjects, authority, key_set, endpoint, .. } =
+        asked;
+    let endpoint = outside::options::checked(&authority, endpoint)?;
+    outside::check_url(
+        &issuer,
+        "https://token.actions.githubusercontent.com",
+        endpoint.allow_http,
+    )?;
     let is_claim = |text: &String| (1..=CLAIM_LEN_MAX).contains(&text.len());
     if !is_claim(&audience)
         || !(1..=TRUSTED_MAX).contains(&subjects.len())
@@ -41,12 +46,14 @@ pub fn from_proto(
         check_key_set(&key_set)
             .map_err(|why| Error::Usage(format!("the key file cannot be used: {why}")))?;
     }
-    Ok(TrustedTokens { issuer, audience, subjects, authority, sealed_token, key_set })
+    Ok(TrustedTokens { issuer, audience, subjects, authority, sealed_token, key_set, endpoint })
 }
 
 pub fn to_proto(trusted: TrustedTokens) -> admin::TrustedTokens {
-    let TrustedTokens { issuer, audience, subjects, authority, sealed_token, key_set } = trusted;
+    let TrustedTokens { issuer, audience, subjects, authority, sealed_token, key_set, endpoint } =
+        trusted;
     admin::TrustedTokens {
+        endpoint: outside::options::shown(&authority, endpoint),
         issuer,
         audience,
         subjects,

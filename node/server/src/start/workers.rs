@@ -172,13 +172,9 @@ pub fn spawn_all(
             "backups", keeper::PAUSE, parts.backup_keeper(backup) => |keeper, _| keeper.step();
         }
     }
-    match EventSender::new(Arc::clone(&engine.sealer)) {
-        Ok(webhooks) => {
-            spawn! { workers, parts:
-                "webhooks", sender::PAUSE, webhooks => |sender, node| sender.step(&node.context);
-            }
-        }
-        Err(error) => tracing::error!(%error, "this node cannot send to webhooks"),
+    spawn! { workers, parts:
+        "webhooks", sender::PAUSE, EventSender::new(Arc::clone(&engine.sealer))
+            => |sender, node| sender.step(&node.context);
     }
     if let Some(client) = &engine.gateway {
         spawn! { workers, parts:

@@ -172,7 +172,8 @@ fn checked_account(account: admin::SsoAccount) -> Result<SsoAccount, Error> {
         )));
     }
 
-    outside::check_url(&issuer, "https://accounts.google.com")?;
+    // The issuer only identifies an account here, and is never contacted.
+    outside::check_url(&issuer, "https://accounts.google.com", true)?;
     Ok(SsoAccount { issuer, subject })
 }
 

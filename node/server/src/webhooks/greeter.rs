@@ -33,10 +33,10 @@ impl Greeter {
         if webhooks.is_empty() {
             return Ok(());
         }
-        let client = sender::client()?;
+        let clients = sender::WebhookClients::default();
         let posts = webhooks
             .iter()
-            .map(|webhook| sender::post(&client, &self.sealer, webhook, body.clone()));
+            .map(|webhook| sender::post(&clients, &self.sealer, webhook, body.clone()));
         join_all(posts).await.into_iter().try_for_each(|sent| sent.map_err(Error::from))
     }
 }

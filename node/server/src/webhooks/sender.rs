@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reqwest::StatusCode;
+use http::{Method, StatusCode};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use vaultaire_cluster::catalog::commands::unexpected;
@@ -15,8 +16,12 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{PendingEvent, Webhook};
 use vaultaire_proto::{Consistency, GroupId, Operation, Response};
+use vaultaire_storage::outbound::client::HttpClient;
+use vaultaire_storage::outbound::endpoint::Endpoint;
+use vaultaire_storage::outbound::traffic::Role;
 
-use crate::outside;
+use crate::outside::request::Request;
+use crate::outside::{self, Failure};
 use crate::webhooks::message;
 use crate::workers::WorkerContext;
 
@@ -39,7 +44,7 @@ type Queue = (GroupId, String);
 #[derive(Debug)]
 pub struct EventSender {
     sealer: Arc<Sealer>,
-    client: reqwest::Client,
+    clients: Arc<WebhookClients>,
     sending: JoinSet<(Queue, Result<(), String>)>,
     rests: BTreeMap<Queue, Rest>,
     /// How many reports wait for each webhook in the shards that this node leads.
@@ -54,24 +59,39 @@ struct Rest {
     pause: Duration,
 }
 
-pub(super) fn client() -> Result<reqwest::Client, Error> {
-    reqwest::Client::builder()
-        .user_agent(concat!("vaultaire/", env!("CARGO_PKG_VERSION")))
-        .timeout(ANSWER_MAX)
-        .redirect(reqwest::redirect::Policy::none())
-        .build()
-        .map_err(|error| Error::engine("the client for webhooks", error))
+/// The clients for webhooks, which keep their connections.
+#[derive(Debug, Default)]
+pub(super) struct WebhookClients(Mutex<BTreeMap<String, (Endpoint, HttpClient)>>);
+
+impl WebhookClients {
+    fn of(&self, webhook: &Webhook) -> Result<HttpClient, Failure> {
+        let mut endpoint = Endpoint::new(&webhook.authority, &webhook.endpoint);
+        endpoint.options.allow_http = true;
+
+        let mut known = self.0.lock();
+        if let Some((_, client)) = known.get(&webhook.name).filter(|(used, _)| *used == endpoint) {
+            return Ok(client.clone());
+        }
+        let client = HttpClient::new(&endpoint, Role::Webhook, &webhook.name)
+            .map_err(|error| Failure::Other(error.to_string()))?;
+        known.insert(webhook.name.clone(), (endpoint, client.clone()));
+        Ok(client)
+    }
+
+    fn forget_others(&self, webhooks: &[Webhook]) {
+        self.0.lock().retain(|name, _| webhooks.iter().any(|webhook| webhook.name == *name));
+    }
 }
 
 impl EventSender {
-    pub fn new(sealer: Arc<Sealer>) -> Result<Self, Error> {
-        Ok(Self {
+    pub fn new(sealer: Arc<Sealer>) -> Self {
+        Self {
             sealer,
-            client: client()?,
+            clients: Arc::default(),
             sending: JoinSet::new(),
             rests: BTreeMap::new(),
             waiting: BTreeMap::new(),
-        })
+        }
     }
 
     /// Starts to send whatever waits and is not being sent.
@@ -108,6 +128,7 @@ impl EventSender {
             return Ok(());
         }
         let webhooks = queries::webhooks(catalog, Consistency::Stale).await?;
+        self.clients.forget_others(&webhooks);
         for (webhook, outbox) in outboxes {
             *self.waiting.entry(webhook.clone()).or_default() += outbox.waiting;
             let is_deleted = webhooks.iter().all(|row| row.name != webhook);
@@ -120,11 +141,12 @@ impl EventSender {
             }
             let pause = rest.map_or(REST_MIN, |rest| rest.pause);
             self.rests.insert(queue.clone(), Rest { until: None, pause });
-            let (context, client) = (context.clone(), self.client.clone());
+            let context = context.clone();
+            let clients = Arc::clone(&self.clients);
             let sealer = Arc::clone(&self.sealer);
             self.sending.spawn(async move {
                 let (shard, webhook) = &queue;
-                let sent = send_all(&context, &client, &sealer, *shard, webhook).await;
+                let sent = send_all(&context, &clients, &sealer, *shard, webhook).await;
                 (queue, sent.map_err(|error| error.to_string()))
             });
         }
@@ -135,7 +157,7 @@ impl EventSender {
 /// Sends what waits for a webhook, message by message.
 async fn send_all(
     context: &WorkerContext,
-    client: &reqwest::Client,
+    clients: &WebhookClients,
     sealer: &Sealer,
     shard: GroupId,
     name: &str,
@@ -156,13 +178,13 @@ async fn send_all(
         let Some((last, _)) = page.last() else { return Ok(()) };
         let last = *last;
         let body = message::of(catalog, page.iter().map(|(_, event)| event)).await?;
-        match post(client, sealer, &webhook, body).await {
+        match post(clients, sealer, &webhook, body).await {
             Ok(()) => {
                 context.metrics.events_sent(page.len());
                 remove(context, shard, name, last).await?;
             }
             Err(PostError::Refused(_)) if page.len() > 1 => {
-                send_singly(context, client, sealer, (shard, &webhook), &page).await?;
+                send_singly(context, clients, sealer, (shard, &webhook), &page).await?;
             }
             Err(error) => return Err(error.into()),
         }
@@ -175,7 +197,7 @@ async fn send_all(
 /// since the webhook itself may be wrong.
 async fn send_singly(
     context: &WorkerContext,
-    client: &reqwest::Client,
+    clients: &WebhookClients,
     sealer: &Sealer,
     (shard, webhook): (GroupId, &Webhook),
     page: &[(u64, PendingEvent)],
@@ -184,7 +206,7 @@ async fn send_singly(
     let mut failed = None;
     for (number, event) in page {
         let body = message::of(context.proposer.catalog(), [event]).await?;
-        match post(client, sealer, webhook, body).await {
+        match post(clients, sealer, webhook, body).await {
             Ok(()) => sent += 1,
             Err(PostError::Refused(status)) => refused.push((event, status)),
             Err(error) => {
@@ -217,6 +239,12 @@ pub(super) enum PostError {
     Other(Error),
 }
 
+impl From<Failure> for PostError {
+    fn from(failure: Failure) -> Self {
+        Self::Other(Error::Unmet(failure.to_string()))
+    }
+}
+
 impl From<PostError> for Error {
     fn from(error: PostError) -> Self {
         match error {
@@ -238,12 +266,14 @@ fn is_about_message(status: StatusCode) -> bool {
 }
 
 pub(super) async fn post(
-    client: &reqwest::Client,
+    clients: &WebhookClients,
     sealer: &Sealer,
     webhook: &Webhook,
     body: Vec<u8>,
 ) -> Result<(), PostError> {
-    let mut request = client.post(&webhook.url).header("content-type", "application/json");
+    let mut request = Request::new(clients.of(webhook)?, Method::POST, &webhook.url)?
+        .header("content-type", "application/json")?
+        .body(body);
     if !webhook.sealed_token.is_empty() {
         let token = sealer.unseal_webhook_token(&webhook.name, &webhook.sealed_token);
         let token = token.ok_or_else(|| {
@@ -252,11 +282,9 @@ pub(super) async fn post(
                 path: sealer.path().to_owned(),
             })
         })?;
-        request = request.bearer_auth(token.expose());
+        request = request.bearer_auth(token.expose())?;
     }
-    let answer = request.body(body).send().await;
-    let unsent = |error| PostError::Other(Error::Unmet(outside::told(error)));
-    match answer.map_err(unsent)?.status() {
+    match outside::within(ANSWER_MAX, request.send()).await?.status() {
         status if status.is_success() => Ok(()),
         status if is_about_message(status) => Err(PostError::Refused(status)),
         status => Err(PostError::Other(Error::Unmet(format!("it answered {status}")))),

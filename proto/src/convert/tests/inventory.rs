@@ -44,6 +44,8 @@ pub fn check(golden: &mut Golden) {
         sealed_token: vec![1],
         created: NOW,
         database,
+        authority: String::new(),
+        endpoint: Default::default(),
     };
     let change = BucketChange::Subscribe {
         webhook: name(),

@@ -89,6 +89,7 @@ fn control_commands() -> Vec<(&'static str, Operation)> {
         authority: "PEM".to_owned(),
         is_paused: true,
         foreign_region: Some("us-east-1".to_owned()),
+        endpoint: Default::default(),
     };
     let note = MarkNote {
         sender: us(),

@@ -110,6 +110,7 @@ fn named_key() -> NamedKey {
         key: "s3".into(),
         sealed_token: vec![3],
         authority: "PEM".into(),
+        endpoint: Default::default(),
     };
     NamedKey {
         name: "pay".into(),

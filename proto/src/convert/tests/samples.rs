@@ -155,6 +155,8 @@ pub(super) fn webhook() -> Webhook {
         sealed_token: vec![0x5e; 8],
         database: None,
         created: NOW,
+        authority: String::new(),
+        endpoint: Default::default(),
     }
 }
 

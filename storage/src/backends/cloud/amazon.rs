@@ -10,6 +10,7 @@ use super::credentials;
 use super::observe::Connector;
 use crate::config::s3::S3Config;
 use crate::error::Error;
+use crate::outbound::signer;
 
 pub fn clients(name: &str, config: &S3Config, http: Http) -> Result<Clients, Error> {
     let endpoint = if config.path_style { config.endpoint() } else { virtual_host(config) };
@@ -23,10 +24,7 @@ pub fn clients(name: &str, config: &S3Config, http: Http) -> Result<Clients, Err
         http: connector.store(),
         bucket: config.bucket.clone(),
         bucket_url,
-        signer: Signer::Amazon {
-            region: config.region.clone(),
-            credentials: Arc::clone(&credentials),
-        },
+        signer: Signer::Amazon(signer::Signer::new(&config.region, Arc::clone(&credentials))),
     };
     let build = |retry| {
         AmazonS3Builder::new()

@@ -65,7 +65,7 @@ mod tests {
             account_key: Some(SecretSource::File(file)),
             ..serde_json::from_str(text).unwrap()
         };
-        let clients = clients("b", &config, Http::connect("b", false).unwrap()).unwrap();
+        let clients = clients("b", &config, Http::to_azure("b", &config).unwrap()).unwrap();
         let shown = format!("{clients:?}");
         assert!(!shown.contains("hunter2") && !shown.contains("104, 117"), "{shown}");
         assert!(!shown.contains("aHVudGVyMg"), "{shown}");

@@ -5,33 +5,36 @@ use std::fmt::{self, Debug};
 use std::sync::Arc;
 use std::time::Duration;
 
+use aws_sigv4::http_request::SignableBody;
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
-use http::{HeaderMap, HeaderValue, Method};
-use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, Uri};
 use object_store::azure::{AzureAuthorizer, AzureCredentialProvider};
-use object_store::client::{HttpClient, HttpRequest, HttpRequestBody};
+use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest};
 use object_store::gcp::GcpCredentialProvider;
 use object_store::list::PaginatedListStore;
 use object_store::multipart::MultipartStore;
 use object_store::path::Path;
 use object_store::{BackoffConfig, ObjectStore, ObjectStoreExt, RetryConfig};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 
-use super::transport;
+use super::transport::{Adapter, Peer};
+use crate::config::azure::AzureConfig;
+use crate::config::connection::ConnectionKeys;
+use crate::config::google::GoogleConfig;
+use crate::config::s3::S3Config;
 use crate::error::Error;
+use crate::outbound;
+use crate::outbound::endpoint::{Endpoint, check_scheme};
+use crate::outbound::failure::{Verdict, element};
+use crate::outbound::retry::{Idempotency, RetryPolicy};
+use crate::outbound::signer::{ESCAPED_IN_PATH, query_string};
+use crate::outbound::traffic::Role;
 
-/// How often, and for how long, requests are retried that can be repeated.
-const RETRIES_MAX: usize = 3;
-const RETRIES_FOR_MAX: Duration = Duration::from_secs(30);
-
-/// The same for bodies, of which a slow line may take minutes for one.
-const UPLOAD_RETRIES_FOR_MAX: Duration = Duration::from_secs(900);
-
-/// What is escaped in a signed query, and in a signed path.
-pub const ENCODED: &AsciiSet =
-    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-pub const ENCODED_PATH: &AsciiSet = &ENCODED.remove(b'/');
+/// A slow line may take minutes for one body.
+const UPLOAD_RETRIES: RetryPolicy =
+    RetryPolicy { window: Duration::from_secs(900), ..RetryPolicy::BACKEND };
 
 /// What the library's clients of all providers can do.
 pub trait Client: ObjectStore + PaginatedListStore + MultipartStore {}
@@ -64,17 +67,16 @@ impl Clients {
         build: impl Fn(RetryConfig) -> object_store::Result<C>,
         raw: impl FnOnce(&C) -> RawClient,
     ) -> Result<Self, Error> {
-        let build = |max_retries, retry_timeout| {
-            let backoff = BackoffConfig::default();
-            build(RetryConfig { backoff, max_retries, retry_timeout })
+        let build = |policy| {
+            build(retry_config(policy))
                 .map_err(|error| Error::Config { name: name.to_owned(), reason: error.to_string() })
         };
-        let store = build(RETRIES_MAX, RETRIES_FOR_MAX)?;
+        let store = build(RetryPolicy::BACKEND)?;
         Ok(Self {
             raw: raw(&store),
             store: Arc::new(store),
-            uploads: Arc::new(build(RETRIES_MAX, UPLOAD_RETRIES_FOR_MAX)?),
-            unrepeated: Arc::new(build(0, Duration::ZERO)?),
+            uploads: Arc::new(build(UPLOAD_RETRIES)?),
+            unrepeated: Arc::new(build(RetryPolicy::NEVER)?),
         })
     }
 
@@ -84,7 +86,7 @@ impl Clients {
             Signer::Azure { .. } => {
                 self.raw.request(Method::DELETE, path.as_ref(), &[]).await.map(drop)
             }
-            Signer::Amazon { .. } | Signer::Google(_) => self.store.delete(path).await,
+            Signer::Amazon(_) | Signer::Google(_) => self.store.delete(path).await,
         }
     }
 }
@@ -93,17 +95,66 @@ impl Clients {
 #[derive(Clone, Debug)]
 pub struct Http {
     pub store: HttpClient,
-    /// Machines get credentials over plain HTTP, from an address of their own.
+    /// For the token services of Azure and Google.
     pub credentials: HttpClient,
+    /// Machines get credentials over plain HTTP, from an address of their own.
+    pub machine: HttpClient,
 }
 
 impl Http {
-    pub fn connect(name: &str, allow_http: bool) -> Result<Self, Error> {
-        let client = |allow_http| {
-            transport::client(allow_http)
-                .map_err(|error| Error::Config { name: name.to_owned(), reason: error.to_string() })
+    pub fn to_s3(name: &str, config: &S3Config) -> Result<Self, Error> {
+        Self::connect(name, &config.endpoint(), config.connection(), config.path_style.into())
+    }
+
+    pub fn to_azure(name: &str, config: &AzureConfig) -> Result<Self, Error> {
+        Self::connect(name, &config.endpoint(), config.connection(), 1)
+    }
+
+    pub fn to_google(name: &str, config: &GoogleConfig) -> Result<Self, Error> {
+        Self::connect(name, config.endpoint(), config.connection(), 1)
+    }
+
+    /// `bucket_segments` is 1 if paths name the bucket, and 0 if the host name does.
+    pub fn connect(
+        name: &str,
+        url: &str,
+        keys: ConnectionKeys<'_>,
+        bucket_segments: usize,
+    ) -> Result<Self, Error> {
+        let wrong = |reason| Error::Config { name: name.to_owned(), reason };
+        let endpoint = keys.read().map_err(|(key, why)| wrong(format!("`{key}` {why}")))?;
+        let url: Uri = url.parse().map_err(|error| wrong(format!("`endpoint`: {error}")))?;
+        check_scheme(&url, keys.allow_http).map_err(|why| wrong(format!("`endpoint`: {why}")))?;
+
+        let adapter = |endpoint: &Endpoint, peer| {
+            let client = outbound::client::HttpClient::new(endpoint, Role::Backend, name);
+            let client = client.map_err(|error| wrong(error.to_string()))?;
+            Ok::<_, Error>(HttpClient::new(Adapter { client, peer }))
         };
-        Ok(Self { store: client(allow_http)?, credentials: client(true)? })
+        let url_segments = url.path().split('/').filter(|segment| !segment.is_empty()).count();
+        let store = Peer::Store { bucket_depth: url_segments + bucket_segments };
+
+        // The store's certificates do not apply to a token service. A proxy would answer a request for
+        // the machine's identity with its own.
+        let mut token_service = Endpoint::default();
+        token_service.options.proxy = endpoint.options.proxy.clone();
+        let mut machine = Endpoint::allowing_http();
+        machine.options.proxy = "none".to_owned();
+
+        Ok(Self {
+            store: adapter(&endpoint, store)?,
+            credentials: adapter(&token_service, Peer::CredentialService)?,
+            machine: adapter(&machine, Peer::CredentialService)?,
+        })
+    }
+}
+
+/// The library applies the policy, because it can also resume a download that broke off.
+pub fn retry_config(policy: RetryPolicy) -> RetryConfig {
+    RetryConfig {
+        backoff: BackoffConfig { init_backoff: policy.first_delay, ..BackoffConfig::default() },
+        max_retries: policy.retries_max,
+        retry_timeout: policy.window,
     }
 }
 
@@ -117,36 +168,37 @@ pub struct RawClient {
 
 /// Signs requests as a provider wants it.
 pub enum Signer {
-    Amazon { region: String, credentials: AwsCredentialProvider },
+    Amazon(outbound::signer::Signer),
     Azure { account: String, credentials: AzureCredentialProvider },
     Google(GcpCredentialProvider),
 }
 
 impl Signer {
-    async fn sign(&self, request: &mut HttpRequest) -> object_store::Result<()> {
+    async fn sign(&self, mut head: Parts, body: Bytes) -> object_store::Result<HttpRequest> {
         match self {
-            Self::Amazon { region, credentials } => {
-                let credential = credentials.get_credential().await?;
-                AwsAuthorizer::new(&credential, "s3", region).try_authorize(request, None)
+            Self::Amazon(signer) => {
+                signer.sign(&mut head, SignableBody::Bytes(&body)).await.map_err(generic)?;
             }
             Self::Azure { account, credentials } => {
                 let credential = credentials.get_credential().await?;
-                AzureAuthorizer::new(&credential, account).try_authorize(request)
+                let mut request = HttpRequest::from_parts(head, body.into());
+                AzureAuthorizer::new(&credential, account).try_authorize(&mut request)?;
+                return Ok(request);
             }
             Self::Google(credentials) => {
                 let credential = credentials.get_credential().await?;
                 let token = HeaderValue::from_str(&format!("Bearer {}", credential.bearer));
-                request.headers_mut().insert(AUTHORIZATION, token.map_err(generic)?);
-                Ok(())
+                head.headers.insert(AUTHORIZATION, token.map_err(generic)?);
             }
         }
+        Ok(HttpRequest::from_parts(head, body.into()))
     }
 }
 
 impl RawClient {
     /// Whether the store has the configuration of S3, such as versions and lifecycle rules.
     pub fn speaks_s3(&self) -> bool {
-        matches!(self.signer, Signer::Amazon { .. })
+        matches!(self.signer, Signer::Amazon(_))
     }
 
     /// Sends a signed request without a body, and returns the document that answers it.
@@ -168,24 +220,44 @@ impl RawClient {
         let RawRequest { method, key, query, headers, body } = request;
         let mut url = self.bucket_url.clone();
         if !key.is_empty() {
-            url += &format!("/{}", utf8_percent_encode(key, ENCODED_PATH));
+            url += &format!("/{}", utf8_percent_encode(key, ESCAPED_IN_PATH));
         }
-        for (number, (name, value)) in query.iter().enumerate() {
-            let separator = if number == 0 { '?' } else { '&' };
-            url += &format!("{separator}{name}={}", utf8_percent_encode(value, ENCODED));
+        url += &query_string(query);
+
+        // Blobs are written once, so a repeated deletion cannot remove anything newer.
+        let idempotency = Idempotency::when(method.is_safe() || method == Method::DELETE);
+        let request = http::Request::builder().method(method).uri(url).body(()).map_err(generic)?;
+        let (mut head, ()) = request.into_parts();
+        head.headers = headers;
+        let request = self.signer.sign(head, body).await?;
+
+        let mut retries = RetryPolicy::BACKEND.begin(idempotency);
+        let response = loop {
+            let result = self.attempt(request.clone()).await;
+            if !retries.wait(verdict(&result)).await {
+                break result.map_err(generic)?;
+            }
+        };
+        if !response.status().is_success() {
+            return Err(generic(format!("status {}", response.status())));
         }
-        let mut request: HttpRequest = http::Request::builder()
-            .method(method)
-            .uri(url)
-            .body(HttpRequestBody::from(body))
-            .map_err(generic)?;
-        *request.headers_mut() = headers;
-        self.signer.sign(&mut request).await?;
-        let (head, body) = self.http.execute(request).await.map_err(generic)?.into_parts();
-        if !head.status.is_success() {
-            return Err(generic(format!("status {}", head.status)));
+        Ok(response)
+    }
+
+    async fn attempt(&self, request: HttpRequest) -> Result<http::Response<Bytes>, HttpError> {
+        let (head, body) = self.http.execute(request).await?.into_parts();
+        Ok(http::Response::from_parts(head, body.bytes().await?))
+    }
+}
+
+fn verdict(result: &Result<http::Response<Bytes>, HttpError>) -> Verdict {
+    match result {
+        Ok(response) if response.status().is_success() => Verdict::Final,
+        Ok(response) => {
+            Verdict::of_response(response.status(), element(response.body(), "Code").as_deref())
         }
-        Ok(http::Response::from_parts(head, body.bytes().await.map_err(generic)?))
+        Err(error) if error.kind() == HttpErrorKind::Connect => Verdict::NotExecuted,
+        Err(_) => Verdict::MaybeExecuted,
     }
 }
 

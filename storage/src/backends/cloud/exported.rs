@@ -36,14 +36,12 @@ impl ExportBucket {
     pub fn open(name: &str, config: &BackendConfig) -> Result<Self, Error> {
         let refuse = |reason: &str| Error::Config { name: name.to_owned(), reason: reason.into() };
         let clients = match config {
-            BackendConfig::S3(config) => {
-                amazon::clients(name, config, Http::connect(name, config.allow_http)?)?
-            }
+            BackendConfig::S3(config) => amazon::clients(name, config, Http::to_s3(name, config)?)?,
             BackendConfig::Azure(config) => {
-                azure::clients(name, config, Http::connect(name, config.allow_http)?)?
+                azure::clients(name, config, Http::to_azure(name, config)?)?
             }
             BackendConfig::Google(config) => {
-                google::clients(name, config, Http::connect(name, config.allow_http)?)?
+                google::clients(name, config, Http::to_google(name, config)?)?
             }
             BackendConfig::Disk(_) | BackendConfig::Memory(_) => {
                 return Err(refuse("it is not a bucket"));

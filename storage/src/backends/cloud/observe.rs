@@ -13,9 +13,8 @@ use object_store::{ClientConfigKey, ClientOptions};
 
 use super::client::Http;
 use super::late;
-
-/// The most bytes of an error document that are searched for its code.
-const ERROR_BYTES_MAX: usize = 64 * 1024;
+use crate::outbound::client::Retried;
+use crate::outbound::failure::{Verdict, element};
 
 tokio::task_local! {
     static LAST_ERROR: RefCell<LastError>;
@@ -36,6 +35,8 @@ pub struct LastError {
     pub may_have_acted: bool,
     /// Whether there were no credentials to sign with, and whether nothing says where to find some.
     pub no_credentials: Option<NoCredentials>,
+    /// Whether the last attempt failed transiently, so that the next request counts as its retry.
+    pub awaits_retry: bool,
 }
 
 /// Why there are no credentials.
@@ -76,44 +77,52 @@ pub async fn watch<T>(
 
 /// Gives the library clients to send its requests with, whose responses are recorded.
 #[derive(Clone, Debug)]
-pub struct Connector(Http);
+pub struct Connector {
+    http: Http,
+    host: String,
+}
 
 impl Connector {
     /// Only what comes from the endpoint's host is about blobs.
     pub fn new(endpoint: &str, http: Http) -> Self {
         let host = endpoint.parse::<http::Uri>().ok();
         let host = host.as_ref().and_then(http::Uri::host).unwrap_or_default().to_owned();
-        let observed = |inner| HttpClient::new(Observer { inner, host: host.clone() });
-        Self(Http { store: observed(http.store), credentials: observed(http.credentials) })
+        Self { http, host }
     }
 
     /// The client for requests to the store.
     pub fn store(&self) -> HttpClient {
-        self.0.store.clone()
+        self.observer(false)
+    }
+
+    fn observer(&self, allows_http: bool) -> HttpClient {
+        let Self { http, host } = self.clone();
+        HttpClient::new(Observer { http, host, allows_http })
     }
 }
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         // The library allows plain HTTP for itself where it asks the machine for credentials.
-        let is_plain = options.get_config_value(&ClientConfigKey::AllowHttp);
-        match is_plain.as_deref() {
-            Some("true") => Ok(self.0.credentials.clone()),
-            _ => Ok(self.store()),
-        }
+        let allow_http = options.get_config_value(&ClientConfigKey::AllowHttp);
+        Ok(self.observer(allow_http.as_deref() == Some("true")))
     }
 }
 
 #[derive(Debug)]
 struct Observer {
-    inner: HttpClient,
+    http: Http,
     host: String,
+    /// Whether credentials may be requested over plain HTTP.
+    allows_http: bool,
 }
 
 impl Observer {
     /// Asks another host for credentials. Its refusal says nothing about a blob.
     async fn ask_for_credentials(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = self.inner.execute(request).await;
+        let is_machine = self.allows_http && request.uri().scheme_str() == Some("http");
+        let client = if is_machine { &self.http.machine } else { &self.http.credentials };
+        let response = client.execute(request).await;
         let why = match &response {
             Ok(response) => match response.status().as_u16() {
                 200..=299 => None,
@@ -130,23 +139,18 @@ impl Observer {
 
 #[async_trait]
 impl HttpService for Observer {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         if !request.uri().host().is_some_and(|host| host.eq_ignore_ascii_case(&self.host)) {
             return self.ask_for_credentials(request).await;
         }
         note(|seen| {
             (seen.status, seen.code, seen.message, seen.region) = (None, None, None, None);
+            if std::mem::take(&mut seen.awaits_retry) {
+                request.extensions_mut().insert(Retried);
+            }
         });
         let is_document = late::is_answered_by_document(&request);
-        let response = match self.inner.execute(request).await {
-            Ok(response) => response,
-            // Without a connection nothing was sent.
-            Err(error) if error.kind() == HttpErrorKind::Connect => return Err(error),
-            Err(error) => {
-                note(|seen| seen.may_have_acted = true);
-                return Err(error);
-            }
-        };
+        let response = self.http.store.execute(request).await.inspect_err(note_no_response)?;
         let status = response.status();
         // Redirections lead to other regions, and requests are signed for one.
         let is_error = !status.is_success() && !status.is_informational();
@@ -159,8 +163,7 @@ impl HttpService for Observer {
         let header = |name| parts.headers.get(name)?.to_str().ok().map(str::to_owned);
         let (region, azure_code) = (header("x-amz-bucket-region"), header("x-ms-error-code"));
         note(|seen| seen.region = region);
-        let broken_off = |_: &HttpError| note(|seen| seen.may_have_acted = true);
-        let document = body.bytes().await.inspect_err(broken_off)?;
+        let document = body.bytes().await.inspect_err(note_no_response)?;
         let is_late = !is_error && late::is_error(&document);
         if is_error || is_late {
             let code = azure_code.or_else(|| element(&document, "Code"));
@@ -168,8 +171,10 @@ impl HttpService for Observer {
             if is_late {
                 parts.status = late::status(code.as_deref());
             }
+            let verdict = Verdict::of_response(parts.status, code.as_deref());
             let status = parts.status.as_u16();
             note(|seen| {
+                seen.awaits_retry = verdict != Verdict::Final;
                 seen.status = Some(status);
                 seen.code = code;
                 seen.message = message;
@@ -192,31 +197,15 @@ pub fn note_no_credentials(why: NoCredentials) {
     note(|seen| seen.no_credentials = Some(why));
 }
 
+fn note_no_response(error: &HttpError) {
+    note(|seen| {
+        seen.awaits_retry = true;
+        // Without a connection nothing was sent.
+        seen.may_have_acted |= error.kind() != HttpErrorKind::Connect;
+    });
+}
+
 fn note(change: impl FnOnce(&mut LastError)) {
     // Aborted uploads and bodies of reads are sent outside of `watch`.
     let _outside = LAST_ERROR.try_with(|seen| change(&mut seen.borrow_mut()));
-}
-
-/// The text of an element. S3's error documents are flat.
-fn element(document: &[u8], name: &str) -> Option<String> {
-    let text = std::str::from_utf8(document.get(..ERROR_BYTES_MAX).unwrap_or(document)).ok()?;
-    let (_before, rest) = text.split_once(&format!("<{name}>"))?;
-    let (content, _after) = rest.split_once(&format!("</{name}>"))?;
-    Some(content.trim().to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn codes_are_found_in_error_documents() {
-        let document =
-            b"<?xml version=\"1.0\"?><Error><Code>NoSuchBucket</Code><Message>x</Message></Error>";
-        assert_eq!(element(document, "Code").as_deref(), Some("NoSuchBucket"));
-        assert_eq!(element(document, "Message").as_deref(), Some("x"));
-        assert_eq!(element(b"", "Code"), None);
-        assert_eq!(element(b"<Code>unfinished", "Code"), None);
-        assert_eq!(element(&[0xff; 10], "Code"), None);
-    }
 }

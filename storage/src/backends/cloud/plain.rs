@@ -10,6 +10,7 @@ use object_store::{BackoffConfig, ClientOptions, ObjectStoreExt, RetryConfig};
 
 use super::client::{Http, generic};
 use super::observe::Connector;
+use crate::config::connection::ConnectionKeys;
 use crate::config::secret::Secret;
 
 /// How long, and how often, a failing request is repeated.
@@ -31,7 +32,13 @@ pub struct PlainBucket(AmazonS3);
 impl PlainBucket {
     /// Sends no request yet.
     pub fn new(access: &BucketCredentials) -> Result<Self, object_store::Error> {
-        let http = Http::connect("the bucket", true).map_err(generic)?;
+        let keys = ConnectionKeys {
+            ca_file: &None,
+            pinned_certificate_file: &None,
+            proxy: &None,
+            allow_http: true,
+        };
+        let http = Http::connect("the bucket", &access.endpoint, keys, 1).map_err(generic)?;
         let (backoff, max_retries) = (BackoffConfig::default(), RETRIES_MAX);
         let retry = RetryConfig { backoff, max_retries, retry_timeout: RETRIES_FOR_MAX };
         let store = AmazonS3Builder::new()

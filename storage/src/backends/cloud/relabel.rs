@@ -7,16 +7,18 @@ use object_store::path::Path;
 use object_store::{Attribute, Attributes};
 use percent_encoding::utf8_percent_encode;
 
-use super::client::{ENCODED_PATH, RawClient, RawRequest, generic};
+use super::client::{RawClient, RawRequest, generic};
+use crate::outbound::signer::ESCAPED_IN_PATH;
 
-/// For S3 and Google. The request is sent once; after a failure, the router streams the bytes.
+/// For S3 and Google. After a failure, the router streams the bytes.
 pub async fn copy(
     client: &RawClient,
     (from, to): (&Path, &Path),
     metadata: &Attributes,
 ) -> object_store::Result<()> {
     let vendor = if client.speaks_s3() { "x-amz" } else { "x-goog" };
-    let source = format!("{}/{}", client.bucket, utf8_percent_encode(from.as_ref(), ENCODED_PATH));
+    let source =
+        format!("{}/{}", client.bucket, utf8_percent_encode(from.as_ref(), ESCAPED_IN_PATH));
 
     let mut fields = vec![
         (format!("{vendor}-copy-source"), source.as_str()),

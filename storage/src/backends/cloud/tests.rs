@@ -34,7 +34,7 @@ async fn open_with(
     claim: impl Into<Claim>,
     config: &S3Config,
 ) -> Result<Cloud, Error> {
-    let http = Http { store: fake.http(), credentials: fake.http() };
+    let http = Http { store: fake.http(), credentials: fake.http(), machine: fake.http() };
     let clients = amazon::clients("warm", config, http)?;
     let budget = Arc::new(Budget::of(64 * MIB));
     Cloud::open(claim.into(), BackendKind::S3, config.store(), clients, budget).await

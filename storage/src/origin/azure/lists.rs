@@ -14,7 +14,7 @@ use super::{Answer, Container, Read, document, element, error, without_mark};
 use crate::origin::documents::{self, children, garbled, texts, wrapped};
 use crate::origin::refusal::OriginError;
 use crate::origin::whole;
-use crate::sigv4::ESCAPED_IN_PATH;
+use crate::outbound::signer::ESCAPED_IN_PATH;
 
 pub(super) const PARAMETERS: [&str; 9] = [
     "continuation-token",

@@ -19,8 +19,8 @@ use super::fetch::{self, Answer, Outcome, Patience};
 use super::places::Places;
 use super::profile_files::{Profile, shown};
 use super::{Found, usable};
-use crate::backends::cloud::client::ENCODED;
 use crate::error::Source;
+use crate::outbound::signer::ESCAPED;
 
 const FORM: &str = "application/x-www-form-urlencoded";
 
@@ -164,7 +164,7 @@ fn form(action: &str, role: &Role<'_>, session: &str, more: Option<(&str, &str)>
         ("RoleArn", role.arn),
         ("RoleSessionName", role.session_name.unwrap_or(&session)),
     ];
-    let field = |(name, value)| format!("{name}={}", utf8_percent_encode(value, ENCODED));
+    let field = |(name, value)| format!("{name}={}", utf8_percent_encode(value, ESCAPED));
     fields.into_iter().chain(more).map(field).collect::<Vec<_>>().join("&")
 }
 

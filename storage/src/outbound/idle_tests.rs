@@ -2,11 +2,16 @@
 //! loopback interface, and short timeouts.
 
 use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
-use super::*;
+use super::client::{Body, HttpClient, SendOptions, collect};
+use super::endpoint::Endpoint;
+use super::failure::{Failure, Verdict};
+use super::traffic::Role;
 
 const IDLE: Duration = Duration::from_millis(800);
 
@@ -32,15 +37,14 @@ where
     addr
 }
 
-async fn send(addr: SocketAddr, body: Vec<u8>) -> Result<Bytes, HttpError> {
-    // An error means that another test has installed it, which is as good.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let client = client_with_idle_limit(true, IDLE).unwrap();
+async fn send(addr: SocketAddr, body: Vec<u8>) -> Result<Bytes, Failure> {
+    let client = HttpClient::new(&Endpoint::default(), Role::Backend, "slow").unwrap();
     let request = http::Request::put(format!("http://{addr}/part"))
         .header("content-length", body.len())
-        .body(HttpRequestBody::from(body))
+        .body(Body::Bytes(body.into()))
         .unwrap();
-    client.execute(request).await?.into_body().bytes().await
+    let options = SendOptions { idle_max: IDLE, ..SendOptions::once("UploadPart") };
+    collect(client.send(request, options).await?.into_body(), usize::MAX).await
 }
 
 async fn read(stream: &mut TcpStream, bytes: usize, pause: Duration) {
@@ -76,7 +80,7 @@ async fn an_upload_that_stopped_is_given_up() {
     .await;
     let started = Instant::now();
     let error = send(addr, vec![7; BODY_BYTES]).await.unwrap_err();
-    assert_eq!(error.kind(), HttpErrorKind::Timeout, "{error:?}");
+    assert!(matches!(error, Failure::TimedOut(IDLE)), "{error:?}");
     assert!(started.elapsed() >= IDLE && started.elapsed() < 10 * IDLE, "{:?}", started.elapsed());
 }
 
@@ -103,13 +107,13 @@ async fn an_answer_that_moves_is_read_to_its_end() {
 async fn an_answer_that_stopped_is_given_up() {
     let addr = endpoint(|stream| answer_slowly(stream, Duration::ZERO, 1)).await;
     let error = send(addr, Vec::new()).await.unwrap_err();
-    assert_eq!(error.kind(), HttpErrorKind::Timeout, "{error:?}");
+    assert!(matches!(error, Failure::TimedOut(IDLE)), "{error:?}");
 }
 
 #[tokio::test]
 async fn an_endpoint_that_is_not_there_was_sent_nothing() {
     let addr = endpoint(|stream| async move { drop(stream) }).await;
-    assert_ne!(send(addr, vec![1]).await.unwrap_err().kind(), HttpErrorKind::Connect);
+    assert_eq!(send(addr, vec![1]).await.unwrap_err().verdict(), Verdict::MaybeExecuted);
     let error = send(addr, vec![1]).await.unwrap_err();
-    assert_eq!(error.kind(), HttpErrorKind::Connect, "{error:?}");
+    assert_eq!(error.verdict(), Verdict::NotExecuted, "{error:?}");
 }

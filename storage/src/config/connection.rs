@@ -1,0 +1,52 @@
+//! The keys that say how a cloud backend, or the console's identity provider, is reached.
+
+use std::path::{Path, PathBuf};
+
+use vaultaire_proto::row::endpoint::EndpointOptions;
+
+use crate::outbound::endpoint::{Endpoint, EndpointError};
+
+/// A view of these keys in a section. They cannot be one flattened struct, because serde would then
+/// accept unknown keys.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectionKeys<'a> {
+    pub ca_file: &'a Option<PathBuf>,
+    pub pinned_certificate_file: &'a Option<PathBuf>,
+    pub proxy: &'a Option<String>,
+    pub allow_http: bool,
+}
+
+impl ConnectionKeys<'_> {
+    /// Reads and validates the files. The error has the key that is wrong.
+    pub fn read(self) -> Result<Endpoint, (&'static str, String)> {
+        const PINNED: &str = "pinned_certificate_file";
+        if self.ca_file.is_some() && self.pinned_certificate_file.is_some() {
+            return Err((
+                PINNED,
+                "cannot be combined with `ca_file`: remove one of them".to_owned(),
+            ));
+        }
+
+        let ca_certificates = read_file("ca_file", self.ca_file.as_deref())?;
+        let pinned_certificates = read_file(PINNED, self.pinned_certificate_file.as_deref())?;
+        if self.pinned_certificate_file.is_some() && pinned_certificates.is_empty() {
+            return Err((PINNED, "names an empty file".to_owned()));
+        }
+
+        let proxy = self.proxy.clone().unwrap_or_default();
+        let options = EndpointOptions { pinned_certificates, proxy, allow_http: self.allow_http };
+        let endpoint = Endpoint { ca_certificates, options };
+        endpoint.check().map_err(|error| match error {
+            EndpointError::CaFile(why) => ("ca_file", why),
+            EndpointError::PinnedCertificate(why) => (PINNED, why),
+            EndpointError::Proxy(why) => ("proxy", why),
+        })?;
+        Ok(endpoint)
+    }
+}
+
+fn read_file(key: &'static str, path: Option<&Path>) -> Result<String, (&'static str, String)> {
+    let Some(path) = path else { return Ok(String::new()) };
+    std::fs::read_to_string(path)
+        .map_err(|error| (key, format!("cannot be read: {}: {error}", path.display())))
+}
