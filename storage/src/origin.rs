@@ -303,12 +303,15 @@ impl Effort {
         let is_read = request.method().is_safe();
         let is_idempotent = is_read || self.is_idempotent || IDEMPOTENT_WRITES.contains(&operation);
 
+        // A migration may delete a key only while its claim on the key lasts, which the caller checks.
+        let has_deadline = operation == "DeleteObject" && !is_idempotent;
+
         // Every answer but an object is a document. That of a forwarded request is passed on as it comes.
         let is_document = operation != "GetObject" && self.retries != RetryPolicy::NEVER;
         SendOptions {
             operation,
             idle_max: if is_read { READ_SILENCE_MAX } else { WRITE_SILENCE_MAX },
-            retries: self.retries,
+            retries: if has_deadline { RetryPolicy::NEVER } else { self.retries },
             idempotency: Idempotency::when(is_idempotent),
             buffered_bytes_max: self.answer_bytes_max.or(is_document.then_some(DOCUMENT_BYTES_MAX)),
         }

@@ -585,6 +585,7 @@ mod tests {
 
     use super::*;
     use crate::command::level::{COMMAND_LEVEL, COMMAND_LEVEL_MIN};
+    use crate::row::replication::Remote;
     use crate::convert::values;
 
     proptest! {
@@ -597,5 +598,17 @@ mod tests {
                 prop_assert_eq!(target.bucket_generation, 0, "`without_generation` forgets it");
             }
         }
+    }
+
+    #[test]
+    fn a_remote_that_older_nodes_would_misread_waits_for_their_upgrade() {
+        let level = |remote: &Remote| Operation::PutRemote(remote.clone()).profile().level;
+        let foreign_region = Some("r".to_owned());
+        let mut remote = Remote { access_key: "AK".into(), foreign_region, ..Remote::default() };
+        assert_eq!(level(&remote), 13);
+        assert_eq!(level(&Remote { access_key: String::new(), ..remote.clone() }), 22);
+
+        remote.endpoint.pinned_certificates = "PEM".into();
+        assert_eq!(level(&remote), 22);
     }
 }

@@ -61,7 +61,7 @@ impl Deed {
         let checks_writes = is_refused(self.write(client, Expected::Nothing).await)?
             && is_refused(self.write(client, other).await)?;
         self.write(client, Expected::Anything).await?;
-        let checks_deletions = is_refused(file(client).delete(other).await)?;
+        let checks_deletions = is_refused(delete(client, other).await)?;
         if !checks_deletions {
             self.write(client, Expected::Anything).await?;
         }
@@ -71,7 +71,7 @@ impl Deed {
     /// Leaves that of another cluster.
     pub async fn remove(&self, client: &OriginClient) -> Result<(), OriginError> {
         match Self::read(client).await?.is_some_and(|found| self.succeeds(&found)) {
-            true => file(client).delete(Expected::Anything).await,
+            true => delete(client, Expected::Anything).await,
             false => Ok(()),
         }
     }
@@ -81,6 +81,11 @@ impl Deed {
         let request = OriginRequest { payload, ..file(client).request(Method::PUT, None) };
         client.send_idempotent(expected.added_to(request)?).await.map(drop)
     }
+}
+
+async fn delete(client: &OriginClient, expected: Expected) -> Result<(), OriginError> {
+    let request = expected.added_to(file(client).request(Method::DELETE, None))?;
+    found(client.send_idempotent(request).await).map(drop)
 }
 
 fn file(client: &OriginClient) -> Original<'_> {

@@ -8,6 +8,7 @@ import json
 import os
 import random
 import re
+import subprocess
 import time
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -155,6 +156,46 @@ def restart_with_tls(database, days_left):
     database.file("server.key", key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
     database.start("--ssl=on")
     return certificate.decode()
+
+
+def certificates(case):
+    """`postgres set` takes what psql takes: a certificate from `openssl req -x509`, a large bundle, and verify-ca without a name."""
+    region = case.region("eu")
+    database = Postgres(case)
+
+    def create(name, *options):
+        """Returns the file of a new certificate."""
+        line = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}"]
+        subprocess.run([*line, "-keyout", f"{name}.key", "-out", f"{name}.crt", *options], cwd=region.folder, capture_output=True, check=True)
+        return os.path.join(region.folder, f"{name}.crt")
+
+    def serve(name):
+        database.kill()
+        for suffix in ("crt", "key"):
+            with open(os.path.join(region.folder, f"{name}.{suffix}"), "rb") as file:
+                database.file(f"server.{suffix}", file.read())
+        database.start("--ssl=on")
+
+    def line(mode):
+        return database.set_line(region, f"storage?sslmode={mode}")
+
+    self_signed = create("self-signed", "-addext", "subjectAltName=IP:127.0.0.1")
+    serve("self-signed")
+    region.cli(*line("verify-full"), "--ca-file", self_signed)
+
+    ca_file = create("ca")
+    unnamed = create("unnamed", "-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE")
+    serve("unnamed")
+    with open(ca_file, encoding="ascii") as file:
+        bundle = region.file("bundle.crt", file.read() * 350)
+    region.cli(*line("verify-ca"), "--ca-file", bundle)
+    region.refuses(*line("verify-full"), "--ca-file", ca_file, saying=["does not name this host"])
+    region.refuses(*line("verify-ca"), "--ca-file", self_signed, saying=["not trusted", "--ca-file"])
+
+    region.refuses(*database.set_line(region), "--pinned-certificate", self_signed, saying=["not the pinned one"])
+    region.cli(*database.set_line(region), "--pinned-certificate", unnamed)
+    check(status(region)["connection"]["has_pinned_certificate"], "the list does not show the pin")
+    region.cli("postgres", "load", "bi")
 
 
 def bad_databases(case):

@@ -33,7 +33,7 @@ use crate::outbound::signer::{ESCAPED_IN_PATH, query_string};
 use crate::outbound::traffic::Role;
 
 /// A slow line may take minutes for one body.
-const UPLOAD_RETRIES: RetryPolicy =
+pub const UPLOAD_RETRIES: RetryPolicy =
     RetryPolicy { window: Duration::from_secs(900), ..RetryPolicy::BACKEND };
 
 /// What the library's clients of all providers can do.

@@ -2,7 +2,6 @@
 //! body fails or the caller goes away, the upload is not completed, and its parts are aborted.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::path::Path;
@@ -16,11 +15,13 @@ use vaultaire_proto::BackendKey;
 use super::Cloud;
 use super::budget::{Budget, Reservation};
 use super::classify::{BODY_TIMEOUT, Effect};
-use super::client::Client;
+use super::client::{Client, UPLOAD_RETRIES};
 use super::observe::{Failure, watch};
 use super::parts::{Part, PartCutter};
 use crate::backend::{BlobAttributes, ByteStream, ExpectedLength, StoredBlob};
 use crate::error::Error;
+use crate::outbound::failure::Verdict;
+use crate::outbound::retry::Idempotency;
 use crate::pipeline::checksum::crc64nvme_of;
 
 /// Bodies up to this size are one request, larger ones have parts of at least this size. Some
@@ -32,10 +33,6 @@ const PARTS_MAX: u64 = 10_000;
 
 /// How many parts of one body are sent at once. `budget.rs` limits all bodies together.
 const PARTS_IN_FLIGHT_MAX: usize = 2;
-
-/// How often the same body is sent to an endpoint that says it is too busy.
-const BUSY_ATTEMPTS_MAX: u32 = 4;
-const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Writes a body under a key that was never used.
 pub async fn put(
@@ -146,11 +143,11 @@ impl WholeBody {
 /// Puts a body on the condition that its key is free. Returns false if the endpoint knows no
 /// conditions, as Backblaze B2.
 async fn put_if_free(cloud: &Cloud, key: &BackendKey, body: &WholeBody) -> Result<bool, Error> {
-    let mut attempt = 0;
+    // The condition makes a repeat harmless, and the key is looked up before each.
+    let mut retries = UPLOAD_RETRIES.begin(Idempotency::Idempotent);
     loop {
         let put = watch(body.put(&*cloud.clients.unrepeated, PutMode::Create)).await;
         let Err(failure) = put else { return Ok(true) };
-        attempt += 1;
         match (failure.seen.status, failure.seen.code.as_deref()) {
             (Some(501), _) => {
                 if cloud.conditional_put.swap(false, Ordering::Relaxed) {
@@ -162,11 +159,10 @@ async fn put_if_free(cloud: &Cloud, key: &BackendKey, body: &WholeBody) -> Resul
                 return Ok(false);
             }
             (Some(409 | 429 | 503), _) | (Some(400), Some(BODY_TIMEOUT))
-                if attempt < BUSY_ATTEMPTS_MAX =>
+                if retries.wait(Verdict::NotExecuted).await =>
             {
-                // Another writer may be the reason, and then waiting does not help.
+                // Another writer may be the reason, and then another attempt does not help.
                 cloud.ensure_free(key).await?;
-                tokio::time::sleep(BUSY_PAUSE * 2_u32.pow(attempt)).await;
             }
             _ => return Err(cloud.subject("put", key, Effect::Write).classify(failure)),
         }
