@@ -133,7 +133,7 @@ def tls_options(case):
 
 
 def plain_http(case):
-    """Plain HTTP to another machine needs --allow-http. Nodes follow HTTP_PROXY, and lend a remote their own credentials."""
+    """Plain HTTP to another machine needs --allow-http. Nodes use their own HTTP_PROXY and AWS credentials."""
     store = stores.node(case)
     store.s3.put_object(Bucket=THERE, Key="a", Body=b"data")
     proxy = Proxy(case, store)
@@ -163,7 +163,7 @@ def plain_http(case):
 
 
 def retries(case):
-    """The cluster retries its own requests to a source bucket, and leaves the retries of forwarded ones to the client."""
+    """The cluster retries its own requests to a source bucket, but not those that it forwards."""
     store = stores.node(case)
     store.s3.put_object(Bucket=THERE, Key="a", Body=b"data")
     witness = stores.Witness(case, store)
