@@ -3,6 +3,7 @@
 
 pub mod backend;
 pub mod backends;
+pub mod backoff;
 pub mod config;
 pub mod conformance;
 pub mod envelope;
@@ -15,6 +16,7 @@ pub mod outbound;
 pub mod pack;
 pub mod pipeline;
 pub mod probe;
+pub mod provider;
 pub mod region;
 pub mod registry;
 pub mod space;

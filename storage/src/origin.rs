@@ -5,12 +5,14 @@
 pub mod refusal;
 pub mod survey;
 pub mod listing;
+pub mod sorted;
 pub mod lifecycle;
 pub mod tags;
 pub mod writes;
 pub mod deed;
 pub mod azure;
 pub mod documents;
+mod stored_bytes;
 
 use std::fmt;
 use std::sync::Arc;
@@ -38,6 +40,7 @@ use crate::outbound::retry::{Idempotency, RetryPolicy};
 use crate::outbound::signer::{ESCAPED_IN_PATH, Signer, SigningError, query_string};
 use crate::outbound::traffic::Role;
 use crate::outbound::transport::Transport;
+use crate::provider::{Capabilities, Profile, Provider};
 
 /// The clusters that a request has passed. One that finds itself there ends the loop.
 pub const VIA: &str = "x-vaultaire-via";
@@ -59,6 +62,7 @@ pub struct OriginClient {
     origin: OriginBucket,
     via: HeaderValue,
     dialect: Dialect,
+    profile: Profile,
     http: HttpClient,
     slots: Arc<Semaphore>,
 }
@@ -137,11 +141,27 @@ impl OriginClient {
             Dialect::Azure(azure::credentials(&origin, secret)?)
         };
         let via = HeaderValue::try_from(from.to_string())?;
-        Ok(Self { origin, via, dialect, http, slots: Arc::new(Semaphore::new(REQUESTS_MAX)) })
+        let profile = Profile::new(match dialect {
+            Dialect::S3(_) => Provider::of_url(&origin.url),
+            Dialect::Azure(_) => Provider::Azure,
+        });
+        Ok(Self {
+            origin,
+            via,
+            dialect,
+            profile,
+            http,
+            slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
+        })
     }
 
     pub fn origin(&self) -> &OriginBucket {
         &self.origin
+    }
+
+    /// What is known about the store so far.
+    pub fn capabilities(&self) -> Capabilities {
+        self.profile.capabilities()
     }
 
     /// An object as `x-amz-copy-source` names it, and after a slash as a path does.
@@ -183,7 +203,7 @@ impl OriginClient {
         effort: Effort,
     ) -> Result<Response<AnswerBody>, OriginError> {
         let is_head = request.method == Method::HEAD;
-        let answer = self.exchange(request, effort).await?;
+        let answer = self.exchange_stored(request, effort).await?;
         if answer.status().is_success() || answer.status() == StatusCode::NOT_MODIFIED {
             return Ok(answer);
         }

@@ -13,7 +13,7 @@ use vaultaire_server::admin;
 use crate::client::{Client, NodeArgs};
 use crate::endpoint::{self, EndpointArgs};
 use crate::output::{Output, table};
-use crate::replication;
+use crate::{provider, replication};
 
 /// Tells a token from other secrets, and says how the rest is read.
 const TOKEN_PREFIX: &str = "vaultaire-remote-1.";
@@ -28,7 +28,7 @@ pub enum Command {
         name: String,
     },
     /// Add a replication target, or change its URL or credentials.
-    Set(SetArgs),
+    Set(Box<SetArgs>),
     /// List remotes.
     List,
     /// Pause replication to a remote. Versions are queued until `resume`.
@@ -64,6 +64,13 @@ pub struct SetArgs {
     /// including its role.
     #[arg(long, value_name = "REGION")]
     s3_region: Option<String>,
+    /// Send no encryption headers to the S3 service. Replicas get the destination bucket's default
+    /// encryption, or none.
+    #[arg(long, requires = "s3_region")]
+    no_encryption_headers: bool,
+    /// Send no object tags to the S3 service.
+    #[arg(long, requires = "s3_region")]
+    no_tags: bool,
     /// A PEM file of CA certificates for the remote [default: those in the token, or else the
     /// system's].
     #[arg(long)]
@@ -80,11 +87,13 @@ struct Token {
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
-    let target = match &args.command {
-        Command::Set(SetArgs { admin_token_file: Some(path), .. }) => {
-            args.target.with_token_file(path)
-        }
-        _ => args.target,
+    let admin_token_file = match &args.command {
+        Command::Set(set) => set.admin_token_file.as_ref(),
+        _ => None,
+    };
+    let target = match admin_token_file {
+        Some(path) => args.target.with_token_file(path),
+        None => args.target,
     };
     let client = target.connect().await?;
     match args.command {
@@ -95,7 +104,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             let token = format!("{TOKEN_PREFIX}{}", BASE64.encode(text));
             output.print(&json!({ "token": token }), || token.clone())
         }
-        Command::Set(args) => set(client, args, output).await,
+        Command::Set(args) => set(client, *args, output).await,
         Command::List => list(client, output).await,
         Command::Pause { name } => {
             client.call(admin::PauseRemoteRequest { name: name.clone(), paused: true }).await?;
@@ -163,6 +172,8 @@ async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error>
         authority,
         s3_region,
         endpoint: Some(connection.read()?),
+        omits_encryption: args.no_encryption_headers,
+        omits_tags: args.no_tags,
     };
     let admin::PutRemoteResponse { round_trip_ms, takes_replicas, clock_ahead_ms, is_paused } =
         client.call(request).await?;
@@ -195,19 +206,23 @@ async fn list(client: Client, output: Output) -> Result<(), Error> {
             "is_paused": remote.is_paused,
             "s3_region": remote.s3_region,
             "connection": endpoint::to_json(remote.endpoint.as_ref()),
+            "omits_encryption": remote.omits_encryption,
+            "omits_tags": remote.omits_tags,
+            "store": remote.store.as_ref().map(provider::to_json),
         })
     };
-    let row = |admin::Remote { name, url, access_key, is_paused, s3_region, endpoint }| {
+    let row = |admin::Remote { name, url, access_key, is_paused, s3_region, endpoint, .. }| {
         let kind = s3_region.map_or("Vaultaire".to_owned(), |region| format!("S3 in {region}"));
         let key = if access_key.is_empty() { "each node's own".to_owned() } else { access_key };
         let state = if is_paused { "paused" } else { "active" };
         vec![name, kind, url, key, state.to_owned(), endpoint::in_words(endpoint.as_ref())]
     };
+
     output.print(&json!({ "remotes": remotes.iter().map(to_json).collect::<Vec<_>>() }), || {
-        table(
-            &["REMOTE", "KIND", "URL", "ACCESS KEY", "STATE", "CONNECTION"],
-            remotes.iter().cloned().map(row),
-        )
+        let rows = remotes.iter().cloned().map(row);
+        let mut text = table(&["REMOTE", "KIND", "URL", "ACCESS KEY", "STATE", "CONNECTION"], rows);
+        text.extend(remotes.iter().map(|one| provider::notes(&one.name, one.store.as_ref())));
+        text
     })
 }
 

@@ -23,7 +23,7 @@ use crate::row::events::{EventRule, Webhook};
 use crate::row::function::FunctionInput;
 use crate::row::lifecycle::LifecycleRule;
 use crate::row::named_key::NamedKey;
-use crate::row::replication::ReplicationRule;
+use crate::row::replication::{Remote, ReplicationRule};
 use crate::row::role::Role;
 use crate::row::share::ShareStanding;
 use crate::row::{AccessKey, CorsRule, NodeRole};
@@ -176,7 +176,7 @@ impl Operation {
                 .with_endpoint(&webhook.endpoint),
             Self::DeleteWebhook { .. }     => row(8, Control, Remembered),
             Self::PutPriceBook { text }    => row(5, Control, Harmless).with_bytes(text.len()),
-            Self::PutRemote(remote)        => row(if remote.uses_credential_chain() { 22 } else { 13 }, Control, Remembered)
+            Self::PutRemote(remote)        => row(level_of_remote(remote), Control, Remembered)
                 .with_bytes(remote.url.len() + remote.authority.len()).with_endpoint(&remote.endpoint),
             Self::DeleteRemote { .. }      => row(13, Control, Remembered),
             Self::PauseRemote { .. }       => row(13, Control, Remembered),
@@ -395,6 +395,14 @@ fn profile_of_role(role: &Role, policy: &str) -> CommandProfile<'static> {
     }
 }
 
+fn level_of_remote(remote: &Remote) -> u32 {
+    if remote.omits_encryption || remote.omits_tags || remote.uses_credential_chain() {
+        22
+    } else {
+        13
+    }
+}
+
 fn level_of_session(key: &AccessKey) -> u32 {
     let names_caller = key.session.as_ref().is_some_and(|session| {
         let has_web_identity = !session.web_issuer.is_empty() || !session.web_subject.is_empty();
@@ -585,7 +593,6 @@ mod tests {
 
     use super::*;
     use crate::command::level::{COMMAND_LEVEL, COMMAND_LEVEL_MIN};
-    use crate::row::replication::Remote;
     use crate::convert::values;
 
     proptest! {

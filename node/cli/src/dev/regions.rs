@@ -169,8 +169,7 @@ async fn set_remote(from: &RunningNode, to: &RunningNode) -> Result<(), Error> {
         access_key,
         secret_key,
         authority,
-        s3_region: None,
-        endpoint: None,
+        ..Default::default()
     };
     client(from).await?.call(request).await.map(drop)
 }

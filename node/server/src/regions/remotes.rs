@@ -18,7 +18,7 @@ use crate::grpc::handler::{Effect, reads};
 use crate::grpc::names::is_plain;
 use crate::outside;
 use crate::users::{create_key, ensure_user};
-use crate::{admin, handlers, regions};
+use crate::{admin, handlers, providers, regions};
 
 const REMOTES_MAX: usize = 8;
 const NAME_LEN_MAX: usize = 32;
@@ -111,6 +111,8 @@ async fn put(
         authority,
         s3_region,
         endpoint,
+        omits_encryption,
+        omits_tags,
     } = request;
     check_name(&name)?;
     let others = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
@@ -134,6 +136,8 @@ async fn put(
         endpoint,
         is_paused,
         foreign_region: s3_region,
+        omits_encryption,
+        omits_tags,
     };
     regions::foreign::check_remote(&remote, &others)?;
     let answer = greet(ctx, &remote).await?;
@@ -176,13 +180,20 @@ async fn list(
     _: admin::ListRemotesRequest,
 ) -> Result<admin::ListRemotesResponse, Error> {
     let rows = regions::all(ctx.proposer.catalog(), Consistency::Linearizable).await?;
+    let described = |remote: &Remote| {
+        let region = ctx.regions.of(remote).ok()?;
+        Some(providers::of_target(&region.foreign()?.profile().capabilities(), remote))
+    };
     let shown = |remote: Remote| admin::Remote {
+        store: described(&remote),
         name: remote.name,
         url: remote.url,
         access_key: remote.access_key,
         is_paused: remote.is_paused,
         s3_region: remote.foreign_region,
         endpoint: outside::options::shown(&remote.authority, remote.endpoint),
+        omits_encryption: remote.omits_encryption,
+        omits_tags: remote.omits_tags,
     };
     Ok(admin::ListRemotesResponse { remotes: rows.into_iter().map(shown).collect() })
 }

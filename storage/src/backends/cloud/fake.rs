@@ -43,6 +43,8 @@ pub struct FakeEndpoint {
     pub late_errors: Mutex<Vec<(&'static str, &'static str)>>,
     /// Errors that answer the next writes of whole objects: the status and the code.
     pub refusals: Mutex<Vec<(u16, &'static str)>>,
+    /// Whether the next write of a whole object is executed, and then answered with 502.
+    pub loses_response: AtomicBool,
     /// How many bytes of bodies were received.
     pub taken_bytes: AtomicU64,
     pub objects: Mutex<BTreeMap<String, Bytes>>,
@@ -123,6 +125,9 @@ impl FakeEndpoint {
                     return (412, "PreconditionFailed", Bytes::new());
                 }
                 objects.insert(key, body);
+                if self.loses_response.swap(false, Ordering::SeqCst) {
+                    return (502, "BadGateway", Bytes::new());
+                }
                 (200, "", Bytes::new())
             }
             (&Method::DELETE, None) => {

@@ -6,9 +6,11 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{
-    MultipartUpload, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload,
+    MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions,
+    PutPayload,
 };
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tracing::{info, warn};
 use vaultaire_proto::BackendKey;
 
@@ -21,7 +23,7 @@ use super::parts::{Part, PartCutter};
 use crate::backend::{BlobAttributes, ByteStream, ExpectedLength, StoredBlob};
 use crate::error::Error;
 use crate::outbound::failure::Verdict;
-use crate::outbound::retry::Idempotency;
+use crate::outbound::retry::{Idempotency, RetryPolicy};
 use crate::pipeline::checksum::crc64nvme_of;
 
 /// Bodies up to this size are one request, larger ones have parts of at least this size. Some
@@ -138,34 +140,62 @@ impl WholeBody {
         let options = PutOptions { mode, attributes, ..PutOptions::default() };
         client.put_opts(&self.path, self.payload.clone(), options).await.map(drop)
     }
+
+    /// Whether the blob at the key is known to have exactly these bytes.
+    async fn is_stored(&self, cloud: &Cloud) -> bool {
+        let read = async {
+            let found = cloud.clients.store.get(&self.path).await?;
+            if found.meta.size != self.payload.content_length() as u64 {
+                return Ok(false);
+            }
+            Ok(found.bytes().await?.iter().eq(self.payload.iter().flatten()))
+        };
+        watch(read).await.unwrap_or(false)
+    }
 }
 
 /// Puts a body on the condition that its key is free. Returns false if the endpoint knows no
 /// conditions, as Backblaze B2.
+///
+/// The library cannot retry this request, because after a lost response the retry would meet the first
+/// attempt's blob and report a conflict. Here such a blob is recognized by its bytes.
 async fn put_if_free(cloud: &Cloud, key: &BackendKey, body: &WholeBody) -> Result<bool, Error> {
-    // The condition makes a repeat harmless, and the key is looked up before each.
+    let began = Instant::now();
     let mut retries = UPLOAD_RETRIES.begin(Idempotency::Idempotent);
+    let mut may_be_stored = false;
     loop {
         let put = watch(body.put(&*cloud.clients.unrepeated, PutMode::Create)).await;
-        let Err(failure) = put else { return Ok(true) };
-        match (failure.seen.status, failure.seen.code.as_deref()) {
-            (Some(501), _) => {
-                if cloud.conditional_put.swap(false, Ordering::Relaxed) {
-                    info!(
-                        backend = cloud.name,
-                        "the endpoint has no conditional writes, so keys are looked up before each"
-                    );
-                }
-                return Ok(false);
+        let Err(mut failure) = put else { return Ok(true) };
+        let seen = &failure.seen;
+        if seen.status == Some(501) {
+            if cloud.conditional_put.swap(false, Ordering::Relaxed) {
+                info!(
+                    backend = cloud.name,
+                    "the endpoint has no conditional writes, so keys are looked up before each"
+                );
             }
-            (Some(409 | 429 | 503), _) | (Some(400), Some(BODY_TIMEOUT))
-                if retries.wait(Verdict::NotExecuted).await =>
-            {
-                // Another writer may be the reason, and then another attempt does not help.
-                cloud.ensure_free(key).await?;
-            }
-            _ => return Err(cloud.subject("put", key, Effect::Write).classify(failure)),
+            return Ok(false);
         }
+
+        let is_busy = matches!(
+            (seen.status, seen.code.as_deref()),
+            (Some(409 | 429 | 503), _) | (Some(400), Some(BODY_TIMEOUT))
+        );
+        // After a long silence, the caller should turn to another backend.
+        let is_lost = seen.may_have_acted && began.elapsed() < RetryPolicy::BACKEND.window;
+        may_be_stored |= seen.may_have_acted;
+        failure.seen.may_have_acted = may_be_stored;
+
+        if (is_busy || is_lost) && retries.wait(Verdict::MaybeExecuted).await {
+            // Another writer may be the reason, and then another attempt does not help.
+            match cloud.ensure_free(key).await {
+                Ok(()) => continue,
+                Err(error) if !may_be_stored => return Err(error),
+                Err(Error::AlreadyExists { .. }) if body.is_stored(cloud).await => return Ok(true),
+                Err(_) => {}
+            }
+        }
+        return Err(cloud.subject("put", key, Effect::Write).classify(failure));
     }
 }
 
