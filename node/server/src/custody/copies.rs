@@ -15,7 +15,8 @@ use vaultaire_router::custody::evidence::{CopyCheck, DamagedCopy};
 use vaultaire_storage::backoff::Backoff;
 
 use super::steward::Progress;
-use super::{Estate, FRESH, KEYS_AT_ONCE, PAUSE, failed};
+use super::{Estate, FRESH, KEYS_AT_ONCE, PAUSE};
+use crate::data::source_buckets::failed;
 
 /// Reading a copy may cost money, so the pause doubles with each failure.
 const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(3600));

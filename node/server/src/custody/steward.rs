@@ -18,8 +18,9 @@ use vaultaire_storage::backoff::Backoff;
 
 use super::copies::FinalCheck;
 use super::remains::Deleter;
-use super::{Estate, PAUSE, audit, homeward, unanswered, with_strays};
-use crate::tiers::mover::MoveLimits;
+use super::{Estate, PAUSE, audit, homeward, unanswered};
+use crate::data::limits::MoveLimits;
+use crate::data::source_buckets::with_strays;
 use crate::workers::WorkerContext;
 
 /// Requests to a store cost money, so the pause doubles with each failure.

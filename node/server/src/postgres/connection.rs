@@ -17,7 +17,7 @@ use vaultaire_storage::outbound::endpoint::{Endpoint, is_loopback};
 use vaultaire_storage::outbound::failure::tls_advice;
 use vaultaire_storage::outbound::tls::{self, NameCheck};
 
-use crate::grpc::context::AdminContext;
+use crate::inventory::context::AnalyticsContext;
 use crate::outside;
 
 const CONNECT_MAX: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub async fn open(ctx: &AdminContext, row: &Webhook) -> Result<Self, Error> {
+    pub async fn open(ctx: &AnalyticsContext, row: &Webhook) -> Result<Self, Error> {
         let password =
             ctx.sealer.unseal_webhook_token(&row.name, &row.sealed_token).ok_or_else(|| {
                 Error::Sealed {

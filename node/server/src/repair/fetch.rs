@@ -24,11 +24,11 @@ use vaultaire_storage::pipeline::verify::{ExpectedBlob, verified};
 
 use crate::backends::blob_copy::{self, CopyError};
 use crate::backends::blob_label;
-use crate::regions::RegionClients;
-use crate::regions::holders::{Holders, Holding, Rests, SharedBlob};
-use crate::regions::pace::paced;
+use crate::backends::condition::{CopyCondition, inspect};
+use crate::region_clients::RegionClients;
+use crate::region_clients::holders::{Holders, Holding, Rests, SharedBlob};
+use crate::region_clients::pace::paced;
 use crate::repair::blob_repair::{BlobRepair, RepairOutcome};
-use crate::repair::condition::{CopyCondition, inspect};
 
 const STALE: Consistency = Consistency::Stale;
 /// Bytes that are damaged over there too show that only at their end, and each attempt is paid for.

@@ -16,8 +16,8 @@ use vaultaire_proto::{Catalog, Consistency};
 use vaultaire_router::damage::DamagedCopies;
 use vaultaire_storage::registry::Registry;
 
-use crate::repair::condition::{CopyCondition, is_on_disk, judge};
-use crate::verify::bytes::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
+use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
+use crate::backends::condition::{CopyCondition, is_on_disk, judge};
 
 const CHECKS_IN_FLIGHT: usize = 8;
 
