@@ -43,7 +43,7 @@ pub struct FakeEndpoint {
     pub late_errors: Mutex<Vec<(&'static str, &'static str)>>,
     /// Errors that answer the next writes of whole objects: the status and the code.
     pub refusals: Mutex<Vec<(u16, &'static str)>>,
-    /// Whether the next write of a whole object is executed, and then answered with 502.
+    /// Whether the next write of a whole object, or completion of an upload, is executed, and then answered with 502.
     pub loses_response: AtomicBool,
     /// How many bytes of bodies were received.
     pub taken_bytes: AtomicU64,
@@ -147,6 +147,10 @@ impl FakeEndpoint {
             }
             (&Method::POST, Some(id)) => {
                 let (key, size) = uploads.remove(&id).unwrap();
+                if self.loses_response.swap(false, Ordering::SeqCst) {
+                    objects.insert(key, vec![0; size].into());
+                    return (502, "BadGateway", Bytes::new());
+                }
                 // The content does not matter to the tests of this module.
                 objects.insert(key, Bytes::from(size.to_string()));
                 (200, "", "<R><ETag>\"x\"</ETag></R>".into())

@@ -331,6 +331,8 @@ async fn a_write_survives_a_lost_response_and_never_claims_another_blob() {
 
     fake.loses_response.store(true, Ordering::SeqCst);
     put(&cloud, "executed", body(b"x")).await.unwrap();
+    fake.loses_response.store(true, Ordering::SeqCst);
+    put(&cloud, "parts", counted(20 * MIB, &fake, &Arc::default(), &Arc::default())).await.unwrap();
     *fake.refusals.lock() = vec![(500, "InternalError"); 2];
     put(&cloud, "refused", body(b"x")).await.unwrap();
     assert_eq!(fake.objects.lock()["p/refused"], "x");

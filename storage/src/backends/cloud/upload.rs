@@ -20,7 +20,7 @@ use super::classify::{BODY_TIMEOUT, Effect};
 use super::client::{Client, UPLOAD_RETRIES};
 use super::observe::{Failure, watch};
 use super::parts::{Part, PartCutter};
-use crate::backend::{BlobAttributes, ByteStream, ExpectedLength, StoredBlob};
+use crate::backend::{Backend, BlobAttributes, ByteStream, ExpectedLength, StoredBlob};
 use crate::error::Error;
 use crate::outbound::failure::Verdict;
 use crate::outbound::retry::{Idempotency, RetryPolicy};
@@ -264,12 +264,27 @@ async fn send_parts(
     }
     length.check(parts.received_bytes)?;
     let upload = unfinished.upload.as_mut().ok_or(Error::Stopped { operation: "put" })?;
-    let completed = watch(upload.complete()).await;
-    completed.map_err(|failure| {
-        cloud.subject("complete the upload", key, Effect::Write).classify(failure)
-    })?;
+    if let Err(failure) = watch(upload.complete()).await
+        && !was_completed(cloud, key, &failure, parts.received_bytes).await
+    {
+        return Err(cloud.subject("complete the upload", key, Effect::Write).classify(failure));
+    }
     unfinished.upload = None;
     Ok(StoredBlob { size_bytes: parts.received_bytes })
+}
+
+/// After a lost response, the retry of a completion finds its upload gone. The key was free when the
+/// upload began, so a blob of the same size is this one.
+async fn was_completed(
+    cloud: &Cloud,
+    key: &BackendKey,
+    failure: &Failure,
+    size_bytes: u64,
+) -> bool {
+    let is_gone = failure.seen.code.as_deref() == Some("NoSuchUpload");
+    is_gone
+        && failure.seen.may_have_acted
+        && cloud.head(key).await.is_ok_and(|found| found.size_bytes == size_bytes)
 }
 
 /// Waits until a part fails, or for ever if none does.
