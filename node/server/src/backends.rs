@@ -13,6 +13,7 @@ pub mod existing;
 pub mod retirement;
 pub mod losses;
 pub mod needed_sources;
+mod survivors;
 pub mod blob_copy;
 pub mod blob_label;
 

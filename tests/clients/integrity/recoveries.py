@@ -390,6 +390,27 @@ def corrupt_after_move(case):
     site.check_identical()
 
 
+def corrupt_survivor(case):
+    """An unmounted disk holds the last intact copy of an object, because the copy on the other node is corrupt."""
+    here = case.region("here", count=2)
+    folder = pathlib.Path(here.folder)
+    here.cli("bucket", "copies", BUCKET, 2)
+    for key in ("first", "second"):
+        put(here, key, os.urandom(LARGE_BYTES))
+
+    here.kill()
+    flip_bit(next(folder.glob("disk-1/blobs/w/**/@*")))
+    (folder / "disk-2").rename(folder / "unmounted")
+    here.start()
+
+    equal(here.cli("backend", "losses", "hot@2")["count"], 1, "the losses")
+    here.refuses("backend", "remove", "hot@2", "--lost", saying=["--accept-loss 1", "corrupt or missing"])
+
+    here.cli("backend", "remove", "hot@2", "--lost", "--accept-loss", 1)
+    (lost,) = (backend for backend in here.cli("backend", "list")["backends"] if backend["state"] == "lost")
+    equal(here.cli("backend", "losses", f"hot@2#{lost['id']}")["count"], 1, "the losses afterwards")
+
+
 def absent_destination(case):
     """A disk is not given up while it holds the source of an object whose new disk is absent."""
     site = Site(case)

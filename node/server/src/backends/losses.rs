@@ -19,6 +19,7 @@ use vaultaire_proto::{BackendId, Consistency, GroupId};
 
 use crate::backends::labels::full_backend;
 use crate::backends::needed_sources::NeededSources;
+use crate::backends::survivors::SurvivorCheck;
 use crate::grpc::context::AdminContext;
 use crate::grpc::handler::reads;
 use crate::grpc::method::Answers;
@@ -44,6 +45,9 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 const SOURCE_MAY_EXIST: &str = "the source of a recent move may still exist, and repair uses it once the backend is removed with --lost";
 
+const OTHER_COPIES_ARE_BAD: &str =
+    "the other copies are corrupt or missing, so this backend may hold the last intact one";
+
 const NEW_COPY_IS_BAD: &str = "the new copy is corrupt, missing or unreachable, and repair can still use the one on this backend";
 
 handlers! {
@@ -59,6 +63,8 @@ async fn list(
     let row = names::backend(&request.name, &rows)?;
     let backend = row.id;
     let sources = NeededSources::on(ctx, row).await?.listed;
+    let cluster = ctx.proposer.catalog().cluster().cluster;
+    let survivors = SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, row.state.is_gone());
 
     let (proposer, holders) = (ctx.proposer.clone(), Holders::new(Arc::clone(&ctx.regions)));
     Ok(streams::start(&ctx.stop, LOSSES_MAX, move |sender| async move {
@@ -73,7 +79,7 @@ async fn list(
             }
         }
         for shard in proposer.shards() {
-            stream_shard(&proposer, &holders, shard, backend, &sender).await?;
+            stream_shard(&proposer, &holders, &survivors, shard, backend, &sender).await?;
         }
         Ok(())
     }))
@@ -91,13 +97,15 @@ fn as_live_row(source: MoveSource) -> BlobRow {
 async fn stream_shard(
     proposer: &Proposer,
     holders: &Holders,
+    survivors: &SurvivorCheck,
     shard: GroupId,
     backend: BackendId,
     sender: &mpsc::Sender<Result<admin::Loss, Error>>,
 ) -> Result<(), Error> {
     let mut scan = SoleCopyScan::new(proposer, shard, backend).await?;
+    scan.survivors = Some(survivors);
     while let Some(page) = scan.page().await? {
-        for loss in losses(proposer, holders, &[backend], page).await? {
+        for loss in losses(&scan, holders, &[backend], page).await? {
             // A failed send means that the caller has left.
             if sender.send(Ok(loss)).await.is_err() {
                 return Ok(());
@@ -155,14 +163,17 @@ pub async fn only_copies(
     let (proposer, mut only) = (&ctx.proposer, OnlyCopies::default());
     let rows = queries::backends(proposer.catalog(), FRESH).await?;
     let (mut elsewhere, holders) = (BTreeSet::new(), Holders::new(Arc::clone(&ctx.regions)));
+    let cluster = proposer.catalog().cluster().cluster;
+    let survivors = SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, false);
     for backend in going {
         for shard in proposer.shards() {
             let mut scan = SoleCopyScan::new(proposer, shard, *backend).await?;
+            scan.survivors = Some(&survivors);
             scan.other_backends.retain(|id| answering.contains(id) && !going.contains(id));
             while let Some(page) = scan.page().await? {
                 let copies = page.iter().flat_map(|(_, blob)| &blob.copies);
                 elsewhere.extend(copies.map(|copy| copy.backend));
-                losses(proposer, &holders, going, page)
+                losses(&scan, &holders, going, page)
                     .await?
                     .into_iter()
                     .for_each(|loss| only.count(loss));
@@ -170,7 +181,8 @@ pub async fn only_copies(
         }
     }
     let is_silent = |row: &&BackendRow| {
-        elsewhere.contains(&row.id) && !row.state.is_gone() && !going.contains(&row.id)
+        let is_staying = !row.state.is_gone() && !going.contains(&row.id);
+        elsewhere.contains(&row.id) && is_staying && !answering.contains(&row.id)
     };
     only.silent = rows.iter().filter(is_silent).map(full_backend).collect();
     let gone = |rows: &[BackendRow]| rows.iter().filter(|row| row.state.is_gone()).count();
@@ -212,6 +224,8 @@ pub struct SoleCopyScan<'node> {
     shard: GroupId,
     /// The backends where another copy counts.
     other_backends: BTreeSet<BackendId>,
+    /// `None`: a copy on those backends counts unchecked.
+    survivors: Option<&'node SurvivorCheck>,
     after: Location,
 }
 
@@ -226,7 +240,13 @@ impl<'node> SoleCopyScan<'node> {
         let other_backends =
             states.iter().filter(|(id, row)| *id != backend && !row.state.is_gone());
         let other_backends = other_backends.map(|(id, _)| *id).collect();
-        Ok(Self { proposer, shard, other_backends, after: first_location(backend) })
+        Ok(Self {
+            proposer,
+            shard,
+            other_backends,
+            survivors: None,
+            after: first_location(backend),
+        })
     }
 
     /// The blobs of the next page that have no other copy that counts. `None` at the end.
@@ -237,30 +257,40 @@ impl<'node> SoleCopyScan<'node> {
             page.into_iter().take_while(|(copy, _)| copy.backend == backend).collect();
         let Some((last, _)) = here.last() else { return Ok(None) };
         self.after = *last;
-        let lookups: Vec<_> = here
-            .into_iter()
-            .map(|(copy, row)| async move {
-                let blob = queries::blob_of(catalog, FRESH, shard, copy).await?;
-                Ok::<_, Error>(blob.map(|blob| (row, blob)))
-            })
-            .collect();
-        let mut found = stream::iter(lookups).buffered(LOOKUPS_IN_FLIGHT);
-        let mut alone = Vec::new();
-        while let Some(looked) = found.try_next().await? {
-            let counts = |copy: &Location| self.other_backends.contains(&copy.backend);
-            alone.extend(looked.filter(|(_, blob)| !blob.copies.iter().any(counts)));
+
+        let scan = &*self;
+        let lookups = here.into_iter().map(|(copy, row)| async move {
+            let Some(blob) = queries::blob_of(catalog, FRESH, shard, copy).await? else {
+                return Ok::<_, Error>(None);
+            };
+            Ok(scan.is_alone(&blob).await.then_some((row, blob)))
+        });
+        let found = stream::iter(lookups.collect::<Vec<_>>()).buffered(LOOKUPS_IN_FLIGHT);
+        Ok(Some(found.try_collect::<Vec<_>>().await?.into_iter().flatten().collect()))
+    }
+
+    async fn is_alone(&self, blob: &Blob) -> bool {
+        let others = self.other_copies(blob);
+        match self.survivors {
+            Some(survivors) => survivors.are_all_damaged(blob, &others).await,
+            None => others.is_empty(),
         }
-        Ok(Some(alone))
+    }
+
+    fn other_copies(&self, blob: &Blob) -> Vec<Location> {
+        let counts = |copy: &Location| self.other_backends.contains(&copy.backend);
+        blob.copies.iter().copied().filter(counts).collect()
     }
 }
 
 /// Says of each blob whose it is, and whether another region has it.
 async fn losses(
-    proposer: &Proposer,
+    scan: &SoleCopyScan<'_>,
     holders: &Holders,
     going: &[BackendId],
     page: Vec<(BlobRow, Blob)>,
 ) -> Result<Vec<admin::Loss>, Error> {
+    let proposer = scan.proposer;
     let lookups = page.into_iter().map(|(row, blob)| async move {
         let shared = match (&row.state, blob.copies.first()) {
             (BlobState::Live(owner), Some(copy)) => {
@@ -275,6 +305,9 @@ async fn losses(
             ) => None,
         };
         let Some(mut loss) = loss(proposer, row).await? else { return Ok::<_, Error>(None) };
+        if !scan.other_copies(&blob).is_empty() {
+            OTHER_COPIES_ARE_BAD.clone_into(&mut loss.doubt);
+        }
         if has_source_elsewhere(proposer, &blob, going).await? {
             SOURCE_MAY_EXIST.clone_into(&mut loss.doubt);
         }
