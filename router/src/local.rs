@@ -12,9 +12,9 @@ use tokio::time::Instant;
 use ulid::Ulid;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::AUDIT_LEVEL;
-use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::row::share::Share;
+use vaultaire_proto::row::{Bucket, PublicAccessBlock};
 use vaultaire_proto::{CatalogError, Consistency, ObjectKey, Operation as Command, UserId};
 
 use crate::access::links::{self, LinkRefusal};
@@ -98,6 +98,11 @@ impl LocalClient {
 
     pub fn acls_apply(&self, bucket: &Bucket) -> bool {
         crate::acl::counts(self.service.context(), bucket)
+    }
+
+    /// Whether a public policy takes effect in a bucket with this setting of its own.
+    pub fn serves_public_policy(&self, own: Option<PublicAccessBlock>) -> bool {
+        !own.unwrap_or(self.service.context().defaults().public_access).restrict_buckets
     }
 
     pub fn key_usage(&self) -> &KeyUsage {

@@ -104,6 +104,9 @@ pub struct BucketRights {
     /// Whether its own public access block lets a policy make it public. That is for each cluster to say.
     #[serde(skip)]
     pub may_be_public: bool,
+    /// Whether a public policy takes effect. False in files of earlier releases, which do not say.
+    #[serde(default)]
+    pub serves_public: bool,
     /// Whether ACLs grant access to it here. They are not exported.
     #[serde(skip)]
     pub has_acls: bool,
@@ -298,6 +301,14 @@ impl Rights {
         Ok(rights)
     }
 
+    /// Whether each of its users has the same ID in the other cluster, as after a restore from a backup.
+    pub fn shares_ids_with(&self, other: &Self) -> bool {
+        let id_there = |name| other.users.get(name).and_then(|user| user.id);
+        let has_same_ids =
+            self.users.iter().all(|(name, user)| user.id.is_some() && user.id == id_there(name));
+        has_same_ids && !self.users.is_empty()
+    }
+
     /// Whether a cluster below command level 22 would drop something that limits access.
     pub fn needs_upgrade(&self) -> bool {
         self.users
@@ -379,6 +390,7 @@ impl Rights {
                     quota: extras.quota.into(),
                     has_acls: ctx.s3.acls_apply(&row),
                     may_be_public: extras.public_access.is_some_and(|block| !block.block_policies),
+                    serves_public: ctx.s3.serves_public_policy(extras.public_access),
                 };
                 self.buckets.insert(row.name.to_string(), rights);
             }

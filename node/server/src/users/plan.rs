@@ -272,7 +272,7 @@ impl Plan {
         }
 
         let name = || bucket.to_owned();
-        self.bucket_policy(bucket, (&wanted.policy, &file.history), (found, &here.history));
+        self.bucket_policy(bucket, (wanted, file), (found, here));
         if let Some(outcome) = compare(&wanted.cors, &found.cors) {
             let rules = wanted.cors.iter().cloned().map(CorsRule::from).collect();
             let step = Step::BucketCors { name: name(), rules };
@@ -478,7 +478,5 @@ fn user_policy_note(subject: &str, text: &str) -> Result<&'static str, Error> {
 }
 
 fn asks_for_number(policy: &Policy) -> bool {
-    policy
-        .keys()
-        .any(|key| ["aws:userid", "aws:principalaccount", "s3:resourceaccount"].contains(&key))
+    policy.keys().any(|key| statements::ID_KEYS.contains(&key))
 }

@@ -4,24 +4,26 @@
 use vaultaire_proto::policy::Policy;
 
 use super::deletions::{DELETED_HERE, supersedes};
-use super::grants::CHANGED_HERE;
+use super::grants::revokes;
 use super::statements::Statements;
 use super::{Plan, Step, asks_for_number, compare, times};
 use crate::admin::import_users_response::Outcome;
-use crate::users::export::{BucketRights, History};
+use crate::users::export::{BucketRights, History, Rights, Times};
 
 const BUCKET_DELETED_HERE: &str = "the bucket was deleted and created again here";
 const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of this cluster";
-const WITHOUT_TIMES: &str = ". An export of an earlier release does not show which policy is the later \
-    one: set the same policy in both clusters, with users named by ARN, or upgrade the source and export again";
+const WITHOUT_TIMES: &str = ". The export does not show when its policy was set, so set the same policy in both clusters, with users named by ARN";
 
 impl Plan {
     pub(super) fn bucket_policy(
         &mut self,
         bucket: &str,
-        (wanted, exported): (&String, &History),
-        (found, own): (&BucketRights, &History),
+        (source, file): (&BucketRights, &Rights),
+        (found, here): (&BucketRights, &Rights),
     ) {
+        let wanted = &source.policy;
+        let exported = &file.history;
+        let own = &here.history;
         let subject = format!("policy of bucket {bucket}");
         let there = times(&exported.bucket_policies, bucket);
         let local = times(&own.bucket_policies, bucket);
@@ -29,7 +31,13 @@ impl Plan {
         let is_later = at_ms > local.changed_ms;
         let step = |policy, at_ms| Step::BucketPolicy { name: bucket.to_owned(), policy, at_ms };
 
+        let old = Statements::parse(&found.policy);
+        let new = Statements::parse(wanted);
+        let revokes = revokes(&found.policy, wanted);
+
         let outcome = match compare(wanted, &found.policy) {
+            // The same text names other users here.
+            None if new.uses_ids() && !file.shares_ids_with(here) => Outcome::Replaced,
             // The time is stored even if nothing changes, so that an older export cannot undo it.
             None if is_later && own.is_recorded => {
                 return self.steps.push((subject, step(wanted.clone(), at_ms)));
@@ -44,20 +52,17 @@ impl Plan {
             && exported.is_recorded
             && local.changed_ms > there.changed_ms
         {
-            return self.tell(subject, Outcome::LeftOut, CHANGED_HERE);
+            return self.keep_local_change(subject, there, revokes);
         }
         if outcome == Outcome::Added && supersedes(local, there) {
             return self.tell(subject, Outcome::LeftOut, DELETED_HERE);
         }
 
-        let old = Statements::parse(&found.policy);
-        let new = Statements::parse(wanted);
-        let revokes = !old.is_within(&new);
         let loses_deny = old.iter().any(|one| one.is_deny() && !new.includes(one));
 
         let (why, needs_action) = if local.status_changed_ms > there.changed_ms {
             (BUCKET_DELETED_HERE.to_owned(), revokes)
-        } else if let Some(why) = unfit(bucket, wanted, found) {
+        } else if let Some(why) = unfit(bucket, source, found) {
             (why, revokes)
         } else if found.has_acls && loses_deny {
             (LIMITS_ACLS.to_owned(), true)
@@ -66,7 +71,7 @@ impl Plan {
         };
 
         if needs_action {
-            self.skip_revocations(subject, &why, exported);
+            self.skip_revocations(subject, &why, there);
         } else {
             self.tell(subject, Outcome::LeftOut, &why);
         }
@@ -90,22 +95,20 @@ impl Plan {
         let may_be_later = if wanted.policy.is_empty() {
             there.deleted_ms > local.changed_ms
         } else {
-            !exported.is_recorded || there.changed_ms >= local.changed_ms
+            !exported.is_recorded || there.changed_ms == 0 || there.changed_ms >= local.changed_ms
         };
-        let revokes =
-            !Statements::parse(&found.policy).is_within(&Statements::parse(&wanted.policy));
 
-        if revokes && may_be_later {
-            self.skip_revocations(subject, &why, exported);
+        if may_be_later && revokes(&found.policy, &wanted.policy) {
+            self.skip_revocations(subject, &why, there);
         } else {
             self.tell(subject, Outcome::LeftOut, &why);
         }
     }
 
-    fn skip_revocations(&mut self, subject: String, why: &str, exported: &History) {
+    fn skip_revocations(&mut self, subject: String, why: &str, there: Times) {
         let mut note =
             format!("{why}. No revocation of its policy applies until you set the policy here");
-        if !exported.is_recorded {
+        if there.changed_ms == 0 {
             note.push_str(WITHOUT_TIMES);
         }
         self.require_action(subject, &note);
@@ -113,7 +116,8 @@ impl Plan {
 }
 
 /// Why a policy is not for the bucket here.
-fn unfit(bucket: &str, text: &str, found: &BucketRights) -> Option<String> {
+fn unfit(bucket: &str, source: &BucketRights, found: &BucketRights) -> Option<String> {
+    let text = &source.policy;
     if text.is_empty() {
         return None;
     }
@@ -124,6 +128,9 @@ fn unfit(bucket: &str, text: &str, found: &BucketRights) -> Option<String> {
         }
         Ok(policy) if policy.is_public() && !found.may_be_public => {
             "it is public: allow that here with PutPublicAccessBlock first"
+        }
+        Ok(policy) if policy.is_public() && !source.serves_public => {
+            "it is public, and the export does not show that the source bucket allows public access"
         }
         Ok(_) => return None,
     };

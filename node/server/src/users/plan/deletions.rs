@@ -9,6 +9,8 @@ pub(super) const DELETED_HERE: &str = "it was deleted here; --restore-deleted re
 
 const NAME_REUSED: &str = "it was deleted here, and a new user has its name; delete that user before you use --restore-deleted";
 
+const HAS_MEMBERS: &str = "it still has members here. Remove them with `vaultaire user groups` and import again, or set its policy with `vaultaire group policy` to keep the group";
+
 impl Plan {
     /// Plans the deletions, and returns what is left to compare of both sides.
     pub(super) fn deletions(&mut self, mut file: Rights, mut here: Rights) -> (Rights, Rights) {
@@ -46,8 +48,12 @@ impl Plan {
             let there = times(&file.history.groups, name);
             let is_deleted = supersedes(there, times(&here.history.groups, name));
 
-            let outcome =
-                if is_deleted && !keeps_members { Outcome::Deleted } else { Outcome::OnlyHere };
+            if is_deleted && keeps_members {
+                self.require_action(format!("deletion of group {name}"), HAS_MEMBERS);
+                continue;
+            }
+
+            let outcome = if is_deleted { Outcome::Deleted } else { Outcome::OnlyHere };
             self.change(
                 format!("group {name}"),
                 outcome,

@@ -1,23 +1,38 @@
 //! Groups, memberships and users' policies in an import: the later change wins. A file without
-//! change records replaces them, but does not undo their deletion.
+//! change records replaces them, but does not undo their deletion. An entry from before the source's
+//! upgrade has no time: it replaces no recorded change, and needs action if it would revoke something.
 
 use super::deletions::{DELETED_HERE, supersedes};
+use super::statements::Statements;
 use super::{Plan, Step, times};
 use crate::admin::import_users_response::Outcome;
 use crate::users::export::{Rights, Times};
 
-pub(super) const CHANGED_HERE: &str = "it was changed here later; --restore-deleted replaces it";
+const CHANGED_HERE: &str = "it was changed here later; --restore-deleted replaces it";
+
+const ORDER_UNKNOWN: &str = "it was changed here, and the export does not show whether its own, stricter setting is later. Set it again in the source cluster and export again, or import this cluster's export there";
 
 impl Plan {
+    /// Skips an entry of the file that has an earlier time than the one here, or no time.
+    pub(super) fn keep_local_change(&mut self, subject: String, there: Times, revokes: bool) {
+        if there.changed_ms == 0 && revokes {
+            self.require_action(subject, ORDER_UNKNOWN);
+        } else {
+            self.tell(subject, Outcome::LeftOut, CHANGED_HERE);
+        }
+    }
+
     /// Plans the deletions of grants, and takes out of the file what was superseded here.
     pub(super) fn reconcile_grants(&mut self, file: &mut Rights, here: &mut Rights) {
         for (name, wanted) in &mut file.users {
             let Some(found) = here.users.get_mut(name) else { continue };
 
             let there = times(&file.history.user_policies, name);
+            let revokes = revokes(&found.policy, &wanted.policy);
             self.reconcile_value(
                 format!("policy of user {name}"),
                 file.history.is_recorded,
+                revokes,
                 (&mut wanted.policy, there),
                 (&mut found.policy, times(&here.history.user_policies, name)),
                 Step::UserPolicy {
@@ -28,9 +43,11 @@ impl Plan {
             );
 
             let there = times(&file.history.memberships, name);
+            let leaves_group = found.groups.iter().any(|group| !wanted.groups.contains(group));
             self.reconcile_value(
                 format!("groups of user {name}"),
                 file.history.is_recorded,
+                leaves_group,
                 (&mut wanted.groups, there),
                 (&mut found.groups, times(&here.history.memberships, name)),
                 Step::UserGroups {
@@ -47,7 +64,7 @@ impl Plan {
             let is_outdated = file.history.is_recorded && local.changed_ms > there.changed_ms;
             match here.groups.get(&name) {
                 Some(found) if is_outdated && *found != wanted => {
-                    self.tell(format!("group {name}"), Outcome::LeftOut, CHANGED_HERE);
+                    self.keep_local_change(format!("group {name}"), there, revokes(found, &wanted));
                     file.groups.insert(name, found.clone());
                 }
                 None if supersedes(local, there) => self.leave_out_group(&name, file, here),
@@ -85,6 +102,7 @@ impl Plan {
         &mut self,
         subject: String,
         is_recorded: bool,
+        revokes: bool,
         (wanted, there): (&mut T, Times),
         (found, local): (&mut T, Times),
         deletion: Step,
@@ -101,9 +119,17 @@ impl Plan {
             }
             (false, false) if is_outdated && *wanted != *found => {
                 T::clone_from(wanted, found);
-                self.tell(subject, Outcome::LeftOut, CHANGED_HERE);
+                self.keep_local_change(subject, there, revokes);
             }
             _ => {}
         }
     }
+}
+
+/// Whether replacing a policy of this cluster with one of the file may take a permission away. Equal
+/// IDs in the two may stand for different users.
+pub(super) fn revokes(found: &str, wanted: &str) -> bool {
+    let old = Statements::parse(found);
+    let new = Statements::parse(wanted);
+    !old.is_within(&new) || old.uses_ids() && new.uses_ids()
 }

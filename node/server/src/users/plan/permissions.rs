@@ -102,6 +102,17 @@ impl Permissions<'_> {
             && other.denies_missing_in(self).next().is_none()
     }
 
+    /// Describes a statement with a condition on user IDs, with the next step. An Allow of a bucket
+    /// does not count, because such a bucket policy is never imported.
+    pub fn id_condition(&self) -> Option<String> {
+        let matters = |rule: &&Rule<'_>| rule.bucket().is_none() || rule.statement.is_deny();
+        let rule = self.0.iter().filter(matters).find(|rule| rule.statement.has_id_condition())?;
+        Some(format!(
+            "{} identifies users by ID, and IDs differ here. Use aws:username in the source cluster, and export again",
+            rule.describe()
+        ))
+    }
+
     /// Describes a Deny of the export that these permissions lack, with the next step.
     pub fn lost_deny(&self, exported: &Self) -> Option<String> {
         let lost = exported.denies_missing_in(self).next()?;

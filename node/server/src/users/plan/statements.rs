@@ -13,6 +13,9 @@ use vaultaire_proto::policy::{Decision, Facts, Policy, Principal, Request};
 /// The version of the policy language that has variables.
 const VERSION: &str = "2012-10-17";
 
+/// The condition keys whose values are IDs of users.
+pub const ID_KEYS: [&str; 3] = ["aws:userid", "aws:principalaccount", "s3:resourceaccount"];
+
 /// The statements of a policy that can affect a request.
 #[derive(Clone, Debug, Default)]
 pub struct Statements(Vec<Statement>);
@@ -58,6 +61,11 @@ impl Statements {
         common
     }
 
+    /// Whether it identifies a user by an ID. In another cluster, that ID may be a different user's.
+    pub fn uses_ids(&self) -> bool {
+        self.iter().any(|one| one.names_user_ids() || one.has_id_condition())
+    }
+
     /// The policy document. Empty: there are no statements.
     pub fn to_text(&self) -> String {
         if self.0.is_empty() {
@@ -95,6 +103,15 @@ impl Statement {
 
     pub fn names_user_ids(&self) -> bool {
         self.principals.as_ref().is_some_and(|policy| policy.numbers().next().is_some())
+    }
+
+    /// Whether a condition compares a user's ID with a number. Comparisons with variables are portable.
+    pub fn has_id_condition(&self) -> bool {
+        let operators = self.written.condition.iter().flat_map(|operators| &operators.0);
+        let mut keys = operators.flat_map(|(_, keys)| &keys.0);
+        keys.any(|(key, values)| {
+            ID_KEYS.contains(&key.to_ascii_lowercase().as_str()) && values.0.iter().any(is_number)
+        })
     }
 
     /// Whether the user is among its principals. If the user's id is unknown, a Deny by id may be.
@@ -146,6 +163,11 @@ impl fmt::Display for Statement {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&to_json(&self.written))
     }
+}
+
+fn is_number(value: &Value) -> bool {
+    let text = value.to_string();
+    !text.contains("${") && text.contains(|letter: char| letter.is_ascii_digit())
 }
 
 fn covers_pattern(wide: &str, narrow: &str) -> bool {

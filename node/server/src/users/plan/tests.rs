@@ -93,7 +93,11 @@ fn a_policy_that_would_mean_something_else_here_is_left_out() {
     }
     let mut open = with_bucket("ann", &Value::Null);
     open.buckets.get_mut("photos").unwrap().may_be_public = true;
-    assert_eq!(Plan::new(&with_bucket("ann", &json!("*")), &open).unwrap().steps.len(), 1);
+    let mut file = with_bucket("ann", &json!("*"));
+    assert!(order(&file, &open).is_empty(), "the source blocks public access");
+
+    file.buckets.get_mut("photos").unwrap().serves_public = true;
+    assert_eq!(order(&file, &open), ["policy of bucket photos"]);
 }
 
 #[test]
@@ -294,6 +298,7 @@ fn a_deny_by_user_id_withholds_only_from_that_user_until_it_is_added_here() {
     assert_eq!(needing_action(&Plan::new(&file, &here).unwrap()), ["policy of bucket photos"]);
 
     file.history.is_recorded = true;
+    file.history.bucket_policies.insert("photos".into(), changed_at(10));
     assert!(needing_action(&Plan::new(&file, &here).unwrap()).is_empty());
 }
 
@@ -413,9 +418,13 @@ fn no_revocation_that_may_be_the_later_change_is_skipped_without_action() {
     let skipped = [("ann", &by_number), ("eve", &for_cay), ("eve", &Value::Null)];
 
     // The time of a policy that was set before an upgrade is 0.
-    for (there_ms, here_ms, is_recorded, may_be_later) in
-        [(20, 10, true, true), (10, 20, true, false), (0, 0, true, true), (0, 20, false, true)]
-    {
+    for (there_ms, here_ms, is_recorded, may_be_later) in [
+        (20, 10, true, true),
+        (10, 20, true, false),
+        (0, 0, true, true),
+        (0, 20, true, true),
+        (0, 20, false, true),
+    ] {
         for (owner, principal) in skipped {
             let mut file = with_bucket_policy(principal, there_ms);
             file.history.is_recorded = is_recorded;
@@ -429,6 +438,70 @@ fn no_revocation_that_may_be_the_later_change_is_skipped_without_action() {
             assert_eq!(needing_action(&plan).len(), usize::from(is_revoked), "{plan:?}");
         }
     }
+}
+
+#[test]
+fn a_stricter_setting_from_before_the_upgrade_needs_action() {
+    let with_groups = |policy, group, group_policy: &str, changed_ms| {
+        let mut rights = with_grants(policy, group, changed_ms);
+        rights.history.is_recorded = true;
+        rights.history.groups.insert("staff".into(), changed_at(changed_ms));
+        rights.groups.insert(group.into(), String::new());
+        rights.groups.insert("staff".into(), group_policy.into());
+        rights
+    };
+    let here = with_groups(WRITE, "writers", WRITE, 20);
+
+    let plan = Plan::new(&with_groups(READ, "readers", READ, 0), &here).unwrap();
+    assert_eq!(needing_action(&plan), ["policy of user ann", "groups of user ann", "group staff"]);
+
+    let plan = Plan::new(&with_groups(READ, "readers", READ, 10), &here).unwrap();
+    assert!(needing_action(&plan).is_empty(), "{plan:?}");
+}
+
+fn with_id(mut rights: Rights, id: u64) -> Rights {
+    rights.users.entry("ann".into()).or_default().id = Some(id);
+    rights
+}
+
+#[test]
+fn equal_ids_in_two_clusters_hide_no_revocation() {
+    let file = with_id(with_bucket_policy(&json!({ "AWS": "17" }), 20), 17);
+
+    for principal in [json!({ "AWS": "17" }), json!({ "AWS": ["17"] })] {
+        let here = with_id(with_bucket_policy(&principal, 10), 18);
+        assert_eq!(needing_action(&Plan::new(&file, &here).unwrap()), ["policy of bucket photos"]);
+    }
+    assert!(Plan::new(&file, &file).unwrap().differences.is_empty());
+}
+
+#[test]
+fn a_condition_on_an_id_grants_nothing_where_ids_differ() {
+    for (value, is_portable) in [("000000000017", false), ("${s3:ResourceAccount}", true)] {
+        let condition = json!({ "StringEquals": { "aws:PrincipalAccount": value } });
+        let policy = json!({ "Version": "2012-10-17", "Statement": {
+            "Effect": "Allow", "Action": "s3:GetObject", "Resource": "*", "Condition": condition,
+        }});
+        let mut file = with_id(Rights::default(), 17);
+        file.users.get_mut("ann").unwrap().policy = policy.to_string();
+
+        let plan = Plan::new(&file, &with_id(Rights::default(), 18)).unwrap();
+
+        let grants = plan.steps.iter().any(|(_, step)| matches!(step, Step::UserPolicy { .. }));
+        assert_eq!(grants, is_portable, "{plan:?}");
+        assert_eq!(needing_action(&plan).is_empty(), is_portable, "{plan:?}");
+    }
+}
+
+#[test]
+fn a_deleted_group_that_keeps_members_needs_action() {
+    let mut here = with_grants("", "contractors", 10);
+    here.groups.insert("contractors".into(), READ.into());
+    let mut file = Rights::default();
+    file.history.groups.insert("contractors".into(), Times { deleted_ms: 20, ..Times::default() });
+
+    let plan = Plan::new(&file, &here).unwrap();
+    assert_eq!(needing_action(&plan), ["deletion of group contractors"]);
 }
 
 #[test]

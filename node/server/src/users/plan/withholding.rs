@@ -137,8 +137,12 @@ impl<'a> Check<'a> {
             without_deny: Vec::new(),
         };
 
+        let shares_ids = file.shares_ids_with(here);
         for user in after.users.keys() {
-            let lost_deny = check.lost_deny(user, &exported);
+            let is_exported = file.users.contains_key(user);
+            let id_condition =
+                exported.permissions(user).id_condition().filter(|_| is_exported && !shares_ids);
+            let lost_deny = id_condition.or_else(|| check.lost_deny(user, &exported));
             if lost_deny.is_some() && here.users.get(user).is_some_and(|own| !own.is_disabled) {
                 check.without_deny.push(user);
             }
