@@ -3,6 +3,7 @@
 
 pub mod backend;
 pub mod backends;
+pub mod backoff;
 pub mod config;
 pub mod conformance;
 pub mod envelope;
@@ -14,6 +15,7 @@ pub mod origin;
 pub mod pack;
 pub mod pipeline;
 pub mod probe;
+pub mod provider;
 pub mod region;
 pub mod registry;
 pub mod space;

@@ -29,9 +29,11 @@ use vaultaire_proto::row::replication;
 use vaultaire_proto::state::pass::AHEAD_MAX;
 use vaultaire_proto::{BucketId, Consistency, GroupId, LinkId, Operation};
 use vaultaire_router::reader::ObjectReader;
+use vaultaire_storage::backoff::Backoff;
 use vaultaire_storage::region::{Region, RegionError};
 
 use crate::regions::board::{Board, Job};
+use crate::regions::destination::Destinations;
 use crate::regions::pace::UNLIMITED;
 use crate::regions::transfer::Transfer;
 use crate::regions::transfer::foreign::WriteOrder;
@@ -56,7 +58,7 @@ const NOTE_MAX: Duration = Duration::from_secs(15);
 /// How long a remote is left alone that has not taken a note, doubled each time. A region that comes back
 /// waits for the next one.
 const REST_MIN: Duration = Duration::from_millis(500);
-const REST_MAX: Duration = Duration::from_secs(4);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(4));
 
 type LinkName = (BucketId, LinkId);
 
@@ -77,6 +79,7 @@ pub struct Shipment {
     boards: Mutex<BTreeMap<LinkName, (Board, Arc<Transfer>)>>,
     delivered: Notify,
     limit: Arc<Throttle>,
+    destinations: Destinations,
 }
 
 impl Shipment {
@@ -89,7 +92,8 @@ impl Shipment {
     ) -> Self {
         let (remote, boards, delivered) = (remote.to_owned(), Mutex::default(), Notify::new());
         let limit = Arc::new(Throttle::new(UNLIMITED));
-        Self { context, reader, shard, remote, region, boards, delivered, limit }
+        let destinations = Destinations::default();
+        Self { context, reader, shard, remote, region, boards, delivered, limit, destinations }
     }
 
     pub fn limited(self, limit: Arc<Throttle>) -> Self {
@@ -117,7 +121,7 @@ impl Shipment {
                 tracing::warn!(shard = %self.shard, remote = self.remote, %error, "the state of a remote was not recorded");
             }
             sleep(rest).await;
-            rest = (rest * 2).min(REST_MAX);
+            rest = BACKOFF.after(rest);
         }
     }
 
@@ -311,7 +315,14 @@ impl Shipment {
     async fn note(&self, occasion: Occasion) -> Result<bool, Error> {
         let mut deliveries = self.take_deliveries();
         let links = self.links().await?;
-        let (heard, buckets, taken) = self.exchange(&links, occasion).await?;
+        let (heard, mut buckets, taken) = self.exchange(&links, occasion).await?;
+        if let Some(store) = self.region.foreign() {
+            let here = (self.context.proposer.catalog(), self.shard);
+            for (progress, id) in links.links.iter().zip(&mut buckets) {
+                *id = self.destinations.id(here, store, &progress.link, *id).await?;
+            }
+        }
+
         let mut taken_from = BTreeMap::<u64, Vec<Taken>>::new();
         for row in taken {
             taken_from.entry(row.source).or_default().push(row);
