@@ -130,7 +130,7 @@ fn unfit(bucket: &str, source: &BucketRights, found: &BucketRights) -> Option<St
             "it is public: allow that here with PutPublicAccessBlock first"
         }
         Ok(policy) if policy.is_public() && !source.serves_public => {
-            "it is public, and the export does not show that the source bucket allows public access"
+            "it is public, and the export does not show that the source bucket allows public access: if you intend that, set it here with PutBucketPolicy"
         }
         Ok(_) => return None,
     };

@@ -10,7 +10,7 @@ use crate::users::export::{Rights, Times};
 
 const CHANGED_HERE: &str = "it was changed here later; --restore-deleted replaces it";
 
-const ORDER_UNKNOWN: &str = "it was changed here, and the export does not show whether its own, stricter setting is later. Set it again in the source cluster and export again, or import this cluster's export there";
+const ORDER_UNKNOWN: &str = "it was changed here, and the export does not show whether its own, stricter setting is later. Set the intended value in the source cluster, and export again";
 
 impl Plan {
     /// Skips an entry of the file that has an earlier time than the one here, or no time.
