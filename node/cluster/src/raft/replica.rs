@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError};
-use openraft::storage::RaftLogStorage;
+use openraft::storage::{RaftLogReader, RaftLogStorage};
 use openraft::{Config, EmptyNode, ServerState, SnapshotPolicy};
 use tokio_util::sync::CancellationToken;
 use vaultaire_proto::{CatalogError, GroupId, NodeId};
@@ -21,7 +21,7 @@ use super::proposer::Proposer;
 use super::snapshot_inbox::PartialSnapshot;
 use super::state_machine::StateMachine;
 use super::sync_batcher::SyncBatcher;
-use super::types::{LogId, Raft};
+use super::types::{LogId, Raft, Vote};
 use super::{agreement, clocks, codec, group_failure};
 use crate::error::Error;
 use crate::journal::Entry as Record;
@@ -152,6 +152,7 @@ impl Replica {
         if let Some(upto) = agreement::check(group, journal, &table)? {
             log.purge(codec::log_id(upto)).await.map_err(|error| engine(group, &error))?;
         }
+        skip_used_terms(&mut log, &table, node).await.map_err(|error| engine(group, &error))?;
         let kept_log = log.clone();
         let rows = StateMachine::new(Arc::clone(&table), log.clone(), Arc::clone(clock))?;
         let config = Arc::new(config(group)?);
@@ -404,6 +405,16 @@ impl Replica {
         self.closed.cancel();
         stopped.map_err(|error| engine(self.id, &error))
     }
+}
+
+/// A sole voter may start with a log that has lost its end, and with it the latest vote. The node must
+/// not be elected again in a term whose entries it has already applied.
+async fn skip_used_terms(log: &mut LogStore, table: &Table, node: NodeId) -> std::io::Result<()> {
+    let Some(applied) = table.applied() else { return Ok(()) };
+    if log.read_vote().await?.is_some_and(|vote| vote.leader_id.term < applied.term) {
+        log.save_vote(&Vote::new(applied.term, node.0)).await?;
+    }
+    Ok(())
 }
 
 fn config(group: GroupId) -> Result<Config, Error> {
