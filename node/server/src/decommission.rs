@@ -4,6 +4,7 @@
 pub mod retirement;
 pub mod losses;
 pub mod needed_sources;
+mod survivors;
 
 use std::sync::Arc;
 
