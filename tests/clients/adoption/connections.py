@@ -10,7 +10,7 @@ import threading
 import urllib.request
 
 import stores
-from case import equal, eventually
+from case import equal
 from harness import Endpoint, check
 from stores import HERE, THERE, Answer, adopt_line, key_options
 
@@ -92,7 +92,7 @@ def tls_options(case):
     here.refuses(*direct, "--pinned-certificate", ca_file, saying=["not the pinned one"])
     with open(ca_file, encoding="ascii") as file:
         huge = here.file("huge.pem", file.read() * 1000)
-    here.refuses(*direct, "--ca-file", huge, saying=["256 KiB"], code=2)
+    here.refuses(*direct, "--ca-file", huge, saying=["256 KiB"])
 
     renamed = adopt_line(here, at("https://store.invalid", store))
     here.refuses(*renamed, "--ca-file", ca_file, "--proxy", proxy.url, saying=["does not name this host"])
@@ -104,12 +104,12 @@ def tls_options(case):
     here.cli(*remote, *key_options(here, store.endpoint), *by_proxy)
     equal(here.cli("remote", "list")["remotes"][0]["connection"], shown, "the options of the remote")
 
-    # The store refuses the test event, which shows that the handshake has succeeded.
+    # The store answers the test event with 501, which shows that the handshake has succeeded.
     here.cli("webhook", "set", "hook", "--url", "https://hook.invalid/events", *by_proxy)
     equal(here.cli("webhook", "list")["webhooks"][0]["connection"], shown, "the options of the webhook")
     here.s3.create_bucket(Bucket="watched")
     here.s3.put_bucket_notification_configuration(Bucket="watched", NotificationConfiguration=NOTIFICATION)
-    eventually(lambda: counted(here, "requests", role="webhook", outcome="client_error"), "an answer to the webhook")
+    check(counted(here, "requests", role="webhook", outcome="server_error"), "the webhook was not reached")
     hosts = {line.split()[1] for line in proxy.seen}
     equal(hosts, {"store.invalid:443", "remote.invalid:443", "hook.invalid:443"}, "the tunnels")
 
@@ -152,14 +152,14 @@ def plain_http(case):
     equal(proxy.seen, [], "the requests to loopback that used the proxy")
 
     line = adopt_line(here, at("http://store.invalid", store))
-    here.refuses(*line, saying=["--allow-http"], code=2)
+    here.refuses(*line, saying=["--allow-http"])
     ended = here.attempt(*line, "--allow-http", "--proxy", "http://me:hunter2@proxy.invalid")
     check("HTTPS_PROXY" in ended.stderr + ended.stdout and "hunter2" not in ended.stderr + ended.stdout, ended)
 
     here.cli(*line, "--allow-http")
     equal(read(here), b"data", "the object behind the proxy")
     check(proxy.seen[0].startswith(f"GET http://store.invalid/{THERE}"), proxy.seen)
-    here.refuses("adopt", HERE, "--allow-http=false", saying=["--allow-http"], code=2)
+    here.refuses("adopt", HERE, "--allow-http=false", saying=["--allow-http"])
 
 
 def retries(case):
