@@ -408,7 +408,7 @@ def corrupt_survivor(case):
 
     here.cli("backend", "remove", "hot@2", "--lost", "--accept-loss", 1)
     (lost,) = (backend for backend in here.cli("backend", "list")["backends"] if backend["state"] == "lost")
-    equal(here.cli("backend", "losses", f"hot@2#{lost['id']}")["count"], 1, "the losses afterwards")
+    equal(here.cli("backend", "losses", lost["full_name"])["count"], 1, "the losses afterwards")
 
 
 def absent_destination(case):
