@@ -12,6 +12,7 @@ pub mod export;
 pub mod label;
 pub mod layer;
 pub mod origin;
+pub mod outbound;
 pub mod pack;
 pub mod pipeline;
 pub mod probe;
@@ -19,5 +20,3 @@ pub mod provider;
 pub mod region;
 pub mod registry;
 pub mod space;
-
-mod sigv4;

@@ -8,7 +8,7 @@ use http::header::ACCEPT_ENCODING;
 use http::{HeaderValue, Response};
 
 use super::refusal::OriginError;
-use super::{AnswerBody, OriginClient, OriginRequest};
+use super::{AnswerBody, Effort, OriginClient, OriginRequest};
 use crate::provider::Support;
 
 impl OriginClient {
@@ -16,6 +16,7 @@ impl OriginClient {
     pub(super) async fn exchange_stored(
         &self,
         request: OriginRequest<'_>,
+        effort: Effort,
     ) -> Result<Response<AnswerBody>, OriginError> {
         let reads_object = reads_object(&request);
         let may_repeat = reads_object && self.profile.identified().is_none();
@@ -28,12 +29,13 @@ impl OriginClient {
         });
 
         let accepts_gzip = reads_object && self.decompresses();
-        let answer = self.exchange(if accepts_gzip { with_gzip(request) } else { request }).await?;
+        let answer =
+            self.exchange(if accepts_gzip { with_gzip(request) } else { request }, effort).await?;
         self.profile.observe(answer.status(), answer.headers());
 
         match repeat.filter(|_| self.decompresses()) {
             // Boxed, so that other requests do not carry its size.
-            Some(repeat) => Box::pin(self.exchange(with_gzip(repeat))).await,
+            Some(repeat) => Box::pin(self.exchange(with_gzip(repeat), effort)).await,
             None => Ok(answer),
         }
     }

@@ -34,7 +34,7 @@ async fn open_with(
     claim: impl Into<Claim>,
     config: &S3Config,
 ) -> Result<Cloud, Error> {
-    let http = Http { store: fake.http(), credentials: fake.http() };
+    let http = Http { store: fake.http(), credentials: fake.http(), machine: fake.http() };
     let clients = amazon::clients("warm", config, http)?;
     let budget = Arc::new(Budget::of(64 * MIB));
     Cloud::open(claim.into(), BackendKind::S3, config.store(), clients, budget).await
@@ -321,6 +321,25 @@ async fn unfinished_uploads_of_a_prefix_are_aborted_and_no_others() {
     assert_eq!(cloud.abort_unfinished("w/c/1/1/1/7/").await.unwrap(), 0);
     let left: Vec<String> = fake.uploads.lock().values().map(|(key, _)| key.clone()).collect();
     assert_eq!(left, ["p/w/c/1/1/1/77/1", "q/w/c/1/1/1/7/1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_survives_a_lost_response_and_never_claims_another_blob() {
+    let fake = Arc::new(FakeEndpoint::default());
+    let cloud = fresh(&fake).await;
+    let body = |bytes: &'static [u8]| one_chunk_stream(Bytes::from_static(bytes));
+
+    fake.loses_response.store(true, Ordering::SeqCst);
+    put(&cloud, "executed", body(b"x")).await.unwrap();
+    fake.loses_response.store(true, Ordering::SeqCst);
+    put(&cloud, "parts", counted(20 * MIB, &fake, &Arc::default(), &Arc::default())).await.unwrap();
+    *fake.refusals.lock() = vec![(500, "InternalError"); 2];
+    put(&cloud, "refused", body(b"x")).await.unwrap();
+    assert_eq!(fake.objects.lock()["p/refused"], "x");
+
+    *fake.refusals.lock() = vec![(500, "InternalError")];
+    assert_eq!(put(&cloud, "executed", body(b"y")).await.unwrap_err().class(), Class::Unknown);
+    assert_eq!(fake.objects.lock()["p/executed"], "x");
 }
 
 /// Lets an operation fail under status 200, more often than it is retried.

@@ -2,25 +2,28 @@
 //! body fails or the caller goes away, the upload is not completed, and its parts are aborted.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{
-    MultipartUpload, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload,
+    MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions,
+    PutPayload,
 };
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tracing::{info, warn};
 use vaultaire_proto::BackendKey;
 
 use super::Cloud;
 use super::budget::{Budget, Reservation};
 use super::classify::{BODY_TIMEOUT, Effect};
-use super::client::Client;
+use super::client::{Client, UPLOAD_RETRIES};
 use super::observe::{Failure, watch};
 use super::parts::{Part, PartCutter};
-use crate::backend::{BlobAttributes, ByteStream, ExpectedLength, StoredBlob};
+use crate::backend::{Backend, BlobAttributes, ByteStream, ExpectedLength, StoredBlob};
 use crate::error::Error;
+use crate::outbound::failure::Verdict;
+use crate::outbound::retry::{Idempotency, RetryPolicy};
 use crate::pipeline::checksum::crc64nvme_of;
 
 /// Bodies up to this size are one request, larger ones have parts of at least this size. Some
@@ -32,10 +35,6 @@ const PARTS_MAX: u64 = 10_000;
 
 /// How many parts of one body are sent at once. `budget.rs` limits all bodies together.
 const PARTS_IN_FLIGHT_MAX: usize = 2;
-
-/// How often the same body is sent to an endpoint that says it is too busy.
-const BUSY_ATTEMPTS_MAX: u32 = 4;
-const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Writes a body under a key that was never used.
 pub async fn put(
@@ -141,35 +140,62 @@ impl WholeBody {
         let options = PutOptions { mode, attributes, ..PutOptions::default() };
         client.put_opts(&self.path, self.payload.clone(), options).await.map(drop)
     }
+
+    /// Whether the blob at the key is known to have exactly these bytes.
+    async fn is_stored(&self, cloud: &Cloud) -> bool {
+        let read = async {
+            let found = cloud.clients.store.get(&self.path).await?;
+            if found.meta.size != self.payload.content_length() as u64 {
+                return Ok(false);
+            }
+            Ok(found.bytes().await?.iter().eq(self.payload.iter().flatten()))
+        };
+        watch(read).await.unwrap_or(false)
+    }
 }
 
 /// Puts a body on the condition that its key is free. Returns false if the endpoint knows no
 /// conditions, as Backblaze B2.
+///
+/// The library cannot retry this request, because after a lost response the retry would meet the first
+/// attempt's blob and report a conflict. Here such a blob is recognized by its bytes.
 async fn put_if_free(cloud: &Cloud, key: &BackendKey, body: &WholeBody) -> Result<bool, Error> {
-    let mut attempt = 0;
+    let began = Instant::now();
+    let mut retries = UPLOAD_RETRIES.begin(Idempotency::Idempotent);
+    let mut may_be_stored = false;
     loop {
         let put = watch(body.put(&*cloud.clients.unrepeated, PutMode::Create)).await;
-        let Err(failure) = put else { return Ok(true) };
-        attempt += 1;
-        match (failure.seen.status, failure.seen.code.as_deref()) {
-            (Some(501), _) => {
-                if cloud.conditional_put.swap(false, Ordering::Relaxed) {
-                    info!(
-                        backend = cloud.name,
-                        "the endpoint has no conditional writes, so keys are looked up before each"
-                    );
-                }
-                return Ok(false);
+        let Err(mut failure) = put else { return Ok(true) };
+        let seen = &failure.seen;
+        if seen.status == Some(501) {
+            if cloud.conditional_put.swap(false, Ordering::Relaxed) {
+                info!(
+                    backend = cloud.name,
+                    "the endpoint has no conditional writes, so keys are looked up before each"
+                );
             }
-            (Some(409 | 429 | 503), _) | (Some(400), Some(BODY_TIMEOUT))
-                if attempt < BUSY_ATTEMPTS_MAX =>
-            {
-                // Another writer may be the reason, and then waiting does not help.
-                cloud.ensure_free(key).await?;
-                tokio::time::sleep(BUSY_PAUSE * 2_u32.pow(attempt)).await;
-            }
-            _ => return Err(cloud.subject("put", key, Effect::Write).classify(failure)),
+            return Ok(false);
         }
+
+        let is_busy = matches!(
+            (seen.status, seen.code.as_deref()),
+            (Some(409 | 429 | 503), _) | (Some(400), Some(BODY_TIMEOUT))
+        );
+        // After a long silence, the caller should turn to another backend.
+        let is_lost = seen.may_have_acted && began.elapsed() < RetryPolicy::BACKEND.window;
+        may_be_stored |= seen.may_have_acted;
+        failure.seen.may_have_acted = may_be_stored;
+
+        if (is_busy || is_lost) && retries.wait(Verdict::MaybeExecuted).await {
+            // Another writer may be the reason, and then another attempt does not help.
+            match cloud.ensure_free(key).await {
+                Ok(()) => continue,
+                Err(error) if !may_be_stored => return Err(error),
+                Err(Error::AlreadyExists { .. }) if body.is_stored(cloud).await => return Ok(true),
+                Err(_) => {}
+            }
+        }
+        return Err(cloud.subject("put", key, Effect::Write).classify(failure));
     }
 }
 
@@ -238,12 +264,27 @@ async fn send_parts(
     }
     length.check(parts.received_bytes)?;
     let upload = unfinished.upload.as_mut().ok_or(Error::Stopped { operation: "put" })?;
-    let completed = watch(upload.complete()).await;
-    completed.map_err(|failure| {
-        cloud.subject("complete the upload", key, Effect::Write).classify(failure)
-    })?;
+    if let Err(failure) = watch(upload.complete()).await
+        && !was_completed(cloud, key, &failure, parts.received_bytes).await
+    {
+        return Err(cloud.subject("complete the upload", key, Effect::Write).classify(failure));
+    }
     unfinished.upload = None;
     Ok(StoredBlob { size_bytes: parts.received_bytes })
+}
+
+/// After a lost response, the retry of a completion finds its upload gone. The key was free when the
+/// upload began, so a blob of the same size is this one.
+async fn was_completed(
+    cloud: &Cloud,
+    key: &BackendKey,
+    failure: &Failure,
+    size_bytes: u64,
+) -> bool {
+    let is_gone = failure.seen.code.as_deref() == Some("NoSuchUpload");
+    is_gone
+        && failure.seen.may_have_acted
+        && cloud.head(key).await.is_ok_and(|found| found.size_bytes == size_bytes)
 }
 
 /// Waits until a part fails, or for ever if none does.
