@@ -391,24 +391,27 @@ def corrupt_after_move(case):
 
 
 def corrupt_survivor(case):
-    """An unmounted disk holds the last intact copy of an object, because the copy on the other node is corrupt."""
+    """An unmounted disk holds the last intact copies of objects whose other copies are corrupt or unreadable."""
     here = case.region("here", count=2)
     folder = pathlib.Path(here.folder)
     here.cli("bucket", "copies", BUCKET, 2)
-    for key in ("first", "second"):
+    for key in ("first", "second", "third"):
         put(here, key, os.urandom(LARGE_BYTES))
 
     here.kill()
-    flip_bit(next(folder.glob("disk-1/blobs/w/**/@*")))
+    corrupt, unreadable, _ = folder.glob("disk-1/blobs/w/**/@*")
+    flip_bit(corrupt)
+    unreadable.unlink()
+    unreadable.symlink_to(unreadable)
     (folder / "disk-2").rename(folder / "unmounted")
     here.start()
 
-    equal(here.cli("backend", "losses", "hot@2")["count"], 1, "the losses")
-    here.refuses("backend", "remove", "hot@2", "--lost", saying=["--accept-loss 1", "corrupt or missing"])
+    equal(here.cli("backend", "losses", "hot@2")["count"], 2, "the losses")
+    here.refuses("backend", "remove", "hot@2", "--lost", saying=["--accept-loss 2", "corrupt, missing or unreadable"])
 
-    here.cli("backend", "remove", "hot@2", "--lost", "--accept-loss", 1)
+    here.cli("backend", "remove", "hot@2", "--lost", "--accept-loss", 2)
     (lost,) = (backend for backend in here.cli("backend", "list")["backends"] if backend["state"] == "lost")
-    equal(here.cli("backend", "losses", lost["full_name"])["count"], 1, "the losses afterwards")
+    equal(here.cli("backend", "losses", lost["full_name"])["count"], 2, "the losses afterwards")
 
 
 def absent_destination(case):

@@ -45,8 +45,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 const SOURCE_MAY_EXIST: &str = "the source of a recent move may still exist, and repair uses it once the backend is removed with --lost";
 
-const OTHER_COPIES_ARE_BAD: &str =
-    "the other copies are corrupt or missing, so this backend may hold the last intact one";
+const OTHER_COPIES_ARE_BAD: &str = "the other copies are corrupt, missing or unreadable, so this backend may hold the last intact one";
 
 const NEW_COPY_IS_BAD: &str = "the new copy is corrupt, missing or unreachable, and repair can still use the one on this backend";
 
@@ -65,7 +64,9 @@ async fn list(
     let backend = row.id;
     let sources = NeededSources::on(ctx, row).await?.listed;
     let cluster = ctx.proposer.catalog().cluster().cluster;
-    let survivors = SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, row.state.is_gone());
+    let answering = answering(ctx).await;
+    let survivors =
+        SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, answering, row.state.is_gone());
 
     let (proposer, holders) = (ctx.proposer.clone(), Holders::new(Arc::clone(&ctx.regions)));
     Ok(streams::start(&ctx.stop, LOSSES_MAX, move |sender| async move {
@@ -165,7 +166,8 @@ pub async fn only_copies(
     let rows = queries::backends(proposer.catalog(), FRESH).await?;
     let (mut elsewhere, holders) = (BTreeSet::new(), Holders::new(Arc::clone(&ctx.regions)));
     let cluster = proposer.catalog().cluster().cluster;
-    let survivors = SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, false);
+    let survivors =
+        SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, answering.clone(), false);
     for backend in going {
         for shard in proposer.shards() {
             let mut scan = SoleCopyScan::new(proposer, shard, *backend).await?;
