@@ -44,11 +44,17 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
     let changed = context.position_number();
     match change {
         UserRulesChange::UserPolicy { user, policy } => {
+            if !policy.is_empty() && *policy == of(context.tables, *user).policy {
+                note_repetition(context, *user, Entity::UserPolicy)?;
+            }
             let policy = policy.clone();
             set_grants(context, *user, |former| UserRules { policy, ..former })?;
         }
         UserRulesChange::UserGroups { user, groups } => {
             check_groups(context.tables, groups)?;
+            if !groups.is_empty() && *groups == of(context.tables, *user).groups {
+                note_repetition(context, *user, Entity::UserGroups)?;
+            }
             let groups = groups.clone();
             set_grants(context, *user, |former| UserRules { groups, ..former })?;
         }
@@ -76,6 +82,17 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
         }
     }
     Ok(Response::Done)
+}
+
+/// Setting the same value again makes it the later change, which wins over that of another region.
+fn note_repetition(
+    context: &mut Context<'_>,
+    id: UserId,
+    entity: fn(String) -> Entity,
+) -> Result<(), Rejection> {
+    let name = user::get(context.tables, id)?.name;
+    revision::note(context, entity(name), Event::Changed);
+    Ok(())
 }
 
 pub(crate) fn check_groups(reader: &dyn Reader, groups: &[String]) -> Result<(), Rejection> {
@@ -133,10 +150,27 @@ pub(crate) fn put(
 mod tests {
     use super::*;
     use crate::command::Operation;
+    use crate::command::level::COMMAND_LEVEL;
     use crate::state::tests::control::Control;
 
     fn changed(control: &Control) -> u64 {
         access_key(&control.tables, "AK").unwrap().policies_changed
+    }
+
+    #[test]
+    fn setting_the_same_policy_again_is_a_later_change() {
+        let mut control = Control::new();
+        control.run(Operation::RaiseKinds { kinds: COMMAND_LEVEL });
+        let created = control.run(Operation::CreateUser { name: "ann".to_owned() });
+        let Response::User(User { id: user, .. }) = created else { panic!("{created:?}") };
+
+        let [first, second] = [(); 2].map(|()| {
+            let change = UserRulesChange::UserPolicy { user, policy: "a".to_owned() };
+            control.run(Operation::ChangeUserRules(change));
+            let entity = Entity::UserPolicy("ann".to_owned());
+            revision::record(&control.tables, &entity).unwrap().changed
+        });
+        assert!(first < second);
     }
 
     #[test]

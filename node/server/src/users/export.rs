@@ -300,8 +300,12 @@ impl Rights {
         Ok(rights)
     }
 
-    /// Whether each of its users has the same ID in the other cluster, as after a restore from a backup.
+    /// Whether each of its users has the same ID in the other cluster, as in the cluster's own export.
     pub fn shares_ids_with(&self, other: &Self) -> bool {
+        if !self.cluster_id.is_empty() && self.cluster_id == other.cluster_id {
+            return true;
+        }
+
         let id_there = |name| other.users.get(name).and_then(|user| user.id);
         let has_same_ids =
             self.users.iter().all(|(name, user)| user.id.is_some() && user.id == id_there(name));

@@ -26,6 +26,7 @@ use vaultaire_proto::row::CorsRule;
 use vaultaire_proto::row::identity::KeyLimits;
 use vaultaire_proto::row::quota::Quota;
 
+use self::statements::Statements;
 use crate::admin::import_users_response::{Difference, Outcome};
 use crate::config::settings::is_well_known;
 use crate::users::export::{Account, BucketRights, Limits, Rights, Times, UserRights, is_local};
@@ -33,6 +34,8 @@ use crate::users::lifecycle::names_user;
 
 /// How many conflicts a refusal names.
 const CONFLICTS_NAMED_MAX: usize = 10;
+
+const KEY_USES_IDS: &str = "its policy identifies users by ID, and IDs differ here. In the source cluster, replace the key with one whose policy names users and buckets, and export again";
 
 #[derive(Debug, Default)]
 pub struct Plan {
@@ -286,10 +289,16 @@ impl Plan {
     }
 
     fn keys(&mut self, file: &Rights, here: &Rights) {
+        let shares_ids = file.shares_ids_with(here);
         for (access_key, key) in &file.keys {
             let subject = format!("access key {access_key}");
             let there = times(&file.history.keys, access_key);
             let found = here.keys.get(access_key);
+
+            if found.is_none() && !shares_ids && Statements::parse(&key.policy).uses_ids() {
+                self.require_action(subject, KEY_USES_IDS);
+                continue;
+            }
 
             if found.is_none() {
                 let secret_key = Secret::new(&key.secret_key);

@@ -494,6 +494,22 @@ fn a_condition_on_an_id_grants_nothing_where_ids_differ() {
 }
 
 #[test]
+fn a_key_whose_policy_uses_an_id_is_imported_only_into_its_own_cluster() {
+    let condition = json!({ "StringNotEquals": { "s3:ResourceAccount": "000000000017" } });
+    let deny = json!({ "Effect": "Deny", "Action": "*", "Resource": "*", "Condition": condition });
+    let mut file = with_id(with_key("ANN", "ann", "a secret"), 17);
+    file.keys.get_mut("ANN").unwrap().policy = json!({ "Statement": deny }).to_string();
+    file.cluster_id = "home".into();
+
+    let elsewhere = Plan::new(&file, &Rights::default()).unwrap();
+    assert_eq!(needing_action(&elsewhere), ["access key ANN"]);
+    assert_eq!(order(&file, &Rights::default()), ["user ann"]);
+
+    let home = Rights { cluster_id: "home".into(), ..Rights::default() };
+    assert_eq!(order(&file, &home), ["user ann", "access key ANN"]);
+}
+
+#[test]
 fn a_deleted_group_that_keeps_members_needs_action() {
     let mut here = with_grants("", "contractors", 10);
     here.groups.insert("contractors".into(), READ.into());
