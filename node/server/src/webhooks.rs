@@ -19,7 +19,7 @@ use crate::admin::{
 };
 use crate::grpc::control::ControlPlane;
 use crate::grpc::handler::{Effect, reads};
-use crate::{handlers, outbox};
+use crate::{handlers, outbox, outside};
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -62,6 +62,7 @@ async fn list(
         }
         let (Outbox { waiting, lost }, since) = outbox::backlog(&ctx.proposer, &row.name).await?;
         webhooks.push(admin::Webhook {
+            endpoint: outside::options::shown(&row.authority, row.endpoint),
             name: row.name,
             url: row.url,
             has_token: !row.sealed_token.is_empty(),
@@ -77,7 +78,7 @@ async fn put(
     ctx: &WebhooksContext,
     request: PutWebhookRequest,
 ) -> Result<PutWebhookResponse, Error> {
-    let PutWebhookRequest { name, url, token } = request;
+    let PutWebhookRequest { name, url, token, authority, endpoint } = request;
     outbox::check_name("webhook", &name)?;
     let is_web = |url: &reqwest::Url| ["http", "https"].contains(&url.scheme()) && url.has_host();
     if url.len() > URL_LEN_MAX || !reqwest::Url::parse(&url).as_ref().is_ok_and(is_web) {
@@ -88,12 +89,21 @@ async fn put(
     if token.contains(|letter: char| !letter.is_ascii_graphic()) {
         return Err(Error::Usage("the token may hold visible ASCII characters only".to_owned()));
     }
+    let endpoint = outside::options::checked(&authority, endpoint)?;
     let sealed_token = match token.as_str() {
         "" => Vec::new(),
         token => ctx.sealer.seal_webhook_token(&name, &Secret::new(token)),
     };
     let subject = format!("webhook {name}");
-    let webhook = Webhook { name, url, sealed_token, created: TimeMs(0), database: None };
+    let webhook = Webhook {
+        name,
+        url,
+        sealed_token,
+        created: TimeMs(0),
+        database: None,
+        authority,
+        endpoint,
+    };
     ctx.control.propose(&subject, Operation::PutWebhook(webhook)).await?;
     Ok(PutWebhookResponse {})
 }

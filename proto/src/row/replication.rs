@@ -3,6 +3,7 @@
 
 use crate::id::{BucketId, ClusterId, GroupId, LinkId};
 use crate::name::{BucketName, ObjectKey};
+use crate::row::endpoint::EndpointOptions;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::time::TimeMs;
 
@@ -24,6 +25,14 @@ pub struct Remote {
     /// without tags.
     pub omits_encryption: bool,
     pub omits_tags: bool,
+    pub endpoint: EndpointOptions,
+}
+
+impl Remote {
+    /// Whether each node signs with the credentials that AWS's own tools would find.
+    pub fn uses_credential_chain(&self) -> bool {
+        self.foreign_region.is_some() && self.access_key.is_empty()
+    }
 }
 
 /// The replication configuration of a bucket.

@@ -390,6 +390,30 @@ def corrupt_after_move(case):
     site.check_identical()
 
 
+def corrupt_survivor(case):
+    """An unmounted disk holds the last intact copies of objects whose other copies are corrupt or unreadable."""
+    here = case.region("here", count=2)
+    folder = pathlib.Path(here.folder)
+    here.cli("bucket", "copies", BUCKET, 2)
+    for key in ("first", "second", "third"):
+        put(here, key, os.urandom(LARGE_BYTES))
+
+    here.kill()
+    corrupt, unreadable, _ = folder.glob("disk-1/blobs/w/**/@*")
+    flip_bit(corrupt)
+    unreadable.unlink()
+    unreadable.symlink_to(unreadable)
+    (folder / "disk-2").rename(folder / "unmounted")
+    here.start()
+
+    equal(here.cli("backend", "losses", "hot@2")["count"], 2, "the losses")
+    here.refuses("backend", "remove", "hot@2", "--lost", saying=["--accept-loss 2", "corrupt, missing or unreadable"])
+
+    here.cli("backend", "remove", "hot@2", "--lost", "--accept-loss", 2)
+    (lost,) = (backend for backend in here.cli("backend", "list")["backends"] if backend["state"] == "lost")
+    equal(here.cli("backend", "losses", lost["full_name"])["count"], 2, "the losses afterwards")
+
+
 def absent_destination(case):
     """A disk is not given up while it holds the source of an object whose new disk is absent."""
     site = Site(case)
