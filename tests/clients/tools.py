@@ -19,6 +19,7 @@ INSTALL_TIMEOUT_S = 900
 # Builds of conda-forge. Debian has none of them.
 OPENTOFU, AWS_PROVIDER = "opentofu=1.11.5", "terraform-provider-aws=6.46.0"
 MINIO = "minio-server=2025.01.20.14.49.07"
+SEAWEEDFS = "seaweedfs=4.18"
 VAULT, MC = "vault=2.0.1", "minio-client=2025.08.13.08.35.41"
 ACTIONLINT = "actionlint=1.7.12"
 COMPOSE = "docker-compose=5.5.1"
@@ -227,6 +228,11 @@ def vault_and_mc(fallback_dir):
 def minio(fallback_dir):
     """The folder of MinIO's server."""
     return from_conda_forge(fallback_dir, "minio", MINIO)
+
+
+def seaweedfs(fallback_dir):
+    """The folder of SeaweedFS."""
+    return from_conda_forge(fallback_dir, "weed", SEAWEEDFS)
 
 
 def actionlint(fallback_dir):

@@ -41,6 +41,13 @@ def test_integrity(job, case):
     run_case(job, "clients-python", "integrity", case)
 
 
+@cases("stores")
+def test_stores(job, case):
+    for tool in ("minio", "seaweedfs", "node-modules"):
+        job.tool(tool)
+    run_case(job, "stores-python", "stores", case)
+
+
 @cases("regions")
 def test_regions(job, case):
     if case == "terraform":

@@ -23,7 +23,6 @@ import tools as installer
 # The release that matches the s3s version of the router.
 S3S_FS = "0.14.1"
 MINIO = "minio-server=2025.01.20.14.49.07"
-SEAWEEDFS = "seaweedfs=4.18"
 ENCRYPTION = b"""<ServerSideEncryptionConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Rule><ApplyServerSideEncryptionByDefault>
 <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"""
 READY_MAX_S = 60
@@ -229,7 +228,7 @@ class SeaweedFs(Server):
         self.address = f"127.0.0.1:{self.ports['s3.port']}"
 
     def start(self):
-        binary = os.path.join(installer.from_conda_forge(self.folder, "weed", SEAWEEDFS), "bin", "weed")
+        binary = os.path.join(installer.seaweedfs(self.folder), "bin", "weed")
         options = {**self.ports, "s3.port.iceberg": 0, "dir": self.folder, "ip": "127.0.0.1", "ip.bind": "127.0.0.1", "volume.max": 100}
         command = [binary, "-logtostderr", "server", "-s3", *(f"-{name}={value}" for name, value in options.items())]
         keys = {"AWS_ACCESS_KEY_ID": self.access_key, "AWS_SECRET_ACCESS_KEY": self.secret_key}

@@ -1,7 +1,9 @@
 """The stores that buckets are adopted from, a witness in front of one, and requests that no SDK would send."""
 
+import contextlib
 import http.client
 import http.server
+import os
 import posixpath
 import subprocess
 import sys
@@ -14,8 +16,8 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from case import client
-from cluster import REGION
+from case import client, eventually
+from cluster import ACCESS_KEY, REGION, SECRET_KEY, free_port
 from harness import Endpoint, check
 
 # The name of the bucket at its store, and here.
@@ -46,6 +48,41 @@ def moto(case):
     store = types.SimpleNamespace(endpoint=endpoint, s3=client(endpoint))
     store.s3.create_bucket(Bucket=THERE)
     return store
+
+
+def minio(case, certificates=None, **variables):
+    """MinIO without buckets. It serves HTTPS if `certificates` names a folder with `public.crt` and `private.key`."""
+    address = f"127.0.0.1:{free_port()}"
+    variables |= {
+        "HOME": case.folder,
+        "MINIO_ROOT_USER": ACCESS_KEY,
+        "MINIO_ROOT_PASSWORD": SECRET_KEY,
+        "MINIO_BROWSER": "off",
+        "MINIO_UPDATE": "off",
+        "MINIO_CALLHOME_ENABLE": "off",
+    }
+    line = [case.args.minio, "server", "--quiet", "--address", address, os.path.join(case.folder, "minio")]
+    endpoint = Endpoint(f"http://{address}", ACCESS_KEY, SECRET_KEY)
+    if certificates:
+        line += ["--certs-dir", certificates]
+        endpoint = Endpoint(f"https://{address}", ACCESS_KEY, SECRET_KEY, os.path.join(certificates, "public.crt"))
+
+    with open(os.path.join(case.folder, "minio.log"), "w") as log:
+        process = subprocess.Popen(line, env=variables, stdout=log, stderr=log)
+    case.callback(process.wait)
+    case.callback(process.kill)
+    return when_ready(endpoint, "MinIO")
+
+
+def when_ready(endpoint, name):
+    s3 = client(endpoint)
+
+    def is_ready():
+        with contextlib.suppress(Exception):
+            return s3.list_buckets()
+
+    eventually(is_ready, name)
+    return types.SimpleNamespace(endpoint=endpoint, s3=s3)
 
 
 def first_user(region):
@@ -118,30 +155,45 @@ class Witness:
                 if len(body) < length:
                     return
                 key = urllib.parse.unquote(path[1:].partition("/")[2])
-                witness.before(self.command, key, query)
-                witness.seen.append((self.command, urllib.parse.unquote(path), urllib.parse.parse_qs(query, True), self.headers, body))
-                answer = witness.outage or witness.documents.get(query) or exchange(store.endpoint.host, self.command, path + mark + query, dict(self.headers), body)
-                witness.after(self.command, key, query)
-                self.send_response_only(answer.status)
-                for name, value in answer.headers.items():
-                    if name not in ("transfer-encoding", "connection"):
-                        self.send_header(name, value)
-                self.send_header("connection", "close")
-                self.end_headers()
-                self.wfile.write(answer.body)
+
+                def forward():
+                    witness.before(self.command, key, query)
+                    witness.seen.append((self.command, urllib.parse.unquote(path), urllib.parse.parse_qs(query, True), self.headers, body))
+                    answer = witness.outage or witness.documents.get(query) or exchange(store.endpoint.host, self.command, path + mark + query, dict(self.headers), body)
+                    witness.after(self.command, key, query)
+                    return answer
+
+                witness.serve(self, forward)
 
             do_HEAD = do_PUT = do_POST = do_DELETE = do_GET
 
-        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler, bind_and_activate=False)
-        server.request_queue_size = 128
-        # Nodes are killed in the middle of requests.
-        server.handle_error = lambda *_: None
-        server.server_bind()
-        server.server_activate()
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        case.callback(server.server_close)
-        case.callback(server.shutdown)
-        self.endpoint = Endpoint(f"http://127.0.0.1:{server.server_port}", store.endpoint.access_key, store.endpoint.secret_key)
+        self.endpoint = Endpoint(serve_in_background(case, Handler), store.endpoint.access_key, store.endpoint.secret_key)
+
+    def serve(self, request, forward):
+        """Responds to a request. `forward` sends the request to the store, and returns the store's answer."""
+        answer = forward()
+        request.wfile.write(head_of(answer) + answer.body)
+
+
+def serve_in_background(case, handler):
+    """Serves HTTP on loopback until the case ends. Returns the URL."""
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler, bind_and_activate=False)
+    server.request_queue_size = 128
+    # Nodes are killed in the middle of requests.
+    server.handle_error = lambda *_: None
+    server.server_bind()
+    server.server_activate()
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    case.callback(server.server_close)
+    case.callback(server.shutdown)
+    return f"http://127.0.0.1:{server.server_port}"
+
+
+def head_of(answer):
+    """The status line and the headers of a response after which the connection closes."""
+    headers = {name: value for name, value in answer.headers.items() if name != "transfer-encoding"} | {"connection": "close"}
+    lines = [f"HTTP/1.0 {answer.status} {http.client.responses.get(answer.status, '')}", *(f"{name}: {value}" for name, value in headers.items())]
+    return "\r\n".join([*lines, "", ""]).encode("latin-1")
 
 
 def contents(s3, bucket):

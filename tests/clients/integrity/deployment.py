@@ -1,21 +1,18 @@
 """Two nodes with three tiers of disks, MinIO and Vault. The second node reaches MinIO through the first."""
 
 import contextlib
-import os
 import pathlib
 import shutil
-import subprocess
 import urllib.parse
 
 import estate
 import matrix
 from case import client, each, eventually
-from cluster import ACCESS_KEY, SECRET_KEY, free_port
-from harness import Endpoint
+from cluster import ACCESS_KEY
 from link import Link
 from matrix import JOURNEYS, MIGRATED, PACKED, SINGLE
 from named import Vault
-from stores import THERE, adopt_line
+from stores import THERE, adopt_line, minio
 
 DISKS = """
 [gc]
@@ -174,27 +171,7 @@ class Deployment:
 
 
 def start_minio(case):
-    address = f"127.0.0.1:{free_port()}"
-    variables = {
-        "HOME": case.folder,
-        "MINIO_ROOT_USER": ACCESS_KEY,
-        "MINIO_ROOT_PASSWORD": SECRET_KEY,
-        "MINIO_BROWSER": "off",
-        "MINIO_UPDATE": "off",
-    }
-    line = [case.args.minio, "server", "--quiet", "--address", address, os.path.join(case.folder, "minio")]
-    process = subprocess.Popen(line, env=variables, stdout=subprocess.DEVNULL)
-    case.callback(process.wait)
-    case.callback(process.kill)
-
-    endpoint = Endpoint(f"http://{address}", ACCESS_KEY, SECRET_KEY)
-    s3 = client(endpoint)
-
-    def is_ready():
-        with contextlib.suppress(Exception):
-            return s3.list_buckets()
-
-    eventually(is_ready, "MinIO")
+    store = minio(case)
     for bucket in ("blobs", THERE):
-        s3.create_bucket(Bucket=bucket)
-    return endpoint
+        store.s3.create_bucket(Bucket=bucket)
+    return store.endpoint

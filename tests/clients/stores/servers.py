@@ -1,0 +1,76 @@
+"""Starts the stores under test on loopback, without telemetry or update checks."""
+
+import os
+import pathlib
+import subprocess
+import tempfile
+
+import containers
+import stores
+import tools
+from cluster import ACCESS_KEY, SECRET_KEY, free_port
+from harness import Endpoint
+from locations import AzureStore, S3Store
+
+
+def minio(case, name="minio", **options):
+    case.args.minio = os.path.join(tools.minio(tempfile.gettempdir()), "bin", "minio")
+    return S3Store(name, stores.minio(case, **options).endpoint)
+
+
+def seaweedfs(case):
+    """Master, volume server, filer and S3 gateway in one process."""
+    program = os.path.join(tools.seaweedfs(tempfile.gettempdir()), "bin", "weed")
+    # The folder is hidden, or the report of a failed case would print the binary `.log` files of its database.
+    folder = os.path.join(case.folder, ".seaweedfs")
+    os.mkdir(folder)
+
+    parts = ("master", "volume", "filer", "s3")
+    options = {f"{part}.{kind}": free_port() for part in parts for kind in ("port", "port.grpc")}
+    options |= {
+        "dir": folder,
+        "ip": "127.0.0.1",
+        "ip.bind": "127.0.0.1",
+        "master.telemetry": "false",
+        # A master without peers does not wait for an election.
+        "master.peers": "none",
+        # Each bucket takes seven volumes.
+        "volume.max": 100,
+        "volume.minFreeSpace": "100MiB",
+        "filer.localSocket": "filer.sock",
+        "s3.localSocket": "s3.sock",
+        "s3.port.iceberg": 0,
+    }
+    line = [program, "-logtostderr", "server", "-s3", *(f"-{name}={value}" for name, value in options.items())]
+    variables = {"HOME": folder, "AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
+
+    with open(os.path.join(case.folder, "seaweedfs.log"), "w") as log:
+        process = subprocess.Popen(line, env=variables, cwd=folder, stdout=log, stderr=log)
+    case.callback(remove_sockets, [options[f"{part}.port.grpc"] for part in parts])
+    case.callback(process.wait)
+    case.callback(process.kill)
+
+    endpoint = Endpoint(f"http://127.0.0.1:{options['s3.port']}", ACCESS_KEY, SECRET_KEY)
+    stores.when_ready(endpoint, "SeaweedFS")
+    return S3Store("seaweedfs", endpoint)
+
+
+def remove_sockets(ports):
+    """SeaweedFS has no option for the location of its gRPC sockets."""
+    for port in ports:
+        for path in pathlib.Path("/tmp").glob(f"seaweedfs-*-grpc-{port}.sock"):
+            path.unlink()
+
+
+def moto(case):
+    return S3Store("moto", stores.moto(case).endpoint)
+
+
+def azurite(case):
+    if "VAULTAIRE_NODE_MODULES" not in os.environ:
+        installed = tools.Tools(tempfile.gettempdir())
+        installed.install(only="node")
+        os.environ["VAULTAIRE_NODE_MODULES"] = installed.node_modules
+
+    host = containers.azurite(case)
+    return AzureStore("azurite", Endpoint(f"http://{host}", containers.ACCOUNT, containers.KEY))
