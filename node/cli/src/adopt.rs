@@ -129,8 +129,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         None => {}
     }
     let target = args.target.clone();
+    let has_options = args.connection.is_set();
     let mut request = request(args)?;
     let client = target.connect().await?;
+    endpoint::ensure_understood(&client, has_options).await?;
+
     let is_new = request.origin.is_some();
     if is_new && request.owner.is_none() {
         request.owner = Some(format!("{USERS}{}", owner::default(&client).await?));

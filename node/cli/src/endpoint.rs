@@ -4,9 +4,11 @@ use std::path::{Path, PathBuf};
 
 use clap::ArgGroup;
 use serde_json::{Value, json};
+use tonic::Code;
 use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 
+use crate::client::{Client, refused};
 use crate::remote::read_text;
 
 // Each command declares `--ca-file` itself, because its default differs.
@@ -25,6 +27,10 @@ pub struct EndpointArgs {
 }
 
 impl EndpointArgs {
+    pub fn is_set(&self) -> bool {
+        self.pinned_certificate.is_some() || self.proxy.is_some() || self.allow_http.is_some()
+    }
+
     pub fn read(self) -> Result<admin::EndpointOptions, Error> {
         Ok(admin::EndpointOptions {
             pinned_certificates: self.pinned_certificate.as_deref().map(read_pin).transpose()?,
@@ -32,6 +38,24 @@ impl EndpointArgs {
             allow_http: self.allow_http,
             has_authority: false,
         })
+    }
+}
+
+/// A node of an earlier release would ignore these options, and report success. It also lacks the
+/// call that lists warnings.
+pub async fn ensure_understood(client: &Client, has_options: bool) -> Result<(), Error> {
+    if !has_options {
+        return Ok(());
+    }
+
+    match client.try_call(&admin::ListWarningsRequest {}).await {
+        Ok(_) => Ok(()),
+        Err(status) if status.code() == Code::Unimplemented => Err(Error::Unmet(
+            "nothing was changed: the node's release does not support one of these options. \
+             Upgrade all nodes first"
+                .to_owned(),
+        )),
+        Err(status) => Err(refused(status)),
     }
 }
 

@@ -70,6 +70,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             )
         }
         Command::Set { name, url, password_file, ca_file, pinned_certificate } => {
+            endpoint::ensure_understood(&client, pinned_certificate.is_some()).await?;
+
             let pinned_certificates =
                 pinned_certificate.as_deref().map(endpoint::read_pin).transpose()?;
             let password = text_of(password_file)?.lines().next().unwrap_or_default().to_owned();

@@ -141,6 +141,9 @@ fn parse_token(text: &str) -> Option<Token> {
 }
 
 async fn set(client: Client, args: SetArgs, output: Output) -> Result<(), Error> {
+    let has_options = args.connection.is_set() || args.no_encryption_headers || args.no_tags;
+    endpoint::ensure_understood(&client, has_options).await?;
+
     let SetArgs {
         name,
         url,

@@ -112,6 +112,8 @@ pub async fn run_role(args: RoleArgs, output: Output) -> Result<(), Error> {
             })
         }
         RoleCommand::Set(set) => {
+            endpoint::ensure_understood(&client, set.connection.is_set()).await?;
+
             let name = set.name.clone();
             let request = admin::PutRoleRequest { role: Some(role_of(*set)?) };
             let warning = client.call(request).await?.warning;

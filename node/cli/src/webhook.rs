@@ -54,6 +54,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             })
         }
         Command::Set { name, url, bearer_file, ca_file, connection } => {
+            endpoint::ensure_understood(&client, connection.is_set()).await?;
+
             let token = match bearer_file {
                 Some(path) => std::fs::read_to_string(&path)
                     .map_err(|source| Error::file("read", &path, source))?

@@ -76,6 +76,8 @@ pub async fn run(target: &Target, command: Command, output: Output) -> Result<()
     match command {
         Command::List => list(client.call(admin::GetKeyRingRequest {}).await?, output),
         Command::Create { name, manager } => {
+            endpoint::ensure_understood(&client, manager.connection.is_set()).await?;
+
             let manager = manager.read(&name)?;
             client.call(admin::CreateNamedKeyRequest { name: name.clone(), manager }).await?;
             output.print(&json!({ "name": name }), || {
@@ -86,6 +88,8 @@ pub async fn run(target: &Target, command: Command, output: Output) -> Result<()
             })
         }
         Command::SetManager { name, manager } => {
+            endpoint::ensure_understood(&client, manager.connection.is_set()).await?;
+
             let manager = manager.read(&name)?;
             let request = admin::SetKeyManagerRequest { name: name.clone(), manager };
             let warning = Some(client.call(request).await?.warning).filter(|text| !text.is_empty());
