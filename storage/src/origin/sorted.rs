@@ -43,7 +43,8 @@ struct Folder {
     token: Option<String>,
     /// The greatest name so far, without a final slash. All entries still to come are greater.
     horizon: String,
-    /// Objects by their keys, and subfolders (None) by their prefixes.
+    /// Objects by their keys, and subfolders by their prefixes, each with its marker object if that
+    /// is known.
     entries: BTreeMap<String, Option<ListedOriginal>>,
 }
 
@@ -100,8 +101,15 @@ impl<'a> Walk<'a> {
             let next = next.filter(|entry| is_complete || *entry.key() <= folder.horizon);
 
             match next.map(|entry| entry.remove_entry()) {
-                Some((_, Some(object))) => objects.push(object),
-                Some((prefix, None)) => self.path.push(Folder::new(prefix, self.after)),
+                Some((key, Some(object))) if !key.ends_with('/') || key == folder.prefix => {
+                    objects.push(object);
+                }
+                // Some releases of SeaweedFS list a folder that has a marker only as that object.
+                Some((prefix, marker)) => {
+                    let mut subfolder = Folder::new(prefix.clone(), self.after);
+                    subfolder.entries.extend(marker.map(|marker| (prefix, Some(marker))));
+                    self.path.push(subfolder);
+                }
                 None if is_complete => _ = self.path.pop(),
                 None => return self.path.last(),
             }
@@ -123,7 +131,8 @@ impl<'a> Walk<'a> {
             }
 
             if name.as_str() > self.after && name.starts_with(&folder.prefix) {
-                folder.entries.insert(name, object);
+                let entry = folder.entries.entry(name).or_default();
+                *entry = object.or(entry.take());
             }
         }
     }
@@ -166,7 +175,7 @@ mod tests {
     ];
 
     /// Answers as SeaweedFS does: by names without their final slash.
-    fn page_of(folder: &Folder, count: usize) -> FolderPage {
+    fn page_of(folder: &Folder, count: usize, lists_markers: bool) -> FolderPage {
         let token = folder.token.as_deref().filter(|token| !token.is_empty());
         let after = token.unwrap_or(&folder.start_after);
 
@@ -182,8 +191,11 @@ mod tests {
         let mut page = FolderPage { objects: Vec::new(), folders: Vec::new(), token: None };
         for (stem, is_folder) in entries.iter().take(count) {
             page.token = (entries.len() > count).then(|| (*stem).to_owned());
-            if *is_folder {
-                page.folders.push(format!("{stem}/"));
+            let prefix = format!("{stem}/");
+            if *is_folder && lists_markers && KEYS.contains(&prefix.as_str()) {
+                page.objects.push(ListedOriginal { key: prefix, ..Default::default() });
+            } else if *is_folder {
+                page.folders.push(prefix);
             } else {
                 page.objects.push(ListedOriginal { key: (*stem).to_owned(), ..Default::default() });
             }
@@ -195,11 +207,12 @@ mod tests {
     fn folders_are_merged_into_byte_order_from_any_key_on() {
         let absent = ["", "d", "docs", "docs-", "docs/", "docs/s", "docs.a/b", "zz"];
         for after in KEYS.into_iter().chain(absent) {
-            for count in [1, 2, 3, 100] {
+            let counts = [1, 2, 3, 100];
+            for (count, lists_markers) in counts.into_iter().flat_map(|n| [(n, false), (n, true)]) {
                 let mut walk = Walk::new(after);
                 let mut objects = Vec::new();
                 while let Some(folder) = walk.advance(&mut objects) {
-                    let page = page_of(folder, count);
+                    let page = page_of(folder, count, lists_markers);
                     walk.add(page);
                 }
 

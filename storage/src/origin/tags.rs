@@ -99,6 +99,11 @@ impl Original<'_> {
 
     /// Replaces all its tags. S3 has no condition for that. An object that is gone needs none.
     pub async fn set_tags(self, tags: &[(String, String)]) -> Result<(), OriginError> {
+        // Such a store may overwrite or delete the object itself.
+        if self.client.capabilities().tags == Support::No {
+            return Err(OriginError::Unsendable("the store does not support tags".to_owned()));
+        }
+
         let mut request = self.request(Method::DELETE, Some("tagging"));
         if !tags.is_empty() {
             let tag = |(key, value): &(String, String)| {
