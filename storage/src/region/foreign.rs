@@ -129,7 +129,19 @@ impl ForeignStore {
         bucket: &BucketName,
         query: &[(&str, &str)],
     ) -> Result<Bytes, RegionError> {
-        Ok(self.call(&format!("/{bucket}"), Call { query, ..Call::default() }).await?.1)
+        let answer = self.send(&format!("/{bucket}"), Call { query, ..Call::default() }).await?;
+        let status = answer.status();
+        let body = whole(answer).await?;
+        if status.is_success() {
+            return Ok(body);
+        }
+
+        // A proxy refuses without S3's XML.
+        let is_final = status.is_client_error() && ![408, 429].contains(&status.as_u16());
+        Err(match failure(status, &body) {
+            RegionError::Unreachable(why) if is_final => refused("AccessDenied", why),
+            error => error,
+        })
     }
 
     /// Call it before each write. Whatever is refused here is about the whole bucket.

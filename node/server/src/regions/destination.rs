@@ -3,7 +3,8 @@
 //! The id of such a bucket is derived from its `CreationDate`, and a new id makes the shard offer
 //! every version again. But AWS also changes that date when the bucket's policy or lifecycle rules
 //! are edited. So a new date is only a hint. The bucket is the same if it holds a replica from this
-//! shard that is older than the date. A replica from another shard proves nothing: that shard may
+//! shard that is older than the date, and than the last note that confirmed the recorded id: a later
+//! one may have gone into a new bucket. A replica from another shard proves nothing: that shard may
 //! have noticed a new bucket earlier, and filled it. Without proof, the bucket is filled again.
 
 use std::collections::BTreeMap;
@@ -13,7 +14,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::shard_of;
 use vaultaire_proto::row::link::Link;
-use vaultaire_proto::{BucketId, Catalog, Consistency, GroupId, LinkId};
+use vaultaire_proto::{BucketId, Catalog, Consistency, GroupId, LinkId, TimeMs};
 use vaultaire_storage::region::RegionError;
 use vaultaire_storage::region::foreign::ForeignStore;
 use vaultaire_storage::region::foreign::description::Standing;
@@ -29,12 +30,14 @@ pub struct Destinations {
 
 impl Destinations {
     /// The id to record for a link's destination, whose store has just given it the id `seen`.
+    /// `confirmed` is the time of the previous note.
     pub async fn id(
         &self,
         (catalog, shard): (&dyn Catalog, GroupId),
         store: &ForeignStore,
         link: &Link,
         seen: BucketId,
+        confirmed: TimeMs,
     ) -> Result<BucketId, Error> {
         // The id 0 means that there is no such bucket.
         let recorded = link.destination_id.filter(|id| id.0 != 0 && seen.0 != 0 && *id != seen);
@@ -42,7 +45,7 @@ impl Destinations {
 
         let name = (link.bucket, link.id);
         let is_known = self.same.lock().get(&name) == Some(&(recorded, seen));
-        if !is_known && !has_older_replica(catalog, shard, store, link).await? {
+        if !is_known && !has_older_replica(catalog, shard, store, link, confirmed).await? {
             return Ok(seen);
         }
 
@@ -56,6 +59,7 @@ async fn has_older_replica(
     shard: GroupId,
     store: &ForeignStore,
     link: &Link,
+    confirmed: TimeMs,
 ) -> Result<bool, Error> {
     let failed = |error: RegionError| Error::Unmet(format!("{} {error}", link.remote));
     let stale = Consistency::Stale;
@@ -64,8 +68,10 @@ async fn has_older_replica(
     let rule = rules.into_iter().find(|rule| rule.link() == link.id);
     let prefix = rule.and_then(|rule| rule.filter.prefix).unwrap_or_default();
 
-    let mut keys =
-        store.keys_older_than_bucket(&link.destination, &prefix).await.map_err(failed)?;
+    let mut keys = store
+        .keys_older_than_bucket(&link.destination, &prefix, confirmed)
+        .await
+        .map_err(failed)?;
     keys.retain(|key| shard_of(link.bucket, key, catalog.cluster().shards) == shard);
 
     let mut asked = 0;

@@ -318,8 +318,9 @@ impl Shipment {
         let (heard, mut buckets, taken) = self.exchange(&links, occasion).await?;
         if let Some(store) = self.region.foreign() {
             let here = (self.context.proposer.catalog(), self.shard);
+            let confirmed = links.heard(&self.remote).map(|heard| heard.at).unwrap_or_default();
             for (progress, id) in links.links.iter().zip(&mut buckets) {
-                *id = self.destinations.id(here, store, &progress.link, *id).await?;
+                *id = self.destinations.id(here, store, &progress.link, *id, confirmed).await?;
             }
         }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use tokio::time::Instant;
-use vaultaire_proto::{BucketName, ObjectKey};
+use vaultaire_proto::{BucketName, ObjectKey, TimeMs};
 
 use super::ForeignStore;
 use super::description::{ENCRYPTION, TAGGING};
@@ -26,6 +26,9 @@ const UNSUPPORTED: [&str; 3] = ["InvalidArgument", "InvalidRequest", "NotImpleme
 
 /// How long a bucket's default encryption is cached.
 const DEFAULT_ENCRYPTION_TTL: Duration = Duration::from_secs(60);
+
+/// The same for a KMS key. Replicas then carry no header, so they rely on that default.
+const KMS_DEFAULT_TTL: Duration = Duration::from_secs(1);
 
 /// Dates may have whole seconds, and a write into a new bucket may precede the next look at its date.
 const DATE_MARGIN: TimeDelta = TimeDelta::seconds(3);
@@ -65,7 +68,7 @@ impl ForeignStore {
         let now = Instant::now();
         let cached = self.kms_defaults.lock().get(bucket).copied();
         if let Some((uses_kms, at)) = cached
-            && now < at + DEFAULT_ENCRYPTION_TTL
+            && now < at + if uses_kms { KMS_DEFAULT_TTL } else { DEFAULT_ENCRYPTION_TTL }
         {
             return Ok(uses_kms);
         }
@@ -87,12 +90,14 @@ impl ForeignStore {
         Ok(uses_kms)
     }
 
-    /// Keys from one page of the bucket's listing whose objects are older than its `CreationDate`,
-    /// oldest first. Empty: there is none, or a new date proves that the bucket is a new one.
+    /// Keys from one page of the bucket's listing whose objects are older than its `CreationDate`, and
+    /// than `confirmed`, when it was last known to be the same bucket. The oldest is first.
+    /// Empty: there is none, or a new date proves that the bucket is a new one.
     pub async fn keys_older_than_bucket(
         &self,
         bucket: &BucketName,
         prefix: &str,
+        confirmed: TimeMs,
     ) -> Result<Vec<ObjectKey>, RegionError> {
         if self.profile.capabilities().stable_creation_date == Support::Yes {
             return Ok(Vec::new());
@@ -110,6 +115,7 @@ impl ForeignStore {
         for object in page.map(|(objects, _)| objects).unwrap_or_default() {
             if let Ok(modified) = DateTime::parse_from_rfc3339(&object.modified)
                 && modified + DATE_MARGIN <= created
+                && u64::try_from(modified.timestamp_millis()).is_ok_and(|ms| ms <= confirmed.0)
                 && let Ok(key) = ObjectKey::parse(&object.key)
             {
                 older.push((modified, key));
