@@ -16,7 +16,7 @@ use object_store::gcp::GcpCredentialProvider;
 use object_store::list::PaginatedListStore;
 use object_store::multipart::MultipartStore;
 use object_store::path::Path;
-use object_store::{BackoffConfig, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use percent_encoding::utf8_percent_encode;
 
 use super::transport::{Adapter, Peer};
@@ -80,14 +80,10 @@ impl Clients {
         })
     }
 
+    /// The library does not retry a deletion whose response is lost. At Azure it also deletes in batches,
+    /// whose responses hide the result for each blob.
     pub async fn delete(&self, path: &Path) -> object_store::Result<()> {
-        match self.raw.signer {
-            // The library deletes there in batches, whose answers hide what became of each blob.
-            Signer::Azure { .. } => {
-                self.raw.request(Method::DELETE, path.as_ref(), &[]).await.map(drop)
-            }
-            Signer::Amazon(_) | Signer::Google(_) => self.store.delete(path).await,
-        }
+        self.raw.request(Method::DELETE, path.as_ref(), &[]).await.map(drop)
     }
 }
 
