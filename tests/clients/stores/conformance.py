@@ -75,13 +75,14 @@ def directly(case, store):
     report(results + run_reactions(case, store, route))
 
 
-def with_faults(case, store):
+def with_faults(case, store, fail_first=None):
     store.differences = differences.expected_at(store)
+    fail_first = fail_first or case.args.fail_first
     results = []
 
     for role in roles_of(case, store):
-        if case.args.fail_first:
-            schedule = FirstOfEachOperation(case.args.fail_first)
+        if fail_first:
+            schedule = FirstOfEachOperation(fail_first)
             objects = FEW_OBJECTS
         else:
             schedule = Sampled(f"{case.args.seed}-{store.name}-{role.name}")
@@ -134,6 +135,11 @@ def minio_kms(case):
 def minio_faults(case):
     """Every role works at MinIO while 2% of requests fail."""
     with_faults(case, servers.minio(case))
+
+
+def lost_responses(case):
+    """Every role works at MinIO if the first response to each kind of request is lost."""
+    with_faults(case, servers.minio(case), "reset-after")
 
 
 def seaweedfs_faults(case):
