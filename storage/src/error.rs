@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use vaultaire_proto::{BackendId, BackendKey};
 
+use crate::outbound::failure::Failure;
+
 /// The cause beneath an error, whatever library it came from.
 pub type Source = Box<dyn std::error::Error + Send + Sync>;
 
@@ -85,12 +87,16 @@ pub enum Error {
     )]
     Archived { backend: BackendId, key: BackendKey },
     /// The backend cannot serve now; the operation had no effect, or none that matters.
-    #[error("backend {backend} could not {operation} {subject}; retry later or read another copy")]
+    #[error(
+        "backend {backend} could not {operation} {subject}; retry later or read another copy{}",
+        connection_failure(.source)
+    )]
     Unavailable { backend: BackendId, operation: &'static str, subject: String, source: Source },
     /// The effect of a write is not known. The key must not be used again; the sweep of its epoch
     /// deletes what was left.
     #[error(
-        "backend {backend} gave no definite answer to {operation} of {key}; write under a fresh key"
+        "backend {backend} gave no definite answer to {operation} of {key}; write under a fresh key{}",
+        connection_failure(.source)
     )]
     OutcomeUnknown { backend: BackendId, operation: &'static str, key: BackendKey, source: Source },
     #[error("backend {backend} does not support {operation}; choose another backend for it")]
@@ -106,6 +112,14 @@ pub enum Error {
     /// The process is stopping, or the caller gave up; the operation did not happen.
     #[error("{operation} was stopped before it finished; retry on a running node")]
     Stopped { operation: &'static str },
+}
+
+/// The reason in parentheses, if no connection could be made. Other causes may contain a signed URL.
+fn connection_failure(source: &Source) -> String {
+    match Failure::among_causes(&**source) {
+        Some(Failure::Misconfigured(why) | Failure::NotConnected(why)) => format!(" ({why})"),
+        _ => String::new(),
+    }
 }
 
 /// Who has a place now, and what to do with the machine that took it for its own.

@@ -4,11 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::ArgGroup;
 use serde_json::{Value, json};
-use tonic::Code;
 use vaultaire_cluster::error::Error;
 use vaultaire_server::admin;
 
-use crate::client::{Client, refused};
+use crate::client::Client;
 use crate::remote::read_text;
 
 // Each command declares `--ca-file` itself, because its default differs.
@@ -41,22 +40,12 @@ impl EndpointArgs {
     }
 }
 
-/// A node of an earlier release would ignore these options, and report success. It also lacks the
-/// call that lists warnings.
+/// A node of an earlier release would ignore these options, and report success.
 pub async fn ensure_understood(client: &Client, has_options: bool) -> Result<(), Error> {
-    if !has_options {
-        return Ok(());
+    if has_options {
+        client.refuse_older_release().await?;
     }
-
-    match client.try_call(&admin::ListWarningsRequest {}).await {
-        Ok(_) => Ok(()),
-        Err(status) if status.code() == Code::Unimplemented => Err(Error::Unmet(
-            "nothing was changed: the node's release does not support one of these options. \
-             Upgrade all nodes first"
-                .to_owned(),
-        )),
-        Err(status) => Err(refused(status)),
-    }
+    Ok(())
 }
 
 /// Makes these flags depend on the one that names the service, where that is optional.

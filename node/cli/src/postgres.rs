@@ -12,6 +12,7 @@ use crate::client::{Client, NodeArgs, refused};
 use crate::endpoint;
 use crate::inventory::{cut_short, run_in_words, run_to_json};
 use crate::output::{Output, all_bare, table};
+use crate::remote::read_text;
 
 pub type Args = NodeArgs<Command>;
 
@@ -80,7 +81,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                     name: name.clone(),
                     url,
                     password,
-                    authority: text_of(ca_file)?,
+                    authority: ca_file.as_deref().map(read_text).transpose()?.unwrap_or_default(),
                     endpoint: Some(admin::EndpointOptions {
                         pinned_certificates,
                         ..Default::default()

@@ -54,7 +54,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             })
         }
         Command::Set { name, url, bearer_file, ca_file, connection } => {
-            endpoint::ensure_understood(&client, connection.is_set()).await?;
+            endpoint::ensure_understood(&client, connection.is_set() || ca_file.is_some()).await?;
 
             let token = match bearer_file {
                 Some(path) => std::fs::read_to_string(&path)

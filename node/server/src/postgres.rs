@@ -93,9 +93,9 @@ async fn put(
     ctx: &AnalyticsContext,
     request: admin::PutDatabaseRequest,
 ) -> Result<admin::PutDatabaseResponse, Error> {
-    let admin::PutDatabaseRequest { name, url, password, authority, endpoint } = request;
+    let admin::PutDatabaseRequest { name, url, password, mut authority, endpoint } = request;
     outbox::check_name("database", &name)?;
-    let endpoint = outside::options::checked(&authority, endpoint)?;
+    let endpoint = outside::options::checked(&mut authority, endpoint)?;
     if !endpoint.proxy.is_empty() || endpoint.allow_http {
         return Err(Error::Usage("`proxy` and `allow_http` do not apply to PostgreSQL".to_owned()));
     }

@@ -12,6 +12,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::events::{Outbox, Webhook};
 use vaultaire_proto::{Consistency, Operation, TimeMs};
+use vaultaire_storage::outbound::endpoint::PIN_NEEDS_TLS;
 
 use crate::admin::{
     self, DeleteWebhookRequest, DeleteWebhookResponse, ListWebhooksResponse, PutWebhookRequest,
@@ -78,7 +79,7 @@ async fn put(
     ctx: &WebhooksContext,
     request: PutWebhookRequest,
 ) -> Result<PutWebhookResponse, Error> {
-    let PutWebhookRequest { name, url, token, authority, endpoint } = request;
+    let PutWebhookRequest { name, url, token, mut authority, endpoint } = request;
     outbox::check_name("webhook", &name)?;
     let is_web = |url: &reqwest::Url| ["http", "https"].contains(&url.scheme()) && url.has_host();
     if url.len() > URL_LEN_MAX || !reqwest::Url::parse(&url).as_ref().is_ok_and(is_web) {
@@ -89,7 +90,10 @@ async fn put(
     if token.contains(|letter: char| !letter.is_ascii_graphic()) {
         return Err(Error::Usage("the token may hold visible ASCII characters only".to_owned()));
     }
-    let endpoint = outside::options::checked(&authority, endpoint)?;
+    let endpoint = outside::options::checked(&mut authority, endpoint)?;
+    if !endpoint.pinned_certificates.is_empty() && !url.to_ascii_lowercase().starts_with("https:") {
+        return Err(Error::Usage(PIN_NEEDS_TLS.to_owned()));
+    }
     let sealed_token = match token.as_str() {
         "" => Vec::new(),
         token => ctx.sealer.seal_webhook_token(&name, &Secret::new(token)),

@@ -47,6 +47,9 @@ impl ConnectionKeys<'_> {
 
 fn read_file(key: &'static str, path: Option<&Path>) -> Result<String, (&'static str, String)> {
     let Some(path) = path else { return Ok(String::new()) };
-    std::fs::read_to_string(path)
-        .map_err(|error| (key, format!("cannot be read: {}: {error}", path.display())))
+    let bytes = std::fs::read(path)
+        .map_err(|error| (key, format!("cannot be read: {}: {error}", path.display())))?;
+
+    // PEM is ASCII. This drops a byte order mark, the zero bytes of UTF-16, and accents in comments.
+    Ok(bytes.into_iter().filter(|byte| (1..0x80).contains(byte)).map(char::from).collect())
 }

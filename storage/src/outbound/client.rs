@@ -74,7 +74,7 @@ impl SendOptions {
 impl HttpClient {
     /// Opens no connection yet. Requests are counted under `role` and `name`.
     pub fn new(endpoint: &Endpoint, role: Role, name: &str) -> Result<Self, EndpointError> {
-        Ok(Self::over(Arc::new(Network::new(endpoint)?), role, name))
+        Ok(Self::over(Arc::new(Network::new(endpoint, role)?), role, name))
     }
 
     /// A client on another transport than the network.

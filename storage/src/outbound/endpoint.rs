@@ -12,6 +12,9 @@ use super::tls;
 /// The largest PEM file that the cluster stores. Amazon RDS's global bundle fits.
 pub const CERTIFICATES_BYTES_MAX: usize = 256 * 1024;
 
+pub const PIN_NEEDS_TLS: &str =
+    "a pinned certificate has no effect without TLS; use https://, or remove the pin";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Endpoint {
     /// The trusted CA certificates, as PEM. Empty: the system trust store.

@@ -52,6 +52,11 @@ impl Failure {
         }
     }
 
+    /// The failure that a library has wrapped in its own errors.
+    pub fn among_causes<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
+        causes(error).find_map(|cause| cause.downcast_ref())
+    }
+
     pub fn verdict(&self) -> Verdict {
         match self {
             Self::Misconfigured(_) | Self::TooLong => Verdict::Final,

@@ -295,7 +295,8 @@ async fn a_refusal_of_the_proxy_names_the_proxy_but_not_its_password() {
 
 fn through_environment(endpoint: &Endpoint, proxy: &Server) -> HttpClient {
     let matcher = Matcher::builder().all(format!("http://me:hunter2@{}", proxy.address)).build();
-    let network = Network::with_proxies(endpoint, Proxies::Environment(matcher)).unwrap();
+    let network =
+        Network::with_proxies(endpoint, Role::Source, Proxies::Environment(matcher)).unwrap();
     HttpClient::over(Arc::new(network), Role::Source, "test")
 }
 
@@ -376,4 +377,14 @@ async fn every_attempt_is_counted_with_its_outcome_and_bytes() {
         ]
     );
     assert_eq!((usage.retries, usage.sent_bytes, usage.received_bytes), (3, 16, 23));
+}
+
+#[test]
+fn a_private_key_is_removed_from_a_certificate_file() {
+    let issued = rcgen::generate_simple_self_signed(["store.test".to_owned()]).unwrap();
+    let certificate = issued.cert.pem();
+    let key = issued.signing_key.serialize_pem();
+
+    let kept = tls::certificates_only(&format!("{key}{certificate}{key}{certificate}"));
+    assert_eq!(kept, format!("{certificate}{}", certificate.trim_end()));
 }

@@ -35,6 +35,8 @@ pub enum NameCheck {
 #[derive(Debug)]
 struct Verifier {
     trust: Trust,
+    /// Whether the system trust store may also vouch for the server.
+    fallback: Option<OnceLock<rustls_platform_verifier::Verifier>>,
     provider: Arc<CryptoProvider>,
 }
 
@@ -51,15 +53,31 @@ enum Trust {
 }
 
 pub fn client_config(endpoint: &Endpoint, names: NameCheck) -> Result<ClientConfig, EndpointError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let verifier = Verifier { trust: Trust::of(endpoint, names)?, provider: Arc::clone(&provider) };
+    Ok(config(Trust::of(endpoint, names)?, None))
+}
 
-    Ok(ClientConfig::builder_with_provider(provider)
+/// For a proxy with an https:// address. A company's CA may have issued both its certificate and the
+/// server's, so the CA file applies in addition to the system trust store. A pin does not apply.
+pub(super) fn proxy_config(endpoint: &Endpoint) -> Result<ClientConfig, EndpointError> {
+    let unpinned =
+        Endpoint { ca_certificates: endpoint.ca_certificates.clone(), ..Endpoint::default() };
+    let fallback = (!unpinned.ca_certificates.is_empty()).then(OnceLock::new);
+    Ok(config(Trust::of(&unpinned, NameCheck::Required)?, fallback))
+}
+
+fn config(
+    trust: Trust,
+    fallback: Option<OnceLock<rustls_platform_verifier::Verifier>>,
+) -> ClientConfig {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let verifier = Verifier { trust, fallback, provider: Arc::clone(&provider) };
+
+    ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions of TLS")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth())
+        .with_no_client_auth()
 }
 
 /// Describes a failed handshake with the next step, if a setting can correct the failure.
@@ -94,6 +112,11 @@ pub(super) fn explain(error: &rustls::Error) -> Option<String> {
         // The error's type belongs to webpki, which rustls does not export.
         CertificateError::Other(other) if other.to_string().contains("UnsupportedCertVersion") => {
             "the server's certificate is not X.509 version 3; reissue it with a subject alternative name"
+                .to_owned()
+        }
+        CertificateError::Other(other) if other.to_string().contains("CaUsedAsEndEntity") => {
+            "the server's certificate is not trusted (it is self-signed); specify the certificate \
+             itself with --ca-file (`ca_file` in the configuration)"
                 .to_owned()
         }
         _ => format!(
@@ -131,10 +154,8 @@ impl Verifier {
         let verifier = rustls_platform_verifier::Verifier::new(Arc::clone(&self.provider))?;
         Ok(loaded.get_or_init(|| verifier))
     }
-}
 
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
+    fn verify(
         &self,
         presented: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
@@ -171,6 +192,24 @@ impl ServerCertVerifier for Verifier {
             }
         }
     }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        presented: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        match (self.verify(presented, intermediates, name, ocsp, now), &self.fallback) {
+            (Err(_), Some(loaded)) => {
+                self.system(loaded)?.verify_server_cert(presented, intermediates, name, ocsp, now)
+            }
+            (verdict, _) => verdict,
+        }
+    }
 
     fn verify_tls12_signature(
         &self,
@@ -204,7 +243,20 @@ fn parse(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     if certificates.iter().any(|one| x509_parser::parse_x509_certificate(one).is_ok()) {
         return Ok(certificates);
     }
-    Err("must contain PEM certificates, each starting with -----BEGIN CERTIFICATE-----".to_owned())
+    Err("must contain PEM certificates, each starting with -----BEGIN CERTIFICATE-----; \
+         `openssl x509 -inform der` converts a DER file"
+        .to_owned())
+}
+
+/// Removes everything but the certificates from a PEM file, above all a private key. A text without
+/// a certificate stays as it is, so that its validation fails.
+pub fn certificates_only(pem: &str) -> String {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    const END: &str = "-----END CERTIFICATE-----";
+
+    let bodies = pem.split(BEGIN).skip(1).filter_map(|rest| Some(rest.split_once(END)?.0));
+    let blocks: Vec<String> = bodies.map(|body| format!("{BEGIN}{body}{END}")).collect();
+    if blocks.is_empty() { pem.to_owned() } else { blocks.join("\n") }
 }
 
 fn check_dates(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), CertificateError> {

@@ -1,4 +1,4 @@
-//! Carries one request to a server, over a pool of HTTP/1.1 connections. HTTPS passes a proxy through
+//! Carries one request to a server, over a pool of connections. HTTPS passes a proxy through
 //! a CONNECT tunnel, so the server's certificate is verified end to end. Plain HTTP is handed to the
 //! proxy to forward.
 
@@ -30,10 +30,11 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tower::Service;
 
-use super::endpoint::{Endpoint, EndpointError, check_scheme};
+use super::endpoint::{Endpoint, EndpointError, PIN_NEEDS_TLS, check_scheme};
 use super::failure::{Failure, describe};
 use super::proxy::{self, Proxies};
 use super::tls::{self, NameCheck};
+use super::traffic::Role;
 use crate::error::Source;
 
 /// For the TCP connection, the tunnel and the TLS handshake together.
@@ -57,6 +58,7 @@ pub(super) struct Network {
     pool: Client<Connector, RequestBody>,
     proxies: Arc<Proxies>,
     allow_http: bool,
+    is_pinned: bool,
 }
 
 /// Opens a connection to a server, with TLS if its scheme requires that.
@@ -67,7 +69,6 @@ struct Connector(HttpsConnector<Route>);
 #[derive(Clone)]
 struct Route {
     tcp: HttpConnector,
-    /// A proxy with an https:// address is verified with the system trust store.
     to_proxy: HttpsConnector<HttpConnector>,
     proxies: Arc<Proxies>,
 }
@@ -79,11 +80,15 @@ struct Socket {
 }
 
 impl Network {
-    pub fn new(endpoint: &Endpoint) -> Result<Self, EndpointError> {
-        Self::with_proxies(endpoint, Proxies::of(&endpoint.options.proxy)?)
+    pub fn new(endpoint: &Endpoint, role: Role) -> Result<Self, EndpointError> {
+        Self::with_proxies(endpoint, role, Proxies::of(&endpoint.options.proxy)?)
     }
 
-    pub fn with_proxies(endpoint: &Endpoint, proxies: Proxies) -> Result<Self, EndpointError> {
+    pub fn with_proxies(
+        endpoint: &Endpoint,
+        role: Role,
+        proxies: Proxies,
+    ) -> Result<Self, EndpointError> {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
@@ -91,16 +96,22 @@ impl Network {
         tcp.set_connect_timeout(Some(CONNECT_MAX));
 
         let proxies = Arc::new(proxies);
-        let proxy_tls = tls::client_config(&Endpoint::default(), NameCheck::Required)?;
+        let proxy_tls = tls::proxy_config(endpoint)?;
         let to_proxy = HttpsConnector::from((tcp.clone(), proxy_tls));
         let route = Route { tcp, to_proxy, proxies: Arc::clone(&proxies) };
-        let server_tls = tls::client_config(endpoint, NameCheck::Required)?;
+
+        // Transfers to stores are faster over several HTTP/1.1 connections than over one of HTTP/2.
+        let mut server_tls = tls::client_config(endpoint, NameCheck::Required)?;
+        if matches!(role, Role::Webhook | Role::IdentityProvider | Role::KeyManager) {
+            server_tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        }
 
         let pool = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_MAX)
             .build(Connector(HttpsConnector::from((route, server_tls))));
-        Ok(Self { pool, proxies, allow_http: endpoint.options.allow_http })
+        let is_pinned = !endpoint.options.pinned_certificates.is_empty();
+        Ok(Self { pool, proxies, allow_http: endpoint.options.allow_http, is_pinned })
     }
 
     /// A tunnel has its credentials in the CONNECT request, and the server must never see them.
@@ -121,6 +132,10 @@ impl Transport for Network {
         mut request: Request<RequestBody>,
     ) -> BoxFuture<'static, Result<Response<Chunks>, Failure>> {
         if let Err(why) = check_scheme(request.uri(), self.allow_http) {
+            return Box::pin(std::future::ready(Err(Failure::Misconfigured(why))));
+        }
+        if self.is_pinned && request.uri().scheme() == Some(&Scheme::HTTP) {
+            let why = PIN_NEEDS_TLS.to_owned();
             return Box::pin(std::future::ready(Err(Failure::Misconfigured(why))));
         }
         self.authorize_forwarding(&mut request);

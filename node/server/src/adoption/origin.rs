@@ -11,6 +11,7 @@ use vaultaire_storage::config::location::StoreLocation;
 use vaultaire_storage::config::s3::aws_endpoint;
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::survey::{self, Survey};
+use vaultaire_storage::outbound::tls::certificates_only;
 
 use crate::admin::{AdoptBucketRequest, AdoptionPlanning, EndpointOptions};
 use crate::adoption::AdoptionContext;
@@ -77,7 +78,7 @@ fn with_endpoint(
     asked: Option<EndpointOptions>,
 ) -> Result<OriginBucket, Error> {
     if let Some(authority) = authority {
-        origin.authority = authority;
+        origin.authority = certificates_only(&authority);
         origin.endpoint.pinned_certificates.clear();
     }
     origin.endpoint = outside::options::merged(origin.endpoint, asked);

@@ -61,8 +61,8 @@ fn checked_manager(
     number: u32,
     asked: admin::NewKeyManager,
 ) -> Result<KeyManager, Error> {
-    let admin::NewKeyManager { url, key, token, authority, endpoint } = asked;
-    let endpoint = outside::options::checked(&authority, endpoint)?;
+    let admin::NewKeyManager { url, key, token, mut authority, endpoint } = asked;
+    let endpoint = outside::options::checked(&mut authority, endpoint)?;
     outside::check_url(&url, "https://vault.example.com/v1/transit", endpoint.allow_http)?;
     check_name(&key)?;
     if !(1..=TOKEN_LEN_MAX).contains(&token.len())

@@ -3,14 +3,16 @@
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::endpoint::EndpointOptions;
 use vaultaire_storage::outbound::endpoint::Endpoint;
+use vaultaire_storage::outbound::tls::certificates_only;
 
 use crate::admin;
 
-/// The options to store for a request that also has these CA certificates.
+/// The options to store for a request that also has these CA certificates, which are cleaned too.
 pub fn checked(
-    authority: &str,
+    authority: &mut String,
     asked: Option<admin::EndpointOptions>,
 ) -> Result<EndpointOptions, Error> {
+    *authority = certificates_only(authority);
     let options = merged(EndpointOptions::default(), asked);
     check(authority, &options).map(|()| options)
 }
@@ -23,8 +25,9 @@ pub fn check(authority: &str, options: &EndpointOptions) -> Result<(), Error> {
 /// The stored options with the changes of a request.
 pub fn merged(stored: EndpointOptions, asked: Option<admin::EndpointOptions>) -> EndpointOptions {
     let asked = asked.unwrap_or_default();
+    let pinned = asked.pinned_certificates.as_deref().map(certificates_only);
     EndpointOptions {
-        pinned_certificates: asked.pinned_certificates.unwrap_or(stored.pinned_certificates),
+        pinned_certificates: pinned.unwrap_or(stored.pinned_certificates),
         proxy: asked.proxy.unwrap_or(stored.proxy),
         allow_http: asked.allow_http.unwrap_or(stored.allow_http),
     }

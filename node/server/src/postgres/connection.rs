@@ -170,6 +170,9 @@ fn config(text: &str, endpoint: &Endpoint) -> Result<(Config, NameCheck), Error>
     let is_local = url.host_str().is_some_and(is_loopback);
     let mode = match asked {
         None if is_local && *endpoint == Endpoint::default() => SslMode::Disable,
+        Some("disable") if !endpoint.options.pinned_certificates.is_empty() => {
+            return Err(wrong("turns TLS off, so a pinned certificate would have no effect"));
+        }
         Some("disable") => SslMode::Disable,
         None | Some("require" | "verify-ca" | "verify-full") => SslMode::Require,
         Some(_) => return Err(wrong("supports only sslmode=verify-full, verify-ca or disable")),

@@ -96,7 +96,7 @@ async fn put(
         url,
         access_key,
         secret_key,
-        authority,
+        mut authority,
         s3_region,
         endpoint,
         omits_encryption,
@@ -112,7 +112,7 @@ async fn put(
     if access_key.is_empty() && !secret_key.is_empty() {
         return Err(Error::Usage("a secret key needs its access key".to_owned()));
     }
-    let endpoint = outside::options::checked(&authority, endpoint)?;
+    let endpoint = outside::options::checked(&mut authority, endpoint)?;
     let is_paused = others.iter().any(|other| other.name == name && other.is_paused);
     let sealed_secret = ctx.sealer.seal_remote_secret(&name, &Secret::new(secret_key));
     let remote = Remote {

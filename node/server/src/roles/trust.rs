@@ -24,9 +24,10 @@ pub fn from_proto(
     stored: Option<&TrustedTokens>,
 ) -> Result<TrustedTokens, Error> {
     let sealed_token = sealed_token(ctx, &asked, stored)?;
-    let admin::TrustedTokens { issuer, audience, subjects, authority, key_set, endpoint, .. } =
-        asked;
-    let endpoint = outside::options::checked(&authority, endpoint)?;
+    let admin::TrustedTokens {
+        issuer, audience, subjects, mut authority, key_set, endpoint, ..
+    } = asked;
+    let endpoint = outside::options::checked(&mut authority, endpoint)?;
     outside::check_url(
         &issuer,
         "https://token.actions.githubusercontent.com",

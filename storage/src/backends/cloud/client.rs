@@ -19,7 +19,7 @@ use object_store::path::Path;
 use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use percent_encoding::utf8_percent_encode;
 
-use super::transport::{Adapter, Peer};
+use super::transport::{Adapter, Peer, normalized};
 use crate::config::azure::AzureConfig;
 use crate::config::connection::ConnectionKeys;
 use crate::config::google::GoogleConfig;
@@ -224,6 +224,7 @@ impl RawClient {
         let idempotency = Idempotency::when(method.is_safe() || method == Method::DELETE);
         let request = http::Request::builder().method(method).uri(url).body(()).map_err(generic)?;
         let (mut head, ()) = request.into_parts();
+        head.uri = normalized(head.uri);
         head.headers = headers;
         let request = self.signer.sign(head, body).await?;
 

@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use http::Uri;
 use http::header::CONTENT_LENGTH;
 use http_body::Frame;
 use http_body_util::BodyExt;
@@ -49,6 +50,7 @@ impl HttpService for Adapter {
         };
 
         let (mut head, body) = request.into_parts();
+        head.uri = normalized(head.uri);
         let body = match body.content_length() {
             0 => Body::Bytes(Bytes::new()),
             length => {
@@ -78,6 +80,12 @@ impl http_body::Body for ResponseBody {
     }
 }
 
+/// The form of an address that the library signs: its host is in lower case, for example.
+pub fn normalized(uri: Uri) -> Uri {
+    let url = reqwest::Url::parse(&uri.to_string()).ok();
+    url.and_then(|url| url.as_str().parse().ok()).unwrap_or(uri)
+}
+
 /// The library decides from the kind whether to retry. `Connect` means that nothing was sent.
 fn to_library_error(failure: Failure) -> HttpError {
     let kind = match failure {
@@ -87,4 +95,15 @@ fn to_library_error(failure: Failure) -> HttpError {
         Failure::TooLong => HttpErrorKind::Decode,
     };
     HttpError::new(kind, failure)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_host_is_sent_as_it_is_signed() {
+        let uri = Uri::from_static("https://Store.Example:443/Bucket/a%2Fb?uploads=");
+        assert_eq!(normalized(uri).to_string(), "https://store.example/Bucket/a%2Fb?uploads=");
+    }
 }

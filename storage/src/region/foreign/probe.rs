@@ -78,10 +78,12 @@ impl ForeignStore {
                 let path = ["Rule", "ApplyServerSideEncryptionByDefault", "SSEAlgorithm"];
                 texts(&document, &path).unwrap_or_default().concat()
             }
-            // The response to the start of an upload names the default too.
-            Err(RegionError::Refused { code, .. }) if code == "AccessDenied" => unless_refused(
-                key.try_upload(HeaderMap::new()).await.map(|begun| begun.encryption),
-            )?,
+            // The response to the start of an upload names the default too. A gateway may fail only
+            // the first request.
+            Err(RegionError::Unreachable(_)) => default_of_upload(key).await?,
+            Err(RegionError::Refused { code, .. }) if code == "AccessDenied" => {
+                default_of_upload(key).await?
+            }
             Err(error) => unless_refused(Err(error))?,
         };
 
@@ -125,6 +127,10 @@ impl ForeignStore {
         older.sort_unstable();
         Ok(older.into_iter().map(|(_, key)| key).collect())
     }
+}
+
+async fn default_of_upload(key: &FarKey<'_>) -> Result<String, RegionError> {
+    unless_refused(key.try_upload(HeaderMap::new()).await.map(|begun| begun.encryption))
 }
 
 /// None: the response shows neither.
