@@ -300,16 +300,28 @@ impl Rights {
         Ok(rights)
     }
 
-    /// Whether each of its users has the same ID in the other cluster, as in the cluster's own export.
+    /// Whether the IDs in its policies stand for the same users in the other cluster.
     pub fn shares_ids_with(&self, other: &Self) -> bool {
-        if !self.cluster_id.is_empty() && self.cluster_id == other.cluster_id {
-            return true;
-        }
+        let id_there = |name: &String| other.users.get(name).and_then(|user| user.id);
+        let mut renumbered =
+            self.users.iter().filter(|(name, user)| user.id.is_none() || user.id != id_there(name));
 
-        let id_there = |name| other.users.get(name).and_then(|user| user.id);
-        let has_same_ids =
-            self.users.iter().all(|(name, user)| user.id.is_some() && user.id == id_there(name));
-        has_same_ids && !self.users.is_empty()
+        // In the cluster's own export, only a user who is created again gets another ID.
+        if !self.cluster_id.is_empty() && self.cluster_id == other.cluster_id {
+            return renumbered.all(|(_, user)| user.id.is_some_and(|id| !self.mentions(id)));
+        }
+        renumbered.next().is_none() && !self.users.is_empty()
+    }
+
+    /// Whether any policy contains this number, in whatever place.
+    fn mentions(&self, id: u64) -> bool {
+        let users = self.users.values().map(|user| &user.policy);
+        let keys = self.keys.values().map(|key| &key.policy);
+        let buckets = self.buckets.values().map(|bucket| &bucket.policy);
+
+        let number = id.to_string();
+        let mut policies = users.chain(keys).chain(buckets).chain(self.groups.values());
+        policies.any(|policy| policy.contains(&number))
     }
 
     /// Whether a cluster below command level 22 would drop something that limits access.

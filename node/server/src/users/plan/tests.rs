@@ -494,7 +494,7 @@ fn a_condition_on_an_id_grants_nothing_where_ids_differ() {
 }
 
 #[test]
-fn a_key_whose_policy_uses_an_id_is_imported_only_into_its_own_cluster() {
+fn a_key_whose_policy_uses_an_id_is_imported_only_where_the_id_is_the_same() {
     let condition = json!({ "StringNotEquals": { "s3:ResourceAccount": "000000000017" } });
     let deny = json!({ "Effect": "Deny", "Action": "*", "Resource": "*", "Condition": condition });
     let mut file = with_id(with_key("ANN", "ann", "a secret"), 17);
@@ -505,8 +505,12 @@ fn a_key_whose_policy_uses_an_id_is_imported_only_into_its_own_cluster() {
     assert_eq!(needing_action(&elsewhere), ["access key ANN"]);
     assert_eq!(order(&file, &Rights::default()), ["user ann"]);
 
+    // A restored user gets a new ID, also in its own cluster.
     let home = Rights { cluster_id: "home".into(), ..Rights::default() };
-    assert_eq!(order(&file, &home), ["user ann", "access key ANN"]);
+    assert_eq!(order(&file, &home), ["user ann"]);
+
+    file.users.insert("bob".into(), UserRights { id: Some(99), ..UserRights::default() });
+    assert_eq!(order(&file, &with_id(home, 17)), ["user bob", "access key ANN"]);
 }
 
 #[test]
