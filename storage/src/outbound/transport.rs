@@ -43,6 +43,9 @@ const CONNECT_MAX: Duration = Duration::from_secs(10);
 /// Shorter than servers and load balancers keep an idle connection.
 const POOL_IDLE_MAX: Duration = Duration::from_secs(15);
 
+/// All requests share one HTTP/2 connection, so a ping must find out that it has gone silent.
+const PING_AFTER: Duration = Duration::from_secs(5);
+
 pub type RequestBody = UnsyncBoxBody<Bytes, Source>;
 pub type Chunks = BoxStream<'static, Result<Bytes, Failure>>;
 
@@ -107,6 +110,9 @@ impl Network {
         }
 
         let pool = Client::builder(TokioExecutor::new())
+            .timer(TokioTimer::new())
+            .http2_keep_alive_interval(PING_AFTER)
+            .http2_keep_alive_timeout(PING_AFTER)
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_MAX)
             .build(Connector(HttpsConnector::from((route, server_tls))));

@@ -78,6 +78,10 @@ impl ForeignStore {
                 let path = ["Rule", "ApplyServerSideEncryptionByDefault", "SSEAlgorithm"];
                 texts(&document, &path).unwrap_or_default().concat()
             }
+            // A brief failure must not replace a KMS key with SSE-S3.
+            Err(RegionError::Unreachable(_)) if cached.is_some_and(|(uses_kms, _)| uses_kms) => {
+                return Ok(true);
+            }
             // The response to the start of an upload names the default too. A gateway may fail only
             // the first request.
             Err(RegionError::Unreachable(_)) => default_of_upload(key).await?,
