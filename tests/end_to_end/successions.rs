@@ -221,7 +221,13 @@ async fn state(cluster: &Cluster) -> (Vec<Value>, Value) {
     let mut shown = shown::everything(&cluster.client(1)).await;
     shown.retain(|item| item["bucket"] == VERSIONED);
     assert!(shown.len() > 6, "{shown:?}");
-    (shown, cluster.run_cli(1, &["key", "list"]))
+
+    // A worker records the last use of a key at its own pace.
+    let mut keys = cluster.run_cli(1, &["key", "list"]);
+    for key in keys["keys"].as_array_mut().expect("a list") {
+        key["last_used_ms"].take();
+    }
+    (shown, keys)
 }
 
 /// Replaces and deletes objects for as long as it runs.
