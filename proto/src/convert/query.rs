@@ -37,7 +37,7 @@ choice!(
         BucketExtras in BucketExtras { bucket },
         UserRules in UserRules { user },
         StoredKey in StoredKey { access_key },
-        DeletedUser in DeletedUser { name },
+        DeletedUsers in DeletedUsers { name },
     },
     records {
         Buckets { owner, after, prefix, limit },

@@ -262,6 +262,35 @@ async fn an_import_carries_offboarding_and_an_older_one_does_not_undo_it() {
 }
 
 #[tokio::test]
+async fn a_deny_on_the_id_of_a_restored_user_still_applies() {
+    let home = Site::start().await;
+    let away = Site::start().await;
+    home.json("user create ann --policy @read");
+    let key = home.json("key create --name ann");
+    let foreign = home.export();
+    away.import(&foreign, "").done();
+    let own = away.export();
+
+    let user = away.json("user show ann");
+    let deny = serde_json::json!({ "Statement": {
+        "Effect": "Deny", "Principal": { "AWS": text(&user, "user_id") },
+        "Action": "s3:GetObject", "Resource": "arn:aws:s3:::dev/secret",
+    }});
+    away.set_policy(&deny.to_string()).await;
+    write(&away.server.client(), "dev", "secret", "v").await;
+
+    let ann = away.client(&key);
+    for export in [foreign, own] {
+        away.json("user delete ann");
+        away.import(&export, "--restore-deleted").done();
+
+        assert_eq!(away.json("user show ann")["user_id"], user["user_id"]);
+        assert_eq!(read(&ann, "dev", "k").await, b"v");
+        assert_eq!(refusal(&ann, "secret").await, "AccessDenied");
+    }
+}
+
+#[tokio::test]
 async fn an_import_withholds_an_allow_whose_deny_was_removed_here() {
     let home = Site::start().await;
     let away = Site::start().await;

@@ -8,13 +8,13 @@ use vaultaire_proto::command::changes::UserRulesChange;
 use vaultaire_proto::command::identity::{ChangeIdentity, IdentityChange};
 use vaultaire_proto::row::{AccessKey, Bucket};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Consistency, Operation, TimeMs};
+use vaultaire_proto::{Consistency, Operation, TimeMs, UserId};
 
 use crate::accounts::{create_key, ensure_user};
 use crate::grpc::handler::Effect;
 use crate::grpc::names;
 use crate::quotas::{self, QuotaOwner};
-use crate::users::export::{ExportFile, History, Rights, UserRights};
+use crate::users::export::{ExportFile, History, Rights};
 use crate::users::plan::{Plan, Step};
 use crate::users::{IdentityContext, revisions};
 use crate::{admin, handlers};
@@ -38,14 +38,13 @@ async fn import(
         wanted.history = History::default();
     }
 
-    let mut here = Rights::of(ctx).await?;
-    let mut grant_time = GrantTime::OfFile;
-    if request.restore_deleted {
-        grant_time = GrantTime::Now;
-        here.history.forget_revocations();
-    }
-
-    let Plan { steps, differences } = Plan::new(&wanted, &here)?;
+    let here = Rights::of(ctx).await?;
+    let grant_time = if request.restore_deleted { GrantTime::Now } else { GrantTime::OfFile };
+    let Plan { steps, differences } = if request.restore_deleted {
+        Plan::restoring(&wanted, &here)?
+    } else {
+        Plan::new(&wanted, &here)?
+    };
     if !request.validate_only {
         for (done, (subject, step)) in steps.into_iter().enumerate() {
             carry_out(ctx, &subject, step, grant_time).await.map_err(|error| {
@@ -99,10 +98,14 @@ async fn carry_out(
             ensure_user(&ctx.proposer, &name).await.map(drop)
         }
         Step::User { name, rights, at_ms } => {
-            let UserRights { sso, is_restricted, is_disabled, .. } = rights;
-            let account = sso.map(Into::into);
-            replay(IdentityChange::ImportUser { name, account, is_restricted, is_disabled }, at_ms)
-                .await
+            let change = IdentityChange::ImportUser {
+                name,
+                account: rights.sso.map(Into::into),
+                is_restricted: rights.is_restricted,
+                is_disabled: rights.is_disabled,
+                restores: rights.former_id.map(UserId),
+            };
+            replay(change, at_ms).await
         }
         Step::UserStatus { name, is_disabled, at_ms } => {
             let user = user(&name).await?;

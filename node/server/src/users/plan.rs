@@ -8,6 +8,7 @@ mod bucket_policies;
 mod grants;
 mod withholding;
 mod permissions;
+mod restoration;
 mod statements;
 #[cfg(test)]
 mod tests;
@@ -67,11 +68,25 @@ pub enum Step {
 
 impl Plan {
     pub fn new(file: &Rights, here: &Rights) -> Result<Self, Error> {
+        Self::default().complete(file.clone(), here.clone())
+    }
+
+    /// For `--restore-deleted`: the file also overrides later deletions and changes of permissions.
+    pub fn restoring(file: &Rights, here: &Rights) -> Result<Self, Error> {
         let mut plan = Self::default();
-        let (file, here) = plan.deletions(file.clone(), here.clone());
-        plan.merge(file.clone(), here.clone())?;
-        plan.withhold_excess(&file, &here);
-        Ok(plan)
+        let mut file = file.clone();
+        plan.find_former_ids(&mut file, here);
+
+        let mut here = here.clone();
+        here.history.forget_revocations();
+        plan.complete(file, here)
+    }
+
+    fn complete(mut self, file: Rights, here: Rights) -> Result<Self, Error> {
+        let (file, here) = self.deletions(file, here);
+        self.merge(file.clone(), here.clone())?;
+        self.withhold_excess(&file, &here);
+        Ok(self)
     }
 
     /// Plans each entry by itself, whatever the entries permit together.
@@ -104,7 +119,9 @@ impl Plan {
 
         // A name is reused only after the bucket policies that named its last holder are replaced.
         for (name, wanted) in reused {
-            if let Some(bucket) = self.inherited_bucket(&name, &file, here) {
+            let last_holder = here.deleted_users.get(&name).and_then(|users| users.last());
+            let is_last_holder = last_holder.is_some_and(|user| Some(user.id) == wanted.former_id);
+            if !is_last_holder && let Some(bucket) = self.inherited_bucket(&name, &file, here) {
                 let why = format!(
                     "the policy of bucket {bucket} still names the deleted user: remove the name, and import again"
                 );

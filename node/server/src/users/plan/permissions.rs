@@ -208,7 +208,7 @@ pub fn after_steps(before: &Rights, steps: &[(String, Step)]) -> Rights {
             }
             Step::User { name, rights, .. } => {
                 let user = UserRights {
-                    id: Some(NO_USER_ID),
+                    id: Some(rights.former_id.unwrap_or(NO_USER_ID)),
                     is_restricted: rights.is_restricted,
                     is_disabled: rights.is_disabled,
                     ..UserRights::default()

@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::users::export::KeyRights;
+use crate::users::export::{DeletedUser, KeyRights};
 
 const READ: &str =
     r#"{"Statement": {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}}"#;
@@ -505,12 +505,15 @@ fn a_key_whose_policy_uses_an_id_is_imported_only_where_the_id_is_the_same() {
     assert_eq!(needing_action(&elsewhere), ["access key ANN"]);
     assert_eq!(order(&file, &Rights::default()), ["user ann"]);
 
-    // A restored user gets a new ID, also in its own cluster.
+    // A cluster that was restored from a backup may have no record of its own user.
     let home = Rights { cluster_id: "home".into(), ..Rights::default() };
     assert_eq!(order(&file, &home), ["user ann"]);
 
-    file.users.insert("bob".into(), UserRights { id: Some(99), ..UserRights::default() });
-    assert_eq!(order(&file, &with_id(home, 17)), ["user bob", "access key ANN"]);
+    assert_eq!(order(&file, &with_id(home, 17)), ["access key ANN"]);
+
+    let home = Rights { cluster_id: "home".into(), ..with_deleted_ann(&[17]) };
+    let restored = Plan::restoring(&file, &home).unwrap();
+    assert!(restored.steps.iter().any(|(_, step)| matches!(step, Step::Key { .. })));
 }
 
 #[test]
@@ -657,4 +660,59 @@ fn a_user_who_is_disabled_only_at_the_source_gains_nothing() {
 
     here.history.users.insert("ann".to_owned(), status_changed_at(20));
     assert!(!grants(Plan::new(&file, &here).unwrap()));
+}
+
+/// A cluster that has deleted users named `ann` with these IDs.
+fn with_deleted_ann(ids: &[u64]) -> Rights {
+    let mut here = Rights { cluster_id: "here".into(), ..Rights::default() };
+    let deleted = ids.iter().map(|id| DeletedUser { id: *id, sso: None });
+    here.deleted_users.insert("ann".into(), deleted.collect());
+    here.history.users.insert("ann".into(), Times { deleted_ms: 20, ..Times::default() });
+    here
+}
+
+/// The former ID of each user that the plan creates.
+fn former_ids(plan: &Plan) -> Vec<Option<u64>> {
+    let created = plan.steps.iter().filter_map(|(_, step)| match step {
+        Step::User { rights, .. } => Some(rights.former_id),
+        _ => None,
+    });
+    created.collect()
+}
+
+#[test]
+fn a_restored_user_keeps_its_id_or_is_left_out() {
+    let mut file = with_ann(UserRights { id: Some(7), ..UserRights::default() });
+    let restored = |file: &Rights, ids: &[u64]| Plan::restoring(file, &with_deleted_ann(ids));
+    assert_eq!(former_ids(&restored(&file, &[3]).unwrap()), [Some(3)]);
+
+    let ambiguous = restored(&file, &[7, 9]).unwrap();
+    assert_eq!(former_ids(&ambiguous), []);
+    assert_eq!(needing_action(&ambiguous), ["user ann"]);
+
+    file.history.users.insert("ann".into(), Times { created_ms: 10, ..Times::default() });
+    assert_eq!(former_ids(&restored(&file, &[3]).unwrap()), [], "it may be another person");
+
+    file.cluster_id = "here".into();
+    assert_eq!(former_ids(&restored(&file, &[7, 9]).unwrap()), [Some(7)]);
+}
+
+#[test]
+fn a_user_who_was_created_after_the_deletion_gets_a_new_id() {
+    let mut file = with_ann(UserRights::default());
+    file.history.users.insert("ann".into(), Times { created_ms: 30, ..Times::default() });
+    assert_eq!(former_ids(&Plan::restoring(&file, &with_deleted_ann(&[3])).unwrap()), [None]);
+}
+
+#[test]
+fn an_account_is_not_restored_under_another_name() {
+    let sso = Some(Account { issuer: "i".into(), subject: "s".into() });
+    let mut here = with_deleted_ann(&[3]);
+    here.deleted_users.get_mut("ann").unwrap()[0].sso.clone_from(&sso);
+    let mut file = Rights::default();
+    file.users.insert("anna".into(), UserRights { sso, ..UserRights::default() });
+
+    let plan = Plan::restoring(&file, &here).unwrap();
+    assert_eq!(former_ids(&plan), []);
+    assert_eq!(needing_action(&plan), ["user anna"]);
 }
