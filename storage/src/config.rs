@@ -14,7 +14,6 @@ use serde::Deserialize;
 use vaultaire_proto::row::archive_class;
 
 use self::azure::AzureConfig;
-use self::connection::ConnectionKeys;
 use self::google::GoogleConfig;
 use self::location::StoreLocation;
 use self::monthly::MonthlyCaps;
@@ -134,14 +133,15 @@ impl BackendConfig {
         }
     }
 
-    /// How a store is reached. `None`: the backend is local.
-    pub fn connection(&self) -> Option<ConnectionKeys<'_>> {
-        match self {
-            Self::Disk(_) | Self::Memory(_) => None,
-            Self::S3(config) => Some(config.connection()),
-            Self::Azure(config) => Some(config.connection()),
-            Self::Google(config) => Some(config.connection()),
-        }
+    /// Validates how a store is reached, as opening it would. The error has the key that is wrong.
+    pub fn check_connection(&self) -> Result<(), (&'static str, String)> {
+        let (url, keys) = match self {
+            Self::Disk(_) | Self::Memory(_) => return Ok(()),
+            Self::S3(config) => (config.endpoint(), config.connection()),
+            Self::Azure(config) => (config.endpoint(), config.connection()),
+            Self::Google(config) => (config.endpoint().to_owned(), config.connection()),
+        };
+        keys.read_for_store(&url).map(drop)
     }
 
     /// The certificate files that it names.

@@ -43,7 +43,7 @@ pub fn run(args: Args, output: Output) -> Result<(), Error> {
         }
     }
     for named in &mut settings.backends {
-        if let Some(Err((setting, why))) = named.config.connection().map(|keys| keys.read()) {
+        if let Err((setting, why)) = named.config.check_connection() {
             return Err(Error::setting(format!("backends.{}.{setting}", named.name), why));
         }
         // A missing secret should be found now, and not at the first start.

@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use http::Uri;
 use vaultaire_proto::row::endpoint::EndpointOptions;
 
-use crate::outbound::endpoint::{Endpoint, EndpointError};
+use crate::outbound::endpoint::{Endpoint, EndpointError, check_scheme};
 
 /// A view of these keys in a section. They cannot be one flattened struct, because serde would then
 /// accept unknown keys.
@@ -43,6 +44,19 @@ impl ConnectionKeys<'_> {
         })?;
         Ok(endpoint)
     }
+
+    /// Like [`Self::read`], for a cloud backend at this address.
+    pub fn read_for_store(self, url: &str) -> Result<(Uri, Endpoint), (&'static str, String)> {
+        let endpoint = self.read()?;
+        if self.ca_file.is_some() && endpoint.ca_certificates.is_empty() {
+            return Err(("ca_file", "names an empty file".to_owned()));
+        }
+
+        let url = url.parse().map_err(|error| ("endpoint", format!("is invalid: {error}")))?;
+        check_scheme(&url, self.allow_http)
+            .map_err(|why| ("endpoint", format!("is refused: {why}")))?;
+        Ok((url, endpoint))
+    }
 }
 
 fn read_file(key: &'static str, path: Option<&Path>) -> Result<String, (&'static str, String)> {
@@ -52,4 +66,27 @@ fn read_file(key: &'static str, path: Option<&Path>) -> Result<String, (&'static
 
     // PEM is ASCII. This drops a byte order mark, the zero bytes of UTF-16, and accents in comments.
     Ok(bytes.into_iter().filter(|byte| (1..0x80).contains(byte)).map(char::from).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plain_http_and_an_empty_ca_file_are_refused() {
+        let keys = ConnectionKeys {
+            ca_file: &None,
+            pinned_certificate_file: &None,
+            proxy: &None,
+            allow_http: false,
+        };
+        let wrong_key =
+            |keys: ConnectionKeys<'_>, url| keys.read_for_store(url).err().map(|(key, _)| key);
+        assert_eq!(wrong_key(keys, "http://127.0.0.1:9000"), None);
+        assert_eq!(wrong_key(keys, "http://store.example"), Some("endpoint"));
+
+        let empty = tempfile::NamedTempFile::new().unwrap();
+        let keys = ConnectionKeys { ca_file: &Some(empty.path().to_owned()), ..keys };
+        assert_eq!(wrong_key(keys, "https://store.example"), Some("ca_file"));
+    }
 }

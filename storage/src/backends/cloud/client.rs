@@ -9,7 +9,7 @@ use aws_sigv4::http_request::SignableBody;
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Uri};
+use http::{HeaderMap, HeaderValue, Method};
 use object_store::azure::{AzureAuthorizer, AzureCredentialProvider};
 use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest};
 use object_store::gcp::GcpCredentialProvider;
@@ -26,7 +26,7 @@ use crate::config::google::GoogleConfig;
 use crate::config::s3::S3Config;
 use crate::error::Error;
 use crate::outbound;
-use crate::outbound::endpoint::{Endpoint, check_scheme};
+use crate::outbound::endpoint::Endpoint;
 use crate::outbound::failure::{Verdict, element};
 use crate::outbound::retry::{Idempotency, RetryPolicy};
 use crate::outbound::signer::{ESCAPED_IN_PATH, query_string};
@@ -118,9 +118,8 @@ impl Http {
         bucket_segments: usize,
     ) -> Result<Self, Error> {
         let wrong = |reason| Error::Config { name: name.to_owned(), reason };
-        let endpoint = keys.read().map_err(|(key, why)| wrong(format!("`{key}` {why}")))?;
-        let url: Uri = url.parse().map_err(|error| wrong(format!("`endpoint`: {error}")))?;
-        check_scheme(&url, keys.allow_http).map_err(|why| wrong(format!("`endpoint`: {why}")))?;
+        let (url, endpoint) =
+            keys.read_for_store(url).map_err(|(key, why)| wrong(format!("`{key}` {why}")))?;
 
         let adapter = |endpoint: &Endpoint, peer| {
             let client = outbound::client::HttpClient::new(endpoint, Role::Backend, name);
