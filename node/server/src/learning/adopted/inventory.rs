@@ -36,6 +36,9 @@ const MANIFESTS_MAX: usize = 64;
 /// S3 makes them daily or weekly, and takes up to two days.
 const AGE_DAYS_MAX: u64 = 9;
 
+/// Formats differ in size by less than this factor.
+const UNUSABLE_DISCOUNT: u64 = 4;
+
 /// How often a download that breaks off is continued.
 const RESUMES_MAX: usize = 5;
 
@@ -161,10 +164,13 @@ async fn read(store: &Store<'_>, place: &str, present_folder: &str) -> Result<In
     let (client, prefix) = store.beside(place)?;
     let now_s = store.now_s();
 
+    // An unusable report that is far larger than the others is chosen too, and then refused: the others
+    // cover only a part of the bucket.
     let reports = newest_reports(store, &client, prefix).await?.into_iter();
     let report = reports.max_by_key(|report| {
         let is_usable = report.defect(now_s).is_none();
-        (is_usable.then(|| report.weight(present_folder)), report.at_s)
+        let weight = report.weight(present_folder);
+        (if is_usable { weight } else { weight / UNUSABLE_DISCOUNT }, is_usable, report.at_s)
     });
     let report = report.ok_or_else(|| {
         Error::Unmet(format!(
