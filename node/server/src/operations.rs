@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::rejected;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
@@ -167,8 +168,11 @@ async fn watch(
     // An unknown operation is an error of the call, not of the stream.
     let first = get(ctx, subject).await?;
     let shared = Arc::clone(ctx);
-    Ok(streams::start(&ctx.stop, UPDATES_MAX, move |updates| async move {
-        send_updates(&shared, subject, first, &updates).await
+
+    // A stop is no failure of the operation, which continues. The last update says whether it is done.
+    Ok(streams::start(&CancellationToken::new(), UPDATES_MAX, move |updates| async move {
+        let sending = send_updates(&shared, subject, first, &updates);
+        shared.stop.run_until_cancelled(sending).await.unwrap_or(Ok(()))
     }))
 }
 

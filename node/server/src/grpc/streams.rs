@@ -9,8 +9,12 @@ use vaultaire_cluster::status;
 
 use crate::grpc::method::Answers;
 
-/// Streams what `work` sends until it ends or the node stops. Its error is the last answer. `work`
-/// waits while a slow caller has `waiting_max` answers to read.
+const NODE_STOPPED: &str =
+    "the node stopped before the request completed: run the command again against a running node";
+
+/// Streams the answers that `work` sends. Its error is the last answer. A stream that the node's stop
+/// cuts short also ends with an error, so that no caller takes a part for the whole. `work` waits while
+/// a slow caller has `waiting_max` answers to read.
 pub fn start<T, W>(
     stop: &CancellationToken,
     waiting_max: usize,
@@ -23,10 +27,25 @@ where
     let (answers, received) = mpsc::channel(waiting_max);
     let (stop, work) = (stop.clone(), work(answers.clone()));
     tokio::spawn(async move {
-        if let Some(Err(error)) = stop.run_until_cancelled(work).await {
+        let outcome = stop.run_until_cancelled(work).await;
+        if let Err(error) = outcome.unwrap_or_else(|| Err(Error::Unmet(NODE_STOPPED.to_owned()))) {
             // A caller who went away needs no error.
             let _ = answers.send(Err(error)).await;
         }
     });
     Answers(Box::pin(ReceiverStream::new(received).map_err(|error| status::of(&error))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_stream_that_a_stop_cuts_short_ends_with_an_error() {
+        let stop = CancellationToken::new();
+        let mut answers = start::<(), _>(&stop, 1, |_| std::future::pending());
+
+        stop.cancel();
+        assert!(answers.message().await.is_err_and(|status| status.message() == NODE_STOPPED));
+    }
 }
