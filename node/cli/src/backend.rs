@@ -2,7 +2,10 @@
 
 pub mod fields;
 mod life;
+mod losses;
 mod unpack;
+
+use std::path::PathBuf;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
@@ -52,7 +55,20 @@ pub enum Command {
         options: ChangeOptions,
     },
     /// List the objects that have no copy outside a backend.
-    Losses { name: String },
+    Losses {
+        name: String,
+        /// Read all other copies, not only the first GiB.
+        #[arg(long)]
+        check_all: bool,
+    },
+    /// Copy the objects that have no intact copy from a disk that was declared lost.
+    Recover {
+        /// The lost disk, such as hot@3#7.
+        name: String,
+        /// The disk's directory on the node that receives the command. It is only read.
+        #[arg(long, value_name = "DIRECTORY")]
+        from: PathBuf,
+    },
     /// List or extract the blobs of a pack file, offline.
     Unpack(unpack::Args),
 }
@@ -81,7 +97,12 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
             life::change(&args.target, output, request, options).await
         }
         Command::Unpack(args) => unpack::run(args, output),
-        Command::Losses { name } => life::losses(args.target.connect().await?, output, &name).await,
+        Command::Losses { name, check_all } => {
+            losses::list(args.target.connect().await?, output, &name, check_all).await
+        }
+        Command::Recover { name, from } => {
+            losses::recover(args.target.connect().await?, output, &name, &from).await
+        }
     }
 }
 

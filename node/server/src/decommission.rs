@@ -1,8 +1,10 @@
 //! Takes backends out of service. Before the `retirement` of a backend, `losses` lists the blobs that
-//! have no copy elsewhere, and `needed_sources` the sources of moves that must be kept.
+//! have no copy elsewhere, and `needed_sources` the sources of moves that must be kept. `lost_disk` reads a
+//! disk that turns up after it was declared lost.
 
 pub mod retirement;
 pub mod losses;
+pub mod lost_disk;
 pub mod needed_sources;
 mod survivors;
 

@@ -11,6 +11,7 @@
 
 mod blob_repair;
 mod damaged;
+pub mod lost_copies;
 pub mod move_sources;
 mod fetch;
 mod originals;

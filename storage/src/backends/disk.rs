@@ -69,7 +69,14 @@ impl Disk {
     /// within seconds if the disk hangs.
     pub async fn open_at(path: PathBuf, claim: Claim) -> Result<Self, Error> {
         let name = claim.name.clone();
-        let root = Arc::new(opening::open(path, claim).await?);
+        let root = Arc::new(opening::open(path, claim, DiskRoot::open).await?);
+        Ok(Self { name, root, writes_packs: Arc::default() })
+    }
+
+    /// Opens the disk of a lost backend, of any generation, without writing to it.
+    pub async fn open_for_reading(path: PathBuf, claim: Claim) -> Result<Self, Error> {
+        let name = claim.name.clone();
+        let root = Arc::new(opening::open(path, claim, DiskRoot::open_for_reading).await?);
         Ok(Self { name, root, writes_packs: Arc::default() })
     }
 

@@ -395,9 +395,12 @@ def corrupt_survivor(case):
     here = case.region("here", count=2)
     folder = pathlib.Path(here.folder)
     here.cli("bucket", "copies", BUCKET, 2)
-    for key in ("first", "second", "third"):
-        put(here, key, os.urandom(LARGE_BYTES))
+    contents = {key: os.urandom(LARGE_BYTES) for key in ("first", "second", "third")}
+    for key, content in contents.items():
+        put(here, key, content)
 
+    # Node 1 may not know the second disk yet. Repair then adds the copies.
+    eventually(lambda: [disk["live_blobs"] for disk in here.cli("backend", "list")["backends"]] == [3, 3], "two copies")
     here.kill()
     corrupt, unreadable, _ = folder.glob("disk-1/blobs/w/**/@*")
     flip_bit(corrupt)
@@ -412,6 +415,46 @@ def corrupt_survivor(case):
     here.cli("backend", "remove", "hot@2", "--lost", "--accept-loss", 2)
     (lost,) = (backend for backend in here.cli("backend", "list")["backends"] if backend["state"] == "lost")
     equal(here.cli("backend", "losses", lost["full_name"])["count"], 2, "the losses afterwards")
+
+    name = lost["full_name"]
+    here.refuses("backend", "recover", name, "--from", folder / "disk-1", saying=["cannot open", "it holds"])
+    here.refuses("backend", "recover", "hot@1", "--from", folder / "disk-1", saying=["not a lost disk"])
+    equal(here.cli("backend", "recover", name, "--from", folder / "unmounted")["recovered"], 2, "the recovered blobs")
+    for key, content in contents.items():
+        same(here.s3.get_object(Bucket=BUCKET, Key=key)["Body"].read(), content, key)
+
+
+def returned_disk(case):
+    """A disk that was declared lost with the only copies turns up again, with one of them corrupt."""
+    site = Site(case)
+    only_hot = pathlib.Path(site.node.config).read_text()
+    site.configure(COLD)
+    site.write("moved/large")
+    site.write("moved/small", 100)
+    site.write("moved/encrypted", ServerSideEncryption="AES256")
+    site.write("corrupt", 3 * LARGE_BYTES)
+    for prefix in ("moved/", "corrupt"):
+        site.move(prefix, "cold")
+
+    # Without the sources of the moves, repair has nothing to read.
+    site.here.kill()
+    shutil.rmtree(site.folder / "disk-1/blobs")
+    pathlib.Path(site.node.config).write_text(only_hot)
+    site.configure("")
+    site.here.cli("backend", "remove", "cold", "--lost", "--accept-loss", 4)
+    (lost,) = (backend["full_name"] for backend in site.here.cli("backend", "list")["backends"] if backend["state"] == "lost")
+
+    disk = site.folder / "cold-1"
+    flip_bit(max(disk.glob("blobs/w/**/@*"), key=lambda path: path.stat().st_size))
+    before = {path: path.stat().st_mtime_ns for path in disk.rglob("*")}
+    ended = site.here.attempt("backend", "recover", lost, "--from", disk)
+    report = json.loads(ended.stdout)
+
+    equal((ended.returncode, report["recovered"]), (1, 3), "the exit code and the recovered blobs")
+    equal([failure["key"] for failure in report["failures"]], ["corrupt"], "the failures")
+    equal({path: path.stat().st_mtime_ns for path in disk.rglob("*")}, before, "the files of the lost disk")
+    del site.contents["corrupt"]
+    site.check_identical()
 
 
 def absent_destination(case):

@@ -113,15 +113,26 @@ pub async fn lose(visit: &Visit<'_>) -> Outcome {
             "The backend is marked as lost. Its data is being re-replicated from the remaining copies.",
         );
     }
-    let (mut stream, mut count, mut first) =
-        (visit.ask(admin::ListLossesRequest { name: resource(visit) }).await?, 0, Vec::new());
+    let request =
+        admin::ListLossesRequest { name: resource(visit), check_all: false, with_summary: true };
+    let mut stream = visit.ask(request).await?;
+    let mut count = 0;
+    let mut unchecked = 0;
+    let mut first = Vec::new();
     while let Some(loss) = stream.message().await? {
+        if let Some(summary) = loss.summary {
+            unchecked = summary.unchecked_blobs;
+            continue;
+        }
         count += u64::from(loss.remote.is_empty());
         first.extend((loss.remote.is_empty() && first.len() < SHOWN_MAX).then_some(loss));
     }
     let losses = html! {
         @if count > 0 { p.problem { "Data without another copy: " (counted(count, "blob")) "." } }
-        (table(&["Object without another copy", "Size"], "All data on this backend has a copy elsewhere.", html! {
+        @if unchecked > 0 {
+            p { "The other copies of " (counted(unchecked, "blob")) " were not checked. Do not erase the disk until the rebuild is complete." }
+        }
+        (table(&["Object without another copy", "Size"], "No data on this backend is known to lack a copy elsewhere.", html! {
             @for loss in &first { tr { th { bdi { (loss.bucket) "/" (loss.object_key) } small { (loss.doubt) } } td { (size(loss.size_bytes)) } } }
         }))
     };

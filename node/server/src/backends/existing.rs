@@ -6,7 +6,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::{BackendRow, NodePhase};
+use vaultaire_proto::row::{BackendRow, BackendState, NodePhase};
 use vaultaire_proto::{ClusterId, Consistency, GroupId, NodeId, Operation, Response};
 use vaultaire_storage::backends::cloud::Cloud;
 use vaultaire_storage::backends::disk::identity;
@@ -14,6 +14,7 @@ use vaultaire_storage::backends::identity::Identity;
 use vaultaire_storage::config::BackendConfig;
 
 use crate::config::settings::NamedBackend;
+use crate::grpc::labels::full_backend;
 
 /// The identity at a configured location, if it names this cluster. Nothing is written there.
 pub async fn stored_identity(
@@ -105,15 +106,26 @@ async fn has_moved(
     Ok(true)
 }
 
-/// Explains a location that holds the successor of the backend that the catalog knows by its name.
-pub async fn ensure_not_replaced(
+/// Explains a location that holds a lost disk, or the successor of the backend that the catalog knows by
+/// its name.
+pub async fn explain_mismatch(
     named: &NamedBackend,
     cluster: ClusterId,
     rows: &[BackendRow],
 ) -> Result<(), Error> {
-    let found = stored_identity(named, cluster).await?;
-    if found.is_none_or(|found| rows.iter().any(|row| row.id == found.backend())) {
-        return Ok(());
+    let Some(found) = stored_identity(named, cluster).await? else { return Ok(()) };
+    if let Some(row) = rows.iter().find(|row| row.id == found.backend()) {
+        if row.state != BackendState::Lost || !named.kind().is_of_node() {
+            return Ok(());
+        }
+
+        let lost = full_backend(row);
+        return Err(Error::Unmet(format!(
+            "[backends.{}] holds the disk {lost}, which was declared lost. Do not erase it: mount \
+             it at another path, put an empty directory at this one, and start the node. Then run \
+             `vaultaire backend recover {lost} --from DIRECTORY`",
+            named.name
+        )));
     }
 
     Err(Error::Unmet(format!(

@@ -19,7 +19,7 @@ use vaultaire_proto::{BackendId, Consistency, GroupId};
 
 use crate::decommission::DecommissionContext;
 use crate::decommission::needed_sources::NeededSources;
-use crate::decommission::survivors::SurvivorCheck;
+use crate::decommission::survivors::{Extent, SurvivorCheck};
 use crate::grpc::handler::reads;
 use crate::grpc::labels::full_backend;
 use crate::grpc::method::Answers;
@@ -47,6 +47,8 @@ const SOURCE_MAY_EXIST: &str = "the source of a recent move may still exist, and
 
 const OTHER_COPIES_ARE_BAD: &str = "the other copies are corrupt, missing or unreadable, so this backend may hold the last intact one";
 
+const OTHER_COPY_IS_UNREACHABLE: &str = "another copy is on a backend that cannot be reached, so this backend may hold the last intact one";
+
 const NEW_COPY_IS_BAD: &str = "the new copy is corrupt, missing or unreachable, and repair can still use the one on this backend";
 
 handlers! {
@@ -65,8 +67,8 @@ async fn list(
     let sources = NeededSources::on(ctx, row).await?.listed;
     let cluster = ctx.proposer.catalog().cluster().cluster;
     let answering = answering(ctx).await;
-    let survivors =
-        SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, answering, row.state.is_gone());
+    let extent = if request.check_all { Extent::All } else { Extent::needed_for(row) };
+    let survivors = SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, answering, extent);
 
     let (proposer, holders) = (ctx.proposer.clone(), Holders::new(Arc::clone(&ctx.regions)));
     Ok(streams::start(&ctx.stop, LOSSES_MAX, move |sender| async move {
@@ -82,6 +84,11 @@ async fn list(
         }
         for shard in proposer.shards() {
             stream_shard(&proposer, &holders, &survivors, shard, backend, &sender).await?;
+        }
+
+        if request.with_summary {
+            let summary = Some(admin::LossSummary { unchecked_blobs: survivors.unchecked_blobs() });
+            let _ = sender.send(Ok(admin::Loss { summary, ..admin::Loss::default() })).await;
         }
         Ok(())
     }))
@@ -166,8 +173,11 @@ pub async fn only_copies(
     let rows = queries::backends(proposer.catalog(), FRESH).await?;
     let (mut elsewhere, holders) = (BTreeSet::new(), Holders::new(Arc::clone(&ctx.regions)));
     let cluster = proposer.catalog().cluster().cluster;
+    let needs_all =
+        |row: &BackendRow| going.contains(&row.id) && Extent::needed_for(row) == Extent::All;
+    let extent = if rows.iter().any(needs_all) { Extent::All } else { Extent::Sample };
     let survivors =
-        SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, answering.clone(), false);
+        SurvivorCheck::new(Arc::clone(&ctx.registry), cluster, answering.clone(), extent);
     for backend in going {
         for shard in proposer.shards() {
             let mut scan = SoleCopyScan::new(proposer, shard, *backend).await?;
@@ -275,8 +285,23 @@ impl<'node> SoleCopyScan<'node> {
     async fn is_alone(&self, blob: &Blob) -> bool {
         let others = self.other_copies(blob);
         match self.survivors {
-            Some(survivors) => survivors.are_all_damaged(blob, &others).await,
+            Some(survivors) => survivors.are_all_unusable(blob, &others).await,
             None => others.is_empty(),
+        }
+    }
+
+    /// Why the other copies of a blob of [`Self::page`] do not count. Empty: it has none.
+    fn doubt_about(&self, blob: &Blob) -> &'static str {
+        let others = self.other_copies(blob);
+        let is_reachable =
+            |copy: &Location| self.survivors.is_none_or(|check| check.is_reachable(*copy));
+
+        if others.is_empty() {
+            ""
+        } else if others.iter().all(is_reachable) {
+            OTHER_COPIES_ARE_BAD
+        } else {
+            OTHER_COPY_IS_UNREACHABLE
         }
     }
 
@@ -308,9 +333,7 @@ async fn losses(
             ) => None,
         };
         let Some(mut loss) = loss(proposer, row).await? else { return Ok::<_, Error>(None) };
-        if !scan.other_copies(&blob).is_empty() {
-            OTHER_COPIES_ARE_BAD.clone_into(&mut loss.doubt);
-        }
+        scan.doubt_about(&blob).clone_into(&mut loss.doubt);
         if has_source_elsewhere(proposer, &blob, going).await? {
             SOURCE_MAY_EXIST.clone_into(&mut loss.doubt);
         }

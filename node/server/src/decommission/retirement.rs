@@ -65,7 +65,9 @@ pub async fn ensure_allowed(
             };
             match all.iter().any(takes) {
                 true => ensure_room_for_copies(ctx, row, all, &name).await,
-                false => refuse("is the only backend that accepts new objects; add another first".to_owned()),
+                false => refuse(
+                    "is the only backend that accepts new objects; add another first".to_owned(),
+                ),
             }
         }
         (BackendState::Removed, BackendState::Active) => refuse(format!(
@@ -75,21 +77,26 @@ pub async fn ensure_allowed(
         (BackendState::Removed, BackendState::Draining | BackendState::Lost) => {
             let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
             match blobs {
-                0 if row.state == BackendState::Draining => ensure_dispensable(ctx, row, &name).await,
+                0 if row.state == BackendState::Draining => {
+                    ensure_dispensable(ctx, row, &name).await
+                }
                 0 => Ok(()),
                 _ if row.state == BackendState::Lost => refuse(format!(
                     "had {blobs} blob(s) that have no copy elsewhere yet; `vaultaire backend \
-                     losses {name}` lists the unrecoverable ones: delete or overwrite only those \
-                     objects, and the backend is removed automatically"
+                     losses {name}` lists those that the rebuild cannot copy. If it is a disk that \
+                     can still be read, run `vaultaire backend recover {name} --from DIRECTORY`; \
+                     otherwise delete or overwrite only those objects. The backend is then removed \
+                     automatically"
                 )),
                 _ => refuse(format!(
                     "still holds {blobs} blob(s); wait until `vaultaire backend list` shows none"
                 )),
             }
         }
-        (BackendState::Active | BackendState::Draining, BackendState::Lost) => refuse(
-            "is permanently lost; a new disk in its place becomes a new backend when its node starts".to_owned(),
-        ),
+        (BackendState::Active | BackendState::Draining, BackendState::Lost) => refuse(format!(
+            "is permanently lost; a new disk in its place becomes a new backend when its node \
+                 starts, and `vaultaire backend recover {name} --from DIRECTORY` reads the old one"
+        )),
         _ => Ok(()),
     }
 }

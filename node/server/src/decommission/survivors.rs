@@ -1,12 +1,14 @@
 //! Checks the copies that remain when a backend is lost. A copy that cannot be read intact does not
-//! replace the one on that backend, and declaring a backend lost cannot be undone.
+//! replace the one on that backend.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, ClusterId};
+use vaultaire_storage::backend::BackendKind;
 use vaultaire_storage::registry::Registry;
 
 use crate::backends::blob_check::{CopyStatus, RecordedBlob, UnresponsiveBackends, check_copy};
@@ -19,57 +21,86 @@ const BYTES_BEFORE_REBUILD: u64 = 1024 * 1024 * 1024;
 /// A small copy is charged this much, which also bounds the number of requests.
 const BYTES_PER_COPY_MIN: u64 = 64 * 1024;
 
+/// How many of the remaining copies are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    Sample,
+    All,
+}
+
+impl Extent {
+    /// A sample is enough only before a disk is declared lost: if the rebuild then finds no intact copy,
+    /// `lost_disk` can still read that disk.
+    pub fn needed_for(row: &BackendRow) -> Self {
+        let is_disk = row.kind == BackendKind::Disk.as_str();
+        if is_disk && !row.state.is_gone() { Self::Sample } else { Self::All }
+    }
+}
+
 #[derive(Debug)]
 pub struct SurvivorCheck {
     registry: Arc<Registry>,
     cluster: ClusterId,
-    /// The backends that have proved their identity. The caller decides about copies on the others.
+    /// The backends that have proved their identity. A copy on any other one does not count.
     answering: BTreeSet<BackendId>,
     unresponsive: UnresponsiveBackends,
     bytes_left: AtomicU64,
+    unchecked_blobs: AtomicU64,
 }
 
 impl SurvivorCheck {
-    /// `is_lost`: the rebuild has begun. The copies that it has left are all checked.
     pub fn new(
         registry: Arc<Registry>,
         cluster: ClusterId,
         answering: BTreeSet<BackendId>,
-        is_lost: bool,
+        extent: Extent,
     ) -> Self {
-        let bytes = if is_lost { u64::MAX } else { BYTES_BEFORE_REBUILD };
-        let unresponsive = UnresponsiveBackends::default();
-        Self { registry, cluster, answering, unresponsive, bytes_left: AtomicU64::new(bytes) }
+        let bytes = if extent == Extent::All { u64::MAX } else { BYTES_BEFORE_REBUILD };
+        Self {
+            registry,
+            cluster,
+            answering,
+            unresponsive: UnresponsiveBackends::default(),
+            bytes_left: AtomicU64::new(bytes),
+            unchecked_blobs: AtomicU64::new(0),
+        }
     }
 
-    /// Whether each of these copies of a blob proves to be corrupt, missing or unreadable.
-    pub async fn are_all_damaged(&self, blob: &Blob, copies: &[Location]) -> bool {
-        for copy in copies {
-            if !self.is_damaged(blob, *copy).await {
-                return false;
+    pub fn is_reachable(&self, copy: Location) -> bool {
+        self.answering.contains(&copy.backend)
+    }
+
+    /// How many blobs have passed [`Self::are_all_unusable`] without a copy being read.
+    pub fn unchecked_blobs(&self) -> u64 {
+        self.unchecked_blobs.load(Ordering::Relaxed)
+    }
+
+    /// Whether each of these copies of a blob is unreachable, corrupt, missing or unreadable.
+    pub async fn are_all_unusable(&self, blob: &Blob, copies: &[Location]) -> bool {
+        for copy in copies.iter().filter(|copy| self.is_reachable(**copy)) {
+            match self.check(blob, *copy).await {
+                Some(CopyStatus::Intact { .. }) => return false,
+                Some(_) => {}
+                None => {
+                    self.unchecked_blobs.fetch_add(1, Ordering::Relaxed);
+                    return false;
+                }
             }
         }
         true
     }
 
-    /// A copy in a cloud is checked by its size, because reading it has a price.
-    async fn is_damaged(&self, blob: &Blob, copy: Location) -> bool {
-        if !self.answering.contains(&copy.backend) {
-            return false;
-        }
-
+    /// A copy in a cloud is checked by its size, because reading it has a price. None: the copy exceeds
+    /// the sample.
+    async fn check(&self, blob: &Blob, copy: Location) -> Option<CopyStatus> {
         let reads_whole = is_on_disk(&self.registry, copy);
         let read_bytes = if reads_whole { blob.size_bytes } else { 0 };
         let charge = |left: u64| left.checked_sub(read_bytes.max(BYTES_PER_COPY_MIN));
-        if self.bytes_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, charge).is_err() {
-            return false;
-        }
+        self.bytes_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, charge).ok()?;
 
         let recorded = RecordedBlob { size_bytes: blob.size_bytes, crc64nvme: blob.crc64nvme };
         let key = copy.key.backend_key(self.cluster);
         let backends = (&*self.registry, &self.unresponsive);
-        let status = check_copy(backends, copy.backend, &key, recorded, reads_whole).await;
-
-        !matches!(status, CopyStatus::Intact { .. })
+        Some(check_copy(backends, copy.backend, &key, recorded, reads_whole).await)
     }
 }

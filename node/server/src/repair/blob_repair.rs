@@ -14,8 +14,10 @@ use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Rejection, Res
 use vaultaire_router::epochs::KeyLease;
 use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
 use vaultaire_storage::backend::BlobAttributes;
+use vaultaire_storage::registry::Registry;
 
-use crate::backends::blob_copy::{self, CopySource};
+use crate::backends::blob_copy::{self, CopyError, CopySource};
+use crate::backends::blob_label;
 use crate::backends::condition::{CopyCondition, inspect, is_in_cloud};
 use crate::data::DataContext;
 use crate::region_clients::holders::{Holding, Rests};
@@ -219,6 +221,45 @@ impl BlobRepair<'_> {
             Response::Rejected(Rejection::Superseded) => Ok(RepairOutcome::Superseded),
             other => Err(unexpected(&format!("the copy at {copy:?}"), "drop copy", other)),
         }
+    }
+
+    /// R1 and R2 for bytes that ordinary reads do not reach: `source` is read through `sources`.
+    pub async fn copy_from(
+        &self,
+        sources: &Registry,
+        blob: &Blob,
+        source: Location,
+        to: BackendId,
+    ) -> Result<KeyLease, CopyError> {
+        let Self { context, throttle, shard, copy, .. } = *self;
+        let catalog = context.proposer.catalog();
+        let cluster = catalog.cluster().cluster;
+
+        let bucket = queries::bucket_by_id(catalog, Consistency::Stale, self.owner.bucket()).await;
+        let bucket = bucket.map_err(|error| CopyError::Other(error.into()))?;
+        let mut names = blob_copy::attributes(&self.owner, bucket.as_ref());
+
+        // Only the label of the source has the sealed name.
+        if blob.sealing.is_some() {
+            let backend = sources.get(source.backend).map_err(CopyError::Source)?;
+            let described = backend.describe(&source.key.backend_key(cluster)).await;
+            let stored = described.map_err(CopyError::Source)?.attributes;
+            names.sealed_name = Some(stored.sealed_name.unwrap_or_default());
+        }
+
+        let label =
+            blob_label::complete(context, (blob, copy), names).await.map_err(CopyError::Other)?;
+        let lease =
+            blob_copy::reserve_key(&context.epochs, shard).await.map_err(CopyError::Other)?;
+        let target = context.registry.get(to);
+        let target = target.map_err(|error| CopyError::Other(error.into()))?;
+
+        throttle.take(blob.size_bytes).await;
+        let bytes = blob_copy::open_copy(sources, cluster, blob, source).await;
+        let bytes = bytes.map_err(CopyError::Source)?;
+        let key = lease.key.backend_key(cluster);
+        blob_copy::store(&*target, &key, &label, blob.size_bytes, bytes).await?;
+        Ok(lease)
     }
 
     /// R3: makes the new bytes a copy of the blob.

@@ -10,10 +10,9 @@ use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::move_source::MoveSource;
 use vaultaire_proto::{BackendId, Catalog, Consistency};
-use vaultaire_router::epochs::KeyLease;
 use vaultaire_storage::error::Error as StorageError;
 
-use crate::backends::blob_copy::{self, CopyError};
+use crate::backends::blob_copy::CopyError;
 use crate::backends::blob_label;
 use crate::backends::condition::is_in_cloud;
 use crate::region_clients::holders::Rests;
@@ -73,7 +72,7 @@ impl MoveSources {
             let fallback = Some(source.backend).filter(|backend| Some(*backend) != preferred);
 
             for to in preferred.into_iter().chain(fallback) {
-                match copy_from(repair, &blob, source, to).await {
+                match repair.copy_from(&context.registry, &blob, source, to).await {
                     Ok(lease) => {
                         tracing::warn!(?copy, ?source, %to, "a corrupt or missing copy is replaced from the source of its move");
                         let put = PutCopy { blob, beside: copy, replaces: true };
@@ -108,40 +107,4 @@ async fn destination(repair: &BlobRepair<'_>, blob: &Blob) -> Result<Option<Back
         Some(version) => repair.place_for(blob, &version).await,
         None => Ok(None),
     }
-}
-
-async fn copy_from(
-    repair: &BlobRepair<'_>,
-    blob: &Blob,
-    source: Location,
-    to: BackendId,
-) -> Result<KeyLease, CopyError> {
-    let BlobRepair { context, throttle, shard, copy, .. } = *repair;
-    let catalog = context.proposer.catalog();
-    let cluster = catalog.cluster().cluster;
-
-    let bucket = queries::bucket_by_id(catalog, Consistency::Stale, repair.owner.bucket()).await;
-    let bucket = bucket.map_err(|error| CopyError::Other(error.into()))?;
-    let mut names = blob_copy::attributes(&repair.owner, bucket.as_ref());
-
-    // Only the label of the source has the sealed name.
-    if blob.sealing.is_some() {
-        let backend = context.registry.get(source.backend).map_err(CopyError::Source)?;
-        let described = backend.describe(&source.key.backend_key(cluster)).await;
-        let stored = described.map_err(CopyError::Source)?.attributes;
-        names.sealed_name = Some(stored.sealed_name.unwrap_or_default());
-    }
-
-    let label =
-        blob_label::complete(context, (blob, copy), names).await.map_err(CopyError::Other)?;
-    let lease = blob_copy::reserve_key(&context.epochs, shard).await.map_err(CopyError::Other)?;
-    let target = context.registry.get(to);
-    let target = target.map_err(|error| CopyError::Other(error.into()))?;
-
-    throttle.take(blob.size_bytes).await;
-    let bytes = blob_copy::open_copy(&context.registry, cluster, blob, source).await;
-    let key = lease.key.backend_key(cluster);
-    blob_copy::store(&*target, &key, &label, blob.size_bytes, bytes.map_err(CopyError::Source)?)
-        .await?;
-    Ok(lease)
 }

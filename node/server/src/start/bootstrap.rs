@@ -187,7 +187,7 @@ async fn open_backend(
 
     let outcome = opened.absent.open(named, opening, &opened.registry).await;
     if matches!(outcome, Err(Error::Storage(StorageError::IdentityMismatch { .. }))) {
-        existing::ensure_not_replaced(named, catalog.cluster().cluster, &rows).await?;
+        existing::explain_mismatch(named, catalog.cluster().cluster, &rows).await?;
     }
     outcome?;
 

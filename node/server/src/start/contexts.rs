@@ -10,6 +10,7 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::data_dir::discovery::Announcement;
 use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_learner::live::savings::Savings;
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::local::LocalClient;
@@ -23,8 +24,10 @@ use crate::backup::BackupContext;
 use crate::backup::create::BackupSource;
 use crate::buckets::BucketsContext;
 use crate::config::settings::Settings;
+use crate::data::DataContext;
 use crate::data::limits::MoveLimits;
 use crate::decommission::DecommissionContext;
+use crate::decommission::lost_disk::LostDiskContext;
 use crate::encryption::EncryptionContext;
 use crate::encryption::health::KeyHealth;
 use crate::functions::FunctionsContext;
@@ -72,6 +75,8 @@ pub(super) struct NodeParts<'node> {
     pub regions: &'node Arc<RegionClients>,
     pub comparer: &'node Arc<Comparer>,
     pub key_health: &'node Arc<KeyHealth>,
+    pub data: &'node DataContext,
+    pub repair_limit: &'node Arc<Throttle>,
     pub move_limits: &'node Arc<MoveLimits>,
     pub workers: &'node Arc<Workers>,
     pub stop: &'node CancellationToken,
@@ -124,6 +129,7 @@ impl NodeParts<'_> {
             tiers::transfer::routes(&tiers),
             lifecycle::routes(&lifecycle),
             decommission::losses::routes(&decommission),
+            decommission::lost_disk::routes(&self.lost_disk()),
             decommission::routes(&decommission),
             verify::calls::routes(&verify),
             backup::routes(&backup),
@@ -253,6 +259,14 @@ impl NodeParts<'_> {
             absent: Arc::clone(&self.engine.backends.absent),
             regions: Arc::clone(self.regions),
             node: self.engine.node,
+            stop: self.stop.clone(),
+        })
+    }
+
+    fn lost_disk(&self) -> Arc<LostDiskContext> {
+        Arc::new(LostDiskContext {
+            data: self.data.clone(),
+            throttle: Arc::clone(self.repair_limit),
             stop: self.stop.clone(),
         })
     }

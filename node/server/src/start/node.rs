@@ -305,6 +305,7 @@ impl Node {
             Arc::clone(&metrics),
         ));
         let s3 = LocalClient::of_cluster(service.clone());
+        let data = data_context(&engine, settings, metrics, notes);
         let contexts = NodeParts {
             engine: &engine,
             settings,
@@ -318,6 +319,8 @@ impl Node {
             regions: &regions,
             comparer: &comparer,
             key_health: &self.ready.key_health,
+            data: &data,
+            repair_limit: &self.live.repair,
             move_limits: &self.live.moves,
             workers: &self.workers,
             stop: &self.stop_rest,
@@ -338,7 +341,6 @@ impl Node {
                 tracing::error!(%error, "the admin port stopped");
             }
         });
-        let data = data_context(&engine, settings, metrics, notes);
         let parts = WorkerParts {
             context: data.worker(),
             data,

@@ -35,7 +35,11 @@ impl Drop for Turn {
     }
 }
 
-pub async fn open(path: PathBuf, claim: Claim) -> Result<DiskRoot, Error> {
+pub async fn open(
+    path: PathBuf,
+    claim: Claim,
+    open_root: fn(&Path, &Claim) -> Result<DiskRoot, Error>,
+) -> Result<DiskRoot, Error> {
     let (id, opened_path) = (claim.id, path.clone());
     let hangs = |why: &str| {
         let source = io::Error::new(io::ErrorKind::TimedOut, why);
@@ -46,7 +50,7 @@ pub async fn open(path: PathBuf, claim: Claim) -> Result<DiskRoot, Error> {
         return Err(hangs("an earlier attempt has not ended, so the disk may hang"));
     };
     let opening = tokio::task::spawn_blocking(move || {
-        let opened = DiskRoot::open(&opened_path, &claim);
+        let opened = open_root(&opened_path, &claim);
         drop(turn);
         opened
     });

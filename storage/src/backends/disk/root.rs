@@ -23,7 +23,7 @@ use super::identity;
 use super::layout::BlobLocation;
 use super::pack::writer::PackWriters;
 use super::write_probe::{Failure, Outcome, WriteProbe};
-use crate::backends::identity::{Claim, Identity};
+use crate::backends::identity::{ANY_GENERATION, Claim, Identity, NAME};
 use crate::error::Error;
 use crate::space::Space;
 
@@ -86,24 +86,49 @@ impl DiskRoot {
         make_folder(path).map_err(failed("make"))?;
         let lock = File::open(path).map_err(failed("open"))?;
         take_lock(&lock, id, path)?;
-        let identity = claim.identity();
-        identity::establish(&identity, path, claim.expect)?;
+        identity::establish(&claim.identity(), path, claim.expect)?;
 
         let top = OwnedFd::from(lock.try_clone().map_err(failed("open"))?);
         let incoming = open_or_make(&top, "incoming").map_err(failed("open incoming in"))?;
         let blobs = open_or_make(&top, "blobs").map_err(failed("open blobs in"))?;
         lock.sync_all().map_err(failed("flush"))?;
         let next_incoming = remove_leftovers(&incoming, id).map_err(failed("clean"))?;
-        let read_flags = read_flags(&top);
-        let tries_cache = AtomicBool::new(cache_can_be_tried(&top, read_flags));
-        Ok(Self {
-            id,
+        Ok(Self::of(path, claim, lock, &top, (incoming, blobs), next_incoming))
+    }
+
+    /// Opens a folder without changing or locking it, so its file system may be read-only. Blocks.
+    pub fn open_for_reading(path: &Path, claim: &Claim) -> Result<Self, Error> {
+        let claim = Claim { generation: ANY_GENERATION, ..claim.clone() };
+        identity::verify(&claim.identity(), path)?;
+
+        let failed = |error: io::Error| Error::file(claim.id, "open", path.display(), error);
+        let open = |name: &str| File::open(path.join(name)).map_err(failed);
+        let top = OwnedFd::from(open(".")?);
+        let blobs = OwnedFd::from(open("blobs")?);
+
+        // Not a folder, so every attempt to write a blob fails.
+        let incoming = OwnedFd::from(open(NAME)?);
+        Ok(Self::of(path, &claim, open(".")?, &top, (incoming, blobs), 0))
+    }
+
+    fn of(
+        path: &Path,
+        claim: &Claim,
+        lock: File,
+        top: &OwnedFd,
+        (incoming, blobs): (OwnedFd, OwnedFd),
+        next_incoming: u64,
+    ) -> Self {
+        let read_flags = read_flags(top);
+        let tries_cache = AtomicBool::new(cache_can_be_tried(top, read_flags));
+        Self {
+            id: claim.id,
             directories: Directories::new(blobs),
             incoming,
             tries_cache,
             read_flags,
             path: path.to_owned(),
-            identity,
+            identity: claim.identity(),
             next_incoming: AtomicU64::new(next_incoming),
             writes: Arc::new(Semaphore::new(WRITES_MAX)),
             reads: Arc::new(Semaphore::new(READS_MAX)),
@@ -111,7 +136,7 @@ impl DiskRoot {
             packs: PackWriters::default(),
             open_packs: Cache::new(open_of_each_max()),
             _lock: lock,
-        })
+        }
     }
 
     /// Runs a file operation on a blocking thread, within the limits of this disk.

@@ -1,0 +1,240 @@
+//! `backend losses` lists the objects that depend on one backend, and `backend recover` copies them
+//! from a lost disk.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::{Value, json};
+use vaultaire_cluster::error::Error;
+use vaultaire_server::admin;
+use vaultaire_server::grpc::names::BACKENDS;
+
+use crate::client::{Client, refused};
+use crate::output::{Output, bytes, table};
+
+/// How many blobs are listed; all are counted.
+const LOSSES_MAX: usize = 1000;
+
+/// A number of blobs, and their size.
+#[derive(Clone, Copy, Default)]
+struct Sum {
+    count: u64,
+    size_bytes: u64,
+}
+
+/// What has no copy elsewhere in the cluster.
+#[derive(Default)]
+struct Losses {
+    /// The first of those that no region is known to have, and all of them.
+    listed: Vec<admin::Loss>,
+    lost: Sum,
+    /// How many of these another region may have, and why that is not known of the first.
+    doubtful: u64,
+    doubt: String,
+    /// The others, by remote.
+    in_regions: BTreeMap<String, Sum>,
+    /// Blobs whose other copies were not read. None: the node's release reads none.
+    unchecked: Option<u64>,
+}
+
+impl Losses {
+    fn add(&mut self, loss: admin::Loss) {
+        if let Some(summary) = loss.summary {
+            self.unchecked = Some(summary.unchecked_blobs);
+            return;
+        }
+
+        let sum = match loss.remote.is_empty() {
+            true => &mut self.lost,
+            false => self.in_regions.entry(loss.remote.clone()).or_default(),
+        };
+        sum.count += 1;
+        sum.size_bytes = sum.size_bytes.saturating_add(loss.size_bytes);
+        self.doubtful += u64::from(!loss.doubt.is_empty());
+        if self.doubt.is_empty() {
+            self.doubt.clone_from(&loss.doubt);
+        }
+        if loss.remote.is_empty() && self.listed.len() < LOSSES_MAX {
+            self.listed.push(loss);
+        }
+    }
+
+    fn text(&self, name: &str) -> String {
+        let Sum { count, size_bytes } = self.lost;
+        let mut lines = vec![match count {
+            0 if self.unchecked == Some(0) => {
+                format!("everything on backend {name} has a copy elsewhere")
+            }
+            0 => format!("no blob on backend {name} is known to lack a copy elsewhere"),
+            _ => format!(
+                "{}\n{count} blob(s), {}, have no copy elsewhere",
+                self.table(),
+                bytes(size_bytes)
+            ),
+        }];
+        if self.doubtful > 0 {
+            let Self { doubtful, doubt, .. } = self;
+            lines.push(format!("do not delete the {doubtful} marked `?`: {doubt}"));
+        }
+        lines.extend(self.in_regions.iter().map(|(remote, sum)| {
+            format!(
+                "{remote} has {} blob(s), {}, that have no other copy here; they are recovered \
+                 from there once this backend is removed with --lost and another backend accepts writes",
+                sum.count,
+                bytes(sum.size_bytes)
+            )
+        }));
+        match self.unchecked {
+            Some(0) => {}
+            Some(blobs) => lines.push(format!(
+                "the other copies of {blobs} blob(s) were NOT CHECKED; --check-all reads all of them"
+            )),
+            None => lines.push("this node's release does not check the other copies".to_owned()),
+        }
+        if count > 0 && name.contains('#') {
+            lines.push(format!(
+                "if the backend is a disk that can still be read, run `vaultaire backend recover {name} --from DIRECTORY`"
+            ));
+        }
+        lines.join("\n")
+    }
+
+    fn table(&self) -> String {
+        let rows = self.listed.iter().map(|loss| {
+            let of = version_or_upload(loss);
+            let doubt = if loss.doubt.is_empty() { "" } else { "?" }.to_owned();
+            vec![loss.bucket.clone(), loss.object_key.clone(), of, bytes(loss.size_bytes), doubt]
+        });
+        let list = table(&["BUCKET", "KEY", "VERSION", "SIZE", ""], rows);
+        match usize::try_from(self.lost.count).unwrap_or(usize::MAX) - self.listed.len() {
+            0 => list,
+            more => format!("{list}\nand {more} more"),
+        }
+    }
+}
+
+fn version_or_upload(loss: &admin::Loss) -> String {
+    if loss.upload_id.is_empty() {
+        loss.version_id.clone()
+    } else {
+        format!("upload {}", loss.upload_id)
+    }
+}
+
+/// `remark` is the name and the value of a further field.
+fn to_json(loss: &admin::Loss, (field, remark): (&str, &str)) -> Value {
+    json!({
+        "bucket": loss.bucket,
+        "key": loss.object_key,
+        "version_id": loss.version_id,
+        "upload_id": loss.upload_id,
+        "size_bytes": loss.size_bytes,
+        field: remark,
+    })
+}
+
+pub async fn list(
+    client: Client,
+    output: Output,
+    name: &str,
+    check_all: bool,
+) -> Result<(), Error> {
+    let request = admin::ListLossesRequest {
+        name: format!("{BACKENDS}{name}"),
+        check_all,
+        with_summary: true,
+    };
+    let (mut stream, mut found) = (client.call(request).await?, Losses::default());
+    while let Some(loss) = stream.message().await.map_err(refused)? {
+        found.add(loss);
+    }
+    let value = json!({
+        "backend": name,
+        "count": found.lost.count,
+        "size_bytes": found.lost.size_bytes,
+        "doubtful": found.doubtful,
+        "unchecked": found.unchecked,
+        "losses": found.listed.iter().map(|loss| to_json(loss, ("doubt", &loss.doubt))).collect::<Vec<_>>(),
+        "in_regions": found.in_regions.iter().map(|(remote, sum)| json!({
+            "remote": remote,
+            "count": sum.count,
+            "size_bytes": sum.size_bytes,
+        })).collect::<Vec<_>>(),
+    });
+    output.print(&value, || found.text(name))
+}
+
+/// The result of `backend recover`.
+#[derive(Default)]
+struct Recovered {
+    copied: Sum,
+    failed: u64,
+    /// The first failures, each with its reason.
+    listed: Vec<(admin::Loss, String)>,
+}
+
+impl Recovered {
+    fn add(&mut self, answer: admin::RecoveredBlob) {
+        let blob = answer.blob.unwrap_or_default();
+        if answer.problem.is_empty() {
+            self.copied.count += 1;
+            self.copied.size_bytes = self.copied.size_bytes.saturating_add(blob.size_bytes);
+            return;
+        }
+
+        self.failed += 1;
+        if self.listed.len() < LOSSES_MAX {
+            self.listed.push((blob, answer.problem));
+        }
+    }
+
+    fn text(&self, name: &str) -> String {
+        let Sum { count, size_bytes } = self.copied;
+        let summary = format!(
+            "recovered {count} blob(s), {}; keep the disk until `vaultaire backend list` no longer shows {name}",
+            bytes(size_bytes)
+        );
+        if self.failed == 0 {
+            return summary;
+        }
+
+        let rows = self.listed.iter().map(|(blob, problem)| {
+            vec![
+                blob.bucket.clone(),
+                blob.object_key.clone(),
+                version_or_upload(blob),
+                problem.clone(),
+            ]
+        });
+        format!("{}\n{summary}", table(&["BUCKET", "KEY", "VERSION", "PROBLEM"], rows))
+    }
+}
+
+pub async fn recover(client: Client, output: Output, name: &str, from: &Path) -> Result<(), Error> {
+    let absolute = std::path::absolute(from).map_err(|source| Error::file("find", from, source))?;
+    let directory = absolute.into_os_string().into_string().map_err(|_| {
+        Error::Usage("the directory's path is not UTF-8: mount the disk elsewhere".to_owned())
+    })?;
+
+    let request = admin::RecoverBackendRequest { name: format!("{BACKENDS}{name}"), directory };
+    let mut stream = client.call(request).await?;
+    let mut found = Recovered::default();
+    while let Some(answer) = stream.message().await.map_err(refused)? {
+        found.add(answer);
+    }
+
+    let failures = found.listed.iter().map(|(blob, problem)| to_json(blob, ("problem", problem)));
+    let value = json!({
+        "backend": name,
+        "recovered": found.copied.count,
+        "size_bytes": found.copied.size_bytes,
+        "failed": found.failed,
+        "failures": failures.collect::<Vec<_>>(),
+    });
+    output.print(&value, || found.text(name))?;
+
+    match found.failed {
+        0 => Ok(()),
+        failed => Err(Error::Found(format!("{failed} blob(s) could not be recovered"))),
+    }
+}
