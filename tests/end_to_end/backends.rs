@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use aws_sdk_s3::types::{BucketVersioningStatus, VersioningConfiguration};
 use vaultaire_proto::{BackendId, BackendKey};
-use vaultaire_server::config::file::Config;
+use vaultaire_runtime::config::file::Config;
 use vaultaire_storage::backend::{Backend, BlobAttributes, one_chunk_stream};
 use vaultaire_storage::backends::cloud::{Cloud, Opening};
 use vaultaire_storage::backends::identity::ExpectedIdentity;

@@ -223,7 +223,7 @@ fn the_load_balancer_reaches_the_port_of_its_health_checks() {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join("deploy");
     let read = |name: &str| std::fs::read_to_string(deploy.join(name)).expect("a file of deploy");
     let config =
-        vaultaire_server::config::file::Config::parse(&read("vaultaire.toml")).expect("sound");
+        vaultaire_runtime::config::file::Config::parse(&read("vaultaire.toml")).expect("sound");
     let addr = config.http.addr.expect("an address that others can reach");
     assert!(addr.ip().is_unspecified());
     assert!(read("haproxy.cfg").contains(&format!("check port {} ", addr.port())));
@@ -257,7 +257,7 @@ fn the_annotated_file_is_sound_with_and_without_its_comments() {
         }
         all += &format!("{setting}\n");
     }
-    let config = vaultaire_server::config::file::Config::parse(&all)
+    let config = vaultaire_runtime::config::file::Config::parse(&all)
         .unwrap_or_else(|error| panic!("{error}: {all}"));
     assert!(config.s3.tls.is_some() && config.gc.resweep.is_some() && config.backends.len() == 5);
     assert!(config.first.bucket.is_some() && config.node_name.is_some());

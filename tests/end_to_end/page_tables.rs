@@ -83,7 +83,8 @@ fn commands(parent: &[&str]) -> Vec<String> {
 
 /// Every file of the configuration module, so that a new section cannot be forgotten.
 fn config_source() -> String {
-    let folder = std::fs::read_dir(root().join("node/server/src/config")).expect("a folder");
+    let folder =
+        std::fs::read_dir(root().join("node/server/runtime/src/config")).expect("a folder");
     let paths = folder.map(|entry| entry.expect("an entry of the folder").path());
     let mut files: Vec<PathBuf> = paths.filter(|path| path.is_file()).collect();
     files.sort();
@@ -128,7 +129,8 @@ fn settings(source: &str, section: &str, prefix: &str) -> Vec<String> {
 
 /// All metrics by name: those that the router registers, and the rows of the server's table.
 fn metrics() -> Vec<String> {
-    let (router, server) = (read("router/src/metrics.rs"), read("node/server/src/metrics.rs"));
+    let (router, server) =
+        (read("router/src/metrics.rs"), read("node/server/runtime/src/metrics.rs"));
     let kinds = fields(&router, "Metrics");
     let of_router = router.split("s3.register").skip(1).filter_map(|call| {
         let (call, field) = call.split_once("metrics.")?;

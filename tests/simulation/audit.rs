@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use vaultaire_cluster::raft::members::TargetMembership;
 use vaultaire_cluster::raft::replica::GroupMetrics;
+use vaultaire_data::recovery::marks;
 use vaultaire_proto::catalog::{ListedUpload, queries};
 use vaultaire_proto::object::{Blob, Body, Location, TierAssignment, Version, VersionEntry};
 use vaultaire_proto::row::{BackendState, BlobState};
@@ -16,7 +17,6 @@ use vaultaire_proto::state::{invariants, snapshot};
 use vaultaire_proto::{
     Answer, BackendId, BackendKey, BlobKey, Catalog, Consistency, GroupId, Query,
 };
-use vaultaire_server::recovery::marks;
 
 use super::bootstrap::{BUCKET, CLUSTER, COLD, SHARDS, TIERS};
 use super::client::Clients;

@@ -1,5 +1,5 @@
 //! Backups of a simulated cluster. They are taken group by group while clients write, in the order of
-//! `vaultaire_server::backup`, and become the rows of a new node as in `vaultaire_server::recovery::restored`. The
+//! `vaultaire_data::backup`, and become the rows of a new node as in `vaultaire_data::recovery::restored`. The
 //! keys and the file around the rows are left out.
 
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::journal::disk::simulated::Image;
 use vaultaire_cluster::tables::meta::Meta;
 use vaultaire_cluster::tables::stream::{Chunks, Rows};
+use vaultaire_data::backup::file;
 use vaultaire_proto::GroupId;
 use vaultaire_proto::catalog::WAIT_MAX;
-use vaultaire_server::backup::file;
 
 use super::bootstrap::SHARDS;
 use super::dice::Dice;

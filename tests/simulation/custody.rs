@@ -14,12 +14,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use self::clients::Expectations;
-use self::line::Line;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
+use vaultaire_data::data::DataContext;
+use vaultaire_data::data::limits::MoveLimits;
+use vaultaire_data::garbage::collector::Collector;
+use vaultaire_data::tiers::mover::Mover;
+use vaultaire_migration::custody::{self, Stewards};
 use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
@@ -29,13 +32,10 @@ use vaultaire_proto::{
     Operation, Query, Response,
 };
 use vaultaire_router::service::S3Service;
-use vaultaire_server::config::settings::TieringSettings;
-use vaultaire_server::custody::{self, Stewards};
-use vaultaire_server::data::DataContext;
-use vaultaire_server::data::limits::MoveLimits;
-use vaultaire_server::garbage::collector::Collector;
-use vaultaire_server::tiers::mover::Mover;
+use vaultaire_runtime::config::settings::TieringSettings;
 
+use self::clients::Expectations;
+use self::line::Line;
 use super::bootstrap::DRAIN_MS;
 use super::dice::Dice;
 use super::faults::Counts;

@@ -25,8 +25,8 @@ use vaultaire_cluster::raft::group::{Groups, StartedGroups};
 use vaultaire_cluster::raft::snapshot_inbox::SnapshotInbox;
 use vaultaire_cluster::raft::startup::{GroupsConfig, Origin};
 use vaultaire_cluster::runtime::clock::NodeClock;
+use vaultaire_data::recovery::put_back::{self, LogEnds};
 use vaultaire_proto::NodeId;
-use vaultaire_server::recovery::put_back::{self, LogEnds};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 

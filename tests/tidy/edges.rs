@@ -14,6 +14,15 @@ const FUNCTIONS: &str = "vaultaire-functions";
 const FUNCTIONS_CLIENT: &str = "vaultaire-functions-client";
 const ROUTER: &str = "vaultaire-router";
 const CLUSTER: &str = "vaultaire-cluster";
+const RUNTIME: &str = "vaultaire-runtime";
+const DATA: &str = "vaultaire-data";
+const REPLICATION: &str = "vaultaire-replication";
+const MIGRATION: &str = "vaultaire-migration";
+const PLANNING: &str = "vaultaire-planning";
+const ANALYTICS: &str = "vaultaire-analytics";
+const IDENTITY: &str = "vaultaire-identity";
+const KEYS: &str = "vaultaire-keys";
+const NOTIFICATIONS: &str = "vaultaire-notifications";
 const SERVER: &str = "vaultaire-server";
 const CONSOLE: &str = "vaultaire-console";
 const CLI: &str = "vaultaire";
@@ -26,7 +35,16 @@ const SIMULATION: &str = "vaultaire-simulation";
 const TIDY: &str = "vaultaire-tidy";
 const JEPSEN: &str = "vaultaire-jepsen";
 
-/// For each crate of the workspace, those that it may depend on.
+/// The server's crates, from its lowest layer to its highest. A crate may depend on those of lower
+/// layers, but not on another one of its own layer.
+const SERVER_LAYERS: [&[&str]; 4] = [
+    &[RUNTIME],
+    &[DATA],
+    &[REPLICATION, MIGRATION, PLANNING, ANALYTICS, IDENTITY, KEYS, NOTIFICATIONS],
+    &[SERVER],
+];
+
+/// For each crate of the workspace, those that it may depend on. `SERVER` stands for all its layers.
 pub const EDGES: [(&str, &[&str]); 18] = [
     (PROTO, &[CASES]),
     (STORAGE, &[PROTO, CASES]),
@@ -44,7 +62,7 @@ pub const EDGES: [(&str, &[&str]); 18] = [
     (BENCHES, &[PROTO, LEARNER, CLUSTER]),
     (CASES, &[]),
     (TIDY, &[]),
-    (FEATURES, &[PROTO, CLI, TESTS, SIMULATION, BENCHES, CASES]),
+    (FEATURES, &[PROTO, SERVER, CLI, TESTS, SIMULATION, BENCHES, CASES]),
     (JEPSEN, &[PROTO]),
 ];
 
@@ -58,12 +76,12 @@ pub const OWNERS: [(&str, &[&str]); 16] = [
     ("wasmtime", &[FUNCTIONS, FEATURES]),
     ("sled", &[CONSOLE]),
     ("apollo-compiler", &[CONSOLE]),
-    ("tokio-postgres*", &[SERVER]),
+    ("tokio-postgres*", &[ANALYTICS]),
     ("maud", &[LEARNER, CONSOLE]),
     ("s3s", &[ROUTER]),
-    ("prost", &[PROTO, SERVER, CLI]),
-    ("prost-*", &[PROTO, SERVER]),
-    ("tonic*", &[PROTO, CLUSTER, SERVER, CONSOLE, CLI, JEPSEN]),
+    ("prost", &[PROTO, RUNTIME, CLI]),
+    ("prost-*", &[PROTO, RUNTIME]),
+    ("tonic*", &[PROTO, CLUSTER, RUNTIME, SERVER, CONSOLE, CLI, JEPSEN]),
     ("aws-sdk-*", &[TESTS, JEPSEN]),
     ("aws-smithy-http-client", &[TESTS, JEPSEN]),
 ];
@@ -123,13 +141,25 @@ pub fn crate_edges(dependencies: &[Dependency]) -> Vec<Finding> {
     let is_ours = |name: &str| name == "vaultaire" || name.starts_with("vaultaire-");
     let mut findings = Vec::new();
     for Dependency { from, to, .. } in dependencies.iter().filter(|one| is_ours(&one.to)) {
-        let allowed = EDGES.iter().find(|(name, _)| name == from);
-        if !allowed.is_some_and(|(_, targets)| targets.contains(&to.as_str())) {
+        if !may_depend(from, to) {
             let message = format!("{from} may not depend on {to}: dependencies point at proto");
             findings.push(Finding::new(&manifest(from), 1, message));
         }
     }
     findings
+}
+
+fn may_depend(from: &str, to: &str) -> bool {
+    if let (Some(upper), Some(lower)) = (server_layer(from), server_layer(to)) {
+        return upper > lower;
+    }
+
+    let [from, to] = [from, to].map(|name| server_layer(name).map_or(name, |_| SERVER));
+    EDGES.iter().any(|(name, targets)| *name == from && targets.contains(&to))
+}
+
+fn server_layer(name: &str) -> Option<usize> {
+    SERVER_LAYERS.iter().position(|layer| layer.contains(&name))
 }
 
 pub fn library_owners(dependencies: &[Dependency]) -> Vec<Finding> {
@@ -170,6 +200,7 @@ fn manifest(name: &str) -> String {
     let parent = match name {
         FUNCTIONS_CLIENT => return "node/functions/client/Cargo.toml".to_owned(),
         CLUSTER | SERVER | CONSOLE | CLI | FUNCTIONS => "node/",
+        _ if server_layer(name).is_some() => "node/server/",
         BENCHES | CASES | FEATURES | MODEL | SIMULATION | TIDY => "tests/",
         _ => "",
     };

@@ -176,16 +176,18 @@ fn stored_discriminants_are_read_and_kept() {
     assert_eq!(numbers::never_reused(&prefixes(""), "repr(u8).P 3 Gone\n").len(), 1);
 }
 
+const USES_REPAIR: (&str, &str) = ("regions.rs", "use crate::repair;");
+
 /// The messages of the layer check for files of the server.
 fn layer_messages(files: &[(&str, &str)]) -> Vec<String> {
     let source =
-        |(path, text): &(&str, &str)| Source::new(&format!("node/server/src/{path}"), text);
+        |(path, text): &(&str, &str)| Source::new(&format!("node/server/data/src/{path}"), text);
     let sources: Vec<Source> = files.iter().map(source).collect();
     layers::check(&sources).into_iter().map(|finding| finding.message).collect()
 }
 
 #[test]
-fn an_upward_import_is_found_in_every_form() {
+fn an_import_that_closes_a_cycle_is_found_in_every_form() {
     for text in [
         "use crate::regions::sender;",
         "use crate::{\n    admin as api,\n    grpc::{names, pages},\n    regions::{self, sender},\n};",
@@ -195,14 +197,13 @@ fn an_upward_import_is_found_in_every_form() {
         "mod inner { use super::super::super::regions; }",
         "#[cfg(test)]\nmod tests { fn test() {} }\nuse crate::regions;",
     ] {
-        let messages = layer_messages(&[("repair/fetch.rs", text)]);
-        assert_eq!(messages.len(), 1, "{text}: {messages:?}");
-        assert!(messages[0].contains("`repair` imports `regions`, which is above it"), "{text}");
+        let messages = layer_messages(&[("repair/fetch.rs", text), USES_REPAIR]);
+        assert_eq!(messages[0], "import cycle: repair -> regions -> repair", "{text}");
     }
 }
 
 #[test]
-fn downward_imports_comments_and_tests_keep_the_layers() {
+fn other_imports_comments_and_tests_close_no_cycle() {
     for text in [
         "use crate::{admin, backends::regions, handlers};",
         "use super::regions;",
@@ -210,17 +211,22 @@ fn downward_imports_comments_and_tests_keep_the_layers() {
         "// crate::regions\npub(crate) const TEXT: &str = \"crate::regions\";",
         "#[cfg(test)]\nmod tests { fn test() {} use crate::regions; }",
     ] {
-        assert_eq!(layer_messages(&[("repair/fetch.rs", text)]), [""; 0], "{text}");
+        assert_eq!(layer_messages(&[("repair/fetch.rs", text), USES_REPAIR]), [""; 0], "{text}");
     }
-    assert_eq!(layer_messages(&[("repair/tests.rs", "use crate::regions;")]), [""; 0]);
+    assert_eq!(layer_messages(&[("repair/tests.rs", "use crate::regions;"), USES_REPAIR]), [""; 0]);
 }
 
 #[test]
-fn an_import_between_features_is_found() {
-    let messages = layer_messages(&[("regions.rs", "use super::users;")]);
-    assert!(messages[0].contains("another feature, identity"), "{messages:?}");
+fn a_crate_of_the_server_depends_only_on_lower_layers() {
+    let is_allowed = |from: &str, to: &str| {
+        let [from, to] = [from, to].map(|name| format!("vaultaire-{name}"));
+        edges::crate_edges(&[dependency(&from, &to, false)]).is_empty()
+    };
 
-    assert_eq!(layer_messages(&[("roles.rs", "use crate::users;")]), [""; 0]);
+    assert!(is_allowed("replication", "data") && is_allowed("data", "router"));
+    assert!(!is_allowed("data", "replication"));
+    assert!(!is_allowed("replication", "identity"));
+    assert!(!is_allowed("router", "runtime"));
 }
 
 #[test]
@@ -230,10 +236,4 @@ fn a_cycle_within_a_layer_is_found() {
 
     let messages = layer_messages(&[chain[0], chain[1], ("tiers/mover.rs", "use crate::packs;")]);
     assert_eq!(messages[0], "import cycle: packs -> repair -> tiers -> packs");
-}
-
-#[test]
-fn a_module_without_a_layer_is_found() {
-    let messages = layer_messages(&[("unlisted.rs", "")]);
-    assert!(messages[0].contains("`unlisted` has no layer"), "{messages:?}");
 }

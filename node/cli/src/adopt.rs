@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::{BUCKETS, USERS};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::{BUCKETS, USERS};
 use vaultaire_storage::provider::Provider;
 
 use self::planning::PlanningArgs;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::client::{NodeArgs, Target};
 use crate::output::Output;

@@ -3,8 +3,8 @@
 use chrono::{DateTime, NaiveDate, NaiveTime, Utc};
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::USERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::client::Target;
 use crate::output::{Output, bare, print_note, table, time};

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BACKENDS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BACKENDS;
 
 use crate::backend::fields::{state, to_json};
 use crate::backend::life::ChangeOptions;

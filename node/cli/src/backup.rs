@@ -8,8 +8,8 @@ use serde_json::json;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::data_dir::{discovery, files};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::method::Answers;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::method::Answers;
 
 use crate::client::{NodeArgs, Target, refused};
 use crate::output::{Output, STDOUT, bare, bytes, dollars, table, time};

@@ -3,8 +3,8 @@
 use clap::Subcommand;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::{BUCKETS, USERS};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::{BUCKETS, USERS};
 
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};

@@ -7,9 +7,9 @@ use clap::Subcommand;
 use serde_json::json;
 use vaultaire_cluster::data_dir::identity;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::config::file::Config;
-use vaultaire_server::config::settings::NamedBackend;
-use vaultaire_server::config::tls;
+use vaultaire_runtime::config::file::Config;
+use vaultaire_runtime::config::settings::NamedBackend;
+use vaultaire_runtime::config::tls;
 use vaultaire_storage::config::BackendConfig;
 
 use crate::output::Output;

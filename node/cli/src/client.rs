@@ -19,9 +19,9 @@ use vaultaire_cluster::data_dir::discovery::{self, StartingNode};
 use vaultaire_cluster::data_dir::identity;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::conditions::{IDEMPOTENCY_KEY, IF_MATCH};
-use vaultaire_server::grpc::method::{Answer, Answers, Method, RawCodec, encode};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::conditions::{IDEMPOTENCY_KEY, IF_MATCH};
+use vaultaire_runtime::grpc::method::{Answer, Answers, Method, RawCodec, encode};
 
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 

@@ -15,9 +15,9 @@ use vaultaire_cluster::peer::join::{self, Applicant};
 use vaultaire_cluster::peer::token::Token;
 use vaultaire_proto::row::NodeRole;
 use vaultaire_proto::{ClusterId, NodeId};
-use vaultaire_server::admin;
-use vaultaire_server::config::settings::{NodeKind, Peer, Settings};
-use vaultaire_server::grpc::names::NODES;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::settings::{NodeKind, Peer, Settings};
+use vaultaire_runtime::grpc::names::NODES;
 
 use crate::client::{Client, NodeArgs, Target};
 use crate::offline::StoppedNode;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::recovery::restored::{RestoreRequest, Restored, restore};
+use vaultaire_data::recovery::restored::{RestoreRequest, Restored, restore};
 use vaultaire_server::start::environment;
 
 use crate::backup::passphrase;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use vaultaire_cluster::data_dir::recovery_hints::REJOIN;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::client::Client;
 use crate::output::{Output, bare, table};

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::config::gc::millis;
-use vaultaire_server::grpc::names::USERS;
-use vaultaire_server::sign_in::CODE_VALID_MS_MAX;
+use vaultaire_identity::sign_in::CODE_VALID_MS_MAX;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::gc::millis;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::client::Target;
 use crate::output::{self, Output, bare};

@@ -20,12 +20,12 @@ use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::rules::ObjectOwnership;
 use vaultaire_router::limits::IDLE_TIMEOUT;
-use vaultaire_server::config::http::ConsoleSettings;
-use vaultaire_server::config::settings::{
+use vaultaire_runtime::config::http::ConsoleSettings;
+use vaultaire_runtime::config::settings::{
     ADMIN_PORT, FirstStart, FirstUser, GcSettings, HTTP_PORT, NamedBackend, REGION, RepairSettings,
     S3_PORT, SNAPSHOT_BYTES_PER_SECOND, Settings, Takes, TieringSettings, Tls,
 };
-use vaultaire_server::log_clock::LogClock;
+use vaultaire_runtime::log_clock::LogClock;
 use vaultaire_server::start::node::Node;
 use vaultaire_server::start::notify;
 use vaultaire_server::start::stopwatch::Timing;

@@ -12,9 +12,9 @@ use tokio::time::Instant;
 use tonic::{Code, Status};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::money::NanoUsd;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::method::Method;
-use vaultaire_server::grpc::names::TIERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::method::Method;
+use vaultaire_runtime::grpc::names::TIERS;
 
 use self::manifest::{Manifest, ManifestHeader};
 use crate::client::{Client, Target, refused};

@@ -13,8 +13,8 @@ use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_proto::prices::exact::ExactAmount;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::client::Target;
 use crate::output::{Output, all_bare, bare, bytes, table, time};

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::client::NodeArgs;
 use crate::output::{Output, time};

@@ -7,7 +7,7 @@ use tonic::Code;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::clock::difference::Difference;
 use vaultaire_proto::TimeMs;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::client::{Target, refused};
 use crate::cluster::{phase_name, role_name};

@@ -3,10 +3,10 @@
 
 use clap::Subcommand;
 use serde_json::{Value, json};
+use vaultaire_analytics::inventory::{ACCESSES, ALL};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BUCKETS;
-use vaultaire_server::inventory::{ACCESSES, ALL};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::client::{Client, NodeArgs, refused};
 use crate::output::{Output, bare, table, time};

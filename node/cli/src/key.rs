@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::config::gc::millis;
-use vaultaire_server::grpc::names::{KEYS, USERS};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::gc::millis;
+use vaultaire_runtime::grpc::names::{KEYS, USERS};
 
 use crate::client::{Client, ConditionalArgs};
 use crate::output::{Output, bare, table, time};

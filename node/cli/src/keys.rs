@@ -16,10 +16,9 @@ use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
 use vaultaire_cluster::error::Error;
+use vaultaire_keys::encryption::manager;
 use vaultaire_proto::id::form::PACK_ENDING;
-use vaultaire_proto::row::named_key::NamedKey;
-use vaultaire_server::admin;
-use vaultaire_server::encryption::manager;
+use vaultaire_runtime::admin;
 use vaultaire_storage::backends::disk::pack;
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::pipeline::expand::expanded;
@@ -300,7 +299,7 @@ async fn open(blob: &Path, exported: &Path, to: &Path, output: Output) -> Result
     let (exported, sealer) = read(exported)?;
     let mut keys = keys(&exported, &sealer)?;
     if let Some(key) = exported.named.into_iter().find(|key| key.number == header.ring_key) {
-        let row = NamedKey::from(admin::NamedKey::from(key));
+        let row = vaultaire_keys::encryption::named::from_proto(key.into());
         let bytes = manager::open(&sealer, &row).await;
         let bytes =
             bytes.map_err(|why| refuse(format!("key {} cannot be decrypted: {why}", row.name)))?;

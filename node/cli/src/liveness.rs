@@ -6,8 +6,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::config::settings::Settings;
-use vaultaire_server::config::tls;
+use vaultaire_runtime::config::settings::Settings;
+use vaultaire_runtime::config::tls;
 use vaultaire_server::observe::http::{self, HttpState};
 
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::config::settings::Settings;
+use vaultaire_runtime::config::settings::Settings;
 
 use crate::client::Target;
 use crate::reload::read_config;

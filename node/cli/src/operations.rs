@@ -3,8 +3,8 @@
 use clap::Subcommand;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::OPERATIONS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::OPERATIONS;
 
 use crate::client::{Client, Target, refused};
 use crate::output::{Output, bare, table};

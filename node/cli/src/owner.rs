@@ -2,7 +2,7 @@
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::region;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::client::Client;
 use crate::output::bare;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::config::gc::millis;
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::gc::millis;
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::client::Client;
 use crate::output::{Output, all_bare};

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::client::{Client, NodeArgs, refused};
 use crate::endpoint;

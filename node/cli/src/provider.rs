@@ -1,7 +1,7 @@
 //! Prints the description of an outside store, for `adopt`, `remote list` and `bucket replicate`.
 
 use serde_json::{Map, Value, json};
-use vaultaire_server::admin::StoreDescription;
+use vaultaire_runtime::admin::StoreDescription;
 
 pub fn to_json(store: &StoreDescription) -> Value {
     let properties = store.properties.iter();

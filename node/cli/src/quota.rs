@@ -3,9 +3,9 @@
 use bytesize::ByteSize;
 use serde_json::json;
 use vaultaire_cluster::error::Error;
+use vaultaire_identity::quotas::Usage;
 use vaultaire_proto::row::quota::Quota;
-use vaultaire_server::admin;
-use vaultaire_server::quotas::Usage;
+use vaultaire_runtime::admin;
 
 use crate::client::Target;
 use crate::output::{Output, bare, bytes};

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;
+use vaultaire_data::recovery::survivor::{self, RecoveryPlan, Survivor};
 use vaultaire_proto::NodeId;
-use vaultaire_server::recovery::survivor::{self, RecoveryPlan, Survivor};
 
 use crate::client::Target;
 use crate::offline::StoppedNode;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use vaultaire_cluster::data_dir::files;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::config::environment;
-use vaultaire_server::config::file::Config;
-use vaultaire_server::config::settings::Settings;
+use vaultaire_runtime::config::environment;
+use vaultaire_runtime::config::file::Config;
+use vaultaire_runtime::config::settings::Settings;
 use vaultaire_server::start::live_settings::LiveSettings;
 
 use crate::run::Overrides;

@@ -8,8 +8,8 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin::{self, ExistingVersions, ReceivedMark, ReplicationLink};
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::admin::{self, ExistingVersions, ReceivedMark, ReplicationLink};
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bytes, table, time};

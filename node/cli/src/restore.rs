@@ -3,8 +3,8 @@
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::client::{Target, refused};
 use crate::output::{Output, bytes, dollars, table};

@@ -7,9 +7,9 @@ use std::time::Duration;
 use clap::{ArgGroup, Subcommand};
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::USERS;
-use vaultaire_server::roles::ROLES;
+use vaultaire_identity::roles::ROLES;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::client::NodeArgs;
 use crate::endpoint::{self, EndpointArgs};

@@ -8,8 +8,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::rules::ObjectOwnership;
-use vaultaire_server::config::gc::millis;
-use vaultaire_server::config::settings::Settings;
+use vaultaire_runtime::config::gc::millis;
+use vaultaire_runtime::config::settings::Settings;
 use vaultaire_server::start::node::Node;
 
 /// Settings that flags and environment variables may override.

@@ -8,7 +8,7 @@ use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::savings::{Day, Demonstration, Planned, Savings};
 use vaultaire_learner::live::terms::COPIES_COUNTED;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::client::{NodeArgs, Target};
 use crate::compression::CompressionSaving;

@@ -8,7 +8,7 @@ use vaultaire_cluster::data_dir::discovery;
 use vaultaire_cluster::data_dir::identity::DataDir;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::NodeRole;
-use vaultaire_server::config::settings::{SelfJoin, Settings};
+use vaultaire_runtime::config::settings::{SelfJoin, Settings};
 
 use crate::cluster::join_cluster;
 use crate::liveness::Liveness;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::backend::{self, fields};
 use crate::client::Target;

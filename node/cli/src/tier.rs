@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_proto::money::NanoUsd;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::TIERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::TIERS;
 
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::money::NanoUsd;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::{BUCKETS, TIERS};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::{BUCKETS, TIERS};
 
 use crate::client::{Client, Target};
 use crate::function;

@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::USERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::client::{ConditionalArgs, Conditions};
 use crate::output::{Output, table};

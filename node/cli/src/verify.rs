@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::admin::verify_response::Event;
-use vaultaire_server::grpc::names::BACKENDS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::admin::verify_response::Event;
+use vaultaire_runtime::grpc::names::BACKENDS;
 
 use crate::client::{Target, refused};
 use crate::output::{Output, bare, bytes, line, print_note};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::client::NodeArgs;
 use crate::endpoint::{self, EndpointArgs};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::client::{Client, Target};
 use crate::output::{Output, bare, table};

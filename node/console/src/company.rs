@@ -16,10 +16,10 @@ use vaultaire_proto::policy::NO_RIGHTS;
 use vaultaire_proto::row::User;
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::{Operation, Rejection, Response, region};
-use vaultaire_server::admin;
-use vaultaire_server::config::http::OidcSettings;
-use vaultaire_server::grpc::names;
-use vaultaire_server::grpc::names::USERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::http::OidcSettings;
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::company::attempt::Attempt;
 use crate::company::claims::Account;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use axum::http::Request;
 use futures::future::BoxFuture;
 use maud::{Markup, html};
+use vaultaire_identity::shares::{self, PATH};
 use vaultaire_proto::row::share::Share;
 use vaultaire_router::functions::FUNCTION;
 use vaultaire_router::reply::{Payload, Reply, set_header};
 use vaultaire_router::server::Responder;
-use vaultaire_server::shares::{self, PATH};
 
 use crate::html::frame;
 use crate::html::parts::{link, next_page, prose, table};

@@ -31,9 +31,9 @@ mod problem;
 use std::sync::Arc;
 
 use tokio::sync::Mutex;
+use vaultaire_identity::roles::providers::OpenIdProviders;
 use vaultaire_router::service::S3Service;
-use vaultaire_server::config::http::ConsoleSettings;
-use vaultaire_server::roles::providers::OpenIdProviders;
+use vaultaire_runtime::config::http::ConsoleSettings;
 use vaultaire_server::start::console::{ConsoleContext, ConsoleResponders};
 
 use crate::admission::Limits;

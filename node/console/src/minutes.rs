@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use vaultaire_server::workers::Worker;
+use vaultaire_runtime::workers::Worker;
 
 use crate::Console;
 

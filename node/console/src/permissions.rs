@@ -6,7 +6,7 @@ use futures::future::try_join_all;
 use vaultaire_proto::ObjectKey;
 use vaultaire_proto::row::Bucket;
 use vaultaire_router::operation::Operation;
-use vaultaire_server::grpc::names::{self, BUCKETS};
+use vaultaire_runtime::grpc::names::{self, BUCKETS};
 
 use crate::html::words::folder_of;
 use crate::problem::{Outcome, Problem};

@@ -8,6 +8,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use maud::html;
 use subtle::ConstantTimeEq;
+use vaultaire_data::buckets;
+use vaultaire_identity::sign_in;
 use vaultaire_proto::policy::actions::{OPERATE, VIEW};
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::audit::Attribution;
@@ -17,7 +19,6 @@ use vaultaire_router::audit::CONSOLE;
 use vaultaire_router::auth::Identity;
 use vaultaire_router::reply::Reply;
 use vaultaire_server::observe::http::page_guard::is_for_this_machine;
-use vaultaire_server::{buckets, sign_in};
 
 use crate::html::frame;
 use crate::html::parts::{form, link, prose};

@@ -11,9 +11,9 @@ use tonic::Code;
 use vaultaire_proto::policy::actions::{OPERATE, VIEW};
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_router::request_id::FieldHasher;
-use vaultaire_server::grpc::conditions::CallConditions;
-use vaultaire_server::grpc::method::{Answer, Answers, Method, encode};
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::grpc::conditions::CallConditions;
+use vaultaire_runtime::grpc::method::{Answer, Answers, Method, encode};
+use vaultaire_runtime::grpc::names::BUCKETS;
 use vaultaire_server::start::console::ConsoleContext;
 
 use crate::html::frame;

@@ -21,11 +21,10 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::status::{self, Reply};
 use vaultaire_proto::row::audit::Attribution;
 use vaultaire_proto::wire;
-
-use crate::admin;
-use crate::grpc::conditions::CallConditions;
-use crate::grpc::handler::{AdminApi, Route};
-use crate::grpc::method::RawCodec;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::conditions::CallConditions;
+use vaultaire_runtime::grpc::handler::{AdminApi, Route};
+use vaultaire_runtime::grpc::method::RawCodec;
 
 /// The service that health checks ask for.
 const CHECKED_SERVICE: &str = "vaultaire.admin.v1.AdminService";

@@ -14,6 +14,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use vaultaire_cluster::catalog::commands::{Proposer, rejected};
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
+use vaultaire_data::buckets;
+use vaultaire_planning::learning::PlanningContext;
+use vaultaire_planning::learning::adopted::ledger::AdoptionLedger;
+use vaultaire_planning::learning::adopted::{Adopted, ledger, status, store, tiering, with_origin};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::row::origin::AdoptionMode;
@@ -21,16 +25,12 @@ use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketName, Consistency, GroupId, Operation, Rejection, UserId};
 use vaultaire_router::custody::Custodian;
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::handler::{Effect, reads};
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::{admin, handlers, providers};
 use vaultaire_storage::config::location::StoreLocation;
 use vaultaire_storage::origin::survey::Survey;
-
-use crate::grpc::control::ControlPlane;
-use crate::grpc::handler::{Effect, reads};
-use crate::grpc::names;
-use crate::learning::PlanningContext;
-use crate::learning::adopted::ledger::AdoptionLedger;
-use crate::learning::adopted::{Adopted, ledger, status, store, tiering, with_origin};
-use crate::{admin, buckets, handlers, providers};
 
 const FRESH: Consistency = Consistency::Linearizable;
 const SURVEYS_AT_ONCE: usize = 16;
@@ -332,7 +332,7 @@ async fn shown(
         mode: mode.into(),
         since_ms: row.created.0,
         url: origin.url,
-        endpoint: crate::outside::options::shown(&origin.authority, origin.endpoint),
+        endpoint: vaultaire_runtime::outside::options::shown(&origin.authority, origin.endpoint),
         azure_account: origin.azure_account,
         region: origin.region,
         origin: origin.name,

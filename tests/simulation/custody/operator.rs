@@ -2,14 +2,14 @@
 
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
+use vaultaire_data::buckets::object_pages::ObjectPages;
+use vaultaire_migration::custody::Estate;
 use vaultaire_proto::catalog::{ListItem, ListUploads, queries};
 use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::command::{SendToTier, Target, shard_of};
 use vaultaire_proto::row::origin::AdoptionMode;
 use vaultaire_proto::{Consistency, Operation, Rejection};
 use vaultaire_router::service::S3Service;
-use vaultaire_server::buckets::object_pages::ObjectPages;
-use vaultaire_server::custody::Estate;
 
 use super::clients::{self, DIRECT};
 use super::{SHARDS, World};

@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
+use vaultaire_data::verify::{Options, Verifier};
 use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{GroupId, Operation};
-use vaultaire_server::verify::{Options, Verifier};
 
 use super::Site;
 use super::load::Load;

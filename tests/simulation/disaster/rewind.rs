@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
+use vaultaire_data::recovery::marks;
 use vaultaire_proto::GroupId;
-use vaultaire_server::recovery::marks;
 
 use super::Site;
 use super::load::Load;

@@ -8,8 +8,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::raft::startup::Origin;
+use vaultaire_data::verify::{Options, Verifier};
 use vaultaire_proto::{GroupId, Operation};
-use vaultaire_server::verify::{Options, Verifier};
 
 use crate::audit::{self, Place};
 use crate::bootstrap::CLUSTER;

@@ -14,6 +14,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_data::data::DataContext;
+use vaultaire_data::region_clients::RegionClients;
 use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::changes::{BucketChange, UserRulesChange};
@@ -25,10 +27,8 @@ use vaultaire_proto::{
     Answer, BucketId, BucketName, Catalog, CatalogError, Clock, ClusterId, Command, Consistency,
     NodeId, Operation, Query, Response, TimeMs,
 };
+use vaultaire_replication::regions::sender::{self, ReplicaSender};
 use vaultaire_router::service::S3Service;
-use vaultaire_server::data::DataContext;
-use vaultaire_server::region_clients::RegionClients;
-use vaultaire_server::regions::sender::{self, ReplicaSender};
 use vaultaire_storage::registry::Registry;
 
 use super::client::Written;

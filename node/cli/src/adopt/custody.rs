@@ -3,8 +3,10 @@
 use clap::{Subcommand, ValueEnum};
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin::{self, Adoption, Custody, CustodyAudit, CustodyOrder, StrayDecision};
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::admin::{
+    self, Adoption, Custody, CustodyAudit, CustodyOrder, StrayDecision,
+};
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use super::Line;
 use crate::client::Target;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin::AdoptionPlanning;
+use vaultaire_runtime::admin::AdoptionPlanning;
 
 use crate::tier::book_text;
 

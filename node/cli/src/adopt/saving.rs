@@ -1,7 +1,7 @@
 //! What `vaultaire adopt status` and `unadopt` say about money.
 
 use serde_json::{Map, Value, json};
-use vaultaire_server::admin::{Adoption, AdoptionSaving, UnadoptBucketResponse};
+use vaultaire_runtime::admin::{Adoption, AdoptionSaving, UnadoptBucketResponse};
 
 use super::Line;
 use crate::output::{bare, bytes, dollars, time};

@@ -1,7 +1,7 @@
 //! The fields of a backend, as all commands show them.
 
 use serde_json::{Value, json};
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::output::bare;
 

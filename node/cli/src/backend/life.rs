@@ -1,8 +1,8 @@
 //! Changes of a backend's state.
 
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BACKENDS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BACKENDS;
 
 use super::fields::{state, to_json};
 use crate::client::{Client, Target};

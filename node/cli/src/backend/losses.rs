@@ -6,8 +6,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BACKENDS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BACKENDS;
 
 use crate::client::{Client, refused};
 use crate::output::{Output, bytes, table};

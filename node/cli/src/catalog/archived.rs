@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use vaultaire_cluster::error::Error;
+use vaultaire_data::verify::orphans::RESTORE_DAYS;
 use vaultaire_proto::prices::Book;
-use vaultaire_server::admin;
-use vaultaire_server::verify::orphans::RESTORE_DAYS;
+use vaultaire_runtime::admin;
 
 use crate::client::Target;
 use crate::output::bare;

@@ -3,9 +3,9 @@
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::admin::verify_response::Event;
-use vaultaire_server::verify::tally::Tally;
+use vaultaire_data::verify::tally::Tally;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::admin::verify_response::Event;
 
 use super::FINDINGS_MAX;
 use super::archived::ArchivedBlobs;

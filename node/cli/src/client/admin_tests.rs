@@ -15,9 +15,9 @@ use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ListServiceResponse, ServerReflectionRequest};
 use vaultaire_cluster::data_dir::identity::DataDir;
-use vaultaire_server::admin;
-use vaultaire_server::config::file::Config;
-use vaultaire_server::grpc::method::{RawCodec, decode};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::file::Config;
+use vaultaire_runtime::grpc::method::{RawCodec, decode};
 use vaultaire_server::start::node::Node;
 
 use crate::client::{Bearer, Client, Conditions, Target};

@@ -8,17 +8,17 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
-use self::provider::{BUCKET, CLASSES, LOGS, Provider};
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::clock::SystemClock;
 use vaultaire_proto::prices::calendar::DAY_S;
 use vaultaire_proto::{Clock, TimeMs};
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::{BUCKETS, TIERS, USERS};
-use vaultaire_server::log_clock::LogClock;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::{BUCKETS, TIERS, USERS};
+use vaultaire_runtime::log_clock::LogClock;
 
+use self::provider::{BUCKET, CLASSES, LOGS, Provider};
 use super::USER;
 use super::demo::{BOOK, REAL_DURATION, REPORT_EVERY_DAYS, SIMULATED_DAYS};
 use crate::adopt::{block, given_back, saving};

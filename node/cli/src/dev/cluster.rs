@@ -20,8 +20,8 @@ use vaultaire_cluster::data_dir::identity::{self, DataDir};
 use vaultaire_cluster::data_dir::secrets::Credentials;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::NodeRole;
-use vaultaire_server::admin;
-use vaultaire_server::config::settings::REGION;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::settings::REGION;
 use vaultaire_server::start::notify;
 
 use super::Args;

@@ -13,10 +13,10 @@ use vaultaire_cluster::error::Error;
 use vaultaire_learner::live::savings::{Demonstration, Savings};
 use vaultaire_proto::TimeMs;
 use vaultaire_proto::prices::calendar::DAY_S;
-use vaultaire_server::admin;
-use vaultaire_server::config::settings::Settings;
-use vaultaire_server::grpc::names::{BUCKETS, TIERS};
-use vaultaire_server::log_clock::TimeLapse;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::settings::Settings;
+use vaultaire_runtime::grpc::names::{BUCKETS, TIERS};
+use vaultaire_runtime::log_clock::TimeLapse;
 use vaultaire_storage::backends::cloud::plain::{BucketCredentials, PlainBucket};
 use vaultaire_storage::config::secret::Secret;
 

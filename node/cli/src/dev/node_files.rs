@@ -10,7 +10,7 @@ use vaultaire_cluster::data_dir::secrets::Credentials;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::TimeMs;
 use vaultaire_proto::row::NodeRole;
-use vaultaire_server::config::settings::{ADMIN_PORT, HTTP_PORT, PEER_PORT, S3_PORT};
+use vaultaire_runtime::config::settings::{ADMIN_PORT, HTTP_PORT, PEER_PORT, S3_PORT};
 use vaultaire_server::start::listen;
 use vaultaire_storage::config::DiskConfig;
 

@@ -11,9 +11,9 @@ use vaultaire_cluster::data_dir::files::{self, Readers};
 use vaultaire_cluster::data_dir::secrets::Credentials;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::row::NodeRole;
-use vaultaire_server::admin;
-use vaultaire_server::config::settings::REGION;
-use vaultaire_server::grpc::names::{BUCKETS, USERS};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::settings::REGION;
+use vaultaire_runtime::grpc::names::{BUCKETS, USERS};
 use vaultaire_server::start::notify;
 
 use super::cluster::{RunningNode, client, prepare, restarts, watch};

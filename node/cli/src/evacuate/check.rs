@@ -11,7 +11,7 @@ use ring::digest::{Context, SHA256};
 use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::{BackendId, BackendKey};
-use vaultaire_server::config::file::Config;
+use vaultaire_runtime::config::file::Config;
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::backends::identity::{ANY_GENERATION, ExpectedIdentity};
 use vaultaire_storage::error::Error as StorageError;

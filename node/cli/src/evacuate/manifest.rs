@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 /// A longer line is no line of a record. A version has up to 10,000 parts.
 pub const LINE_BYTES_MAX: u64 = 64 << 20;
@@ -251,7 +251,7 @@ fn name_of(version: &admin::Evacuee) -> RecordName {
 
 fn of_name(name: &RecordName) -> admin::Evacuee {
     admin::Evacuee {
-        bucket: format!("{}{}", vaultaire_server::grpc::names::BUCKETS, name.bucket),
+        bucket: format!("{}{}", vaultaire_runtime::grpc::names::BUCKETS, name.bucket),
         bucket_id: name.bucket_id,
         key: name.key.clone(),
         version_id: name.version.clone(),

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::client::Target;
 use crate::endpoint::{self, EndpointArgs};

@@ -1,7 +1,7 @@
 //! What `vaultaire bucket replicate --dry-run` says of money.
 
 use serde_json::{Value, json};
-use vaultaire_server::admin::{ReplicasCost, ReplicationCost};
+use vaultaire_runtime::admin::{ReplicasCost, ReplicationCost};
 
 use crate::output::{bytes, dollars, table};
 

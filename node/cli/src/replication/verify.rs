@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use futures::StreamExt;
 use serde::Serialize;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin::{self, DifferenceKind};
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::admin::{self, DifferenceKind};
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::client::{Client, refused};
 use crate::output::{Output, table};

@@ -5,10 +5,10 @@ use std::fs;
 use tempfile::TempDir;
 use vaultaire_cluster::error::Error;
 use vaultaire_learner::lifecycle::provider::Provider;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BUCKETS;
-use vaultaire_server::learning::adopted::files::END;
-use vaultaire_server::learning::log_files::INVENTORY;
+use vaultaire_planning::learning::adopted::files::END;
+use vaultaire_planning::learning::log_files::INVENTORY;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use super::args::Args;
 use super::input;

@@ -7,20 +7,22 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 use vaultaire_cluster::error::Error;
+use vaultaire_data::accesses::moves::RecordedMoves;
+use vaultaire_data::buckets::url_encoded;
+use vaultaire_data::pricing::book;
 use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_learner::logs::access::Operation;
 use vaultaire_learner::logs::files::{self, Sources};
 use vaultaire_learner::logs::read_options::ReadLimits;
 use vaultaire_learner::logs::{Log, csv};
+use vaultaire_planning::learning::log_files::{
+    ClusterPrices, INVENTORY, MOVES, PRICES, PricedTier,
+};
+use vaultaire_planning::learning::stock;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::Tier;
-use vaultaire_server::accesses::moves::RecordedMoves;
-use vaultaire_server::admin;
-use vaultaire_server::buckets::url_encoded;
-use vaultaire_server::grpc::method::Answers;
-use vaultaire_server::learning::log_files::{ClusterPrices, INVENTORY, MOVES, PRICES, PricedTier};
-use vaultaire_server::learning::stock;
-use vaultaire_server::pricing::book;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::method::Answers;
 
 use crate::client::{Target, refused};
 use crate::output::{Output, print_note};

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 use tonic::Code;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::USERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::client::{Client, refused};
 use crate::key::optional_time;

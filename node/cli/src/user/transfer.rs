@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use vaultaire_cluster::error::Error;
-use vaultaire_server::admin;
-use vaultaire_server::admin::import_users_response::{Difference, Outcome};
-use vaultaire_server::users::export::{ExportFile, FILE_BYTES_MAX};
+use vaultaire_identity::users::export::{ExportFile, FILE_BYTES_MAX};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::admin::import_users_response::{Difference, Outcome};
 
 use crate::client::Client;
 use crate::key::read_secret;

@@ -2,7 +2,7 @@
 
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::prices::Book;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::client::Target;
 use crate::output::{bare, bytes, dollars};

@@ -6,9 +6,9 @@ use reqwest::Method;
 use serde_json::Value;
 use vaultaire_router::attributes::url_encode;
 use vaultaire_router::ops::sts::IdentityProviders;
-use vaultaire_server::config::http::OidcSettings;
-use vaultaire_server::outside::request::Request;
-use vaultaire_server::outside::{self, Failure};
+use vaultaire_runtime::config::http::OidcSettings;
+use vaultaire_runtime::outside::request::Request;
+use vaultaire_runtime::outside::{self, Failure};
 
 use crate::company::attempt::Attempt;
 use crate::company::{redirect_uri, unusable};

@@ -3,7 +3,7 @@
 
 use parking_lot::Mutex;
 use vaultaire_proto::row::audit::Attribution;
-use vaultaire_server::outside;
+use vaultaire_runtime::outside;
 
 use crate::problem::{Outcome, Problem};
 use crate::request::PageRequest;

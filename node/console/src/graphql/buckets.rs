@@ -4,16 +4,17 @@ use std::cell::OnceCell;
 
 use apollo_compiler::resolvers::{ObjectValue, ResolveInfo, ResolvedValue};
 use serde_json::{Value, json};
+use vaultaire_analytics::costs;
+use vaultaire_analytics::inventory::facts::{ObjectFacts, dollars};
+use vaultaire_analytics::inventory::search::{ObjectFilter, ObjectSearch};
 use vaultaire_proto::catalog::queries::{self, PAGE};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{BucketName, Consistency, ObjectKey, TimeMs};
 use vaultaire_router::headers::class_of;
 use vaultaire_router::http_date::iso8601;
 use vaultaire_router::operation::Operation;
-use vaultaire_server::grpc::names::{self, BUCKETS};
-use vaultaire_server::inventory::facts::{ObjectFacts, dollars};
-use vaultaire_server::inventory::search::{ObjectFilter, ObjectSearch};
-use vaultaire_server::{admin, costs};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::{self, BUCKETS};
 
 use crate::graphql::context::{QueryContext, Resolved, length, plain, text, time};
 use crate::html::words::bare;

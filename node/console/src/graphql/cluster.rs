@@ -2,10 +2,10 @@
 
 use apollo_compiler::resolvers::{ObjectValue, ResolveInfo, ResolvedValue};
 use serde_json::{Value, json};
+use vaultaire_analytics::inventory::facts::dollars;
 use vaultaire_learner::live::savings::Day;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::USERS;
-use vaultaire_server::inventory::facts::dollars;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::graphql::buckets::BucketNode;
 use crate::graphql::context::{QueryContext, Resolved, length, plain, text, time};

@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 use vaultaire_proto::policy::actions::MANAGE_OWN_KEYS;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::KEYS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::KEYS;
 
 use crate::html::parts::{
     button, button_at, copyable, editor, form, input, link, named_link, next_page, table,

@@ -1,7 +1,8 @@
 //! Who is signed in, the user's own access keys, and the session's key for a shell.
 
 use maud::html;
-use vaultaire_server::{admin, sign_in};
+use vaultaire_identity::sign_in;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, copyable, facts, or_why_not};
 use crate::html::words::{bare, quoted, time};

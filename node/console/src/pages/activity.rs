@@ -1,7 +1,7 @@
 //! What is under way, pausing it, and the webhooks.
 
 use maud::{Markup, html};
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, form, input, named_link, table, tabs, unit};
 use crate::html::words::{counted, grouped, size, variant};

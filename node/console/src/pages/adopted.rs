@@ -1,7 +1,7 @@
 //! Buckets at other stores: how they are, what they would save and have saved, and giving them back.
 
 use maud::{Markup, html};
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, facts, figure, folder_link, link, or_why_not, prose};
 use crate::html::words::{bare, money, size, time, variant};

@@ -3,7 +3,7 @@
 mod outages;
 
 use maud::{Markup, html};
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, named_link, prose};
 use crate::html::words::{bare, counted, time};

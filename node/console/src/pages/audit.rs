@@ -1,8 +1,8 @@
 //! Who has changed settings or deleted objects.
 
 use maud::html;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::USERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::html::parts::{input, next_page, question, table};
 use crate::html::words::{bare, quoted, time};

@@ -1,9 +1,9 @@
 //! One backend, and the steps of its life: empty it, use it again, give it up, remove it.
 
 use maud::html;
-use vaultaire_server::admin;
-use vaultaire_server::admin::{BackendChange, BackendState};
-use vaultaire_server::grpc::names::BACKENDS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::admin::{BackendChange, BackendState};
+use vaultaire_runtime::grpc::names::BACKENDS;
 
 use crate::html::parts::{button, facts, hidden, input, link, prose, table};
 use crate::html::words::{counted, quoted, size, time, variant};

@@ -2,8 +2,8 @@
 
 use axum::http::{Method, StatusCode};
 use maud::{Markup, html};
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::BUCKETS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::html::parts::{
     breadcrumbs, card, checkbox, enabled_if, folder_link, form, hidden, input, link, next_page,

@@ -1,10 +1,10 @@
 //! What costs most, down to single objects, and what tiers have saved.
 
 use maud::{PreEscaped, html};
+use vaultaire_data::pricing::month_nano_usd;
 use vaultaire_learner::page::savings::content;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 use vaultaire_server::observe::http::savings_page;
-use vaultaire_server::pricing::month_nano_usd;
 
 use crate::html::demo;
 use crate::html::parts::{button, link, object_link, table, tabs, unit};

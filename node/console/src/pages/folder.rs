@@ -3,7 +3,7 @@
 use axum::http::Method;
 use maud::{Markup, html};
 use vaultaire_router::attributes::url_encode;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, card, enabled_if, folder_link, form, input, object_link};
 use crate::html::words::{bare, folder_of, s3_url, size, time};

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use maud::{Markup, html};
-use vaultaire_server::admin;
-use vaultaire_server::roles::ROLES;
+use vaultaire_identity::roles::ROLES;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, button_at, checkbox, facts, form, hidden, input, named_link};
 use crate::pages::edit::StoredText;

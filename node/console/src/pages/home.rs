@@ -5,7 +5,7 @@ mod savings;
 
 use maud::{Markup, html};
 use vaultaire_learner::page::text::rounded;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::demo;
 use crate::html::parts::{card, copyable, figure, or_why_not};

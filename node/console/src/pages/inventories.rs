@@ -2,11 +2,11 @@
 
 use axum::http::Method;
 use maud::{Markup, html};
+use vaultaire_analytics::inventory::ALL;
+use vaultaire_analytics::inventory::columns::RARE;
 use vaultaire_router::operation::Operation;
 use vaultaire_router::ops::bucket_inventory::FIELDS;
-use vaultaire_server::admin;
-use vaultaire_server::inventory::ALL;
-use vaultaire_server::inventory::columns::RARE;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, enabled_if, folder_link, form, input, link, prose, table};
 use crate::html::words::{bare, counted, grouped, time};

@@ -1,7 +1,7 @@
 //! The keys that objects are encrypted with. None of them ever reaches a browser.
 
 use maud::html;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, form, input, prose, table};
 use crate::html::words::time;

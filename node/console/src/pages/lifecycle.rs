@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::http::{Method, StatusCode};
 use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{
     button, button_at, enabled_if, facts, form, input, link, revision, select, table,

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{
     button, checkbox, enabled_if, folder_link, form, input, link, object_link, prose, revision,

@@ -2,8 +2,8 @@
 
 use axum::http::Method;
 use maud::{Markup, html};
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::TIERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::TIERS;
 
 use crate::html::parts::{form, hidden, select_name};
 use crate::html::words::{bare, counted, money, size};

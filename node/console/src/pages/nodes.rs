@@ -1,8 +1,8 @@
 //! The members of the cluster: inviting one, its vote, and removing it.
 
 use maud::{Markup, html};
-use vaultaire_server::admin;
-use vaultaire_server::admin::{MemberPhase, MemberRole};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::admin::{MemberPhase, MemberRole};
 
 use crate::html::parts::{button, checkbox, copyable, link, named_link, prose, table};
 use crate::html::words::{bare, duration, quoted, size, time, variant};

@@ -4,7 +4,7 @@
 
 use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{
     button_at, checkbox, enabled_if, form, input, link, prose, revision, table,

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use serde_json::json;
 use vaultaire_proto::policy::actions::{MANAGE_OWN_KEYS, OPERATE, SHARE, VIEW};
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{card, checkbox, form, input, named_link, next_page, select, table, tabs};
 use crate::html::words::{bare, last_use};

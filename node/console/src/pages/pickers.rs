@@ -1,7 +1,7 @@
 //! Form fields for choosing a bucket, a user or another named resource.
 
 use maud::{Markup, html};
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{input, select};
 use crate::html::words::bare;

@@ -4,7 +4,7 @@
 use axum::http::Method;
 use maud::{Markup, html};
 use vaultaire_router::operation::Operation;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{enabled_if, form, hidden, input, prose, revision, select, switch};
 use crate::html::words::counted;

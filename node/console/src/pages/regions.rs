@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, form, input, link, prose, select_name, table};
 use crate::html::words::{bare, counted, duration, size, time};

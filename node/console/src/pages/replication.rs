@@ -9,7 +9,7 @@ use vaultaire_proto::row::Versioning;
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_router::operation::Operation;
 use vaultaire_router::ops::bucket_replication::{role_name, role_of};
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{
     button_at, enabled_if, form, input, link, prose, revision, switch, table,

@@ -8,8 +8,8 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::row::identity::bucket_revision;
 use vaultaire_router::operation::Operation;
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::{self, BUCKETS, TIERS, USERS};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::{self, BUCKETS, TIERS, USERS};
 
 use crate::html::parts::{
     self, button, card, checkbox, enabled_if, form, hidden, input, link, or_why_not, select,

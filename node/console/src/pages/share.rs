@@ -8,7 +8,7 @@ use vaultaire_proto::TimeMs;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::share::{Share, ShareStanding};
 use vaultaire_router::access::links::LinkRefusal;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{copyable, enabled_if, form, prose};
 use crate::html::words::{DAY_MS, folder_of, rounded_lifetime, s3_url, time};

@@ -1,7 +1,7 @@
 //! All nodes and backends, with their room and health.
 
 use maud::{Markup, html};
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{named_link, or_why_not, prose, table, tabs};
 use crate::html::words::{bare, size, variant};

@@ -1,10 +1,10 @@
 //! Tiers, what they hold, and their prices.
 
 use maud::html;
+use vaultaire_analytics::inventory::facts::dollars;
 use vaultaire_proto::prices::{Book, books};
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::TIERS;
-use vaultaire_server::inventory::facts::dollars;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::TIERS;
 
 use crate::html::parts::{copyable, form, select_name, table};
 use crate::html::words::{bare, size};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use percent_encoding::percent_decode_str;
+use vaultaire_data::buckets::owner;
 use vaultaire_proto::TimeMs;
-use vaultaire_server::buckets::owner;
 
 use crate::html::frame;
 use crate::html::parts::{input, link, question, table};

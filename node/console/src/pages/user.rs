@@ -1,8 +1,8 @@
 //! One user: status, policy, groups, quota, sessions and share links.
 
 use maud::{Markup, html};
-use vaultaire_server::admin;
-use vaultaire_server::grpc::names::USERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::html::parts::{
     button, button_at, checkbox, enabled_if, facts, form, named_link, or_why_not, prose, revision,

@@ -2,15 +2,15 @@
 
 use axum::http::HeaderMap;
 use maud::{Markup, html};
+use vaultaire_data::buckets::owner;
 use vaultaire_proto::ObjectKey;
 use vaultaire_router::access::Refusal;
 use vaultaire_router::host::ClientConnection;
 use vaultaire_router::local::LocalClient;
 use vaultaire_router::operation::Operation;
-use vaultaire_server::admin;
-use vaultaire_server::buckets::owner;
-use vaultaire_server::grpc::names;
-use vaultaire_server::grpc::names::USERS;
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::grpc::names::USERS;
 
 use crate::html::parts::{checkbox, input, link, named_link, or_why_not, question, select};
 use crate::html::words::bare;

@@ -6,18 +6,18 @@ use reqwest::{StatusCode, Url};
 use tokio::time::timeout;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::error::Error;
+use vaultaire_planning::learning::adopted::store::{self, Store};
 use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_runtime::admin::{AdoptBucketRequest, AdoptionPlanning, EndpointOptions};
+use vaultaire_runtime::grpc::names::is_plain;
+use vaultaire_runtime::outside;
 use vaultaire_storage::config::location::StoreLocation;
 use vaultaire_storage::config::s3::aws_endpoint;
 use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::survey::{self, Survey};
 use vaultaire_storage::outbound::tls::certificates_only;
 
-use crate::admin::{AdoptBucketRequest, AdoptionPlanning, EndpointOptions};
 use crate::adoption::AdoptionContext;
-use crate::grpc::names::is_plain;
-use crate::learning::adopted::store::{self, Store};
-use crate::outside;
 
 /// AWS answers there for buckets of all regions, if only with the name of the right one.
 const FIRST_REGION: &str = "us-east-1";

@@ -1,26 +1,26 @@
-//! The calls about a bucket that the cluster owns, and what it checks before it does. `crate::custody` does the work.
+//! The calls about a bucket that the cluster owns, and what it checks before it does. `vaultaire_migration::custody` does the work.
 
 use vaultaire_cluster::error::Error;
+use vaultaire_data::backends;
+use vaultaire_data::data::brake::RELEASE;
+use vaultaire_data::data::source_buckets;
 use vaultaire_learner::live::savings::rounded;
 use vaultaire_learner::live::terms;
+use vaultaire_migration::custody::{self, Estate};
+use vaultaire_planning::learning::adopted::{Adopted, store, tiering};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::custody::Occasion;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::custody::{Audit, Custody};
 use vaultaire_proto::row::origin::{AdoptionMode, OriginBucket};
 use vaultaire_proto::{BucketId, Operation};
+use vaultaire_runtime::admin::{self, CustodyOrder, StrayDecision};
+use vaultaire_runtime::grpc::names;
 use vaultaire_storage::origin::deed::{self, Deed};
 use vaultaire_storage::origin::survey::Survey;
 
 use super::FRESH;
-use crate::admin::{self, CustodyOrder, StrayDecision};
 use crate::adoption::AdoptionContext;
-use crate::backends;
-use crate::custody::{self, Estate};
-use crate::data::brake::RELEASE;
-use crate::data::source_buckets;
-use crate::grpc::names;
-use crate::learning::adopted::{Adopted, store, tiering};
 
 const STRAYS_PAGE: usize = 200;
 

@@ -23,13 +23,13 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::raft::directory::Directory;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_learner::page::savings::{self, SavingsPage};
+use vaultaire_planning::learning::planner::Planner;
 use vaultaire_router::reply::{Payload, Reply};
 use vaultaire_router::server::{Responder, Server};
 use vaultaire_router::service::Readiness;
+use vaultaire_runtime::config::tls::ServerTls;
+use vaultaire_runtime::metrics::{self, Metrics};
 
-use crate::config::tls::ServerTls;
-use crate::learning::planner::Planner;
-use crate::metrics::{self, Metrics};
 use crate::observe::http::page_guard::PageGuard;
 use crate::observe::readiness::{NodeReadiness, check_leaders};
 

@@ -6,17 +6,19 @@ use std::time::Duration;
 use futures::future::{join, join_all, join3};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level;
+use vaultaire_data::members::node_reports::{NodeReply, ask_one, entries_behind, furthest};
+use vaultaire_data::{functions, members};
+use vaultaire_identity::{shares, users};
+use vaultaire_keys::encryption::health::Fault;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{NodePhase, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
+use vaultaire_runtime::grpc::handler::reads;
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::{admin, handlers};
 
-use crate::encryption::health::Fault;
-use crate::grpc::handler::reads;
-use crate::grpc::names;
-use crate::members::node_reports::{NodeReply, ask_one, entries_behind, furthest};
 use crate::observe::status::StatusContext;
-use crate::{admin, functions, handlers, members, shares, users};
 
 /// `info` must answer without a quorum too.
 const WARNINGS_WAIT_MAX: Duration = Duration::from_secs(2);

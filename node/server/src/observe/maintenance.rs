@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use tokio::sync::Mutex;
+use vaultaire_data::members::MembersContext;
+use vaultaire_data::members::node_reports::ask_one;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{NodePhase, NodeRole};
-
-use crate::members::MembersContext;
-use crate::members::node_reports::ask_one;
 
 const CHECK_MAX: Duration = Duration::from_secs(10);
 

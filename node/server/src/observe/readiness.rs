@@ -19,22 +19,22 @@ use vaultaire_cluster::raft::disk_watchdog::DiskStall;
 use vaultaire_cluster::raft::replica::{GroupMetrics, Role};
 use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_cluster::runtime::clock::difference::Difference;
+use vaultaire_data::backends::missing::MissingBackends;
+use vaultaire_keys::encryption::health::{Fault, KeyHealth};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::{Catalog, Clock, Consistency, NodeId};
+use vaultaire_replication::regions::homecoming::Homecoming;
 use vaultaire_router::adopted::clients::Origins;
 use vaultaire_router::limits;
 use vaultaire_router::service::Readiness;
 use vaultaire_router::targets::{BackendSelector, Condition};
+use vaultaire_runtime::config::certificate::RenewedCertificate;
+use vaultaire_runtime::metrics::Metrics;
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::registry::Registry;
 use vaultaire_storage::space::Space;
 
-use crate::backends::missing::MissingBackends;
-use crate::config::certificate::RenewedCertificate;
-use crate::encryption::health::{Fault, KeyHealth};
-use crate::metrics::Metrics;
 use crate::observe::maintenance::MaintenanceCheck;
-use crate::regions::homecoming::Homecoming;
 
 /// The greatest difference between this node's clock and that of a client that signs requests.
 const SIGNED_WITHIN_MS: u64 = limits::CLOCK_SKEW_SECONDS_MAX as u64 * 1000;

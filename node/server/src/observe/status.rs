@@ -10,20 +10,20 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::journal::TornTail;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::raft::replica::{GroupMetrics, Role};
+use vaultaire_data::backends;
+use vaultaire_data::backends::BackendsContext;
+use vaultaire_data::members::MembersContext;
+use vaultaire_identity::users::IdentityContext;
+use vaultaire_keys::encryption::health::KeyHealth;
+use vaultaire_keys::encryption::{self, KeyRing};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BucketPhase;
 use vaultaire_proto::row::events::Outbox;
 use vaultaire_proto::{BucketName, Consistency, NodeId, UserId};
-
-use crate::backends::BackendsContext;
-use crate::encryption::health::KeyHealth;
-use crate::encryption::{self, KeyRing};
-use crate::grpc::handler::{Effect, reads};
-use crate::grpc::names;
-use crate::members::MembersContext;
-use crate::users::IdentityContext;
-use crate::workers::Workers;
-use crate::{admin, backends, handlers};
+use vaultaire_runtime::grpc::handler::{Effect, reads};
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::workers::Workers;
+use vaultaire_runtime::{admin, handlers};
 
 /// How many pages are counted before a number means "at least".
 const PAGES_MAX: usize = 100;

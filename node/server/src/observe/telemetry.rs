@@ -14,6 +14,21 @@ const FILTER_VARIABLE: &str = "VAULTAIRE_LOG";
 const FILTER_DEFAULT: &str =
     "info,openraft=error,fjall=warn,lsm_tree=warn,s3s=off,hyper=warn,h2=warn,tower=warn,tonic=warn";
 
+const SERVER: &str = "vaultaire_server";
+
+/// The crates of the server's lower layers.
+const LAYERS: [&str; 9] = [
+    "vaultaire_runtime",
+    "vaultaire_data",
+    "vaultaire_replication",
+    "vaultaire_migration",
+    "vaultaire_planning",
+    "vaultaire_analytics",
+    "vaultaire_identity",
+    "vaultaire_keys",
+    "vaultaire_notifications",
+];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
     Json,
@@ -32,8 +47,9 @@ impl Style {
 
 /// Starts logging for the process. A second call changes nothing.
 pub fn start(style: Style) {
-    let filter =
-        EnvFilter::try_from_env(FILTER_VARIABLE).unwrap_or_else(|_| EnvFilter::new(FILTER_DEFAULT));
+    let configured = std::env::var(FILTER_VARIABLE).ok();
+    let filter = configured.and_then(|text| EnvFilter::try_new(for_all_layers(&text)).ok());
+    let filter = filter.unwrap_or_else(|| EnvFilter::new(FILTER_DEFAULT));
     let registry = tracing_subscriber::registry().with(filter);
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let started = match style {
@@ -46,5 +62,30 @@ pub fn start(style: Style) {
     };
     if let Err(error) = started {
         tracing::debug!(%error, "logging was started before");
+    }
+}
+
+/// Released filters name every module of the server as `vaultaire_server::MODULE`, whatever its crate.
+fn for_all_layers(filter: &str) -> String {
+    let of_server = filter.split(',').filter_map(|directive| directive.trim().strip_prefix(SERVER));
+    let copies = of_server.flat_map(|rest| LAYERS.map(|layer| format!("{layer}{rest},")));
+
+    // The copies come first, so that a directive that names a layer itself replaces them.
+    copies.chain([filter.to_owned()]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::Level;
+
+    use super::*;
+
+    #[test]
+    fn a_filter_for_the_server_covers_its_layers() {
+        let filter = EnvFilter::new(for_all_layers("warn,vaultaire_server::repair=debug"));
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
+            assert!(tracing::enabled!(target: "vaultaire_data::repair", Level::DEBUG));
+            assert!(!tracing::enabled!(target: "vaultaire_data::tiers", Level::INFO));
+        });
     }
 }

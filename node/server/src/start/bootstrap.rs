@@ -7,6 +7,10 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_data::backends::existing;
+use vaultaire_data::backends::missing::MissingBackends;
+use vaultaire_data::region_clients;
+use vaultaire_identity::users::keys;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::changes::UserRulesChange;
@@ -17,17 +21,13 @@ use vaultaire_proto::settle::{settle_backend, settle_bucket};
 use vaultaire_proto::{
     BucketName, Consistency, GroupId, NodeId, Operation, Rejection, Response, UserId,
 };
+use vaultaire_runtime::accounts::{create_key, ensure_user};
+use vaultaire_runtime::config::settings::{GcSettings, NamedBackend, Settings, Takes};
 use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
-use crate::accounts::{create_key, ensure_user};
-use crate::backends::existing;
-use crate::backends::missing::MissingBackends;
-use crate::config::settings::{GcSettings, NamedBackend, Settings, Takes};
-use crate::region_clients;
 use crate::start::environment;
-use crate::users::keys;
 
 const FRESH: Consistency = Consistency::Linearizable;
 

@@ -7,22 +7,21 @@ use std::sync::Arc;
 use axum::http::Request;
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
+use vaultaire_analytics::inventory::context::AnalyticsContext;
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_data::decommission::DecommissionContext;
+use vaultaire_identity::shares;
+use vaultaire_identity::users::IdentityContext;
+use vaultaire_planning::learning::planner::Planner;
 use vaultaire_router::reply::{Payload, Reply};
 use vaultaire_router::server::Responder;
 use vaultaire_router::service::S3Service;
 use vaultaire_router::targets::BackendSelector;
-
-use crate::config::http::ConsoleSettings;
-use crate::decommission::DecommissionContext;
-use crate::grpc::control::ControlPlane;
-use crate::grpc::handler::AdminApi;
-use crate::inventory::context::AnalyticsContext;
-use crate::learning::planner::Planner;
-use crate::shares;
-use crate::users::IdentityContext;
-use crate::workers::Workers;
+use vaultaire_runtime::config::http::ConsoleSettings;
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::handler::AdminApi;
+use vaultaire_runtime::workers::Workers;
 
 pub type StartConsole = fn(S3Service, ConsoleContext, ConsoleSettings) -> ConsoleResponders;
 

@@ -8,58 +8,64 @@ use std::time::Instant;
 use futures::future::BoxFuture;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
+use vaultaire_analytics::inventory::context::{AnalyticsContext, SavingsLedger};
+use vaultaire_analytics::{costs, inventory, postgres};
 use vaultaire_cluster::data_dir::discovery::Announcement;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_data::accesses::history::AccessHistory;
+use vaultaire_data::backends::BackendsContext;
+use vaultaire_data::backup::BackupContext;
+use vaultaire_data::backup::create::BackupSource;
+use vaultaire_data::buckets::BucketsContext;
+use vaultaire_data::data::DataContext;
+use vaultaire_data::data::limits::MoveLimits;
+use vaultaire_data::decommission::DecommissionContext;
+use vaultaire_data::decommission::lost_disk::LostDiskContext;
+use vaultaire_data::functions::FunctionsContext;
+use vaultaire_data::garbage::GarbageContext;
+use vaultaire_data::lifecycle::LifecycleContext;
+use vaultaire_data::members::MembersContext;
+use vaultaire_data::packs::PacksContext;
+use vaultaire_data::recovery::RecoveryContext;
+use vaultaire_data::region_clients::RegionClients;
+use vaultaire_data::tiers::TiersContext;
+use vaultaire_data::verify::VerifyContext;
+use vaultaire_data::verify::compare::Comparer;
+use vaultaire_data::{
+    archives, backends, backup, buckets, decommission, evacuation, functions, garbage, lifecycle,
+    members, operations, packs, recovery, tiers, verify,
+};
+use vaultaire_identity::users::IdentityContext;
+use vaultaire_identity::{audit, quotas, roles, shares, sign_in, users};
+use vaultaire_keys::encryption;
+use vaultaire_keys::encryption::EncryptionContext;
+use vaultaire_keys::encryption::health::KeyHealth;
 use vaultaire_learner::live::savings::Savings;
+use vaultaire_notifications::webhooks;
+use vaultaire_notifications::webhooks::WebhooksContext;
+use vaultaire_planning::learning;
+use vaultaire_planning::learning::PlanningContext;
+use vaultaire_planning::learning::planner::Planner;
+use vaultaire_replication::regions;
+use vaultaire_replication::regions::ReplicationContext;
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::local::LocalClient;
 use vaultaire_router::service::S3Service;
+use vaultaire_runtime::config::settings::Settings;
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::handler::AdminApi;
+use vaultaire_runtime::grpc::recent_requests::RecentRequests;
+use vaultaire_runtime::time::TimeContext;
+use vaultaire_runtime::workers::Workers;
+use vaultaire_runtime::{admin, time};
 use vaultaire_storage::config::location::StoreLocation;
 
-use crate::accesses::history::AccessHistory;
 use crate::adoption::AdoptionContext;
-use crate::backends::BackendsContext;
-use crate::backup::BackupContext;
-use crate::backup::create::BackupSource;
-use crate::buckets::BucketsContext;
-use crate::config::settings::Settings;
-use crate::data::DataContext;
-use crate::data::limits::MoveLimits;
-use crate::decommission::DecommissionContext;
-use crate::decommission::lost_disk::LostDiskContext;
-use crate::encryption::EncryptionContext;
-use crate::encryption::health::KeyHealth;
-use crate::functions::FunctionsContext;
-use crate::garbage::GarbageContext;
-use crate::grpc::control::ControlPlane;
-use crate::grpc::handler::AdminApi;
-use crate::grpc::recent_requests::RecentRequests;
-use crate::inventory::context::{AnalyticsContext, SavingsLedger};
-use crate::learning::PlanningContext;
-use crate::learning::planner::Planner;
-use crate::lifecycle::LifecycleContext;
-use crate::members::MembersContext;
 use crate::observe::status::StatusContext;
-use crate::packs::PacksContext;
-use crate::recovery::RecoveryContext;
-use crate::region_clients::RegionClients;
-use crate::regions::ReplicationContext;
 use crate::start::console::ConsoleContext;
 use crate::start::engine::Engine;
-use crate::tiers::TiersContext;
-use crate::time::TimeContext;
-use crate::users::IdentityContext;
-use crate::verify::VerifyContext;
-use crate::verify::compare::Comparer;
-use crate::webhooks::WebhooksContext;
-use crate::workers::Workers;
-use crate::{
-    admin, adoption, archives, audit, backends, backup, buckets, costs, decommission, encryption,
-    evacuation, functions, garbage, inventory, learning, lifecycle, members, observe, operations,
-    packs, postgres, quotas, recovery, regions, roles, shares, sign_in, tiers, time, users, verify,
-    webhooks,
-};
+use crate::{adoption, observe};
 
 /// The parts of a node from which the contexts are built.
 pub(super) struct NodeParts<'node> {

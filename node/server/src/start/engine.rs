@@ -31,20 +31,21 @@ use vaultaire_cluster::raft::group::{Groups, StartedGroups};
 use vaultaire_cluster::raft::snapshot_inbox::SnapshotInbox;
 use vaultaire_cluster::raft::startup::{GroupsConfig, Origin, cluster_id};
 use vaultaire_cluster::runtime::clock::NodeClock;
+use vaultaire_data::backends::sync::BackendSync;
+use vaultaire_data::backends::trials::Trials;
+use vaultaire_data::backends::write_to::WriteTo;
+use vaultaire_data::data::brake::Brake;
+use vaultaire_data::recovery::{generations, put_back, survivor};
+use vaultaire_keys::encryption;
 use vaultaire_proto::command::InitCluster;
 use vaultaire_proto::{Catalog, ClusterId, NodeId};
 use vaultaire_router::epochs::Epochs;
+use vaultaire_runtime::config::settings::{NodeKind, SHARDS, Settings};
+use vaultaire_runtime::settle;
 use vaultaire_storage::registry::Registry;
 
-use crate::backends::sync::BackendSync;
-use crate::backends::trials::Trials;
-use crate::backends::write_to::WriteTo;
-use crate::config::settings::{NodeKind, SHARDS, Settings};
-use crate::data::brake::Brake;
-use crate::recovery::{generations, put_back, survivor};
 use crate::start::bootstrap::{self, OpenedBackends};
 use crate::start::stopwatch::Stopwatch;
-use crate::{encryption, settle};
 
 /// The folder of the data directory for incoming snapshots.
 const SNAPSHOTS: &str = "snapshots";

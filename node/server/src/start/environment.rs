@@ -8,8 +8,7 @@ use std::path::Path;
 use vaultaire_cluster::data_dir::files::{self, Readers};
 use vaultaire_cluster::data_dir::identity::{DataDir, LOCK};
 use vaultaire_cluster::error::Error;
-
-use crate::config::environment::{ACCESS_KEY, BACKEND_FOLDER};
+use vaultaire_runtime::config::environment::{ACCESS_KEY, BACKEND_FOLDER};
 
 /// Exists while the server in this directory runs without a configuration file.
 const NO_CONFIG: &str = "no-config";

@@ -15,12 +15,12 @@ use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::runtime::clock::NodeClock;
+use vaultaire_data::data::brake::Brake;
 use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::{Answer, ClusterId, Consistency, GroupId, Query};
 use vaultaire_router::epochs::Epochs;
+use vaultaire_runtime::config::settings::{NodeKind, Settings};
 
-use crate::config::settings::{NodeKind, Settings};
-use crate::data::brake::Brake;
 use crate::start::bootstrap;
 use crate::start::engine::{self, Engine, PeerState, StartInputs};
 use crate::start::stopwatch::Stopwatch;

@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 
 use tokio::net::TcpListener;
 use vaultaire_cluster::error::Error;
-
-use crate::config::settings::Settings;
+use vaultaire_runtime::config::settings::Settings;
 
 /// The sockets for clients, operators and monitoring.
 #[derive(Debug)]

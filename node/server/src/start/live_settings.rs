@@ -4,14 +4,13 @@
 use std::sync::Arc;
 
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_data::data::limits::MoveLimits;
+use vaultaire_data::region_clients::pace::UNLIMITED;
 use vaultaire_proto::row::PublicAccessBlock;
 use vaultaire_router::config::{Defaults, SharedDefaults};
 use vaultaire_router::cors;
-
-use crate::config::certificate::RenewedCertificate;
-use crate::config::settings::Settings;
-use crate::data::limits::MoveLimits;
-use crate::region_clients::pace::UNLIMITED;
+use vaultaire_runtime::config::certificate::RenewedCertificate;
+use vaultaire_runtime::config::settings::Settings;
 
 #[derive(Debug)]
 pub struct LiveSettings {
@@ -108,8 +107,9 @@ fn defaults(settings: &Settings) -> Defaults {
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+    use vaultaire_runtime::config::file::Config;
+
     use super::*;
-    use crate::config::file::Config;
 
     #[test]
     fn what_can_change_does_and_the_rest_is_named() {

@@ -6,9 +6,8 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::{machine, tables};
 use vaultaire_router::limits::CONNECTIONS_MAX;
+use vaultaire_runtime::config::settings::Settings;
 use vaultaire_storage::backends::disk::directories;
-
-use crate::config::settings::Settings;
 
 /// A node refuses to start with less.
 const FILES_MIN: usize = 1024;

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
+use vaultaire_data::decommission::losses;
 use vaultaire_proto::BackendId;
-use vaultaire_server::admin::{Backend, BackendState, MemberRole, NodeInfo};
-use vaultaire_server::decommission::losses;
+use vaultaire_runtime::admin::{Backend, BackendState, MemberRole, NodeInfo};
 
 use crate::html::parts::named_link;
 use crate::html::words::bare;

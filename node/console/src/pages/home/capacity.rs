@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use vaultaire_learner::page::text::share;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::words::{bare, size};
 

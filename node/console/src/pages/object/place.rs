@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use vaultaire_learner::page::text::likely_spans;
 use vaultaire_learner::planner::record::Record;
-use vaultaire_server::admin;
+use vaultaire_runtime::admin;
 
 use crate::html::parts::{or_why_not, prose, table, unit};
 use crate::html::words::{bare, formatted, money, time};

@@ -1,0 +1,244 @@
+//! What buckets and folders cost to keep, from their rows and the price book. Requests are not in it.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::future::try_join_all;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::pricing::{gather, month_nano_usd};
+use vaultaire_data::{buckets, packs};
+use vaultaire_learner::live::quote::quotes;
+use vaultaire_learner::live::savings::OfTier;
+use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
+use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::{Version, VersionEntry};
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::{Consistency, ObjectKey};
+use vaultaire_runtime::grpc::handler::reads;
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::{admin, handlers};
+
+use crate::inventory::context::AnalyticsContext;
+use crate::inventory::facts::BucketFacts;
+use crate::inventory::reads::PublishedReads;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// How many pages of versions one call reads, and how many lines it answers with.
+const PAGES_MAX: usize = 100;
+const COSTS_MAX: usize = 100;
+
+handlers! {
+    context: AnalyticsContext;
+    MeasureCostsRequest => measure, reads;
+    LocateObjectsRequest => locate, reads;
+}
+
+async fn measure(
+    ctx: &Arc<AnalyticsContext>,
+    request: admin::MeasureCostsRequest,
+) -> Result<admin::MeasureCostsResponse, Error> {
+    let mut answer = match request.bucket.as_str() {
+        "" => admin::MeasureCostsResponse {
+            costs: of_buckets(ctx, &request).await?,
+            stopped_at: String::new(),
+        },
+        name => {
+            of_folder(
+                ctx,
+                &names::find_bucket(&ctx.proposer, name).await?,
+                &request.prefix,
+                PAGES_MAX,
+            )
+            .await?
+        }
+    };
+    answer.costs.sort_by_key(|cost| Reverse((cost.month_nano_usd, cost.size_bytes)));
+    // Those with compressed objects are added up, so none may be missing.
+    if !request.only_compressed {
+        answer.costs.truncate(COSTS_MAX);
+    }
+    Ok(answer)
+}
+
+async fn of_buckets(
+    ctx: &Arc<AnalyticsContext>,
+    request: &admin::MeasureCostsRequest,
+) -> Result<Vec<admin::StorageCost>, Error> {
+    let mut all = buckets::all(&ctx.proposer).await?;
+    all.retain(|bucket| bucket.rules.adoption.is_none());
+    if request.only_compressed {
+        for bucket in std::mem::take(&mut all) {
+            if buckets::to_proto(&ctx.proposer, bucket.clone()).await?.spared_bytes > 0 {
+                all.push(bucket);
+            }
+        }
+    }
+    if all.is_empty() {
+        return Ok(Vec::new());
+    }
+    let planned = ctx.ledger.own_savings().await?.unwrap_or_default().tiers;
+    let (pages, mut costs) = (PAGES_MAX / all.len().max(1), Vec::new());
+    for bucket in &all {
+        costs.push(of_bucket(ctx, bucket, &planned, pages).await?);
+    }
+    Ok(costs)
+}
+
+/// Exact if the bucket's versions fit into so many pages. Otherwise the last plan tells its tiers.
+pub async fn of_bucket(
+    ctx: &Arc<AnalyticsContext>,
+    bucket: &Bucket,
+    planned: &[OfTier],
+    pages: usize,
+) -> Result<admin::StorageCost, Error> {
+    let name = bucket.name.to_string();
+    let row = names::find_any_bucket(&ctx.proposer, &format!("{}{name}", names::BUCKETS)).await?;
+    let admin::Bucket { size_bytes, spared_bytes, .. } =
+        buckets::to_proto(&ctx.proposer, row).await?;
+    let read = of_folder(ctx, bucket, "", pages).await?;
+    let is_estimate = pages == 0 || !read.stopped_at.is_empty();
+    let of_plan = planned.iter().filter(|tier| is_estimate && tier.bucket == name);
+    let mut known: Vec<_> = of_plan.map(|tier| (tier.size_bytes, tier.month)).collect();
+    if known.is_empty() {
+        known.extend(
+            read.costs.iter().map(|cost| {
+                (cost.size_bytes - cost.spared_bytes, cost.month_nano_usd.unwrap_or(0))
+            }),
+        );
+    }
+    let rest_bytes = size_bytes
+        .saturating_sub(spared_bytes)
+        .saturating_sub(known.iter().map(|(bytes, _)| bytes).sum());
+    let book = gather::bucket_book(&ctx.history.objects, bucket).await.ok();
+    let spared_month_nano_usd =
+        book.as_ref().map(|book| price_spared(book, &read.costs, spared_bytes));
+    let month_nano_usd = book.map(|book| {
+        known
+            .iter()
+            .map(|(_, month)| *month)
+            .fold(month_nano_usd(&book, book.hot_tier(), rest_bytes), i64::saturating_add)
+    });
+    Ok(admin::StorageCost {
+        name,
+        size_bytes,
+        month_nano_usd,
+        is_estimate,
+        spared_bytes,
+        spared_month_nano_usd,
+    })
+}
+
+/// What all spared bytes of a bucket would cost: as much as those that were read, or else as new objects.
+fn price_spared(book: &Book, read: &[admin::StorageCost], spared_bytes: u64) -> i64 {
+    let read_bytes: u64 = read.iter().map(|cost| cost.spared_bytes).sum();
+    let month: i64 = read.iter().filter_map(|cost| cost.spared_month_nano_usd).sum();
+    match (i128::from(month) * i128::from(spared_bytes)).checked_div(read_bytes.into()) {
+        Some(month) => i64::try_from(month).unwrap_or(i64::MAX),
+        None => month_nano_usd(book, book.hot_tier(), spared_bytes),
+    }
+}
+
+async fn of_folder(
+    ctx: &AnalyticsContext,
+    bucket: &Bucket,
+    prefix: &str,
+    pages: usize,
+) -> Result<admin::MeasureCostsResponse, Error> {
+    let catalog = ctx.proposer.catalog();
+    let facts = BucketFacts::read(ctx, bucket).await?;
+
+    let mut list = ListVersions {
+        bucket: bucket.id,
+        prefix: prefix.to_owned(),
+        limit: queries::PAGE,
+        ..ListVersions::default()
+    };
+    let mut sums: BTreeMap<String, admin::StorageCost> = BTreeMap::new();
+    for _ in 0..pages {
+        let page = queries::list_versions(catalog, FRESH, list.clone()).await?;
+        for item in page.items {
+            let ListItem::Entry(listed) = item else { continue };
+            list.key_marker = listed.key.as_str().to_owned();
+            list.version_marker = Some(VersionSelector::Id(listed.entry.id()));
+            let Some(version) = listed.entry.object() else { continue };
+            let below = list
+                .key_marker
+                .strip_prefix(prefix)
+                .and_then(|rest| rest.split_inclusive('/').next());
+            add(sums.entry(below.unwrap_or_default().to_owned()).or_default(), &version, &facts);
+        }
+        if !page.truncated {
+            list.key_marker.clear();
+            break;
+        }
+    }
+    let costs = sums.into_iter().map(|(name, cost)| admin::StorageCost { name, ..cost });
+    Ok(admin::MeasureCostsResponse { costs: costs.collect(), stopped_at: list.key_marker })
+}
+
+/// A tier without a price counts as the one of new objects.
+fn add(sum: &mut admin::StorageCost, version: &Version, facts: &BucketFacts) {
+    sum.size_bytes += version.size_bytes;
+    sum.spared_bytes += version.spared_bytes;
+    let Some(book) = &facts.book else { return };
+    let tier = facts
+        .tier_of(version)
+        .and_then(|name| book.tier(name))
+        .or(book.tier(&book.hot_tier().name));
+    let book = &packs::book_as_stored(book, tier, version.pack());
+    let price = |bytes| {
+        tier.and_then(|tier| Some(quotes(book, bytes, None, 0).get(tier)?.month)).unwrap_or(0)
+    };
+    let month = price(version.billed_bytes());
+    // A tier's minimum size may take back what compression spares.
+    let spared = if version.spared_bytes > 0 { price(version.size_bytes) - month } else { 0 };
+    sum.month_nano_usd = Some(sum.month_nano_usd().saturating_add(month));
+    sum.spared_month_nano_usd = Some(sum.spared_month_nano_usd().saturating_add(spared));
+}
+
+async fn locate(
+    ctx: &AnalyticsContext,
+    request: admin::LocateObjectsRequest,
+) -> Result<admin::LocateObjectsResponse, Error> {
+    if request.keys.len() > queries::PAGE {
+        return Err(Error::Usage(format!("ask for {} keys at most", queries::PAGE)));
+    }
+    let facts = BucketFacts::read(
+        ctx,
+        &names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?,
+    )
+    .await?;
+    let (catalog, bucket) = (ctx.proposer.catalog(), facts.row.id);
+    let keys: Vec<ObjectKey> =
+        request.keys.iter().filter_map(|key| ObjectKey::parse(key).ok()).collect();
+    let reads = keys
+        .clone()
+        .into_iter()
+        .map(|key| queries::version_without_parts(catalog, Consistency::Stale, bucket, key, None));
+    let entries = try_join_all(reads).await?;
+    let mut answer = admin::LocateObjectsResponse::default();
+    // The tiers are worth an answer without them.
+    let mut published = PublishedReads::open(&ctx.history.objects, bucket).await.ok().flatten();
+    for (key, entry) in keys.iter().zip(entries) {
+        let (key, Some(VersionEntry::Object(version))) = (key.as_str(), entry) else { continue };
+        answer.tiers.extend(
+            facts.tier_of(&version).map(|tier| (key.to_owned(), format!("{}{tier}", names::TIERS))),
+        );
+        let Some(known) = published.as_mut().filter(|known| version.modified <= known.until) else {
+            continue;
+        };
+        match known.of(&ctx.history.objects, key).await {
+            Ok(reads) => {
+                _ = answer.last_read_ms.insert(
+                    key.to_owned(),
+                    reads.since(version.modified).last().unwrap_or_default().0,
+                )
+            }
+            Err(_) => published = None,
+        }
+    }
+    Ok(answer)
+}

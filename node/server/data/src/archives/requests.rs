@@ -1,0 +1,290 @@
+//! Restores that an operator asks for: what they cost at each speed, and the requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::sync::mpsc;
+use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::command::archives::RequestRestore;
+use vaultaire_proto::command::{Target, shard_of};
+use vaultaire_proto::object::archived::RestoreSpeed;
+use vaultaire_proto::object::{Body, Location, Version};
+use vaultaire_proto::prices::{Book, Restore, Tier};
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::{ObjectKey, Operation, Rejection, Response, TimeMs};
+use vaultaire_runtime::admin;
+
+use crate::buckets::object_pages::ObjectPages;
+use crate::packs;
+use crate::pricing::gather;
+use crate::tiers::TiersContext;
+
+const IN_FLIGHT: usize = 64;
+
+const DAY_MS: u64 = 24 * 3_600_000;
+
+/// Price books say what storage costs for a month.
+const MONTH_DAYS: i128 = 30;
+
+/// The provider whose archive gives a blob up while it can be read, and bills the rest of its stay.
+const GIVES_UP: &str = "Azure Blob Storage";
+
+/// What restoring some versions costs, by speed.
+#[derive(Clone, Debug, Default)]
+pub struct RestorePrices {
+    /// The sum in nano-dollars, the longest time in hours, and how many versions it is for.
+    speeds: BTreeMap<RestoreSpeed, (i128, u32, u64)>,
+    versions: u64,
+    pub unpriced: u64,
+    packs: BTreeSet<Location>,
+}
+
+impl RestorePrices {
+    /// Adds a version that is in an archive now. A pack is restored whole, and once.
+    pub async fn add_stored(
+        &mut self,
+        ctx: &TiersContext,
+        book: Option<&Book>,
+        version: &Version,
+        days: u32,
+    ) -> Result<(), Error> {
+        if version.pack().is_some_and(|pack| self.packs.contains(&pack)) {
+            return Ok(());
+        }
+        let pack = packs::describe(ctx.proposer.catalog(), version.pack()).await?;
+        let whole = pack.map(|pack| Version {
+            size_bytes: pack.size_bytes,
+            spared_bytes: 0,
+            ..version.clone()
+        });
+        self.add(book, whole.as_ref().unwrap_or(version), days, ctx.proposer.clock().now());
+        Ok(())
+    }
+
+    /// The same without a look at the rows, as if it lay by itself.
+    pub fn add(&mut self, book: Option<&Book>, version: &Version, days: u32, now: TimeMs) {
+        let tier = version.tiered.as_ref().map(|tiered| tiered.tier.as_str());
+        let priced = book.and_then(|book| Some((book, book.tiers.get(book.tier(tier?)?)?)));
+        let Some((book, tier)) = priced.filter(|(_, tier)| !tier.speeds.is_empty()) else {
+            self.unpriced += 1;
+            return;
+        };
+        self.versions += 1;
+        self.packs.extend(version.pack());
+        let rest_of_stay = rest_of_stay(book, tier, version, now);
+        for offered in &tier.speeds {
+            let Some(speed) = speed_named(&offered.name) else { continue };
+            let sum = self.speeds.entry(speed).or_default();
+            let amount = price(book, &offered.restore, version, days).saturating_add(rest_of_stay);
+            *sum = (sum.0.saturating_add(amount), sum.1.max(offered.restore.hours), sum.2 + 1);
+        }
+    }
+
+    /// What one speed costs, if every archive has it.
+    pub fn of(&self, speed: RestoreSpeed) -> Option<(i64, u32)> {
+        let (amount, hours, versions) = self.speeds.get(&speed)?;
+        let nano_usd = i64::try_from(*amount).unwrap_or(i64::MAX);
+        (*versions == self.versions).then_some((nano_usd, *hours))
+    }
+
+    fn offers(&self) -> Vec<admin::RestoreOffer> {
+        let offers = RestoreSpeed::ALL.into_iter().filter_map(|speed| {
+            let (nano_usd, hours) = self.of(speed)?;
+            Some(admin::RestoreOffer { speed: speed.name().to_owned(), hours, nano_usd })
+        });
+        let mut offers: Vec<_> = offers.collect();
+        offers.sort_by_key(|offer| offer.nano_usd);
+        offers
+    }
+}
+
+/// A speed as a price book names it. Azure's fast one is called `high`.
+fn speed_named(name: &str) -> Option<RestoreSpeed> {
+    match name {
+        "high" => Some(RestoreSpeed::Expedited),
+        _ => RestoreSpeed::parse(name),
+    }
+}
+
+/// What is billed because a blob leaves its archive before its time.
+fn rest_of_stay(book: &Book, tier: &Tier, version: &Version, now: TimeMs) -> i128 {
+    if book.provider != GIVES_UP {
+        return 0;
+    }
+    let since = version.tiered.as_ref().map_or(version.modified, |tiered| tiered.since);
+    let stayed = now.since_ms(since) / DAY_MS;
+    let left = u64::from(tier.stay_days_min).saturating_sub(stayed);
+    let per_gigabyte = tier.storage.0.saturating_mul(i128::from(left)) / MONTH_DAYS;
+    per_gigabyte.saturating_mul(i128::from(version.billed_bytes()))
+        / i128::from(book.gigabyte.bytes())
+}
+
+/// Requests for every blob, the retrieval, and the copies in the hot tier.
+fn price(book: &Book, restore: &Restore, version: &Version, days: u32) -> i128 {
+    let blobs = match &version.body {
+        Body::Whole(_) | Body::Original { .. } => 1,
+        Body::Parts(parts) => parts.len() as i128,
+        Body::Manifest { parts } => i128::from(*parts),
+    };
+    let kept = book.hot_tier().storage.0.saturating_mul(i128::from(days)) / MONTH_DAYS;
+    let per_gigabyte = restore.retrieval.0.saturating_add(kept);
+    let of_bytes = per_gigabyte.saturating_mul(i128::from(version.billed_bytes()));
+    let of_bytes = of_bytes / i128::from(book.gigabyte.bytes());
+    restore.request.0.saturating_mul(blobs).saturating_add(of_bytes)
+}
+
+/// Restores objects of one bucket, or only tells what that costs.
+pub struct Restoring {
+    pub ctx: Arc<TiersContext>,
+    pub bucket: Bucket,
+    pub days: u32,
+    /// None: nothing is restored.
+    pub speed: Option<RestoreSpeed>,
+}
+
+type ProgressSender = mpsc::Sender<Result<admin::RestoreObjectsResponse, Error>>;
+
+/// What this request has seen so far.
+#[derive(Default)]
+struct Tally {
+    counts: admin::RestoreObjectsResponse,
+    prices: RestorePrices,
+}
+
+impl Tally {
+    fn response(&self, done: bool) -> admin::RestoreObjectsResponse {
+        let offers = self.prices.offers();
+        let unpriced_objects = self.prices.unpriced;
+        admin::RestoreObjectsResponse { offers, unpriced_objects, done, ..self.counts.clone() }
+    }
+}
+
+impl Restoring {
+    /// Restores one object, or all with a prefix.
+    pub async fn run(
+        self,
+        one: Option<(ObjectKey, Version)>,
+        prefix: String,
+        progress: &ProgressSender,
+    ) -> Result<(), Error> {
+        let book = gather::cluster_book(&self.ctx.objects).await.ok();
+        let mut tally = Tally::default();
+        if let Some((key, version)) = one {
+            self.restore(&mut tally, book.as_ref(), vec![(key, version)]).await?;
+        } else {
+            let mut pages = ObjectPages::new(self.bucket.id, prefix);
+            while let Some(page) = pages.next(self.ctx.proposer.catalog()).await? {
+                let objects = page.into_iter().map(|object| (object.key, object.version)).collect();
+                self.restore(&mut tally, book.as_ref(), objects).await?;
+                if progress.send(Ok(tally.response(false))).await.is_err() {
+                    return Ok(());
+                }
+            }
+        }
+        let _ = progress.send(Ok(tally.response(true))).await;
+        Ok(())
+    }
+
+    async fn restore(
+        &self,
+        tally: &mut Tally,
+        book: Option<&Book>,
+        objects: Vec<(ObjectKey, Version)>,
+    ) -> Result<(), Error> {
+        let now = self.ctx.proposer.clock().now();
+        let mut wanted = Vec::new();
+        for (key, version) in objects {
+            let Some(archived) = &version.archived else { continue };
+            let is_underway = archived.restore.is_some_and(|restore| restore.is_underway);
+            if is_underway || archived.is_readable(now) {
+                tally.counts.readable_objects += 1;
+                continue;
+            }
+            tally.counts.objects += 1;
+            tally.counts.size_bytes = tally.counts.size_bytes.saturating_add(version.size_bytes);
+            tally.prices.add_stored(&self.ctx, book, &version, self.days).await?;
+            wanted.push((key, version));
+        }
+        let Some(speed) = self.speed else { return Ok(()) };
+        let asked: Vec<_> =
+            wanted.into_iter().map(|(key, version)| self.request(key, version, speed)).collect();
+        stream::iter(asked).buffer_unordered(IN_FLIGHT).try_collect::<Vec<()>>().await?;
+        Ok(())
+    }
+
+    async fn request(
+        &self,
+        key: ObjectKey,
+        version: Version,
+        speed: RestoreSpeed,
+    ) -> Result<(), Error> {
+        request(&self.ctx, &self.bucket, key, (&version, self.days, speed)).await
+    }
+}
+
+/// Asks for one version, unless that was done or it can be read.
+pub async fn request(
+    ctx: &TiersContext,
+    bucket: &Bucket,
+    key: ObjectKey,
+    (version, days, speed): (&Version, u32, RestoreSpeed),
+) -> Result<(), Error> {
+    let shard = shard_of(bucket.id, &key, ctx.proposer.catalog().cluster().shards);
+    let subject = key.clone();
+    let Bucket { id: bucket, generation: bucket_generation, .. } = *bucket;
+    let target = Target { bucket, bucket_generation, key };
+    let request =
+        RequestRestore { target, version: version.id, days, speed, renews: false, replaces: None };
+    match ctx.proposer.commit(shard, Operation::RequestRestore(request)).await? {
+        // It was deleted or has left its archive meanwhile.
+        Response::RestoreRequested { .. }
+        | Response::Rejected(
+            Rejection::NotArchived | Rejection::NoSuchVersion | Rejection::NoSuchBucket,
+        ) => Ok(()),
+        Response::Rejected(rejection) => Err(rejected(subject.as_str(), rejection)),
+        _ => Err(Error::UnexpectedAnswer { question: "restore" }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use vaultaire_proto::object::{Attributes, Blob, TierAssignment};
+    use vaultaire_proto::{ETag, UserId, VersionId};
+
+    use super::*;
+
+    #[test]
+    fn azure_bills_the_rest_of_a_stay_too() {
+        let book = vaultaire_proto::prices::books::named("azure-eastus").unwrap();
+        let tiered = TierAssignment { tier: "Archive".to_owned(), since: TimeMs(0), transition: 1 };
+        let version = Version {
+            id: VersionId::default(),
+            null: true,
+            owner: UserId(1),
+            size_bytes: 100 << 30,
+            etag: ETag::whole([0; 16]),
+            checksum: None,
+            modified: TimeMs(0),
+            spared_bytes: 0,
+            place_epoch: 1,
+            attributes: Attributes::default(),
+            body: Body::Whole(Blob::default()),
+            tiered: Some(tiered),
+            archived: None,
+            replication: Default::default(),
+        };
+        let price = |speed, day: u64| {
+            let mut prices = RestorePrices::default();
+            prices.add(Some(&book), &version, 3, TimeMs(day * DAY_MS));
+            prices.of(speed).unwrap().0
+        };
+        // 100 GB for 150 days at 0.00099 dollars a month.
+        let rest = price(RestoreSpeed::Standard, 30) - price(RestoreSpeed::Standard, 180);
+        assert_eq!(rest, 495_000_000);
+        assert!(price(RestoreSpeed::Expedited, 180) > 4 * price(RestoreSpeed::Standard, 180));
+    }
+}

@@ -1,0 +1,139 @@
+//! Configured disks and stores that hold blobs of this cluster already. After a recovery or restore,
+//! machines join again with their disks, and the catalog may lack backends that were added later.
+//! The stored identity tells which backend each of them is.
+
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::{BackendRow, BackendState, NodePhase};
+use vaultaire_proto::{ClusterId, Consistency, GroupId, NodeId, Operation, Response};
+use vaultaire_runtime::config::settings::NamedBackend;
+use vaultaire_runtime::grpc::labels::full_backend;
+use vaultaire_storage::backends::cloud::Cloud;
+use vaultaire_storage::backends::disk::identity;
+use vaultaire_storage::backends::identity::Identity;
+use vaultaire_storage::config::BackendConfig;
+
+/// The identity at a configured location, if it names this cluster. Nothing is written there.
+pub async fn stored_identity(
+    named: &NamedBackend,
+    cluster: ClusterId,
+) -> Result<Option<Identity>, Error> {
+    let found = match &named.config {
+        BackendConfig::Disk(disk) => identity::found_at(&disk.path)
+            .map_err(|source| Error::file("read the identity of", &disk.path, source))?,
+        store => Cloud::stored_identity(&named.name, store).await?,
+    };
+
+    let cluster = cluster.to_string();
+    Ok(found.filter(|found| found.cluster() == cluster))
+}
+
+/// Gives this node the backend that a location holds, if the catalog lacks that backend or its
+/// former node was removed.
+pub async fn take(
+    proposer: &Proposer,
+    support: &CommandLevelCheck,
+    node: NodeId,
+    named: &NamedBackend,
+    taken_over: &[String],
+) -> Result<Option<BackendRow>, Error> {
+    let Some(found) = stored_identity(named, proposer.catalog().cluster().cluster).await? else {
+        return Ok(None);
+    };
+    let backend = found.backend();
+
+    // Read after the identity, which another node may have written for a new store a moment ago.
+    let rows = queries::backends(proposer.catalog(), Consistency::Linearizable).await?;
+    let fences_former =
+        !named.kind().is_of_node() && found.generation() < proposer.catalog().cluster().generation;
+    let operation = match rows.iter().find(|row| row.id == backend) {
+        None if fences_former && !taken_over.contains(&named.name) => {
+            return Err(Error::Unmet(format!(
+                "backend {0} belongs to the cluster from before the recovery; a takeover stops \
+                 that cluster if it still runs. If it is lost, start once with `vaultaire server \
+                 --take-over {0}`; otherwise remove the section",
+                named.name
+            )));
+        }
+        None => Operation::RecoverBackend {
+            backend,
+            name: named.name.clone(),
+            kind: named.kind().as_str().to_owned(),
+            node: named.kind().is_of_node().then_some(node),
+        },
+        Some(row) if has_moved(proposer, named, row).await? => {
+            Operation::MoveBackend { backend, node }
+        }
+        Some(_) => return Ok(None),
+    };
+
+    support.ensure(&operation).await?;
+    let subject = format!("backend {}", named.name);
+    match proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await? {
+        Response::Backend(row) => {
+            tracing::info!(backend = row.name, "this node takes over a backend with its blobs");
+            Ok(Some(row))
+        }
+        _ => Err(Error::UnexpectedAnswer { question: "take over a backend" }),
+    }
+}
+
+/// Whether this is the disk of a removed node.
+async fn has_moved(
+    proposer: &Proposer,
+    named: &NamedBackend,
+    row: &BackendRow,
+) -> Result<bool, Error> {
+    if row.state.is_gone() {
+        return Ok(false);
+    }
+
+    let nodes = queries::nodes(proposer.catalog(), Consistency::Linearizable).await?;
+    let was_removed =
+        |of: NodeId| nodes.iter().any(|node| node.id == of && node.phase == NodePhase::Removed);
+    let Some(former) = row.node.filter(|former| was_removed(*former)) else { return Ok(false) };
+
+    if row.name != named.name {
+        let why = format!(
+            "is the directory of the backend {} that node {former} had: name it [backends.{}]",
+            row.name, row.name
+        );
+        return Err(Error::setting(format!("backends.{}.path", named.name), why));
+    }
+    Ok(true)
+}
+
+/// Explains a location that holds a lost disk, or the successor of the backend that the catalog knows by
+/// its name.
+pub async fn explain_mismatch(
+    named: &NamedBackend,
+    cluster: ClusterId,
+    rows: &[BackendRow],
+) -> Result<(), Error> {
+    let Some(found) = stored_identity(named, cluster).await? else { return Ok(()) };
+    if let Some(row) = rows.iter().find(|row| row.id == found.backend()) {
+        if row.state != BackendState::Lost || !named.kind().is_of_node() {
+            return Ok(());
+        }
+
+        let lost = full_backend(row);
+        return Err(Error::Unmet(format!(
+            "[backends.{}] holds the disk {lost}, which was declared lost. Do not erase it: mount \
+             it at another path, put an empty directory at this one, and start the node. Then run \
+             `vaultaire backend recover {lost} --from DIRECTORY`",
+            named.name
+        )));
+    }
+
+    Err(Error::Unmet(format!(
+        "[backends.{0}] holds blobs of this cluster, but not the backend {0} that the restored \
+         metadata knows. Keep its data. If it has replaced that backend: remove the section and \
+         its name in `write_to` (add an empty disk of another name if no backend is left), start \
+         the node, and run `vaultaire backend remove {0} --lost`, with the --accept-loss that it \
+         asks for. Then restart with the section, and run `vaultaire catalog reconcile`, which \
+         relinks the objects that the removal counted as lost",
+        named.name
+    )))
+}

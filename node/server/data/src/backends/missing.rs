@@ -1,0 +1,235 @@
+//! Configured backends that cannot be reached, most likely because a disk is not mounted. The node
+//! runs without them, reports them, and keeps trying. A path that holds another backend is a
+//! mistake, and fails the start.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::RwLock;
+use vaultaire_cluster::blobs::client::name_with_node;
+use vaultaire_cluster::blobs::{capped, reserve};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::{BackendId, NodeId};
+use vaultaire_runtime::config::settings::NamedBackend;
+use vaultaire_runtime::metrics::Metrics;
+use vaultaire_storage::backend::Backend;
+use vaultaire_storage::backends::identity::Claim;
+use vaultaire_storage::config::BackendConfig;
+use vaultaire_storage::error::{Class, Error as StorageError};
+use vaultaire_storage::registry::Registry;
+
+/// Pause between two attempts to open them.
+pub const PAUSE: Duration = Duration::from_secs(5);
+
+const NO_BACKEND: &str = "A single node does not start without any backend: first add an empty disk \
+    to the configuration file, and to `write_to`";
+
+/// Backends that are configured and not open.
+#[derive(Debug)]
+pub struct MissingBackends {
+    data_dir: PathBuf,
+    node: NodeId,
+    backends: RwLock<BTreeMap<BackendId, MissingBackend>>,
+}
+
+#[derive(Clone, Debug)]
+struct MissingBackend {
+    named: NamedBackend,
+    opening: Claim,
+    why: String,
+}
+
+impl MissingBackends {
+    pub fn new(data_dir: &Path, node: NodeId) -> Self {
+        Self { data_dir: data_dir.to_owned(), node, backends: RwLock::default() }
+    }
+
+    /// Opens a backend. One that was in use before and is unreachable now counts as missing.
+    pub async fn open(
+        &self,
+        named: &NamedBackend,
+        opening: Claim,
+        registry: &Registry,
+    ) -> Result<(), Error> {
+        // A new backend holds nothing yet, so its path or endpoint must be a configuration mistake.
+        let in_use =
+            opening.expect == vaultaire_storage::backends::identity::ExpectedIdentity::Ours;
+        match self.open_now(named, opening.clone(), registry).await {
+            Ok(backend) => Ok(registry.insert(backend)?),
+            Err(Error::Storage(error)) if in_use && is_unreachable(&error) => {
+                let why = self.explain(named, &error);
+                tracing::error!(
+                    backend = named.name,
+                    why,
+                    "a backend cannot be reached; the node runs without it and keeps retrying, \
+                     and requests for data on it are answered 503"
+                );
+                let missing = MissingBackend { named: named.clone(), opening, why };
+                self.backends.write().insert(missing.opening.id, missing);
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn open_now(
+        &self,
+        named: &NamedBackend,
+        opening: Claim,
+        registry: &Registry,
+    ) -> Result<Arc<dyn Backend>, Error> {
+        let backend = registry.open(&named.config, opening).await?;
+        match &named.config {
+            BackendConfig::Disk(disk) => {
+                reserve::reserve_space(backend, &disk.path, &self.data_dir)
+                    .map_err(|source| Error::file("check the file system of", &disk.path, source))
+            }
+            store => {
+                let caps = store.store().map(|store| store.month_max).unwrap_or_default();
+                capped::cap(backend, caps, &self.data_dir)
+            }
+        }
+    }
+
+    /// Why a backend is missing, and how to go on if it stays so.
+    fn explain(&self, named: &NamedBackend, error: &StorageError) -> String {
+        if !named.kind().is_of_node() {
+            return error.to_string();
+        }
+        let name = self.full_name(named);
+        format!("{error}; if it is permanently lost, run `vaultaire backend remove {name} --lost`")
+    }
+
+    /// Why a backend is missing; `None` if it is not.
+    pub fn why(&self, id: BackendId) -> Option<String> {
+        self.backends.read().get(&id).map(|missing| missing.why.clone())
+    }
+
+    /// Fails the start of a node whose only backend, with this name, is missing.
+    pub fn refuse(&self, name: &str) -> Result<(), Error> {
+        let backends = self.backends.read();
+        match backends.values().find(|missing| missing.named.name == name) {
+            Some(missing) => {
+                let why = format!("{}. {NO_BACKEND}", missing.why);
+                Err(Error::BackendAbsent { name: name.to_owned(), why })
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The name that a backend has on every node.
+    fn full_name(&self, named: &NamedBackend) -> String {
+        match named.kind().is_of_node() {
+            true => name_with_node(&named.name, self.node),
+            false => named.name.clone(),
+        }
+    }
+
+    /// Their names on every node, and why each is missing.
+    pub fn all(&self) -> Vec<(String, String)> {
+        let backends = self.backends.read();
+        backends.values().map(|one| (self.full_name(&one.named), one.why.clone())).collect()
+    }
+
+    pub fn names(&self) -> Vec<String> {
+        self.backends.read().values().map(|missing| missing.named.name.clone()).collect()
+    }
+
+    /// Tries to open every missing backend again.
+    pub async fn step(&self, registry: &Registry, metrics: &Metrics) {
+        let waiting: Vec<MissingBackend> = self.backends.read().values().cloned().collect();
+        for MissingBackend { named, opening, why: before } in waiting {
+            let id = opening.id;
+            let opened = self.open_now(&named, opening, registry).await;
+            match opened.and_then(|backend| Ok(registry.insert(backend)?)) {
+                Ok(()) => {
+                    self.backends.write().remove(&id);
+                    metrics.backend_opened(&named.name);
+                    tracing::info!(backend = named.name, "a backend is reachable again");
+                }
+                Err(error) => {
+                    let why = match &error {
+                        Error::Storage(error) => self.explain(&named, error),
+                        other => other.to_string(),
+                    };
+                    if why != before {
+                        tracing::error!(backend = named.name, %error, "a backend still cannot be used");
+                    }
+                    if let Some(missing) = self.backends.write().get_mut(&id) {
+                        missing.why = why;
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Whether the backend may come back by itself. An empty folder is a mount point without its disk.
+fn is_unreachable(error: &StorageError) -> bool {
+    match error.class() {
+        Class::Transient => true,
+        Class::Operator => matches!(error, StorageError::IdentityMissing { .. }),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use vaultaire_runtime::config::settings::Takes;
+    use vaultaire_storage::backends::identity::ExpectedIdentity;
+    use vaultaire_storage::config::DiskConfig;
+
+    use super::*;
+
+    fn disk(path: &Path) -> NamedBackend {
+        let config = BackendConfig::Disk(DiskConfig::new(path.to_owned()));
+        NamedBackend { name: "hot".to_owned(), config, takes: Takes::NewObjects }
+    }
+
+    fn opening(cluster: &str, expect: ExpectedIdentity) -> Claim {
+        let (id, name) = (BackendId(1), "hot".to_owned());
+        Claim { id, name, cluster: cluster.to_owned(), generation: 1, survivor: None, expect }
+    }
+
+    #[tokio::test]
+    async fn what_was_in_use_may_come_back_and_what_is_anothers_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("mnt").join("hot");
+        let (absent, registry) =
+            (MissingBackends::new(folder.path(), NodeId(3)), Registry::default());
+        let fresh = opening("c", ExpectedIdentity::FreshOrOurs);
+        let refused = absent.open(&disk(&path), fresh.clone(), &registry).await;
+        assert!(refused.is_err(), "a new backend whose parent is missing is a mistyped path");
+        std::fs::create_dir(folder.path().join("mnt")).unwrap();
+        absent.open(&disk(&path), fresh, &registry).await.unwrap();
+        drop(registry.remove(BackendId(1)));
+        // Its disk is not mounted: first the mount point is gone, then it is empty.
+        let (aside, ours) = (folder.path().join("aside"), opening("c", ExpectedIdentity::Ours));
+        std::fs::rename(folder.path().join("mnt"), &aside).unwrap();
+        absent.open(&disk(&path), ours.clone(), &registry).await.unwrap();
+        std::fs::create_dir_all(&path).unwrap();
+        absent.open(&disk(&path), ours, &registry).await.unwrap();
+        let why = absent.why(BackendId(1)).unwrap();
+        assert!(
+            why.contains("mount the correct disk") && why.contains("remove hot@3 --lost"),
+            "{why}"
+        );
+        assert!(matches!(absent.refuse("hot"), Err(Error::BackendAbsent { .. })));
+        let metrics = Metrics::default();
+        absent.step(&registry, &metrics).await;
+        assert!(registry.get(BackendId(1)).is_err());
+        std::fs::remove_dir_all(folder.path().join("mnt")).unwrap();
+        std::fs::rename(&aside, folder.path().join("mnt")).unwrap();
+        absent.step(&registry, &metrics).await;
+        assert_eq!(registry.get(BackendId(1)).unwrap().name(), "hot");
+        assert!(absent.names().is_empty() && absent.refuse("hot").is_ok());
+        drop(registry.remove(BackendId(1)));
+        let other =
+            absent.open(&disk(&path), opening("d", ExpectedIdentity::Ours), &registry).await;
+        assert!(other.is_err(), "a disk of another cluster");
+    }
+}

@@ -1,0 +1,82 @@
+//! The keys in a backup, sealed with a passphrase: whoever reads a backup without it learns the names
+//! of objects, and no secret.
+
+use serde::{Deserialize, Serialize};
+use vaultaire_cluster::data_dir::secrets::{Sealer, Secret};
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::authority::Authority;
+use vaultaire_runtime::passphrase::{Sealed, Unopened};
+
+/// What the keys are sealed for.
+const SUBJECT: &str = "backup";
+
+/// What a restored cluster needs besides its rows.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ClusterKeys {
+    /// The content of `secrets.key`.
+    pub secrets_key: String,
+    /// Certificate and key of the authority; `None` if the cluster has only ever had one node.
+    authority: Option<(String, String)>,
+}
+
+impl ClusterKeys {
+    pub fn of(sealer: &Sealer, authority: Option<&Authority>) -> Result<Self, Error> {
+        let authority = authority.map(|authority| {
+            let (certificate, key) = authority.pem();
+            (certificate.to_owned(), key.to_owned())
+        });
+        Ok(Self { secrets_key: sealer.text()?.expose().to_owned(), authority })
+    }
+
+    pub fn authority(&self) -> Result<Option<Authority>, Error> {
+        let pem = self.authority.clone();
+        pem.map(|(certificate, key)| Authority::from_pem(certificate, key)).transpose()
+    }
+}
+
+/// The keys as a backup has them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SealedKeys(Sealed);
+
+impl SealedKeys {
+    /// Takes a while, on purpose: call it where blocking is allowed.
+    pub fn seal(keys: &ClusterKeys, passphrase: &Secret) -> Result<Self, Error> {
+        Sealed::new(SUBJECT, keys, passphrase).map(Self)
+    }
+
+    pub fn open(&self, passphrase: &Secret) -> Result<ClusterKeys, Error> {
+        self.0.open(SUBJECT, passphrase).map_err(|unopened| match unopened {
+            Unopened::Damaged => {
+                Error::Found("the backup's keys are corrupt; use another backup".to_owned())
+            }
+            Unopened::OtherPassphrase => {
+                Error::Usage("the backup was made with another passphrase".to_owned())
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use vaultaire_runtime::passphrase::check_for_backup;
+
+    use super::*;
+
+    #[test]
+    fn keys_open_with_their_passphrase_only() {
+        let keys = ClusterKeys { secrets_key: "5e".repeat(32), authority: None };
+        let right = Secret::new("correct horse battery");
+        let sealed = SealedKeys::seal(&keys, &right).unwrap();
+        let text = serde_json::to_string(&sealed).unwrap();
+        assert!(!text.contains("5e5e5e"));
+        assert_eq!(sealed.open(&right).unwrap().secrets_key, keys.secrets_key);
+        let wrong = sealed.open(&Secret::new("incorrect horse")).err().unwrap();
+        assert!(matches!(wrong, Error::Usage(_)), "{wrong}");
+        assert!(
+            check_for_backup(&right).is_ok() && check_for_backup(&Secret::new("short")).is_err()
+        );
+    }
+}

@@ -1,0 +1,197 @@
+//! Backups that lie on the cluster's own backends, under keys that no sweep looks at.
+
+use std::sync::Arc;
+
+use futures::StreamExt;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::row::BackendRow;
+use vaultaire_proto::{BackendKey, ClusterId, Consistency, TimeMs};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::grpc::names;
+use vaultaire_storage::backend::{Backend, BlobAttributes};
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::registry::Registry;
+
+use crate::backup::BackupContext;
+use crate::backup::changes::{self, StoredObject};
+use crate::backup::create::BackupSource;
+
+/// How many pieces of a backup wait for a slow backend.
+const PIECES_MAX: usize = 8;
+
+/// The most garbage of a backend and shard that is looked at to tell what backups cost.
+const GARBAGE_MAX: usize = 100_000;
+
+fn prefix(cluster: ClusterId) -> String {
+    format!("b/{cluster}/")
+}
+
+/// The backups on one backend, the oldest first.
+pub async fn stored(
+    backend: &Arc<dyn Backend>,
+    cluster: ClusterId,
+) -> Result<Vec<StoredObject>, Error> {
+    changes::list(backend, &prefix(cluster)).await
+}
+
+/// Stores a new backup on one backend.
+pub async fn store(
+    source: &BackupSource,
+    backend: &Arc<dyn Backend>,
+    passphrase: Secret,
+) -> Result<TimeMs, Error> {
+    let taken_at = source.clock.now();
+    let key = BackendKey::parse(&format!("{}{}", prefix(source.cluster.cluster), taken_at.0))
+        .map_err(|invalid| Error::engine("a backup", invalid))?;
+    let (pieces, received) = mpsc::channel(PIECES_MAX);
+    let body = ReceiverStream::new(received).map(|piece: Result<_, Error>| {
+        piece.map_err(|error| StorageError::Body { source: error.into() })
+    });
+    let written = async {
+        let written = source.write(passphrase, &pieces).await;
+        if let Err(error) = written {
+            // So that the backend keeps nothing of it.
+            let _ = pieces.send(Err(error)).await;
+        }
+        drop(pieces);
+    };
+    let attributes = BlobAttributes::default();
+    let stored = backend.put(&key, &attributes, None, Box::pin(body));
+    let (stored, ()) = tokio::join!(stored, written);
+    stored?;
+    Ok(taken_at)
+}
+
+/// Moves all backups from one tier to another, with the changes since, and returns the number of backups.
+/// The former one is deleted once the new one is whole.
+pub async fn move_all(
+    proposer: &Proposer,
+    registry: &Registry,
+    from: &str,
+    to: &str,
+) -> Result<u64, Error> {
+    let cluster = proposer.catalog().cluster().cluster;
+    let rows = queries::backends(proposer.catalog(), Consistency::Linearizable).await?;
+    let of_tier = |tier: &str| {
+        let own = rows.iter().filter(|row| row.name == tier && !row.state.is_gone());
+        own.filter_map(|row| registry.get(row.id).ok()).collect::<Vec<_>>()
+    };
+    let (backups, between) = (prefix(cluster), changes::prefix(cluster));
+    let mut moved = 0;
+    for kind in [&backups, &between] {
+        let mut targets = Vec::new();
+        for target in of_tier(to) {
+            if let Ok(there) = changes::list(&target, kind).await {
+                targets.push((target, there));
+            }
+        }
+        for source in of_tier(from) {
+            let found = match changes::list(&source, kind).await {
+                Ok(found) => found,
+                // A node that is down must not hold up the others.
+                Err(error) => {
+                    tracing::warn!(backend = source.name(), %error, "it is not known whether the backend holds backups, so none were moved");
+                    continue;
+                }
+            };
+            for object in found {
+                let Some((target, there)) = targets.first() else {
+                    return Err(Error::Unmet(format!("no backend of {to} answers this node")));
+                };
+                move_object(&source, target, there, &object).await?;
+                moved += u64::from(kind == &backups);
+            }
+        }
+    }
+    Ok(moved)
+}
+
+async fn move_object(
+    source: &Arc<dyn Backend>,
+    target: &Arc<dyn Backend>,
+    there: &[StoredObject],
+    object: &StoredObject,
+) -> Result<(), Error> {
+    let is_it = |one: &StoredObject| one.key == object.key && one.size_bytes == object.size_bytes;
+    if !there.iter().any(is_it) {
+        let body = source.get(&object.key, None).await?.stream;
+        let (size, attributes) = (Some(object.size_bytes), BlobAttributes::default());
+        target.put(&object.key, &attributes, size, body).await?;
+    }
+    source.identify().await?;
+    source.delete(&object.key).await?;
+    Ok(())
+}
+
+pub async fn list(
+    ctx: &BackupContext,
+    _: admin::ListBackupsRequest,
+) -> Result<admin::ListBackupsResponse, Error> {
+    let catalog = ctx.proposer.catalog();
+    let cluster = catalog.cluster().cluster;
+    let mut backups = Vec::new();
+    for backend in ctx.registry.all() {
+        // One that does not answer hides no other.
+        for found in stored(&backend, cluster).await.unwrap_or_default() {
+            backups.push(admin::Backup {
+                backend: format!("{}{}", names::BACKENDS, backend.name()),
+                key: found.key.to_string(),
+                taken_at_ms: found.taken_at.0,
+                size_bytes: found.size_bytes,
+            });
+        }
+    }
+    backups.sort_unstable_by_key(|backup| std::cmp::Reverse(backup.taken_at_ms));
+    let status = queries::cluster_status(catalog, Consistency::Stale).await?;
+    let answer = admin::ListBackupsResponse {
+        backups,
+        kept_ms: status.kept_for_backups_ms,
+        kept_nano_usd: Some(0),
+        ..admin::ListBackupsResponse::default()
+    };
+    match status.kept_for_backups_ms {
+        0 => Ok(answer),
+        _ => add_kept(ctx, answer).await,
+    }
+}
+
+/// Adds what would be deleted if no backup could refer to it.
+async fn add_kept(
+    ctx: &BackupContext,
+    mut answer: admin::ListBackupsResponse,
+) -> Result<admin::ListBackupsResponse, Error> {
+    let (catalog, stale) = (ctx.proposer.catalog(), Consistency::Stale);
+    let (text, tiers) = queries::tiers(catalog, stale).await?;
+    let book = Book::parse(&text).ok();
+    let price = |row: &BackendRow| {
+        let tier = tiers.iter().find(|tier| tier.name == row.name)?;
+        let book = book.as_ref()?;
+        let storage = book.tiers.get(book.tier(&tier.price)?)?.storage.0;
+        Some((u128::try_from(storage).ok()?, book.gigabyte.bytes()))
+    };
+    let now = ctx.proposer.clock().now();
+    for row in queries::backends(catalog, stale).await? {
+        let mut size_bytes = 0_u64;
+        for shard in ctx.proposer.shards().filter(|_| !row.state.is_gone()) {
+            let due = queries::garbage(catalog, stale, shard, row.id, now, GARBAGE_MAX).await?;
+            answer.kept_blobs += u64::try_from(due.len()).unwrap_or(u64::MAX);
+            size_bytes += due.iter().map(|garbage| garbage.size_bytes).sum::<u64>();
+        }
+        answer.kept_bytes += size_bytes;
+        let cost = price(&row)
+            .map(|(storage, gigabyte)| u128::from(size_bytes) * storage / u128::from(gigabyte));
+        // Without the price of one backend, the sum would be too small.
+        let cost = if size_bytes == 0 { Some(0) } else { cost };
+        answer.kept_nano_usd = answer
+            .kept_nano_usd
+            .zip(cost)
+            .map(|(sum, cost)| sum.saturating_add(u64::try_from(cost).unwrap_or(u64::MAX)));
+    }
+    Ok(answer)
+}

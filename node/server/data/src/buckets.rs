@@ -1,0 +1,359 @@
+//! Buckets: the same commands as for S3, on behalf of a named user. `export` hands out their objects.
+
+pub mod export;
+pub mod object_pages;
+
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::{Proposer, accepted, rejected, request_id, unexpected};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::NewBucket;
+use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::object::guards::RetentionMode;
+use vaultaire_proto::row::lifecycle::LifecycleState;
+use vaultaire_proto::row::{Bucket, BucketPhase, CopyPolicy, Spread, Versioning};
+use vaultaire_proto::settle::settle_bucket;
+use vaultaire_proto::{
+    BucketId, BucketName, Consistency, GroupId, Operation, Rejection, Response, UserId,
+};
+use vaultaire_router::reader::ObjectReader;
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::handler::{Effect, reads};
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::grpc::pages::{bad_token, page_size};
+use vaultaire_runtime::grpc::recent_requests::RecentRequests;
+use vaultaire_runtime::{admin, handlers};
+
+/// The most buckets of one page: each costs a query per shard.
+const PAGE_MAX: usize = 100;
+
+/// What the calls about buckets need.
+#[derive(Debug)]
+pub struct BucketsContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    /// The bucket that each of the latest requests deleted. Without this, a repeated request would
+    /// fail since the bucket is gone, or delete another bucket that has its name by now.
+    pub deletions: RecentRequests<BucketId>,
+    pub reader: ObjectReader,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+}
+
+handlers! {
+    context: BucketsContext;
+    ListBucketsRequest => list, reads;
+    GetBucketRequest => get, reads;
+    CreateBucketRequest => create,
+        |request| Effect::on(&request.name).with_id(&request.request_id);
+    SetBucketCopiesRequest => set_copies, |request| {
+        Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only)
+    };
+    SetBucketCompressionRequest => set_compression, |request| Effect::on(&request.name);
+    TransferBucketRequest => transfer,
+        |request| Effect::on(&format!("{} to {}", request.bucket, request.user));
+    DeleteBucketRequest => delete,
+        |request| Effect::on(&request.name).with_id(&request.request_id);
+}
+
+async fn list(
+    ctx: &BucketsContext,
+    request: admin::ListBucketsRequest,
+) -> Result<admin::ListBucketsResponse, Error> {
+    let limit = page_size(request.page_size, PAGE_MAX);
+    let after = match request.page_token.as_str() {
+        "" => None,
+        token => Some(BucketName::parse(token).map_err(|_| bad_token())?),
+    };
+    let catalog = ctx.proposer.catalog();
+    let fresh = Consistency::Linearizable;
+    let rows = queries::buckets(catalog, fresh, after, request.prefix, limit).await?;
+    let next_page_token = match rows.last() {
+        Some(last) if rows.len() >= limit => last.name.to_string(),
+        Some(_) | None => String::new(),
+    };
+    let mut buckets = Vec::new();
+    for row in rows {
+        if row.phase != BucketPhase::Deleted {
+            buckets.push(to_proto(&ctx.proposer, row).await?);
+        }
+    }
+    Ok(admin::ListBucketsResponse { buckets, next_page_token })
+}
+
+async fn get(
+    ctx: &BucketsContext,
+    request: admin::GetBucketRequest,
+) -> Result<admin::GetBucketResponse, Error> {
+    let row = names::find_any_bucket(&ctx.proposer, &request.name).await?;
+    let protection = match row.rules.adoption {
+        None => Some(protection(ctx, &row).await?),
+        Some(_) => None,
+    };
+    Ok(admin::GetBucketResponse { bucket: Some(to_proto(&ctx.proposer, row).await?), protection })
+}
+
+async fn protection(ctx: &BucketsContext, row: &Bucket) -> Result<admin::BucketProtection, Error> {
+    let catalog = ctx.proposer.catalog();
+    let (sse_algorithm, kms_key_id) = if row.rules.encrypts {
+        let extras = queries::bucket_extras(catalog, Consistency::Stale, row.id).await?;
+        extras.encryption.key_id.map_or(("AES256", String::new()), |key| ("aws:kms", key))
+    } else {
+        // All new objects are encrypted once the keys have been exported.
+        let status = queries::cluster_status(catalog, Consistency::Stale).await?;
+        (if status.exported_ring_key > 0 { "AES256" } else { "" }, String::new())
+    };
+
+    let retention = row.rules.lock.and_then(|lock| lock.retention);
+    let retention_mode = retention.map_or("", |retention| match retention.mode {
+        RetentionMode::Governance => "GOVERNANCE",
+        RetentionMode::Compliance => "COMPLIANCE",
+    });
+    Ok(admin::BucketProtection {
+        has_object_lock: row.rules.lock.is_some(),
+        retention_mode: retention_mode.to_owned(),
+        retention_days: retention.map_or(0, |retention| retention.days),
+        retention_years: retention.map_or(0, |retention| retention.years),
+        sse_algorithm: sse_algorithm.to_owned(),
+        kms_key_id,
+    })
+}
+
+async fn create(
+    ctx: &BucketsContext,
+    request: admin::CreateBucketRequest,
+) -> Result<admin::CreateBucketResponse, Error> {
+    let name = names::new_bucket(&request.name)?;
+    let owner = names::user(&request.owner)?;
+    let catalog = ctx.proposer.catalog();
+    let Some(owner) = queries::user_by_name(catalog, owner).await? else {
+        return Err(rejected(&request.owner, Rejection::NoSuchUser));
+    };
+    let region = match request.region.as_str() {
+        "" => catalog.cluster().region.clone(),
+        region => region.to_owned(),
+    };
+    let subject = format!("bucket {name}");
+    let id = request_id("CreateBucket", &request.name, &request.request_id);
+    let operation = Operation::CreateBucket(NewBucket::plain(name, owner.id, region));
+    let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
+    let row = expect_bucket(accepted(&subject, response)?)?;
+    // Only a settled bucket can be changed again.
+    let mut row = settle_bucket(catalog, row).await?;
+    if let Some(versioning) = asked_versioning(request.versioning) {
+        let operation = Operation::SetVersioning { bucket: row.id, versioning };
+        let response = ctx.proposer.commit_accepted(&subject, GroupId::CONTROL, operation);
+        row = settle_bucket(catalog, expect_bucket(response.await?)?).await?;
+    }
+    Ok(admin::CreateBucketResponse { bucket: Some(to_proto(&ctx.proposer, row).await?) })
+}
+
+/// The requested versioning, unless a new bucket has it anyway.
+fn asked_versioning(asked: i32) -> Option<Versioning> {
+    match admin::Versioning::try_from(asked) {
+        Ok(admin::Versioning::Enabled) => Some(Versioning::Enabled),
+        Ok(admin::Versioning::Suspended) => Some(Versioning::Suspended),
+        Ok(admin::Versioning::Off | admin::Versioning::Unspecified) | Err(_) => None,
+    }
+}
+
+/// Applies to every PUT that begins from now on. The repair worker adapts existing objects.
+async fn set_copies(
+    ctx: &BucketsContext,
+    request: admin::SetBucketCopiesRequest,
+) -> Result<admin::SetBucketCopiesResponse, Error> {
+    let row = names::find_bucket_with_rows(&ctx.proposer, &request.name).await?;
+    let spread = match request.spread() {
+        admin::Spread::Node | admin::Spread::Unspecified => Spread::Node,
+        admin::Spread::Zone => Spread::Zone,
+        admin::Spread::Region => Spread::Region,
+    };
+    if request.copies > CopyPolicy::COUNT_MAX {
+        let most = CopyPolicy::COUNT_MAX;
+        return Err(Error::Usage(format!(
+            "the replication factor is limited to {most} copies at most"
+        )));
+    }
+    let copies = (request.copies > 0).then_some(CopyPolicy { count: request.copies, spread });
+    let row = match request.validate_only {
+        true => row,
+        false => {
+            let subject = format!("bucket {}", row.name);
+            let id = request_id("SetBucketCopies", &request.name, &request.request_id);
+            let operation = Operation::SetCopies { bucket: row.id, copies };
+            let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
+            expect_bucket(accepted(&subject, response)?)?
+        }
+    };
+    Ok(admin::SetBucketCopiesResponse { bucket: Some(to_proto(&ctx.proposer, row).await?) })
+}
+
+async fn set_compression(
+    ctx: &BucketsContext,
+    request: admin::SetBucketCompressionRequest,
+) -> Result<admin::SetBucketCompressionResponse, Error> {
+    let bucket = names::find_bucket(&ctx.proposer, &request.name).await?;
+    change(&ctx.control, &bucket, BucketChange::Compression(request.compresses)).await?;
+    Ok(admin::SetBucketCompressionResponse {})
+}
+
+async fn transfer(
+    ctx: &BucketsContext,
+    request: admin::TransferBucketRequest,
+) -> Result<admin::TransferBucketResponse, Error> {
+    let bucket = names::find_any_bucket(&ctx.proposer, &request.bucket).await?;
+    let owner = names::find_user(&ctx.proposer, &request.user).await?;
+    change(&ctx.control, &bucket, BucketChange::Owner(owner)).await?;
+    Ok(admin::TransferBucketResponse {})
+}
+
+/// Changes a bucket, and waits until every shard knows it.
+pub async fn change(
+    control: &ControlPlane,
+    bucket: &Bucket,
+    change: BucketChange,
+) -> Result<(), Error> {
+    let (catalog, subject) = (control.proposer.catalog(), format!("bucket {}", bucket.name));
+    let operation = Operation::ChangeBucket { bucket: bucket.id, change };
+    control.ensure_supported(&operation).await?;
+    // A bucket takes one change at a time.
+    settle_bucket(catalog, bucket.clone()).await?;
+    match control.proposer.commit(GroupId::CONTROL, operation).await? {
+        Response::Bucket(row) => Ok(settle_bucket(catalog, row).await.map(drop)?),
+        other => Err(unexpected(&subject, "change of a bucket", other)),
+    }
+}
+
+async fn delete(
+    ctx: &BucketsContext,
+    request: admin::DeleteBucketRequest,
+) -> Result<admin::DeleteBucketResponse, Error> {
+    let id = request_id("DeleteBucket", &request.name, &request.request_id);
+    let row = match ctx.deletions.outcome(id) {
+        Some(bucket) => find_by_id(ctx, &request.name, bucket).await?,
+        None => names::find_bucket(&ctx.proposer, &request.name).await?,
+    };
+    if row.phase == BucketPhase::Deleted {
+        return Ok(admin::DeleteBucketResponse {});
+    }
+    if !request.request_id.is_empty() {
+        ctx.deletions.remember(id, row.id);
+    }
+    let subject = format!("bucket {}", row.name);
+    let operation = Operation::DeleteBucket { bucket: row.id };
+    let response = ctx.proposer.commit_as(id, GroupId::CONTROL, operation).await?;
+    let deleting = expect_bucket(accepted(&subject, response)?)?;
+    let settled = settle_bucket(ctx.proposer.catalog(), deleting).await?;
+    match settled.phase {
+        BucketPhase::Deleted => Ok(admin::DeleteBucketResponse {}),
+        BucketPhase::Open => Err(rejected(&subject, Rejection::BucketNotEmpty)),
+        BucketPhase::Deleting => Err(rejected(&subject, Rejection::OperationAborted)),
+    }
+}
+
+/// All buckets that are not deleted.
+pub async fn all(proposer: &Proposer) -> Result<Vec<Bucket>, Error> {
+    let (mut all, mut after) = (Vec::new(), None);
+    loop {
+        let catalog = proposer.catalog();
+        let page = queries::buckets(
+            catalog,
+            Consistency::Linearizable,
+            after,
+            String::new(),
+            queries::PAGE,
+        )
+        .await?;
+        let Some(last) = page.last() else { return Ok(all) };
+        after = Some(last.name.clone());
+        all.extend(page.into_iter().filter(|row| row.phase != BucketPhase::Deleted));
+    }
+}
+
+async fn find_by_id(ctx: &BucketsContext, name: &str, id: BucketId) -> Result<Bucket, Error> {
+    let found =
+        queries::bucket_by_id(ctx.proposer.catalog(), Consistency::Linearizable, id).await?;
+    found.ok_or_else(|| rejected(name, Rejection::NoSuchBucket))
+}
+
+pub fn expect_bucket(response: Response) -> Result<Bucket, Error> {
+    let Response::Bucket(row) = response else {
+        return Err(Error::UnexpectedAnswer { question: "a bucket command" });
+    };
+    Ok(row)
+}
+
+/// A bucket with what all shards together store of it.
+pub async fn to_proto(proposer: &Proposer, row: Bucket) -> Result<admin::Bucket, Error> {
+    let catalog = proposer.catalog();
+    let held = proposer
+        .shards()
+        .map(|shard| queries::shard_bucket(catalog, Consistency::Stale, shard, row.id));
+    let (mut objects, mut size_bytes, mut spared_bytes) = (0_u64, 0_u64, 0_u64);
+    for held in futures::future::try_join_all(held).await?.into_iter().flatten() {
+        objects = objects.saturating_add(held.objects);
+        size_bytes = size_bytes.saturating_add(held.size_bytes);
+        spared_bytes = spared_bytes.saturating_add(held.spared_bytes);
+    }
+    let copies = row.copies.unwrap_or_default();
+    Ok(admin::Bucket {
+        name: format!("{}{}", names::BUCKETS, row.name),
+        bucket_id: row.id.0,
+        owner: owner(proposer, row.owner).await?,
+        region: row.region,
+        created_ms: row.created.0,
+        versioning: versioning(row.versioning).into(),
+        state: state(row.phase).into(),
+        objects,
+        size_bytes,
+        spared_bytes,
+        compresses: row.rules.compresses,
+        is_adopted: row.rules.adoption.is_some(),
+        is_owned: row.rules.adoption.is_some_and(|mode| mode.is_owned()),
+        is_lifecycle_held: row.rules.lifecycle == LifecycleState::Held,
+        copies: copies.count,
+        spread: match copies.spread {
+            Spread::Node => admin::Spread::Node,
+            Spread::Zone => admin::Spread::Zone,
+            Spread::Region => admin::Spread::Region,
+        }
+        .into(),
+    })
+}
+
+/// The name of a user, as `users/alice` or `users/alice (deleted)`.
+pub async fn owner(proposer: &Proposer, id: UserId) -> Result<String, Error> {
+    let found = queries::user(proposer.catalog(), Consistency::Stale, id).await?;
+    let name = found.map_or_else(|| id.to_string(), |user| user.name);
+    Ok(format!("{}{name}", names::USERS))
+}
+
+fn versioning(versioning: Versioning) -> admin::Versioning {
+    match versioning {
+        Versioning::Off => admin::Versioning::Off,
+        Versioning::Enabled => admin::Versioning::Enabled,
+        Versioning::Suspended => admin::Versioning::Suspended,
+    }
+}
+
+fn state(phase: BucketPhase) -> admin::BucketState {
+    match phase {
+        BucketPhase::Open => admin::BucketState::Open,
+        BucketPhase::Deleting => admin::BucketState::Deleting,
+        BucketPhase::Deleted => admin::BucketState::Unspecified,
+    }
+}
+
+/// Encodes a key like S3 inventories do.
+pub fn url_encoded(key: &str) -> String {
+    let mut text = String::with_capacity(key.len());
+    for byte in key.bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' | b'/' => {
+                text.push(char::from(byte));
+            }
+            other => text += &format!("%{other:02X}"),
+        }
+    }
+    text
+}

@@ -1,0 +1,97 @@
+//! `vaultaire export`: pages of objects, and their bytes as clients get them.
+
+use bytes::Bytes;
+use futures::StreamExt;
+use tokio::sync::mpsc;
+use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::{ObjectKey, Rejection};
+use vaultaire_router::reader::OpenObject;
+use vaultaire_runtime::admin::{
+    ListObjectsRequest, ListObjectsResponse, ObjectHeader, ObjectSummary, ReadObjectRequest,
+    ReadObjectResponse,
+};
+use vaultaire_runtime::grpc::handler::reads;
+use vaultaire_runtime::grpc::method::Answers;
+use vaultaire_runtime::grpc::{names, streams};
+use vaultaire_runtime::{admin, handlers};
+
+use crate::buckets::BucketsContext;
+use crate::buckets::object_pages::ObjectPages;
+
+/// How many messages wait for a slow caller, and how large they are at most.
+const MESSAGES_MAX: usize = 4;
+const CHUNK_BYTES_MAX: usize = 1024 * 1024;
+
+handlers! {
+    context: BucketsContext;
+    ListObjectsRequest => list, reads;
+    ReadObjectRequest => read, reads;
+}
+
+async fn read(
+    ctx: &BucketsContext,
+    request: ReadObjectRequest,
+) -> Result<Answers<ReadObjectResponse>, Error> {
+    let opened = open(ctx, &request).await?;
+    Ok(streams::start(&ctx.stop, MESSAGES_MAX, move |answers| send(request.key, opened, answers)))
+}
+
+async fn list(
+    ctx: &BucketsContext,
+    request: ListObjectsRequest,
+) -> Result<ListObjectsResponse, Error> {
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
+    let mut pages = ObjectPages::new(bucket.id, request.prefix).after(request.page_token);
+    let objects = pages.next(ctx.proposer.catalog()).await?.unwrap_or_default();
+    let summary = |object: vaultaire_proto::catalog::ListedObject| ObjectSummary {
+        key: object.key.as_str().to_owned(),
+        size_bytes: object.version.size_bytes,
+        modified_at_ms: object.version.modified.0,
+    };
+    Ok(ListObjectsResponse {
+        next_page_token: pages.continues_after().unwrap_or_default().to_owned(),
+        objects: objects.into_iter().map(summary).collect(),
+    })
+}
+
+async fn open(ctx: &BucketsContext, request: &ReadObjectRequest) -> Result<OpenObject, Error> {
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
+    let key = ObjectKey::parse(&request.key);
+    let key = key.map_err(|invalid| Error::Usage(invalid.to_string()))?;
+    let opened = ctx.reader.open(&bucket, &key).await;
+    opened.map_err(|error| match error.status().is_client_error() {
+        true if error.code() == "NoSuchKey" => rejected(key.as_str(), Rejection::NoSuchKey),
+        true => Error::Unmet(error.message().to_owned()),
+        false => Error::engine("reading an object", error.message()),
+    })
+}
+
+async fn send(
+    key: String,
+    object: OpenObject,
+    answers: mpsc::Sender<Result<ReadObjectResponse, Error>>,
+) -> Result<(), Error> {
+    let header = |(name, value)| ObjectHeader { name, value };
+    let OpenObject { size_bytes, modified, headers, mut bytes } = object;
+    let first = ReadObjectResponse {
+        object: Some(ObjectSummary { key, size_bytes, modified_at_ms: modified.0 }),
+        headers: headers.into_iter().map(header).collect(),
+        chunk: Bytes::new(),
+    };
+    // A caller who went away needs no more.
+    if answers.send(Ok(first)).await.is_err() {
+        return Ok(());
+    }
+    while let Some(chunk) = bytes.next().await {
+        let mut rest = chunk?;
+        while !rest.is_empty() {
+            let chunk = rest.split_to(rest.len().min(CHUNK_BYTES_MAX));
+            let answer = ReadObjectResponse { chunk, ..ReadObjectResponse::default() };
+            if answers.send(Ok(answer)).await.is_err() {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}

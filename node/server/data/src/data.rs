@@ -1,0 +1,73 @@
+//! What the workers of data management share: their context, the mass-deletion guard (`brake`), the
+//! rate `limits` of moves, the limit on their attempts (`parking`), and the errors of `source_buckets`.
+
+pub mod brake;
+pub mod limits;
+pub mod parking;
+pub mod source_buckets;
+
+use std::sync::Arc;
+
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::{BackendId, Consistency, TimeMs};
+use vaultaire_router::epochs::Epochs;
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_runtime::access_buffer::AccessLogBuffer;
+use vaultaire_runtime::config::settings::GcSettings;
+use vaultaire_runtime::metrics::Metrics;
+use vaultaire_runtime::workers::{Leads, WorkerContext};
+use vaultaire_storage::registry::Registry;
+
+use crate::data::brake::Brake;
+
+/// What a worker needs to read, write or delete blobs.
+#[derive(Clone)]
+pub struct DataContext {
+    pub proposer: Proposer,
+    pub registry: Arc<Registry>,
+    pub leads: Leads,
+    pub garbage: GcSettings,
+    pub brake: Arc<Brake>,
+    pub targets: Arc<BackendSelector>,
+    /// The open write epochs of this node. Copies that workers make are written in them too.
+    pub epochs: Arc<Epochs>,
+    pub metrics: Arc<Metrics>,
+    /// Records moves between tiers for the access log. `None` if the access log is off.
+    pub notes: Option<Arc<AccessLogBuffer>>,
+}
+
+impl DataContext {
+    /// The part that a worker needs if it handles only metadata.
+    pub fn worker(&self) -> WorkerContext {
+        WorkerContext {
+            proposer: self.proposer.clone(),
+            leads: Arc::clone(&self.leads),
+            garbage: self.garbage.clone(),
+            metrics: Arc::clone(&self.metrics),
+        }
+    }
+
+    /// See [`WorkerContext::may_delete`].
+    pub async fn may_delete(&self) -> Result<(), Error> {
+        self.worker().may_delete().await
+    }
+
+    /// See [`WorkerContext::collected_until`].
+    pub async fn collected_until(&self) -> Result<TimeMs, Error> {
+        self.worker().collected_until().await
+    }
+
+    /// Like [`Self::may_delete`], for what nothing refers to any more on one backend: an operator may
+    /// keep that.
+    pub async fn may_collect(&self, backend: BackendId) -> Result<(), Error> {
+        self.may_delete().await?;
+        // This node has applied everything that the read before has seen.
+        let rows = queries::backends(self.proposer.catalog(), Consistency::Stale).await?;
+        match rows.iter().any(|row| row.id == backend && row.keeps_garbage) {
+            true => Err(Error::DeletionsPaused),
+            false => Ok(()),
+        }
+    }
+}

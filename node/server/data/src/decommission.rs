@@ -1,0 +1,83 @@
+//! Takes backends out of service. Before the `retirement` of a backend, `losses` lists the blobs that
+//! have no copy elsewhere, and `needed_sources` the sources of moves that must be kept. `lost_disk` reads a
+//! disk that turns up after it was declared lost.
+
+pub mod retirement;
+pub mod losses;
+pub mod lost_disk;
+pub mod needed_sources;
+mod survivors;
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::{Proposer, request_id};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::BackendState;
+use vaultaire_proto::{Consistency, NodeId};
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_runtime::grpc::handler::Effect;
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::{admin, handlers};
+use vaultaire_storage::registry::Registry;
+
+use crate::backends::missing::MissingBackends;
+use crate::backends::to_proto;
+use crate::decommission::retirement::{ensure_allowed, ensure_lost, set_state};
+use crate::region_clients::RegionClients;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// What the checks before a backend is retired need.
+#[derive(Debug)]
+pub struct DecommissionContext {
+    pub proposer: Proposer,
+    pub registry: Arc<Registry>,
+    pub targets: Arc<BackendSelector>,
+    pub absent: Arc<MissingBackends>,
+    pub regions: Arc<RegionClients>,
+    pub node: NodeId,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+}
+
+handlers! {
+    context: DecommissionContext;
+    ChangeBackendRequest => change, |request| {
+        Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only)
+    };
+}
+
+async fn change(
+    ctx: &DecommissionContext,
+    request: admin::ChangeBackendRequest,
+) -> Result<admin::ChangeBackendResponse, Error> {
+    let mut rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+    let row = names::backend(&request.name, &rows)?.clone();
+    let to = match request.change() {
+        admin::BackendChange::Drain => BackendState::Draining,
+        admin::BackendChange::Activate => BackendState::Active,
+        admin::BackendChange::Lose => BackendState::Lost,
+        admin::BackendChange::Remove => BackendState::Removed,
+        admin::BackendChange::Unspecified => {
+            return Err(Error::Usage("specify the new state of the backend".to_owned()));
+        }
+    };
+    ensure_allowed(ctx, &row, &rows, to).await?;
+    if to == BackendState::Lost && row.state != to {
+        ensure_lost(ctx, &row, &rows, request.accepted_losses).await?;
+    }
+    let row = match request.validate_only {
+        true => row,
+        false => {
+            let id = request_id("ChangeBackend", &request.name, &request.request_id);
+            let row = set_state(&ctx.proposer, row.id, to, Some(id)).await?;
+            rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+            row
+        }
+    };
+    let live_data = queries::live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
+    let operation = names::operation_of_backend(row.id);
+    Ok(admin::ChangeBackendResponse { backend: Some(to_proto(&row, &rows, live_data)), operation })
+}

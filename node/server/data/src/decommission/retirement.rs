@@ -1,0 +1,345 @@
+//! Draining, losing and removing backends, and the disks of a node that leaves. `repair`
+//! then moves the bytes.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries::{self, live_data_of};
+use vaultaire_proto::row::{BackendRow, BackendState, Bucket};
+use vaultaire_proto::settle::settle_backend;
+use vaultaire_proto::{
+    BackendId, Consistency, GroupId, NodeId, Operation, RequestId, Response, TimeMs,
+};
+use vaultaire_runtime::grpc::labels::short_backend;
+
+use crate::decommission::needed_sources::NeededSources;
+use crate::decommission::{DecommissionContext, losses};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// The most garbage of a shard that is looked at to tell how long backups need it.
+const GARBAGE_MAX: usize = 100_000;
+
+/// Sets the state of a backend. Returns once every shard knows it.
+pub async fn set_state(
+    proposer: &Proposer,
+    backend: BackendId,
+    state: BackendState,
+    request: Option<RequestId>,
+) -> Result<BackendRow, Error> {
+    let request = request.unwrap_or_else(|| request_id("", "", ""));
+    let operation = Operation::SetBackendState { backend, state };
+    let answer = proposer.commit_as(request, GroupId::CONTROL, operation).await?;
+    match accepted(&format!("backend {backend}"), answer)? {
+        Response::Backend(row) => Ok(settle_backend(proposer.catalog(), row).await?),
+        _ => Err(Error::UnexpectedAnswer { question: "set backend state" }),
+    }
+}
+
+/// Checks whether a change is allowed. `apply` refuses most of this too, but gives no advice, and
+/// does not know all shards.
+pub async fn ensure_allowed(
+    ctx: &DecommissionContext,
+    row: &BackendRow,
+    all: &[BackendRow],
+    to: BackendState,
+) -> Result<(), Error> {
+    let name = short_backend(row, all);
+    let refuse = |why: String| Err(Error::Unmet(format!("backend {name} {why}")));
+    let is_drained = to == BackendState::Draining && row.state == BackendState::Active;
+    if is_drained && is_archive(ctx, row).await? {
+        let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
+        if blobs > 0 {
+            return refuse(format!(
+                "is an archive, and restoring its {blobs} blob(s) has a price: `vaultaire evacuate {} --to TIER --dry-run` shows it",
+                row.name
+            ));
+        }
+    }
+    match (to, row.state) {
+        (BackendState::Draining, BackendState::Active) => {
+            let takes = |other: &BackendRow| {
+                other.id != row.id && other.state == BackendState::Active && other.settled
+            };
+            match all.iter().any(takes) {
+                true => ensure_room_for_copies(ctx, row, all, &name).await,
+                false => refuse(
+                    "is the only backend that accepts new objects; add another first".to_owned(),
+                ),
+            }
+        }
+        (BackendState::Removed, BackendState::Active) => refuse(format!(
+            "is in use: move its data with `vaultaire backend drain {name}` first; if the data is \
+             lost, run `vaultaire backend remove {name} --lost`"
+        )),
+        (BackendState::Removed, BackendState::Draining | BackendState::Lost) => {
+            let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
+            match blobs {
+                0 if row.state == BackendState::Draining => {
+                    ensure_dispensable(ctx, row, &name).await
+                }
+                0 => Ok(()),
+                _ if row.state == BackendState::Lost => refuse(format!(
+                    "had {blobs} blob(s) that have no copy elsewhere yet; `vaultaire backend \
+                     losses {name}` lists those that the rebuild cannot copy. If it is a disk that \
+                     can still be read, run `vaultaire backend recover {name} --from DIRECTORY`; \
+                     otherwise delete or overwrite only those objects. The backend is then removed \
+                     automatically"
+                )),
+                _ => refuse(format!(
+                    "still holds {blobs} blob(s); wait until `vaultaire backend list` shows none"
+                )),
+            }
+        }
+        (BackendState::Active | BackendState::Draining, BackendState::Lost) => refuse(format!(
+            "is permanently lost; a new disk in its place becomes a new backend when its node \
+                 starts, and `vaultaire backend recover {name} --from DIRECTORY` reads the old one"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// A disk cannot be emptied while a bucket wants copies on more nodes than there are without it: the
+/// drain would wait for ever.
+async fn ensure_room_for_copies(
+    ctx: &DecommissionContext,
+    row: &BackendRow,
+    all: &[BackendRow],
+    name: &str,
+) -> Result<(), Error> {
+    let catalog = ctx.proposer.catalog();
+    let takes_copies = |other: &&BackendRow| {
+        other.id != row.id
+            && other.state == BackendState::Active
+            && (other.name == row.name || ctx.targets.takes_new_objects(&other.name))
+    };
+    let others: Vec<&BackendRow> = all.iter().filter(takes_copies).collect();
+    // A store that every node reaches keeps its bytes safe by itself.
+    let has_store = others.iter().any(|other| other.node.is_none());
+    if row.node.is_none() || has_store || live_data_of(catalog, FRESH, row.id).await?.0 == 0 {
+        return Ok(());
+    }
+    let nodes: BTreeSet<_> = others.iter().filter_map(|other| other.node).collect();
+    let mut after = None;
+    loop {
+        let page = queries::buckets(catalog, FRESH, after, String::new(), queries::PAGE).await?;
+        let Some(last) = page.last() else { return Ok(()) };
+        after = Some(last.name.clone());
+        let wanted = |bucket: &Bucket| bucket.copies.map_or(0, |copies| copies.count);
+        let left = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
+        if let Some(bucket) = page.iter().find(|bucket| wanted(bucket) > left) {
+            let (copies, bucket) = (wanted(bucket), &bucket.name);
+            return Err(Error::Unmet(format!(
+                "backend {name} cannot be drained: bucket {bucket} requires {copies} copies on \
+                 different nodes, and without this disk only {left} node(s) can store one. Add a \
+                 disk of this name on another node, or run `vaultaire bucket copies {bucket} \
+                 {left}`"
+            )));
+        }
+    }
+}
+
+/// Checks that nothing needs the garbage of a backend that has no live blobs.
+async fn ensure_dispensable(
+    ctx: &DecommissionContext,
+    row: &BackendRow,
+    name: &str,
+) -> Result<(), Error> {
+    let needed = NeededSources::on(ctx, row).await?;
+    if needed.count > 0 {
+        return Err(Error::Unmet(format!("backend {name} {}", needed.refusal(name))));
+    }
+    ensure_unneeded(ctx, row, name).await
+}
+
+/// What a drain has copied elsewhere is still where backups look for it.
+async fn ensure_unneeded(
+    ctx: &DecommissionContext,
+    row: &BackendRow,
+    name: &str,
+) -> Result<(), Error> {
+    let catalog = ctx.proposer.catalog();
+    let kept_ms = queries::cluster_status(catalog, FRESH).await?.kept_for_backups_ms;
+    if kept_ms == 0 {
+        return Ok(());
+    }
+    let mut last: Option<TimeMs> = None;
+    for shard in ctx.proposer.shards() {
+        let until = TimeMs(u64::MAX);
+        let kept = queries::garbage(catalog, FRESH, shard, row.id, until, GARBAGE_MAX).await?;
+        last = last.max(kept.last().map(|garbage| garbage.ready_at.plus_ms(kept_ms)));
+    }
+    match last.filter(|until| *until > ctx.proposer.clock().now()) {
+        None => Ok(()),
+        Some(until) => {
+            let until = SystemTime::UNIX_EPOCH + Duration::from_millis(until.0);
+            Err(Error::Unmet(format!(
+                "backend {name} holds data that backups refer to until {}: wait, or abandon those \
+                 backups with `vaultaire backend remove {name} --lost --accept-loss 0`",
+                humantime::format_rfc3339_seconds(until)
+            )))
+        }
+    }
+}
+
+async fn is_archive(ctx: &DecommissionContext, row: &BackendRow) -> Result<bool, Error> {
+    let (_, tiers) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
+    Ok(tiers.iter().any(|tier| tier.name == row.name && tier.archive_class().is_some()))
+}
+
+/// A backend that answers is not lost, and a silent one may come back. So one that answers or has
+/// the only copy of something is given up only if the caller accepts the number of blobs that may
+/// be lost.
+pub async fn ensure_lost(
+    ctx: &DecommissionContext,
+    row: &BackendRow,
+    all: &[BackendRow],
+    accepted_losses: Option<u64>,
+) -> Result<(), Error> {
+    let name = short_backend(row, all);
+    let answering = losses::answering(ctx).await;
+    let answers = || {
+        format!("responds, so it is not lost: move its data with `vaultaire backend drain {name}`")
+    };
+    let mut doubt = match (answering.contains(&row.id), can_judge_silence(ctx, row)) {
+        (true, _) => Some(answers()),
+        (false, false) => Some(
+            "is not configured on this node, or not found yet, so this node cannot tell whether \
+             it is lost: use another node"
+                .to_owned(),
+        ),
+        (false, true) => None,
+    };
+    let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
+    let sources = NeededSources::on(ctx, row).await?;
+    if accepted_losses.is_some_and(|accepted| blobs + sources.count <= accepted) {
+        // A backend cannot lose more than it holds. This saves a scan that may take hours.
+        return Ok(());
+    }
+
+    let mut only = losses::only_copies(ctx, &[row.id], &answering).await?;
+    if only.blobs == 0 && sources.count > accepted_losses.unwrap_or(0) {
+        return Err(Error::Unmet(format!("backend {name} {}", sources.refusal(&name))));
+    }
+    only.add_sources(&sources);
+
+    // Its node may have been restarted during the scan.
+    if doubt.is_none() && losses::answering(ctx).await.contains(&row.id) {
+        doubt = Some(answers());
+    }
+    let is_allowed = match accepted_losses {
+        Some(accepted) => only.blobs <= accepted,
+        None => only.blobs == 0 && doubt.is_none(),
+    };
+    if is_allowed {
+        return Ok(());
+    }
+    let seen = doubt.unwrap_or_else(|| "does not answer".to_owned());
+    let lost = match only.blobs {
+        0 => "use --accept-loss 0 to remove it anyway".to_owned(),
+        blobs => format!(
+            "{only}; `vaultaire backend losses {name}` lists the affected objects; --accept-loss \
+             {blobs} removes it anyway, and only objects with another source are then repaired"
+        ),
+    };
+    Err(Error::Unmet(format!("backend {name} {seen}; {lost}")))
+}
+
+/// Whether silence means that a backend is gone: it is this node's disk, or known to it.
+fn can_judge_silence(ctx: &DecommissionContext, row: &BackendRow) -> bool {
+    row.node == Some(ctx.node)
+        || ctx.registry.get(row.id).is_ok()
+        || ctx.absent.why(row.id).is_some()
+}
+
+/// What happens to the disks of a node that is removed.
+#[derive(Clone, Copy, Debug)]
+pub enum DiskRemoval {
+    /// They must be empty.
+    Empty,
+    /// They are lost, with at most this many blobs that have no copy elsewhere.
+    Lost { accepted_losses: u64 },
+}
+
+/// Removes the disks of a node that leaves the cluster. If this fails, the node has to stay.
+pub async fn give_up_disks(
+    ctx: &DecommissionContext,
+    node: NodeId,
+    disks: DiskRemoval,
+    validate_only: bool,
+) -> Result<(), Error> {
+    let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+    let own = rows.iter().filter(|row| row.node == Some(node) && !row.state.is_gone());
+    let own: Vec<&BackendRow> = own.collect();
+    match disks {
+        DiskRemoval::Empty => {
+            for row in &own {
+                ensure_empty(ctx, row, &rows).await?;
+            }
+        }
+        DiskRemoval::Lost { accepted_losses } => {
+            ensure_copied(ctx, node, &own, accepted_losses).await?;
+        }
+    }
+    if validate_only {
+        return Ok(());
+    }
+    for row in own {
+        let proposer = &ctx.proposer;
+        match disks {
+            DiskRemoval::Empty => {
+                // A draining backend takes nothing new, so it stays empty if it is empty now.
+                set_state(proposer, row.id, BackendState::Draining, None).await?;
+                ensure_empty(ctx, row, &rows).await?;
+                set_state(proposer, row.id, BackendState::Removed, None).await?;
+            }
+            DiskRemoval::Lost { .. } => {
+                set_state(proposer, row.id, BackendState::Lost, None).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn ensure_empty(
+    ctx: &DecommissionContext,
+    row: &BackendRow,
+    all: &[BackendRow],
+) -> Result<(), Error> {
+    let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
+    let name = short_backend(row, all);
+    if blobs == 0 {
+        return ensure_dispensable(ctx, row, &name).await;
+    }
+    Err(Error::Unmet(format!(
+        "its disk {name} holds {blobs} blob(s): move them with `vaultaire backend drain {name} \
+         --wait` first; if the node is permanently lost, use --lost"
+    )))
+}
+
+/// A node that is named by its id is not mistaken for another, so its disks may still answer. But
+/// they must not have the only copy of more blobs than the caller accepts.
+async fn ensure_copied(
+    ctx: &DecommissionContext,
+    node: NodeId,
+    own: &[&BackendRow],
+    accepted_losses: u64,
+) -> Result<(), Error> {
+    let answering = losses::answering(ctx).await;
+    let going: Vec<BackendId> = own.iter().map(|row| row.id).collect();
+    let mut only = losses::only_copies(ctx, &going, &answering).await?;
+    for row in own {
+        only.add_sources(&NeededSources::beside(ctx, row, &going).await?);
+    }
+
+    if only.blobs <= accepted_losses {
+        return Ok(());
+    }
+    Err(Error::Unmet(format!(
+        "on the disks of node {node}, {only}; if the disks are reachable, move the data with \
+         `vaultaire backend drain`; --accept-loss {} discards it permanently",
+        only.blobs
+    )))
+}

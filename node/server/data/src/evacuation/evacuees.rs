@@ -1,0 +1,397 @@
+//! Moves everything from one tier to another, while the caller keeps a record. The leaders of the
+//! shards move the bytes as always (`tiers::mover`). While the former tier keeps its
+//! garbage, they also read back what they have written, so nothing depends on the new tier alone.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::time::Instant;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::{ScanPosition, queries};
+use vaultaire_proto::command::{VersionSelector, shard_of};
+use vaultaire_proto::convert::Stored;
+use vaultaire_proto::object::archived::RestoreSpeed;
+use vaultaire_proto::object::{Blob, Version, VersionEntry};
+use vaultaire_proto::prices::{Book, Tier as Priced};
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::{
+    BackendId, BucketId, Catalog, Consistency, GroupId, ObjectKey, Operation, VersionId,
+};
+use vaultaire_runtime::admin;
+use vaultaire_storage::backoff::Backoff;
+
+use crate::archives::requests::{self, RestorePrices};
+use crate::data::parking;
+use crate::pricing::gather;
+use crate::tiers::TiersContext;
+use crate::tiers::mover::version_move::blobs_of;
+use crate::tiers::transfer::{TierTransfer, selector};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// How many rows are read at once, how many of these reads one answer may need, and after how many
+/// versions it is long enough.
+const PAGE: usize = 1000;
+const PAGES_MAX: usize = 50;
+const LISTED_MAX: usize = 1000;
+
+const MOVES_IN_FLIGHT: usize = 128;
+
+/// How long a call waits for versions to arrive, and how often it looks.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
+
+/// How long restored copies are kept for the move.
+const RESTORED_DAYS: u32 = 7;
+
+/// The backends of a tier, by id.
+pub struct TierBackends(BTreeMap<BackendId, String>);
+
+impl TierBackends {
+    pub async fn of(ctx: &TiersContext, tier: &str) -> Result<Self, Error> {
+        let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+        let own = rows.into_iter().filter(|row| row.name == tier && !row.state.is_gone());
+        Ok(Self(own.map(|row| (row.id, row.name)).collect()))
+    }
+
+    fn holds_some(&self, blobs: &[Blob]) -> bool {
+        blobs.iter().flat_map(|blob| &blob.copies).any(|copy| self.0.contains_key(&copy.backend))
+    }
+
+    fn holds_all(&self, blobs: &[Blob]) -> bool {
+        blobs.iter().flat_map(|blob| &blob.copies).all(|copy| self.0.contains_key(&copy.backend))
+    }
+}
+
+/// A version that has bytes in the tier.
+pub struct Evacuee {
+    pub bucket: Bucket,
+    pub key: ObjectKey,
+    /// With all its parts.
+    pub version: Version,
+}
+
+/// Where a scan over all versions of the cluster continues.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cursor {
+    shard: GroupId,
+    after: Option<ScanPosition>,
+}
+
+impl Cursor {
+    pub const FIRST: Self = Self { shard: GroupId(1), after: None };
+
+    pub fn parse(text: &str) -> Option<Self> {
+        if text.is_empty() {
+            return Some(Self::FIRST);
+        }
+        let (shard, after) = text.split_once('-')?;
+        let after = match after {
+            "" => None,
+            after => Some(ScanPosition::decode(&hex::decode(after).ok()?).ok()?),
+        };
+        Some(Self { shard: GroupId(shard.parse().ok()?), after })
+    }
+
+    pub fn to_text(&self) -> String {
+        let after = self.after.as_ref().map(|after| hex::encode(after.encode()));
+        format!("{}-{}", self.shard.0, after.unwrap_or_default())
+    }
+}
+
+/// The next versions that have bytes in the tier. No cursor: there are no more.
+pub async fn list(
+    ctx: &TiersContext,
+    tier: &TierBackends,
+    mut cursor: Cursor,
+) -> Result<(Vec<Evacuee>, Option<Cursor>), Error> {
+    let catalog = ctx.proposer.catalog();
+    let mut buckets: BTreeMap<BucketId, Option<Bucket>> = BTreeMap::new();
+    let mut found = Vec::new();
+    for _ in 0..PAGES_MAX {
+        let Cursor { shard, after } = cursor.clone();
+        let page = queries::versions(catalog, FRESH, shard, after, PAGE).await?;
+        let Some((last, _)) = page.last() else {
+            cursor = Cursor { shard: GroupId(shard.0.saturating_add(1)), after: None };
+            if cursor.shard.0 > catalog.cluster().shards {
+                return Ok((found, None));
+            }
+            continue;
+        };
+        cursor.after = Some(last.clone());
+        for (position, entry) in page {
+            let VersionEntry::Object(version) = entry else { continue };
+            // The current object of a versioned bucket comes again among the versions.
+            if position.version.is_none() && !version.null {
+                continue;
+            }
+            let (id, key) = (position.bucket, position.key);
+            let version = match version.body {
+                vaultaire_proto::object::Body::Manifest { .. } => {
+                    let selected = Some(selector(&version));
+                    let whole = queries::version(catalog, FRESH, id, key.clone(), selected).await?;
+                    let Some(whole) = whole.and_then(VersionEntry::object) else { continue };
+                    whole
+                }
+                _ => version,
+            };
+            if !tier.holds_some(&blobs_of(version.clone())) {
+                continue;
+            }
+            let bucket = match buckets.get(&id) {
+                Some(known) => known.clone(),
+                None => {
+                    let row = queries::bucket_by_id(catalog, FRESH, id).await?;
+                    buckets.entry(id).or_insert(row).clone()
+                }
+            };
+            found.extend(bucket.map(|bucket| Evacuee { bucket, key, version }));
+        }
+        if found.len() >= LISTED_MAX {
+            break;
+        }
+    }
+    Ok((found, Some(cursor)))
+}
+
+/// Keeps the garbage of a tier, or lets it go.
+pub async fn keep_bytes(ctx: &TiersContext, tier: &str, kept: bool) -> Result<(), Error> {
+    for id in TierBackends::of(ctx, tier).await?.0.into_keys() {
+        let operation = Operation::KeepGarbage { backend: id, kept };
+        ctx.control.propose(&format!("the garbage of {tier}"), operation).await?;
+    }
+    Ok(())
+}
+
+/// A version as a caller names it.
+#[derive(Clone, Debug)]
+pub struct NamedVersion {
+    pub bucket: BucketId,
+    pub key: ObjectKey,
+    pub selector: VersionSelector,
+    pub id: VersionId,
+}
+
+impl NamedVersion {
+    /// Reads it again, with all its parts. `None`: it was deleted or overwritten.
+    async fn current(&self, catalog: &dyn Catalog) -> Result<Option<Version>, Error> {
+        let (key, selected) = (self.key.clone(), Some(self.selector));
+        let found = queries::version(catalog, FRESH, self.bucket, key, selected).await?;
+        Ok(found.and_then(VersionEntry::object).filter(|version| version.id == self.id))
+    }
+}
+
+/// Asks the archives for versions that cannot be read. Returns how many there were.
+pub async fn restore_all(
+    ctx: &TiersContext,
+    versions: Vec<NamedVersion>,
+    (days, speed): (u32, RestoreSpeed),
+) -> Result<u64, Error> {
+    let catalog = ctx.proposer.catalog();
+    let requests = versions.into_iter().map(|named| async move {
+        let Some(version) = named.current(catalog).await? else { return Ok(0) };
+        let now = ctx.proposer.clock().now();
+        if version.archived.as_ref().is_none_or(|archived| archived.is_readable(now)) {
+            return Ok(0);
+        }
+        let Some(bucket) = queries::bucket_by_id(catalog, FRESH, named.bucket).await? else {
+            return Ok(0);
+        };
+        requests::request(ctx, &bucket, named.key, (&version, days, speed)).await?;
+        Ok::<u64, Error>(1)
+    });
+    let requests: Vec<_> = requests.collect();
+    let asked = stream::iter(requests).buffer_unordered(MOVES_IN_FLIGHT);
+    asked.try_fold(0, |sum: u64, one| std::future::ready(Ok(sum.saturating_add(one)))).await
+}
+
+/// What became of a version that was to move.
+pub enum MoveResult {
+    Arrived(Box<Evacuee>),
+    /// It was deleted or overwritten.
+    Gone,
+    /// It is on its way, or something is in its way.
+    Waits(Option<String>),
+}
+
+/// Moves versions to a tier, and waits a while for them.
+pub struct Evacuation {
+    pub ctx: Arc<TiersContext>,
+    pub to: String,
+    pub speed: RestoreSpeed,
+}
+
+impl Evacuation {
+    pub async fn move_all(&self, versions: Vec<NamedVersion>) -> Result<Vec<MoveResult>, Error> {
+        let there = TierBackends::of(&self.ctx, &self.to).await?;
+        // All are sent before any is waited for, so that they can fill packs.
+        self.move_until(&there, Instant::now(), &versions).await?;
+        self.move_until(&there, Instant::now() + WAIT_MAX, &versions).await
+    }
+
+    async fn move_until(
+        &self,
+        there: &TierBackends,
+        until: Instant,
+        versions: &[NamedVersion],
+    ) -> Result<Vec<MoveResult>, Error> {
+        let moves = versions.iter().map(|version| self.move_one(there, until, version));
+        let moves: Vec<_> = moves.collect();
+        let results = stream::iter(moves).buffered(MOVES_IN_FLIGHT);
+        let results: Vec<Result<MoveResult, Error>> = results.collect().await;
+        results.into_iter().collect()
+    }
+
+    async fn move_one(
+        &self,
+        there: &TierBackends,
+        until: Instant,
+        named: &NamedVersion,
+    ) -> Result<MoveResult, Error> {
+        let catalog = self.ctx.proposer.catalog();
+        let Some(bucket) = queries::bucket_by_id(catalog, FRESH, named.bucket).await? else {
+            return Ok(MoveResult::Gone);
+        };
+        let mut is_sent = false;
+        let mut pause = BACKOFF.first();
+        loop {
+            let Some(version) = named.current(catalog).await? else {
+                return Ok(MoveResult::Gone);
+            };
+            let transition = version.tiered.as_ref().map(|sent| sent.transition);
+            let key = named.key.clone();
+            if there.holds_all(&blobs_of(version.clone())) {
+                return Ok(MoveResult::Arrived(Box::new(Evacuee { bucket, key, version })));
+            }
+            let now = self.ctx.proposer.clock().now();
+            let is_archived =
+                version.archived.as_ref().is_some_and(|archived| !archived.is_readable(now));
+            if !is_sent {
+                if is_archived {
+                    let order = (&version, RESTORED_DAYS, self.speed);
+                    requests::request(&self.ctx, &bucket, key.clone(), order).await?;
+                }
+                let (ctx, tier) = (Arc::clone(&self.ctx), self.to.clone());
+                let transfer = TierTransfer { ctx, bucket: bucket.clone(), tier, dry_run: false };
+                transfer.send(key.clone(), version).await?;
+                is_sent = true;
+            }
+            if is_archived {
+                return Ok(MoveResult::Waits(Some(
+                    "archived objects are being restored first".to_owned(),
+                )));
+            }
+            if Instant::now() + pause > until {
+                return Ok(MoveResult::Waits(self.why_parked(named, transition).await?));
+            }
+            tokio::time::sleep(pause).await;
+            pause = BACKOFF.after(pause);
+        }
+    }
+
+    async fn why_parked(
+        &self,
+        named: &NamedVersion,
+        transition: Option<u64>,
+    ) -> Result<Option<String>, Error> {
+        let Some(transition) = transition else { return Ok(None) };
+        let catalog = self.ctx.proposer.catalog();
+        let shard = shard_of(named.bucket, &named.key, catalog.cluster().shards);
+
+        let row = parking::find(catalog, shard, transition).await?;
+        Ok(row.and_then(|row| parking::ensure_not_parked(&row).err()).map(|why| why.to_string()))
+    }
+}
+
+/// Sums up what has to move, and what that costs.
+pub async fn plan(
+    ctx: &TiersContext,
+    (from, to): (&str, &str),
+    speed: RestoreSpeed,
+) -> Result<admin::PlanEvacuationResponse, Error> {
+    let (catalog, tier) = (ctx.proposer.catalog(), TierBackends::of(ctx, from).await?);
+    let book = gather::cluster_book(&ctx.objects).await.ok();
+    let prices = book.as_ref().and_then(|book| {
+        let tier = |name: &str| book.tiers.get(book.tier(name)?);
+        Some((book, tier(from)?, tier(to)?))
+    });
+    let mut planned = admin::PlanEvacuationResponse {
+        cluster: catalog.cluster().cluster.to_string(),
+        bytes_per_second: ctx.move_limits.bytes.per_second(),
+        ..admin::PlanEvacuationResponse::default()
+    };
+    let (mut restores, mut nano_usd, mut copies) = (RestorePrices::default(), 0_i128, 0_u64);
+    let mut cursor = Some(Cursor::FIRST);
+    while let Some(from) = cursor {
+        let (versions, next) = list(ctx, &tier, from).await?;
+        cursor = next;
+        for Evacuee { version, .. } in &versions {
+            planned.versions += 1;
+            planned.size_bytes = planned.size_bytes.saturating_add(version.billed_bytes());
+            let now = ctx.proposer.clock().now();
+            if version.archived.as_ref().is_some_and(|archived| !archived.is_readable(now)) {
+                planned.archived_versions += 1;
+                planned.archived_bytes =
+                    planned.archived_bytes.saturating_add(version.billed_bytes());
+                restores.add_stored(ctx, book.as_ref(), version, RESTORED_DAYS).await?;
+            }
+            let blobs = blobs_of(version.clone());
+            let held = blobs.iter().flat_map(|blob| &blob.copies);
+            let held = held.filter(|copy| tier.0.contains_key(&copy.backend)).count();
+            copies = copies.saturating_add(u64::try_from(held).unwrap_or(u64::MAX));
+            if let Some(prices) = prices {
+                let move_price = price(prices, version.billed_bytes(), blobs.len());
+                nano_usd = nano_usd.saturating_add(move_price);
+            }
+        }
+    }
+    let restored = restores.of(speed).unwrap_or_default();
+    planned.restore_hours = restored.1;
+    let is_priced = prices.is_some() && restores.unpriced == 0;
+    let nanos = |amount: i128| i64::try_from(amount).unwrap_or(i64::MAX);
+    planned.nano_usd = is_priced.then(|| nanos(nano_usd.saturating_add(i128::from(restored.0))));
+    let live = queries::live_data(catalog, FRESH).await?;
+    let live = live.iter().filter(|(id, _)| tier.0.contains_key(id)).map(|(_, (blobs, _))| blobs);
+    planned.upload_parts = live.sum::<u64>().saturating_sub(copies);
+    let rows = queries::backends(catalog, FRESH).await?;
+    let is_store = rows.iter().any(|row| tier.0.contains_key(&row.id) && row.node.is_none());
+    if let Some((book, ..)) = prices.filter(|_| is_store) {
+        let egress = book.egress.iter().map(|(_, price)| price.0).max().unwrap_or_default();
+        let bytes = i128::from(planned.size_bytes);
+        let amount = egress.saturating_mul(bytes) / i128::from(book.gigabyte.bytes());
+        planned.egress_nano_usd = nanos(amount);
+    }
+    Ok(planned)
+}
+
+/// Reading a version where it is, and writing it where it goes.
+fn price((book, from, to): (&Book, &Priced, &Priced), size_bytes: u64, blobs: usize) -> i128 {
+    let of_bytes = from.retrieval.0.saturating_mul(i128::from(size_bytes));
+    let requests = from.requests.get.0.saturating_add(to.requests.put.0);
+    let blobs = i128::try_from(blobs).unwrap_or(i128::MAX);
+    (of_bytes / i128::from(book.gigabyte.bytes())).saturating_add(requests.saturating_mul(blobs))
+}
+
+/// The names of backends by id, for the record.
+pub async fn backend_names(ctx: &TiersContext) -> Result<BTreeMap<BackendId, String>, Error> {
+    let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+    Ok(rows.into_iter().map(|row| (row.id, row.name)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cursor_is_read_as_it_was_written() {
+        let key = ObjectKey::parse("a b/ü").unwrap();
+        let after = Some(ScanPosition { bucket: BucketId(7), key, version: None });
+        for cursor in [Cursor::FIRST, Cursor { shard: GroupId(3), after }] {
+            assert_eq!(Cursor::parse(&cursor.to_text()), Some(cursor));
+        }
+        assert_eq!(Cursor::parse(""), Some(Cursor::FIRST));
+        assert_eq!(Cursor::parse("nonsense"), None);
+    }
+}

@@ -1,0 +1,87 @@
+//! The deletion of bytes that nothing refers to, and how operators stop it or let it go on.
+//!
+//! The `collector` deletes what rows call garbage. Uploads belong to write `epochs`, whose `sweep`
+//! deletes what was never committed. `data::brake` limits both. The source of a move is deleted only
+//! after a check of its `successors`.
+
+pub mod collector;
+pub mod epochs;
+pub mod sweep;
+pub mod deletions;
+pub mod successors;
+
+#[cfg(test)]
+pub(crate) mod hanging_backend;
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::sync::Arc;
+
+use vaultaire_cluster::catalog::commands::{Proposer, request_id};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::{Consistency, Operation, TimeMs};
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::handler::Effect;
+use vaultaire_runtime::grpc::recent_requests::RecentRequests;
+use vaultaire_runtime::{admin, handlers};
+
+use crate::backends;
+use crate::backends::BackendsContext;
+use crate::data::brake::{Brake, RELEASE};
+
+/// What the calls about deletions need.
+#[derive(Debug)]
+pub struct GarbageContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub brake: Arc<Brake>,
+    /// Until when each of the latest requests allowed deletions, so that a repeated one does not
+    /// extend that.
+    pub releases: RecentRequests<TimeMs>,
+    pub backends: Arc<BackendsContext>,
+}
+
+handlers! {
+    context: GarbageContext;
+    PauseDeletionsRequest => pause,
+        |request| Effect::on(if request.paused { "stopped" } else { "let go on" });
+    ReleaseBackendRequest => release, |request| {
+        Effect::on(&request.name).with_id(&request.request_id).unless(request.validate_only)
+    };
+}
+
+/// Once a pause is committed, no worker begins another batch of deletions.
+async fn pause(
+    ctx: &GarbageContext,
+    request: admin::PauseDeletionsRequest,
+) -> Result<admin::PauseDeletionsResponse, Error> {
+    let operation = Operation::PauseDeletions { paused: request.paused };
+    ctx.control.propose("deletions", operation).await?;
+    let status = queries::cluster_status(ctx.proposer.catalog(), Consistency::Linearizable).await?;
+    Ok(admin::PauseDeletionsResponse { since_ms: status.deletions_wait_since().map(|at| at.0) })
+}
+
+/// Lifts the brake of this node on a backend. It must be open here, since this node deletes from no
+/// other.
+async fn release(
+    ctx: &GarbageContext,
+    request: admin::ReleaseBackendRequest,
+) -> Result<admin::ReleaseBackendResponse, Error> {
+    let backend = backends::named(&ctx.backends, &request.name).await?;
+    let answer = |until: TimeMs| Ok(admin::ReleaseBackendResponse { released_until_ms: until.0 });
+    let until = backends::time_after(&ctx.proposer, RELEASE);
+    if request.validate_only {
+        return answer(until);
+    }
+    let id = request_id("ReleaseBackend", &request.name, &request.request_id);
+    if let Some(until) = ctx.releases.outcome(id) {
+        return answer(until);
+    }
+    ctx.brake.release(backend.id());
+    if !request.request_id.is_empty() {
+        ctx.releases.remember(id, until);
+    }
+    answer(until)
+}

@@ -1,0 +1,116 @@
+//! Lifecycle rules: what they would do, and the consent to it. The `worker` carries out what a `scan`
+//! of a bucket finds.
+
+pub mod worker;
+pub mod scan;
+
+use std::sync::Arc;
+
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::Consistency;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::lifecycle::LifecycleState;
+use vaultaire_router::ops::bucket_lifecycle;
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_runtime::grpc::handler::{Effect, reads};
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::{admin, handlers};
+
+use crate::accesses::objects::InternalBucket;
+use crate::lifecycle::scan::{Amount, Preview, TieredRules};
+use crate::pricing;
+use crate::pricing::gather;
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// What previews of lifecycle rules need.
+#[derive(Debug)]
+pub struct LifecycleContext {
+    pub proposer: Proposer,
+    pub targets: Arc<BackendSelector>,
+    pub objects: InternalBucket,
+}
+
+handlers! {
+    context: LifecycleContext;
+    PreviewLifecycleRequest => preview, reads;
+    ConfirmLifecycleRequest => confirm, |request| Effect::on(&request.bucket);
+}
+
+async fn preview(
+    ctx: &LifecycleContext,
+    request: admin::PreviewLifecycleRequest,
+) -> Result<admin::PreviewLifecycleResponse, Error> {
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
+    let catalog = ctx.proposer.catalog();
+    let rules = match request.rules_xml.as_str() {
+        "" => {
+            queries::bucket_extras(catalog, Consistency::Linearizable, bucket.id).await?.lifecycle
+        }
+        text => bucket_lifecycle::parse(text)
+            .map_err(|error| Error::Usage(error.message().to_owned()))?,
+    };
+    if rules.is_empty() {
+        return Err(no_rules(&bucket));
+    }
+    let at = ctx.proposer.clock().now().plus_ms(u64::from(request.days).saturating_mul(DAY_MS));
+    let rules = TieredRules::of(catalog, &ctx.targets, bucket.id, rules).await?;
+    let preview = worker::preview(&ctx.proposer, &bucket, &rules, at).await?;
+    Ok(admin::PreviewLifecycleResponse {
+        state: state(bucket.rules.lifecycle).into(),
+        all: Some(amount(preview.all)),
+        removed: Some(amount(preview.removed)),
+        hidden: Some(amount(preview.hidden)),
+        moved: Some(amount(preview.moved)),
+        uploads: preview.uploads,
+        month_nano_usd: month_nano_usd(ctx, &bucket, &preview).await,
+    })
+}
+
+/// Lets rules be carried out that would remove much at once.
+async fn confirm(
+    ctx: &LifecycleContext,
+    request: admin::ConfirmLifecycleRequest,
+) -> Result<admin::ConfirmLifecycleResponse, Error> {
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
+    match bucket.rules.lifecycle {
+        LifecycleState::Absent => return Err(no_rules(&bucket)),
+        LifecycleState::Active => {}
+        LifecycleState::Unchecked | LifecycleState::Held => {
+            worker::decide(&ctx.proposer, &bucket, LifecycleState::Active).await?;
+        }
+    }
+    Ok(admin::ConfirmLifecycleResponse {})
+}
+
+fn no_rules(bucket: &Bucket) -> Error {
+    Error::Unmet(format!(
+        "bucket {} has no lifecycle rules; set them over S3, with PutBucketLifecycleConfiguration",
+        bucket.name
+    ))
+}
+
+/// What the removed bytes cost in a month, with all copies. None: the cluster has no prices.
+async fn month_nano_usd(ctx: &LifecycleContext, bucket: &Bucket, preview: &Preview) -> Option<i64> {
+    let book = gather::bucket_book(&ctx.objects, bucket).await.ok()?;
+    let costs = preview.by_tier.iter().map(|(name, size_bytes)| {
+        let tier = book.tier(name).and_then(|place| book.tiers.get(place));
+        pricing::month_nano_usd(&book, tier.unwrap_or(book.hot_tier()), *size_bytes)
+    });
+    Some(costs.fold(0, i64::saturating_add))
+}
+
+fn amount(amount: Amount) -> admin::StoredAmount {
+    admin::StoredAmount { versions: amount.versions, size_bytes: amount.size_bytes }
+}
+
+fn state(state: LifecycleState) -> admin::LifecycleState {
+    match state {
+        LifecycleState::Absent => admin::LifecycleState::Unspecified,
+        LifecycleState::Unchecked => admin::LifecycleState::Unchecked,
+        LifecycleState::Held => admin::LifecycleState::Held,
+        LifecycleState::Active => admin::LifecycleState::Active,
+    }
+}

@@ -1,0 +1,231 @@
+//! Long-running operations, derived from the rows: changes of members, and backends that are being
+//! emptied.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::rejected;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::{BackendRow, BackendState, NodePhase, NodeRole, NodeRow};
+use vaultaire_proto::{BackendId, Consistency, NodeId, Rejection};
+use vaultaire_runtime::grpc::handler::reads;
+use vaultaire_runtime::grpc::labels::short_backend;
+use vaultaire_runtime::grpc::method::Answers;
+use vaultaire_runtime::grpc::{names, streams};
+use vaultaire_runtime::{admin, handlers};
+
+use crate::members::MembersContext;
+use crate::members::node_reports::behind;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// How often a watched operation is checked for changes.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A watch ends after this many failed checks in a row.
+const FAILURES_MAX: u32 = 120;
+
+/// How many updates wait for a slow caller before the watch waits too.
+const UPDATES_MAX: usize = 1;
+
+handlers! {
+    context: MembersContext;
+    ListOperationsRequest => list, reads;
+    GetOperationRequest => get_named, reads;
+    WatchOperationRequest => watch, reads;
+}
+
+/// What an operation changes. Its name is made from it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Subject {
+    Node(NodeId),
+    Backend(BackendId),
+}
+
+impl Subject {
+    fn parse(name: &str) -> Result<Self, Error> {
+        let own = names::within(names::OPERATIONS, name)?;
+        let (of, id) = own.split_once('/').unwrap_or_default();
+        let subject = match of {
+            "nodes" => id.parse().ok().map(NodeId).map(Self::Node),
+            "backends" => id.parse().ok().map(BackendId).map(Self::Backend),
+            _ => None,
+        };
+        subject.ok_or_else(|| {
+            Error::Usage(format!(
+                "`{name}` is not an operation: operations are named like operations/nodes/4 and operations/backends/7"
+            ))
+        })
+    }
+}
+
+async fn list(
+    ctx: &MembersContext,
+    _: admin::ListOperationsRequest,
+) -> Result<admin::ListOperationsResponse, Error> {
+    let mut operations = Vec::new();
+    for row in queries::nodes(ctx.proposer.catalog(), FRESH).await? {
+        if node_kind(&row).is_some() {
+            operations.push(node_operation(ctx, &row).await);
+        }
+    }
+    let backends = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+    for row in backends.iter().filter(|row| backend_kind(row).is_some()) {
+        operations.push(backend_operation(ctx, row, &backends).await?);
+    }
+    operations.retain(|operation| !operation.done);
+    Ok(admin::ListOperationsResponse { operations })
+}
+
+async fn get(ctx: &MembersContext, subject: Subject) -> Result<admin::Operation, Error> {
+    match subject {
+        Subject::Node(node) => {
+            let nodes = queries::nodes(ctx.proposer.catalog(), FRESH).await?;
+            match nodes.iter().find(|row| row.id == node) {
+                Some(row) => Ok(node_operation(ctx, row).await),
+                None => Err(rejected(&format!("node {node}"), Rejection::NoSuchNode)),
+            }
+        }
+        Subject::Backend(backend) => {
+            let backends = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+            match backends.iter().find(|row| row.id == backend) {
+                Some(row) => backend_operation(ctx, row, &backends).await,
+                None => Err(rejected(&format!("backend {backend}"), Rejection::NoSuchBackend)),
+            }
+        }
+    }
+}
+
+fn node_kind(row: &NodeRow) -> Option<admin::OperationKind> {
+    match row.phase {
+        NodePhase::Joining => Some(admin::OperationKind::Join),
+        NodePhase::Changing => Some(admin::OperationKind::SetRole),
+        NodePhase::Leaving => Some(admin::OperationKind::Remove),
+        NodePhase::Member | NodePhase::Removed => None,
+    }
+}
+
+async fn node_operation(ctx: &MembersContext, row: &NodeRow) -> admin::Operation {
+    let kind = node_kind(row);
+    let left = match kind {
+        Some(_) if row.role != NodeRole::Gateway => behind(ctx, row.id).await,
+        Some(_) | None => None,
+    };
+    admin::Operation {
+        name: names::operation_of_node(row.id),
+        kind: kind.unwrap_or_default().into(),
+        subject: format!("{}{}", names::NODES, row.id),
+        done: kind.is_none(),
+        left,
+        unit: admin::OperationUnit::Entries.into(),
+    }
+}
+
+/// An empty backend stays if it was drained, and is removed if it was lost.
+fn backend_kind(row: &BackendRow) -> Option<admin::OperationKind> {
+    match row.state {
+        BackendState::Draining => Some(admin::OperationKind::Drain),
+        BackendState::Lost => Some(admin::OperationKind::CopyAgain),
+        BackendState::Active | BackendState::Removed => None,
+    }
+}
+
+async fn backend_operation(
+    ctx: &MembersContext,
+    row: &BackendRow,
+    all: &[BackendRow],
+) -> Result<admin::Operation, Error> {
+    let kind = backend_kind(row);
+    let left = match kind {
+        Some(_) => queries::live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?.0,
+        None => 0,
+    };
+    let done = match row.state {
+        BackendState::Draining => left == 0,
+        BackendState::Lost => false,
+        BackendState::Active | BackendState::Removed => true,
+    };
+    let kind = kind.filter(|_| !done).unwrap_or_default();
+    Ok(admin::Operation {
+        name: names::operation_of_backend(row.id),
+        kind: kind.into(),
+        subject: format!("{}{}", names::BACKENDS, short_backend(row, all)),
+        done,
+        left: Some(left),
+        unit: admin::OperationUnit::Blobs.into(),
+    })
+}
+
+/// Streams the state of an operation until it is done, the caller leaves, or this node stops.
+async fn watch(
+    ctx: &Arc<MembersContext>,
+    request: admin::WatchOperationRequest,
+) -> Result<Answers<admin::Operation>, Error> {
+    let subject = Subject::parse(&request.name)?;
+    // An unknown operation is an error of the call, not of the stream.
+    let first = get(ctx, subject).await?;
+    let shared = Arc::clone(ctx);
+
+    // A stop is no failure of the operation, which continues. The last update says whether it is done.
+    Ok(streams::start(&CancellationToken::new(), UPDATES_MAX, move |updates| async move {
+        let sending = send_updates(&shared, subject, first, &updates);
+        shared.stop.run_until_cancelled(sending).await.unwrap_or(Ok(()))
+    }))
+}
+
+async fn send_updates(
+    ctx: &MembersContext,
+    subject: Subject,
+    mut last: admin::Operation,
+    updates: &mpsc::Sender<Result<admin::Operation, Error>>,
+) -> Result<(), Error> {
+    let mut failures = 0;
+    let mut is_new = true;
+    loop {
+        if is_new && (updates.send(Ok(last.clone())).await.is_err() || last.done) {
+            return Ok(());
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        is_new = false;
+        match get(ctx, subject).await {
+            Ok(now) => {
+                (failures, is_new) = (0, now != last);
+                last = now;
+            }
+            // Queries fail while a leader is elected.
+            Err(_) if failures < FAILURES_MAX => failures += 1,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+async fn get_named(
+    ctx: &MembersContext,
+    request: admin::GetOperationRequest,
+) -> Result<admin::Operation, Error> {
+    get(ctx, Subject::parse(&request.name)?).await
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    #[test]
+    fn operations_are_named_after_what_they_change() {
+        for subject in [Subject::Node(NodeId(4)), Subject::Backend(BackendId(7))] {
+            let name = match subject {
+                Subject::Node(node) => names::operation_of_node(node),
+                Subject::Backend(backend) => names::operation_of_backend(backend),
+            };
+            assert_eq!(Subject::parse(&name).unwrap(), subject);
+        }
+        for wrong in ["", "nodes/4", "operations/4", "operations/nodes/", "operations/nodes/x"] {
+            assert!(Subject::parse(wrong).is_err(), "{wrong}");
+        }
+    }
+}

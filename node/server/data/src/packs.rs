@@ -1,0 +1,143 @@
+//! Packs, in which small objects share the fees and the minimum size of a tier: which buckets and tiers have
+//! them. The mover's objects wait for each other in a `gathering`, and `compaction` rewrites what is left of
+//! packs. Both use the `writer`.
+
+pub mod writer;
+pub mod gathering;
+pub mod compaction;
+mod damaged;
+mod spill;
+
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::changes::BucketChange;
+use vaultaire_proto::object::Location;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::row::pack::{ERASE_WITHIN_MS, Packing};
+use vaultaire_proto::row::{BlobRow, BlobState, Tier};
+use vaultaire_proto::{Catalog, Consistency};
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::handler::{Effect, reads};
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::{admin, handlers};
+
+use crate::backends::sync::BackendSync;
+use crate::buckets;
+
+/// Azure's archive gives a blob up while it can be read, and in AWS's automatic class one read would make all
+/// neighbours dear.
+const CLASSES_WITHOUT_PACKS: [&str; 2] = ["Archive", "INTELLIGENT_TIERING"];
+
+/// What the calls about packs need.
+#[derive(Debug)]
+pub struct PacksContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub targets: Arc<BackendSelector>,
+    pub backend_sync: Arc<BackendSync>,
+}
+
+handlers! {
+    context: PacksContext;
+    GetPackingRequest => get, reads;
+    SetPackingRequest => set, |request| Effect::on(&request.bucket);
+}
+
+/// The tiers that can have packs: not that of new objects, and none that moves blobs by itself.
+#[derive(Debug)]
+pub struct PackTiers(Vec<Tier>);
+
+impl PackTiers {
+    pub async fn read(catalog: &dyn Catalog, targets: &BackendSelector) -> Result<Self, Error> {
+        let (book, rows) = queries::tiers(catalog, Consistency::Stale).await?;
+        let (book, hot) = (Book::parse(&book).ok(), targets.hot_tier());
+        let moves_blobs = |tier: &Tier| {
+            let mut priced = book.iter().flat_map(|book| &book.tiers);
+            CLASSES_WITHOUT_PACKS.contains(&tier.storage_class.as_str())
+                || priced.any(|priced| priced.name == tier.price && priced.native.is_some())
+        };
+        let row_of = |name: String| {
+            let row = rows.iter().find(|row| row.name == name).cloned();
+            row.unwrap_or(Tier { name, storage_class: String::new(), price: String::new() })
+        };
+        let others = targets.tiers().into_iter().filter(|name| Some(name) != hot.as_ref());
+        Ok(Self(others.map(row_of).filter(|tier| !moves_blobs(tier)).collect()))
+    }
+
+    /// Those that get packs of a bucket.
+    pub fn of(&self, packing: Packing) -> impl Iterator<Item = &Tier> {
+        let can_erase =
+            move |tier: &Tier| packing.erase_within_ms.is_none() || tier.archive_class().is_none();
+        self.0.iter().filter(move |tier| packing.since.is_some() && can_erase(tier))
+    }
+}
+
+async fn get(
+    ctx: &PacksContext,
+    request: admin::GetPackingRequest,
+) -> Result<admin::GetPackingResponse, Error> {
+    let packing = names::find_bucket(&ctx.proposer, &request.bucket).await?.rules.packing;
+    ctx.backend_sync.catch_up(&ctx.proposer).await?;
+    let tiers = PackTiers::read(ctx.proposer.catalog(), &ctx.targets).await?;
+    Ok(admin::GetPackingResponse {
+        packs: packing.since.is_some(),
+        erase_within_ms: packing.erase_within_ms.unwrap_or(ERASE_WITHIN_MS),
+        tiers: tiers.of(packing).map(|tier| format!("{}{}", names::TIERS, tier.name)).collect(),
+    })
+}
+
+async fn set(
+    ctx: &PacksContext,
+    request: admin::SetPackingRequest,
+) -> Result<admin::SetPackingResponse, Error> {
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
+    let former = bucket.rules.packing;
+    let erase_within_ms = request.erase_within_ms.or(former.erase_within_ms).filter(|ms| *ms > 0);
+    // The ledger takes all later moves to be packed, which those to archives were not.
+    let opens_archives = former.erase_within_ms.is_some() && erase_within_ms.is_none();
+    let since = former.since.filter(|_| !opens_archives).unwrap_or(ctx.proposer.clock().now());
+    let since = request.packs.unwrap_or(former.since.is_some()).then_some(since);
+    buckets::change(
+        &ctx.control,
+        &bucket,
+        BucketChange::Packing(Packing { since, erase_within_ms }),
+    )
+    .await?;
+    Ok(admin::SetPackingResponse {})
+}
+
+/// None: there is no pack, or it has died meanwhile.
+pub async fn describe(
+    catalog: &dyn Catalog,
+    pack: Option<Location>,
+) -> Result<Option<admin::Pack>, Error> {
+    let Some(pack) = pack else { return Ok(None) };
+    let row = queries::blob_row(catalog, Consistency::Stale, pack).await?;
+    let Some(BlobRow { size_bytes, state: BlobState::Pack(usage), .. }) = row else {
+        return Ok(None);
+    };
+    let key = pack.key.backend_key(catalog.cluster().cluster).to_string();
+    Ok(Some(admin::Pack {
+        key,
+        size_bytes,
+        live_members: usage.live_members,
+        live_bytes: usage.live_bytes,
+    }))
+}
+
+/// A bucket's book for an object that lies in this tier and pack. It may have moved under other terms.
+pub fn book_as_stored(book: &Book, tier: Option<usize>, pack: Option<Location>) -> Cow<'_, Book> {
+    let mut book = Cow::Borrowed(book);
+    if let Some(tier) = tier.filter(|tier| book.tiers[*tier].takes_packs != pack.is_some()) {
+        book.to_mut().tiers[tier].takes_packs = pack.is_some();
+    }
+    book
+}

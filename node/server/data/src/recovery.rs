@@ -1,0 +1,99 @@
+//! Lets one node go on as the cluster when the others are lost: with the rows that it has, or with
+//! those of a backup. This happens while the node is stopped, and only leaves a note in its data
+//! directory. The next start carries it out (`raft::takeover`), and begins a new generation
+//! (`vaultaire_proto::state::generation`), which nodes of the former one cannot disturb. Bytes that
+//! no row knows then are kept until an operator takes them back (`salvage`) or lets them go.
+
+pub mod former_cluster;
+pub mod put_back;
+pub mod relink;
+pub mod replay;
+pub mod restored;
+pub mod survey;
+pub mod survivor;
+pub mod salvage;
+pub mod generations;
+pub mod marks;
+
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::Operation;
+use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::salvage::Salvager;
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::handler::Effect;
+use vaultaire_runtime::{admin, handlers};
+use vaultaire_storage::registry::Registry;
+
+use crate::backends::sync::BackendSync;
+use crate::verify::tally::Tally;
+use crate::verify::{Event, Options, Verifier, VerifyContext};
+
+/// How many findings may wait to be read.
+const EVENTS_MAX: usize = 64;
+
+/// What reconciling and salvaging need.
+#[derive(Debug)]
+pub struct RecoveryContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub registry: Arc<Registry>,
+    pub backend_sync: Arc<BackendSync>,
+    /// Decrypts the names in the labels of blobs.
+    pub keys: Arc<KeyRing>,
+    pub salvager: Salvager,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+    pub verify: Arc<VerifyContext>,
+}
+
+handlers! {
+    context: RecoveryContext;
+    LetUnknownGoRequest => let_unknown_go, |_| Effect::on("deletions");
+}
+
+/// Lets deletions begin after a recovery, once sweeps can find all that no row knows.
+async fn let_unknown_go(
+    ctx: &RecoveryContext,
+    request: admin::LetUnknownGoRequest,
+) -> Result<admin::LetUnknownGoResponse, Error> {
+    ctx.control.ensure_groups()?;
+    ctx.backend_sync.catch_up(&ctx.proposer).await?;
+
+    // The server examines every blob itself: the caller's list may be outdated, or may not exist.
+    let options = Options { reads_clouds: request.read_clouds, ..Options::default() };
+    reconcile(ctx, options).await?.ensure_accepted(&request)?;
+
+    let options = Options { adopts: true, ..Options::default() };
+    // Nobody waits for single findings here.
+    let (events, mut ignored) = mpsc::channel(EVENTS_MAX);
+    let adopted = Verifier::of_admin(&ctx.verify, options, events).adopt_epochs();
+    let (adopted, ()) = tokio::join!(adopted, async { while ignored.recv().await.is_some() {} });
+    adopted?;
+    ctx.control.propose("deletions", Operation::LetUnknownGo).await?;
+    Ok(admin::LetUnknownGoResponse {})
+}
+
+/// Relinks the blobs that have moved, and counts the other findings.
+async fn reconcile(ctx: &RecoveryContext, options: Options) -> Result<Tally, Error> {
+    let options = Options { unswept: true, reunites: true, ..options };
+    let (events, mut received) = mpsc::channel(EVENTS_MAX);
+    let checking = Verifier::of_admin(&ctx.verify, options, events).run();
+
+    let counting = async {
+        let mut tally = Tally::default();
+        while let Some(event) = received.recv().await {
+            if let Event::Finding(finding) = event? {
+                tally.count(&finding);
+            }
+        }
+        Ok(tally)
+    };
+
+    let ((), tally) = tokio::try_join!(checking, counting)?;
+    Ok(tally)
+}

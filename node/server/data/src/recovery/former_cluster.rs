@@ -1,0 +1,161 @@
+//! What rows say of the cluster that a node is to go on without, and what must be true before it does.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::authority::Authority;
+use vaultaire_cluster::peer::calls::{HeldLog, Peers as _};
+use vaultaire_cluster::peer::pool::PeerPool;
+use vaultaire_cluster::peer::seeds;
+use vaultaire_cluster::tables::Store;
+use vaultaire_proto::row::{BackendRow, ClusterRow, NodePhase, NodeRole, NodeRow};
+use vaultaire_proto::state::{self, backend, dedupe, member};
+use vaultaire_proto::tables::Reader;
+use vaultaire_proto::{GroupId, NodeId, TimeMs};
+use vaultaire_runtime::config::settings::{NamedBackend, Settings};
+use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::registry;
+
+use crate::backends::existing;
+
+/// How long a node may take to show that it still runs.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Debug)]
+pub struct FormerCluster {
+    pub cluster: ClusterRow,
+    pub nodes: Vec<NodeRow>,
+    pub backends: Vec<BackendRow>,
+    /// When the rows changed last.
+    pub changed: TimeMs,
+}
+
+impl FormerCluster {
+    /// Reads the rows of all groups. `None` if there are none.
+    pub fn read(store: &Store) -> Result<Option<Self>, Error> {
+        let control = store.table(GroupId::CONTROL)?.view();
+        let Some(mut former) = Self::of_control(&control) else { return Ok(None) };
+        for shard in (1..=former.cluster.shards).map(GroupId) {
+            let view = store.table(shard)?.view();
+            if state::cluster(&view).is_none() {
+                return Err(Error::Found(format!(
+                    "this node has received no data of group {shard} yet, so it cannot be used \
+                     for quorum recovery: recover another node"
+                )));
+            }
+            former.changed = former.changed.max(dedupe::clock(&view).0);
+        }
+        Ok(Some(former))
+    }
+
+    /// What the rows of the control group alone say.
+    pub fn of_control(control: &impl Reader) -> Option<Self> {
+        Some(Self {
+            cluster: state::cluster(control)?,
+            nodes: member::all(control),
+            backends: backend::all(control),
+            changed: dedupe::clock(control).0,
+        })
+    }
+
+    /// The members besides `node`.
+    pub fn others(&self, node: NodeId) -> Vec<&NodeRow> {
+        let is_other = |row: &&NodeRow| row.id != node && row.phase != NodePhase::Removed;
+        self.nodes.iter().filter(is_other).collect()
+    }
+
+    /// Fails if any of these nodes still runs: two halves of a cluster would both go on. Nodes that
+    /// have moved since are looked for at the seeds of the configuration.
+    pub async fn ensure_silent(
+        &self,
+        authority: Option<&Authority>,
+        node: NodeId,
+        asked: &[&NodeRow],
+        settings: &Settings,
+    ) -> Result<(), Error> {
+        let Some(authority) = authority else { return Ok(()) };
+        let id = self.cluster.cluster;
+        let pool = PeerPool::new(id, node, Some(authority.credentials(id, node)?));
+        pool.learn_generation(self.cluster.generation);
+        pool.learn(self.nodes.clone(), Vec::new());
+        if let Some(peer) = &settings.peer {
+            seeds::look(&pool, &peer.seeds).await;
+        }
+        // A gateway serves nothing without them.
+        let asked = asked.iter().filter(|row| row.role != NodeRole::Gateway);
+        let everything = HeldLog { end: u64::MAX, applied: None };
+        let answers = asked.map(|row| async {
+            // A node that refuses this one answers all the same.
+            let runs = pool.describe(row.id, ANSWER_MAX).await.is_ok()
+                || pool.objection(row.id, GroupId::CONTROL, everything, ANSWER_MAX).await.is_some();
+            runs.then(|| format!("node {} ({}) at {}", row.id, row.name, row.address))
+        });
+        let running: Vec<String> = join_all(answers).await.into_iter().flatten().collect();
+        match running.is_empty() {
+            true => Ok(()),
+            false => Err(Error::Unmet(format!(
+                "still running: {}. If the cluster has a quorum, it needs no recovery; otherwise \
+                 stop its remaining nodes first",
+                running.join(", ")
+            ))),
+        }
+    }
+
+    /// The generation that follows all that have used the configured backends.
+    pub async fn next_generation(&self, settings: &Settings, node: NodeId) -> Result<u32, Error> {
+        let mut newest = self.cluster.generation;
+        for named in &settings.backends {
+            newest = newest.max(self.generation_at(named, node).await?);
+        }
+        Ok(newest.saturating_add(1))
+    }
+
+    async fn generation_at(&self, named: &NamedBackend, node: NodeId) -> Result<u32, Error> {
+        let ours = self.cluster.generation;
+        let Some(opening) = self.opening(named, node, ours) else {
+            // An earlier restore of the same backup may have used a backend that the backup lacks.
+            let found = existing::stored_identity(named, self.cluster.cluster).await?;
+            return Ok(found.map_or(ours, |found| found.generation()));
+        };
+
+        let identified = match registry::open(&named.config, opening).await {
+            Ok(backend) => backend.identify().await,
+            Err(error) => Err(error),
+        };
+        match identified {
+            // The start explains a backend that was replaced after the backup.
+            Err(StorageError::IdentityMismatch { .. })
+                if let Some(found) =
+                    existing::stored_identity(named, self.cluster.cluster).await? =>
+            {
+                Ok(found.generation())
+            }
+            Ok(()) => Ok(ours),
+            Err(StorageError::Superseded { found, .. }) => Ok(found),
+            // A disk that is lost has no other user. The start says what to do about it.
+            Err(_) if named.kind().is_of_node() => Ok(ours),
+            Err(error) => Err(Error::Unmet(format!(
+                "backend {} cannot be checked for an earlier recovery of another node: {error}",
+                named.name
+            ))),
+        }
+    }
+
+    /// How to open a configured backend in some generation, if the cluster has used it.
+    pub fn opening(&self, named: &NamedBackend, node: NodeId, generation: u32) -> Option<Claim> {
+        let owner = named.kind().is_of_node().then_some(node);
+        let is_it =
+            |row: &&BackendRow| !row.state.is_gone() && row.name == named.name && row.node == owner;
+        let row = self.backends.iter().find(is_it)?;
+        Some(Claim {
+            id: row.id,
+            name: named.name.clone(),
+            cluster: self.cluster.cluster.to_string(),
+            generation,
+            survivor: self.cluster.survivor,
+            expect: ExpectedIdentity::Ours,
+        })
+    }
+}

@@ -1,0 +1,265 @@
+//! Decides whether one key is salvaged, and from which blobs.
+
+use std::collections::BTreeMap;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::{Consistency, ObjectKey};
+use vaultaire_router::salvage::{Destination, FoundBlob};
+use vaultaire_runtime::admin;
+
+use super::candidates::{Blobs, Candidate, Candidates, Content, Form, MAY_BE_ABORTED};
+use super::{Search, known_parts};
+use crate::recovery::RecoveryContext;
+
+const FRESH: Consistency = Consistency::Linearizable;
+const EXISTS: &str = "an object with this key exists";
+const CHOOSE: &str = "choose with --content";
+
+/// The most contents of one key that an answer lists.
+const LISTED_MAX: usize = 100;
+
+enum Outcome {
+    Salvaged,
+    /// The key has a later state than its blobs, so nothing is missing.
+    Superseded(String),
+    /// The newest content of the key is only in blobs that no row knows.
+    Unrecovered(String),
+}
+
+pub(super) struct Salvage<'run> {
+    pub ctx: &'run RecoveryContext,
+    pub bucket: &'run Bucket,
+    pub request: &'run admin::TakeBackRequest,
+    pub search: &'run Search,
+}
+
+impl Salvage<'_> {
+    /// `None`: the request names a content that this key does not have.
+    pub async fn answer(
+        &self,
+        key: &ObjectKey,
+        mut found: Candidates,
+    ) -> Result<Option<admin::TakeBackResponse>, Error> {
+        // An id is unique only among the contents of one key.
+        if self.is_chosen() && key.as_str() != self.request.prefix {
+            return Ok(None);
+        }
+
+        known_parts::add(self.ctx, (self.bucket.id, key), &mut found).await?;
+        let contents = found.contents();
+        let is_wanted =
+            |content: &&Content| !self.is_chosen() || content.id == self.request.content_id;
+        let Some(content) = contents.iter().find(is_wanted) else { return Ok(None) };
+
+        let (refusal, is_unrecovered) = match self.salvage(key, &found, content).await? {
+            Outcome::Salvaged => (String::new(), false),
+            Outcome::Superseded(why) => (why, false),
+            Outcome::Unrecovered(why) => (why, true),
+        };
+        let listed = contents.iter().take(LISTED_MAX).map(|one| admin::SalvageContent {
+            id: one.id.clone(),
+            size_bytes: one.content_bytes(),
+            written_ms: one.newest().written_ms,
+            parts: one.parts(),
+            began_ms: one.began_ms(),
+            gap: one.gap.clone().unwrap_or_default(),
+        });
+
+        Ok(Some(admin::TakeBackResponse {
+            key: key.to_string(),
+            size_bytes: content.stored_bytes(),
+            written_ms: content.newest().written_ms,
+            refusal,
+            is_unverified: !content.has_checksums(),
+            is_unrecovered,
+            content_id: content.id.clone(),
+            contents: listed.collect(),
+        }))
+    }
+
+    /// Whether the operator has chosen a content, so that no doubt about the order counts.
+    fn is_chosen(&self) -> bool {
+        !self.request.content_id.is_empty()
+    }
+
+    async fn salvage(
+        &self,
+        key: &ObjectKey,
+        found: &Candidates,
+        content: &Content,
+    ) -> Result<Outcome, Error> {
+        let Self { ctx, bucket, request, .. } = *self;
+        let catalog = ctx.proposer.catalog();
+        let current =
+            queries::version_without_parts(catalog, FRESH, bucket.id, key.clone(), None).await?;
+        if let Some(outcome) = self.compare(found, content, current.as_ref()) {
+            return Ok(outcome);
+        }
+
+        let pieces = match self.usable_copies(found, content) {
+            Ok(pieces) => pieces,
+            Err(why) => return Ok(Outcome::Unrecovered(why)),
+        };
+        if !request.allow_stale
+            && let Some(place) = self.place_of_newer(content.newest()).await?
+        {
+            let why = format!("newer content may be in {place}; --allow-stale salvages this one");
+            return Ok(Outcome::Unrecovered(why));
+        }
+
+        let replaced = current.and_then(VersionEntry::object).map(|current| current.etag);
+        self.create(Destination { bucket, key, replaced }, content, pieces).await
+    }
+
+    /// `None`: the present state of the key is no reason to skip it.
+    fn compare(
+        &self,
+        found: &Candidates,
+        content: &Content,
+        current: Option<&VersionEntry>,
+    ) -> Option<Outcome> {
+        let newest = content.newest();
+        let current = match current? {
+            VersionEntry::Object(current) => current,
+            VersionEntry::DeleteMarker(_) if self.request.allow_stale || self.is_chosen() => {
+                return None;
+            }
+            VersionEntry::DeleteMarker(marker) => {
+                let why = "it was deleted later; --allow-stale salvages it";
+                let is_deleted = marker.modified.0 > newest.written_ms;
+                return is_deleted.then(|| Outcome::Superseded(why.to_owned()));
+            }
+        };
+
+        if self.is_chosen() {
+            let why = format!("{EXISTS}; --replace-older overwrites it with the chosen content");
+            return (!self.request.replace_older).then_some(Outcome::Unrecovered(why));
+        }
+
+        if !newest.is_newer_than(current) {
+            let is_assembled = content.form != Form::Whole
+                && !found.has_several_uploads()
+                && u64::from(current.etag.parts) == content.parts()
+                && current.size_bytes == content.content_bytes();
+            if is_assembled || !newest.may_differ_from(current) {
+                return Some(Outcome::Superseded(EXISTS.to_owned()));
+            }
+            return Some(Outcome::Superseded(format!(
+                "{EXISTS}, whose content may differ; if an earlier salvage created it, this blob may be NEWER: {CHOOSE}"
+            )));
+        }
+
+        if content.form == Form::Upload {
+            Some(Outcome::Unrecovered(format!(
+                "{EXISTS} ({} bytes), and {MAY_BE_ABORTED}: keep the object, or {CHOOSE}",
+                current.size_bytes
+            )))
+        } else if self.request.replace_older {
+            None
+        } else if newest.may_differ_from(current) {
+            let why = format!("{EXISTS} and is OLDER; --replace-older overwrites it");
+            Some(Outcome::Unrecovered(why))
+        } else {
+            Some(Outcome::Superseded(EXISTS.to_owned()))
+        }
+    }
+
+    /// The copies of each piece, or why the object cannot be recreated from them.
+    fn usable_copies<'found>(
+        &self,
+        found: &Candidates,
+        content: &'found Content,
+    ) -> Result<Vec<Vec<&'found Candidate>>, String> {
+        if !self.is_chosen() {
+            if let Some(gap) = &content.gap {
+                return Err(format!("{gap}: if its client skipped that number, {CHOOSE}"));
+            }
+            if let Some(doubt) = found.doubt(content) {
+                return Err(format!("{doubt}: {CHOOSE}"));
+            }
+            if content.form != Form::Whole && !self.request.assemble_parts {
+                let why = "its multipart upload may be incomplete; --assemble-parts joins the parts that were found";
+                return Err(why.to_owned());
+            }
+        }
+
+        content.pieces.iter().map(Blobs::copies_of_newest).collect()
+    }
+
+    async fn create(
+        &self,
+        to: Destination<'_>,
+        content: &Content,
+        pieces: Vec<Vec<&Candidate>>,
+    ) -> Result<Outcome, Error> {
+        let mut trusted = Vec::new();
+        for copies in pieces {
+            let copies = if self.request.validate_only {
+                copies.into_iter().map(found_blob).collect()
+            } else {
+                self.trusted(copies).await
+            };
+            if copies.is_empty() {
+                let why = "its copies differ or cannot be read, and no checksum tells which one is intact";
+                return Ok(Outcome::Unrecovered(why.to_owned()));
+            }
+            trusted.push(copies);
+        }
+
+        let created = match content.form {
+            _ if self.request.validate_only => self.ctx.salvager.check(to, &trusted[0]).await,
+            Form::Whole => self.ctx.salvager.make_object(to, &trusted.concat()).await,
+            Form::CompletedUpload | Form::Upload => self.ctx.salvager.assemble(to, &trusted).await,
+        };
+        match created {
+            Ok(()) => Ok(Outcome::Salvaged),
+            Err(error) if error.code() == "PreconditionFailed" => {
+                Ok(Outcome::Superseded(EXISTS.to_owned()))
+            }
+            Err(error) if error.status().is_client_error() => {
+                Ok(Outcome::Unrecovered(error.message().to_owned()))
+            }
+            Err(error) => Err(Error::engine("salvaging an object", error.message())),
+        }
+    }
+
+    /// Without a checksum, only the copies whose bytes a majority of the readable ones have.
+    async fn trusted(&self, copies: Vec<&Candidate>) -> Vec<FoundBlob> {
+        if copies.len() == 1 || copies.iter().all(|copy| copy.has_checksum()) {
+            return copies.into_iter().map(found_blob).collect();
+        }
+
+        let mut by_checksum = BTreeMap::<_, Vec<_>>::new();
+        for copy in copies {
+            match self.ctx.salvager.checksum(copy.location).await {
+                Ok(checksum) => by_checksum.entry(checksum).or_default().push(found_blob(copy)),
+                Err(error) => tracing::warn!(%error, "a copy cannot be read, and is not salvaged"),
+            }
+        }
+
+        let readable: usize = by_checksum.values().map(Vec::len).sum();
+        by_checksum.into_values().find(|same| same.len() * 2 > readable).unwrap_or_default()
+    }
+
+    /// A salvaged object gets the present time, so it would hide a newer content that turns up later.
+    async fn place_of_newer(&self, found: &Candidate) -> Result<Option<&'static str>, Error> {
+        let shard = found.location.key.shard;
+        if self.search.tally.unlisted_backends > 0 {
+            return Ok(Some("a backend that could not be listed"));
+        }
+        if self.search.hidden_ms.get(&shard).is_some_and(|hidden| *hidden >= found.written_ms) {
+            return Ok(Some("an unexamined blob"));
+        }
+
+        let catalog = self.ctx.proposer.catalog();
+        let row = queries::shard_bucket(catalog, Consistency::Stale, shard, self.bucket.id).await?;
+        Ok(row.and_then(|row| row.shared).map(|_| "another region"))
+    }
+}
+
+fn found_blob(copy: &Candidate) -> FoundBlob {
+    FoundBlob { location: copy.location, stored_bytes: copy.size_bytes }
+}

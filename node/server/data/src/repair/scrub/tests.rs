@@ -1,0 +1,57 @@
+//! Scrubs over the real state machine in memory.
+
+use std::time::Duration;
+
+use tempfile::TempDir;
+use vaultaire_proto::object::Location;
+use vaultaire_runtime::config::settings::GcSettings;
+use vaultaire_storage::backend::Backend;
+
+use super::Scrubber;
+use crate::world::TestCluster;
+
+const EVERY: Duration = Duration::from_secs(60);
+
+async fn remove(world: &TestCluster, copy: Location) {
+    let cluster = world.context.proposer.catalog().cluster().cluster;
+    world.backend.delete(&copy.key.backend_key(cluster)).await.unwrap();
+}
+
+/// Steps that are enough for a pass over all shards.
+async fn pass(scrubber: &mut Scrubber, world: &TestCluster) -> Vec<Location> {
+    for _ in 0..20 {
+        scrubber.step(&world.context).await;
+    }
+    world.context.targets.damaged.take().into_iter().collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_copy_is_found_once_a_pass_and_passes_rest() {
+    let (folder, world) = (TempDir::new().unwrap(), TestCluster::new(GcSettings::default()).await);
+    let lost = world.put("lost", b"bytes").await;
+    world.put("kept", b"bytes").await;
+    let mut scrubber = Scrubber::new(EVERY, folder.path());
+    assert!(pass(&mut scrubber, &world).await.is_empty());
+    remove(&world, lost).await;
+    assert!(pass(&mut scrubber, &world).await.is_empty(), "the next pass begins later");
+    world.clock.advance_ms(60_000);
+    assert_eq!(pass(&mut scrubber, &world).await, [lost]);
+    let never = &mut Scrubber::new(Duration::ZERO, folder.path());
+    assert!(pass(never, &world).await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_node_goes_on_where_it_was() {
+    let (folder, world) = (TempDir::new().unwrap(), TestCluster::new(GcSettings::default()).await);
+    let lost = world.put("lost", b"bytes").await;
+    let mut scrubber = Scrubber::new(EVERY, folder.path());
+    pass(&mut scrubber, &world).await;
+    tokio::time::advance(EVERY * 2).await;
+    scrubber.step(&world.context).await;
+    remove(&world, lost).await;
+    let mut restarted = Scrubber::new(EVERY, folder.path());
+    assert!(pass(&mut restarted, &world).await.is_empty(), "the last pass has just ended");
+    std::fs::write(folder.path().join("scrub.json"), "damaged").unwrap();
+    let mut anew = Scrubber::new(EVERY, folder.path());
+    assert_eq!(pass(&mut anew, &world).await, [lost]);
+}

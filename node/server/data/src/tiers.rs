@@ -1,0 +1,281 @@
+//! Tiers: what they hold and cost, and whether objects move between them. A `transfer` asks for moves,
+//! and the `mover` makes them.
+
+pub mod transfer;
+pub mod mover;
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::prices::{Book, books};
+use vaultaire_proto::row::{BackendRow, Tier};
+use vaultaire_proto::{Consistency, Operation};
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::handler::{Effect, reads};
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::{admin, handlers};
+use vaultaire_storage::registry::Registry;
+
+use crate::accesses::objects::InternalBucket;
+use crate::backends::sync::BackendSync;
+use crate::data::limits::MoveLimits;
+use crate::data::parking;
+use crate::pricing::gather;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// The prefix that names a built-in price book.
+const BUILTIN: &str = "builtin/";
+
+/// Ten times as large as the built-in ones.
+const BOOK_BYTES_MAX: usize = 128 << 10;
+
+/// What operators need to price tiers, and to move or restore objects.
+#[derive(Debug)]
+pub struct TiersContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub registry: Arc<Registry>,
+    pub targets: Arc<BackendSelector>,
+    pub backend_sync: Arc<BackendSync>,
+    pub objects: InternalBucket,
+    pub move_limits: Arc<MoveLimits>,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+}
+
+handlers! {
+    context: TiersContext;
+    ListTiersRequest => list, reads;
+    SetTierPriceRequest => set_price, |request| Effect::on(&request.name);
+    SetPriceBookRequest => set_price_book, |_| Effect::on("the price book");
+    GetPriceBookRequest => price_book, reads;
+    PauseTransitionsRequest => pause,
+        |request| Effect::on(if request.paused { "pause" } else { "resume" });
+}
+
+async fn list(
+    ctx: &TiersContext,
+    _: admin::ListTiersRequest,
+) -> Result<admin::ListTiersResponse, Error> {
+    let catalog = ctx.proposer.catalog();
+    let rows = queries::backends(catalog, FRESH).await?;
+    let (text, configured) = queries::tiers(catalog, FRESH).await?;
+    let book = read(&text)?;
+    let held = queries::live_data(catalog, FRESH).await?;
+    let (mut moving_objects, mut moving_bytes) = (0_u64, 0_u64);
+    for shard in ctx.proposer.shards() {
+        let underway = queries::transitions(catalog, FRESH, shard, 0, 0).await?.underway;
+        moving_objects = moving_objects.saturating_add(underway.objects);
+        moving_bytes = moving_bytes.saturating_add(underway.size_bytes);
+    }
+    let status = queries::cluster_status(catalog, FRESH).await?;
+    let tiers = ctx.targets.tiers().into_iter().filter_map(|name| {
+        let of_name = |row: &&BackendRow| row.name == name && !row.state.is_gone();
+        let backends: Vec<&BackendRow> = rows.iter().filter(of_name).collect();
+        let sums = backends.iter().filter_map(|row| held.get(&row.id));
+        let (live_blobs, live_bytes) = sums.fold((0_u64, 0_u64), |all, one| {
+            (all.0.saturating_add(one.0), all.1.saturating_add(one.1))
+        });
+        let tier = configured.iter().find(|tier| tier.name == name);
+        (!backends.is_empty()).then(|| admin::Tier {
+            backends: u32::try_from(backends.len()).unwrap_or(u32::MAX),
+            live_blobs,
+            live_bytes,
+            takes_new_objects: ctx.targets.takes_new_objects(&name),
+            ..to_proto(&name, tier, book.as_ref())
+        })
+    });
+    Ok(admin::ListTiersResponse {
+        tiers: tiers.collect(),
+        moving_objects,
+        moving_bytes,
+        paused_since_ms: status.transitions_paused_at.map(|at| at.0),
+        price_book: book.map_or_else(String::new, |book| book.name),
+    })
+}
+
+/// A tier without what it holds.
+fn to_proto(name: &str, tier: Option<&Tier>, book: Option<&Book>) -> admin::Tier {
+    let price = tier.map_or_else(String::new, |tier| tier.price.clone());
+    let storage = book.and_then(|book| book.tiers.get(book.tier(&price)?));
+    admin::Tier {
+        name: format!("{}{name}", names::TIERS),
+        storage_class: tier.map_or_else(String::new, |tier| tier.storage_class.clone()),
+        storage_nano_usd: storage.and_then(|tier| i64::try_from(tier.storage.0).ok()),
+        price,
+        ..admin::Tier::default()
+    }
+}
+
+/// The cluster's price book, if it has one.
+fn read(text: &str) -> Result<Option<Book>, Error> {
+    match text {
+        "" => Ok(None),
+        text => Book::parse(text).map(Some).map_err(|error| {
+            Error::Unmet(format!(
+                "this release cannot read the cluster's price book: {error}; give another one with `vaultaire tier prices`"
+            ))
+        }),
+    }
+}
+
+async fn set_price(
+    ctx: &TiersContext,
+    request: admin::SetTierPriceRequest,
+) -> Result<admin::SetTierPriceResponse, Error> {
+    let name = names::tier(&ctx.targets, &request.name)?;
+    let catalog = ctx.proposer.catalog();
+    let (text, configured) = queries::tiers(catalog, FRESH).await?;
+    let book = read(&text)?;
+    let tier = priced(ctx, (name, &request.price), book.as_ref(), &configured).await?;
+    put(ctx, &tier).await?;
+    Ok(admin::SetTierPriceResponse { tier: Some(to_proto(&tier.name, Some(&tier), book.as_ref())) })
+}
+
+/// The row of a tier with another price, if it may have that. An empty price is none.
+async fn priced(
+    ctx: &TiersContext,
+    (name, price): (String, &str),
+    book: Option<&Book>,
+    configured: &[Tier],
+) -> Result<Tier, Error> {
+    if !price.is_empty() {
+        let Some(book) = book else {
+            return Err(Error::Unmet(
+                "the cluster has no price book yet: set one with `vaultaire tier prices FILE`"
+                    .to_owned(),
+            ));
+        };
+        if book.tier(price).is_none() {
+            return Err(Error::Usage(format!(
+                "the price book {} has no {price}; it has {}",
+                book.name,
+                tiers_of(book)
+            )));
+        }
+    }
+    if price.is_empty() && ctx.targets.takes_new_objects(&name) {
+        let tiered = gather::tiered_buckets(&ctx.objects).await?;
+        if let Some((bucket, _)) = tiered.values().next() {
+            return Err(Error::Unmet(format!(
+                "{name} receives new objects, and without its price nothing can be planned for \
+                 bucket {}: disable tiering first with `vaultaire tier bucket {} --off`",
+                bucket.name, bucket.name
+            )));
+        }
+    }
+    let former = configured.iter().find(|tier| tier.name == name);
+    let storage_class = former.map_or_else(String::new, |tier| tier.storage_class.clone());
+    Ok(Tier { name, storage_class, price: price.to_owned() })
+}
+
+async fn put(ctx: &TiersContext, tier: &Tier) -> Result<(), Error> {
+    ctx.control
+        .propose(&format!("the price of {}", tier.name), Operation::PutTier(tier.clone()))
+        .await?;
+    Ok(())
+}
+
+fn tiers_of(book: &Book) -> String {
+    book.tiers.iter().map(|tier| tier.name.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+/// Lines such as `tiers/hot=Hot` before the book say what tiers cost by it. Without them a cluster
+/// could not change to a book whose prices have other names.
+async fn set_price_book(
+    ctx: &TiersContext,
+    request: admin::SetPriceBookRequest,
+) -> Result<admin::SetPriceBookResponse, Error> {
+    let (prices, text) = split_prices(&request.text);
+    let text = book_text(text)?;
+    let book = Book::parse(&text).map_err(|error| Error::Usage(error.to_string()))?;
+    let (_, configured) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
+    let mut changed = Vec::new();
+    for (name, price) in prices {
+        changed.push(
+            priced(ctx, (names::tier(&ctx.targets, name)?, price), Some(&book), &configured)
+                .await?,
+        );
+    }
+    // A tier whose backends are gone cannot be given a price, and needs none.
+    let known = ctx.targets.tiers();
+    let kept = configured.iter().filter(|tier| {
+        known.contains(&tier.name) && changed.iter().all(|other| other.name != tier.name)
+    });
+    let lacking = kept.filter(|tier| !tier.price.is_empty() && book.tier(&tier.price).is_none());
+    let lacking: Vec<&Tier> = lacking.collect();
+    if let Some(tier) = lacking.first() {
+        let to_add: Vec<String> =
+            lacking.iter().map(|tier| format!("{}=PRICE", tier.name)).collect();
+        return Err(Error::Unmet(format!(
+            "tier {} costs what {} costs, and {} has only {}: add the new prices to the command, as {}",
+            tier.name,
+            tier.price,
+            book.name,
+            tiers_of(&book),
+            to_add.join(" ")
+        )));
+    }
+    ctx.control.propose("the price book", Operation::PutPriceBook { text }).await?;
+    // Nothing is planned while the tier for new objects has no price, so that one comes last.
+    changed.sort_by_key(|tier| ctx.targets.takes_new_objects(&tier.name));
+    for tier in &changed {
+        put(ctx, tier).await?;
+    }
+    Ok(admin::SetPriceBookResponse { name: book.name })
+}
+
+/// The tiers and prices that a text begins with, and the rest of it. No book begins like that.
+fn split_prices(mut text: &str) -> (Vec<(&str, &str)>, &str) {
+    let mut prices = Vec::new();
+    while let Some((line, rest)) = text.split_once('\n')
+        && let Some(price) = line.split_once('=').filter(|_| line.starts_with(names::TIERS))
+    {
+        prices.push(price);
+        text = rest;
+    }
+    (prices, text)
+}
+
+/// The text of a book that is given, or named.
+pub fn book_text(given: &str) -> Result<String, Error> {
+    let text = match given.strip_prefix(BUILTIN) {
+        None => given,
+        Some(name) => books::text(name).ok_or_else(|| {
+            let known = books::names().collect::<Vec<_>>().join(", ");
+            Error::Usage(format!("there is no built-in price book {name}; there are {known}"))
+        })?,
+    };
+    match text.len() > BOOK_BYTES_MAX {
+        true => Err(Error::Usage(format!("a price book has {BOOK_BYTES_MAX} bytes at most"))),
+        false => Ok(text.to_owned()),
+    }
+}
+
+async fn price_book(
+    ctx: &TiersContext,
+    _: admin::GetPriceBookRequest,
+) -> Result<admin::GetPriceBookResponse, Error> {
+    let (text, _) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
+    Ok(admin::GetPriceBookResponse { text })
+}
+
+/// Once a pause is committed, no further object begins to move. A resume also applies to parked moves.
+async fn pause(
+    ctx: &TiersContext,
+    request: admin::PauseTransitionsRequest,
+) -> Result<admin::PauseTransitionsResponse, Error> {
+    let operation = Operation::PauseTransitions { paused: request.paused };
+    ctx.control.propose("moves between tiers", operation).await?;
+    if !request.paused {
+        parking::resume(&ctx.proposer).await?;
+    }
+
+    let status = queries::cluster_status(ctx.proposer.catalog(), FRESH).await?;
+    Ok(admin::PauseTransitionsResponse { since_ms: status.transitions_paused_at.map(|at| at.0) })
+}

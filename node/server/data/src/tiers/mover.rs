@@ -1,0 +1,251 @@
+//! Moves objects between tiers. The command `SendToTier` only records where an object should go;
+//! the shard's leader then moves its bytes, oldest request first. The rows say what is left to do,
+//! so nothing is lost if the worker restarts or if two of them do the same.
+//!
+//! M1: copy each blob to as many backends of the tier as it needs there (`copying`). M2: one
+//! command gives the blobs their new copies and turns the former ones into garbage, for many parts
+//! at once. So a blob is never in two tiers, and never on fewer backends than it should be. Reads
+//! of the former copies can finish, since garbage stays readable for a while. Small objects
+//! of some buckets take both steps together, in `packs`.
+
+pub mod version_move;
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{FutureExt, StreamExt, stream};
+use tokio::time::Instant;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::BackendRow;
+use vaultaire_proto::{BackendId, Consistency, GroupId};
+use vaultaire_router::custody::Custodian;
+use vaultaire_runtime::metrics::GaugeShare;
+use vaultaire_storage::backoff::Backoff;
+
+use crate::data::DataContext;
+use crate::data::limits::MoveLimits;
+use crate::data::parking::{self, AttemptError};
+use crate::garbage::successors::track_sources;
+use crate::packs::PackTiers;
+use crate::packs::gathering::{Gathering, PlannedPack};
+use crate::tiers::mover::version_move::{MoveOutcome, ObjectMove};
+
+pub const PAUSE: Duration = Duration::from_secs(1);
+
+const PAGE: usize = 256;
+
+/// How long a step lasts at most. The next step notices a pause by an operator.
+const STEP_MAX: Duration = Duration::from_secs(5);
+
+const OBJECTS_IN_FLIGHT: usize = 8;
+
+/// Pause before objects that could not be moved are tried again, doubled each time.
+const REST_MIN: Duration = Duration::from_secs(5);
+const REST_MAX: Duration = Duration::from_secs(300);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, REST_MAX);
+
+/// Moves objects in every shard that this node leads.
+#[derive(Debug)]
+pub struct Mover {
+    limits: Arc<MoveLimits>,
+    /// None: it leaves the originals of owned buckets where they are.
+    custodian: Option<Custodian>,
+    shards: BTreeMap<GroupId, ShardProgress>,
+}
+
+/// The position in a shard's queue of transitions.
+#[derive(Debug)]
+struct ShardProgress {
+    after: u64,
+    /// Why an object before this position could not be moved.
+    blocked: Option<String>,
+    /// When the queue is started over to retry those objects.
+    retry_at: Option<Instant>,
+    retry_pause: Duration,
+    gathering: Gathering,
+    parked: GaugeShare,
+}
+
+impl ShardProgress {
+    fn new(context: &DataContext) -> Self {
+        Self {
+            after: 0,
+            blocked: None,
+            retry_at: None,
+            retry_pause: REST_MIN,
+            gathering: Gathering::default(),
+            parked: context.metrics.parked_moves(),
+        }
+    }
+}
+
+impl Mover {
+    pub fn new(limits: Arc<MoveLimits>) -> Self {
+        Self { limits, custodian: None, shards: BTreeMap::new() }
+    }
+
+    pub fn with_origins(self, custodian: Custodian) -> Self {
+        Self { custodian: Some(custodian), ..self }
+    }
+
+    /// Moves objects of all shards for up to `STEP_MAX`.
+    pub async fn step(&mut self, context: &DataContext) {
+        self.shards.retain(|shard, _| (context.leads)(*shard));
+        for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
+            self.shards.entry(shard).or_insert_with(|| ShardProgress::new(context));
+        }
+        let until = Instant::now() + STEP_MAX;
+        let (limits, custodian) = (&self.limits, self.custodian.as_ref());
+        let steps = self.shards.iter_mut().map(|(shard, progress)| async move {
+            if let Err(error) = progress.advance(context, limits, custodian, *shard, until).await {
+                tracing::warn!(%shard, %error, "moves between tiers could not be processed; will retry");
+            }
+        });
+        join_all(steps).await;
+    }
+}
+
+impl ShardProgress {
+    async fn advance(
+        &mut self,
+        context: &DataContext,
+        limits: &MoveLimits,
+        custodian: Option<&Custodian>,
+        shard: GroupId,
+        until: Instant,
+    ) -> Result<(), Error> {
+        let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+        while Instant::now() < until && (context.leads)(shard) {
+            let status = queries::cluster_status(catalog, stale).await?;
+            let page = queries::transitions(catalog, stale, shard, self.after, PAGE).await?;
+            context.metrics.transitions_left(shard, page.underway.objects);
+
+            // Moves that were resumed do not wait for the rest of a pause.
+            if self.parked.replace(page.underway.parked) > page.underway.parked {
+                self.retry_at = Some(Instant::now());
+            }
+
+            if status.transitions_paused_at.is_some() {
+                return Ok(());
+            }
+            let Some(&(last, _)) = page.rows.last() else {
+                let quiet = self.gathering.take_quiet(limits.pack_quiet);
+                self.send_packs(context, limits, shard, quiet).await;
+                self.end(shard);
+                return Ok(());
+            };
+
+            track_sources(context, shard).await?;
+            let (_, tiers) = queries::tiers(catalog, stale).await?;
+            let archives = tiers.into_iter().filter_map(|tier| {
+                let class = tier.archive_class()?;
+                Some((tier.name, class))
+            });
+            let archives: BTreeMap<String, &str> = archives.collect();
+            let backends = queries::backends(catalog, stale).await?;
+            let ids = |has: &dyn Fn(&BackendRow) -> bool| -> BTreeSet<BackendId> {
+                backends.iter().filter(|row| has(row)).map(|row| row.id).collect()
+            };
+            let emptied = ids(&|row| row.keeps_garbage);
+            let archived = ids(&|row| archives.contains_key(&row.name));
+            let pack_tiers = &PackTiers::read(catalog, &context.targets).await?;
+            let moves = page.rows.into_iter().map(|(transition, row)| {
+                let archive = archives.get(&row.tier).copied();
+                let (emptied, archives) = (&emptied, &archived);
+                ObjectMove {
+                    context,
+                    limits,
+                    custodian,
+                    shard,
+                    transition,
+                    row,
+                    archive,
+                    archives,
+                    emptied,
+                    pack_tiers,
+                }
+                .run()
+                .map(move |outcome| (transition, outcome))
+            });
+            let moves: Vec<_> = moves.collect();
+            let mut outcomes = stream::iter(moves).buffer_unordered(OBJECTS_IN_FLIGHT);
+            let mut packs = self.gathering.take_overdue();
+            let mut failed = Vec::new();
+            while let Some((transition, outcome)) = outcomes.next().await {
+                match outcome {
+                    MoveOutcome::Finished => {}
+                    MoveOutcome::Retry(why) => self.blocked = Some(why),
+                    MoveOutcome::Failed(failure) => failed.push((transition, failure)),
+                    MoveOutcome::Joins(member, to) => {
+                        packs.extend(self.gathering.add(transition, *member, to))
+                    }
+                }
+            }
+
+            let failed: Vec<_> =
+                failed.iter().map(|(number, failure)| (*number, failure)).collect();
+            self.record_failures(context, shard, &failed).await;
+            self.send_packs(context, limits, shard, packs).await;
+            self.after = last;
+        }
+        Ok(())
+    }
+
+    async fn send_packs(
+        &mut self,
+        context: &DataContext,
+        limits: &MoveLimits,
+        shard: GroupId,
+        packs: Vec<PlannedPack>,
+    ) {
+        for pack in packs {
+            let transitions = pack.transitions();
+            if let Err(failure) = pack.send(context, limits, shard).await {
+                // Members that have arrived have no row left to count in.
+                let failed: Vec<_> =
+                    transitions.into_iter().map(|number| (number, &failure)).collect();
+                self.record_failures(context, shard, &failed).await;
+            }
+        }
+    }
+
+    async fn record_failures(
+        &mut self,
+        context: &DataContext,
+        shard: GroupId,
+        failed: &[(u64, &AttemptError)],
+    ) {
+        let Some((_, last)) = failed.last() else { return };
+        self.blocked = Some(last.error.to_string());
+
+        // Returning the error would repeat the page at the next step, without a pause.
+        if let Err(error) = parking::record(&context.proposer, shard, failed).await {
+            tracing::warn!(%shard, %error, "failed moves were not counted");
+        }
+    }
+
+    /// Called at the end of the queue. New transitions are appended there. Those that failed are
+    /// retried from the start of the queue after a pause.
+    fn end(&mut self, shard: GroupId) {
+        if let Some(retry_at) = self.retry_at {
+            if retry_at <= Instant::now() {
+                (self.after, self.blocked, self.retry_at) = (0, None, None);
+            }
+            return;
+        }
+        match self.blocked.take() {
+            None => self.retry_pause = REST_MIN,
+            Some(why) => {
+                tracing::warn!(%shard, why, "some objects cannot move to their tier yet; will retry");
+                self.retry_at = Some(Instant::now() + self.retry_pause);
+                self.retry_pause = BACKOFF.after(self.retry_pause);
+            }
+        }
+    }
+}

@@ -1,0 +1,452 @@
+//! `vaultaire tier move`: objects that an operator sends to a tier. This only commits the request: the
+//! leaders of the shards move the bytes (`mover`), whether or not the caller waits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::sync::mpsc;
+use vaultaire_cluster::catalog::commands::{Proposer, rejected};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::{MoveBlobs, SendToTier, Target, VersionSelector, shard_of};
+use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
+use vaultaire_proto::row::custody::OriginTotals;
+use vaultaire_proto::row::{Bucket, CopyPolicy};
+use vaultaire_proto::{
+    BackendId, Consistency, GroupId, ObjectKey, Operation, Rejection, Response, VersionId,
+};
+use vaultaire_runtime::grpc::handler::Effect;
+use vaultaire_runtime::grpc::method::Answers;
+use vaultaire_runtime::grpc::{names, streams};
+use vaultaire_runtime::{admin, handlers};
+
+use crate::buckets::object_pages::ObjectPages;
+use crate::data::{parking, source_buckets};
+use crate::tiers::TiersContext;
+
+/// How many messages wait for a slow caller.
+const MESSAGES_MAX: usize = 4;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// How many transitions are counted at once, and how many objects are sent at the same time.
+const PAGE: usize = 1000;
+const IN_FLIGHT: usize = 64;
+
+/// Attempts per object. One fails if the object or its bucket changes at the same time.
+const ATTEMPTS_MAX: u32 = 5;
+
+/// How often the objects that have not arrived are counted.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+handlers! {
+    context: TiersContext;
+    SendToTierRequest => stream, |request| {
+        let subject = format!("{}/{} to {}", request.bucket, request.key, request.tier);
+        Effect::on(&subject).unless(request.validate_only)
+    };
+}
+
+/// Checks the request, and sends the objects in a task of its own.
+async fn stream(
+    ctx: &Arc<TiersContext>,
+    request: admin::SendToTierRequest,
+) -> Result<Answers<admin::SendToTierResponse>, Error> {
+    ctx.control.ensure_groups()?;
+    ctx.backend_sync.catch_up(&ctx.proposer).await?;
+    let tier = names::tier(&ctx.targets, &request.tier)?;
+    let bucket = names::find_bucket_with_rows(&ctx.proposer, &request.bucket).await?;
+    let copies = bucket.copies.unwrap_or_default();
+    let fits = ctx.targets.choose_in_tier(&ctx.registry, &tier, &[], copies);
+    fits.map_err(|unfit| Error::Unmet(unfit.to_string()))?;
+    ensure_archive_allowed(&ctx.proposer, &bucket, &tier).await?;
+    let transfer =
+        TierTransfer { ctx: Arc::clone(ctx), bucket, tier, dry_run: request.validate_only };
+    let selection = selection(&request)?;
+    transfer.ensure_supported().await?;
+    if let Selection::One(key, version) = &selection {
+        // A missing object is an error of the call, not of the stream.
+        transfer.version(key, *version).await?;
+    }
+    Ok(streams::start(&ctx.stop, MESSAGES_MAX, move |progress| async move {
+        transfer.run(selection, request.wait, &progress).await
+    }))
+}
+
+fn selection(request: &admin::SendToTierRequest) -> Result<Selection, Error> {
+    let usage = |why: &str| Error::Usage(why.to_owned());
+    if request.is_prefix {
+        return match request.version_id.is_empty() {
+            true => Ok(Selection::Many(request.key.clone())),
+            false => Err(usage("a version id applies to a single object, not to a prefix")),
+        };
+    }
+    let key =
+        ObjectKey::parse(&request.key).map_err(|invalid| Error::Usage(invalid.to_string()))?;
+    let version = match request.version_id.as_str() {
+        "" => None,
+        "null" => Some(VersionSelector::Null),
+        text => {
+            let id = VersionId::parse(text).map_err(|_| usage("invalid version id"))?;
+            Some(VersionSelector::Id(id))
+        }
+    };
+    Ok(Selection::One(key, version))
+}
+
+/// Refuses to send objects to an archive if those of their bucket may not go there.
+pub async fn ensure_archive_allowed(
+    proposer: &Proposer,
+    bucket: &Bucket,
+    tier: &str,
+) -> Result<(), Error> {
+    let catalog = proposer.catalog();
+    let is_archive = archives(proposer).await?.iter().any(|archive| archive == tier);
+    if !is_archive || queries::bucket_extras(catalog, FRESH, bucket.id).await?.archive.is_some() {
+        return Ok(());
+    }
+    Err(Error::Unmet(format!(
+        "{tier} is an archive, whose objects must be restored before they can be read: allow it \
+         for {0} with `vaultaire archive rules {0} --allow`",
+        bucket.name
+    )))
+}
+
+/// The names of all tiers that are archives.
+pub async fn archives(proposer: &Proposer) -> Result<Vec<String>, Error> {
+    let (_, tiers) = queries::tiers(proposer.catalog(), FRESH).await?;
+    let archives = tiers.into_iter().filter(|tier| tier.archive_class().is_some());
+    Ok(archives.map(|tier| tier.name).collect())
+}
+
+/// The object to send, or the prefix of many.
+pub enum Selection {
+    One(ObjectKey, Option<VersionSelector>),
+    Many(String),
+}
+
+/// Sends objects of one bucket to one tier.
+pub struct TierTransfer {
+    pub ctx: Arc<TiersContext>,
+    pub bucket: Bucket,
+    pub tier: String,
+    pub dry_run: bool,
+}
+
+/// What became of one object.
+pub enum SendOutcome {
+    AlreadyThere,
+    /// It moves, as the transition of this number in this shard.
+    Moves(GroupId, u64),
+    WouldMove,
+    /// It was deleted meanwhile.
+    Gone,
+}
+
+type ProgressSender = mpsc::Sender<Result<admin::SendToTierResponse, Error>>;
+
+/// What this request has done so far.
+#[derive(Default)]
+struct Tally {
+    counts: admin::SendToTierResponse,
+    /// The first and the last transition, by shard.
+    ranges: BTreeMap<GroupId, (u64, u64)>,
+}
+
+impl TierTransfer {
+    pub async fn ensure_supported(&self) -> Result<(), Error> {
+        let any = MoveBlobs { transition: 0, blobs: Vec::new(), finished: false };
+        self.ctx.control.ensure_supported(&Operation::MoveBlobs { moved: any, archive: None }).await
+    }
+
+    pub async fn run(
+        self,
+        selection: Selection,
+        wait: bool,
+        progress: &ProgressSender,
+    ) -> Result<(), Error> {
+        let mut tally = Tally::default();
+        let refusals = self.check_origin().await?.refusals;
+        match selection {
+            Selection::One(key, version) => {
+                let version = self.version(&key, version).await?;
+                let size_bytes = version.size_bytes;
+                let sent = self.send(key, version).await?;
+                tally.count(size_bytes, &sent);
+            }
+            Selection::Many(prefix) => self.walk(prefix, &mut tally, progress).await?,
+        }
+        if wait {
+            self.wait(&mut tally, progress).await?;
+            let OriginTotals { refusals: now, refusal, .. } = self.check_origin().await?;
+            if now > refusals {
+                return Err(Error::Unmet(format!(
+                    "{} objects remain in the source bucket, such as {refusal}",
+                    now - refusals
+                )));
+            }
+        }
+        tally.counts.done = true;
+        let _ = progress.send(Ok(tally.counts)).await;
+        Ok(())
+    }
+
+    /// Sends every object whose key has this prefix, a page at a time.
+    async fn walk(
+        &self,
+        prefix: String,
+        tally: &mut Tally,
+        progress: &ProgressSender,
+    ) -> Result<(), Error> {
+        let mut pages = ObjectPages::new(self.bucket.id, prefix);
+        while let Some(objects) = pages.next(self.ctx.proposer.catalog()).await? {
+            let sends = objects.into_iter().map(|object| async move {
+                let size_bytes = object.version.size_bytes;
+                Ok::<_, Error>((size_bytes, self.send(object.key, object.version).await?))
+            });
+            let sends: Vec<_> = sends.collect();
+            let mut sends = stream::iter(sends).buffer_unordered(IN_FLIGHT);
+            while let Some((size_bytes, sent)) = sends.try_next().await? {
+                tally.count(size_bytes, &sent);
+            }
+            if progress.send(Ok(tally.counts)).await.is_err() {
+                return Ok(());
+            }
+        }
+        Ok(())
+    }
+
+    pub async fn version(
+        &self,
+        key: &ObjectKey,
+        version: Option<VersionSelector>,
+    ) -> Result<Version, Error> {
+        find_version(&self.ctx.proposer, &self.bucket, key, version).await
+    }
+
+    fn target(&self, key: &ObjectKey) -> Target {
+        let Bucket { id: bucket, generation: bucket_generation, .. } = self.bucket;
+        Target { bucket, bucket_generation, key: key.clone() }
+    }
+
+    /// Sends one version, unless it is there already.
+    pub async fn send(&self, key: ObjectKey, mut version: Version) -> Result<SendOutcome, Error> {
+        let shards = self.ctx.proposer.catalog().cluster().shards;
+        let shard = shard_of(self.bucket.id, &key, shards);
+        let mut target = self.target(&key);
+        for _ in 0..ATTEMPTS_MAX {
+            if self.is_in_tier(shard, &key, &version).await? {
+                return Ok(SendOutcome::AlreadyThere);
+            }
+            if self.dry_run {
+                return Ok(SendOutcome::WouldMove);
+            }
+            let send = SendToTier {
+                target: target.clone(),
+                version: version.id,
+                tier: self.tier.clone(),
+                after: version.tiered.as_ref().map(|tiered| tiered.transition),
+                risk_nano_usd: None,
+            };
+            match self
+                .ctx
+                .proposer
+                .commit(shard, Operation::SendToTier { send, rule: None })
+                .await?
+            {
+                Response::SentToTier { transition } => {
+                    return Ok(SendOutcome::Moves(shard, transition));
+                }
+                Response::Rejected(Rejection::NoSuchVersion | Rejection::NoSuchBucket) => {
+                    return Ok(SendOutcome::Gone);
+                }
+                Response::Rejected(Rejection::Superseded) => {
+                    let again = self.version(&key, Some(selector(&version))).await;
+                    match again {
+                        Ok(found) if found.id == version.id => version = found,
+                        Ok(_) | Err(Error::Rejected { .. }) => return Ok(SendOutcome::Gone),
+                        Err(error) => return Err(error),
+                    }
+                }
+                Response::Rejected(Rejection::StaleConfig | Rejection::ConfigAhead) => {
+                    let catalog = self.ctx.proposer.catalog();
+                    let row = queries::bucket_by_id(catalog, FRESH, self.bucket.id).await?;
+                    let Some(row) = row else { return Ok(SendOutcome::Gone) };
+                    target.bucket_generation = row.generation;
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                }
+                Response::Rejected(rejection) => return Err(rejected(key.as_str(), rejection)),
+                _ => return Err(Error::UnexpectedAnswer { question: "send to tier" }),
+            }
+        }
+        Err(Error::Unmet(format!("{key} keeps changing; try again later")))
+    }
+
+    /// Whether the version is in the tier already, or on its way there.
+    async fn is_in_tier(
+        &self,
+        shard: GroupId,
+        key: &ObjectKey,
+        version: &Version,
+    ) -> Result<bool, Error> {
+        let copies = self.bucket.copies.unwrap_or_default();
+        let held = backends_of(&version.body);
+        match &version.tiered {
+            Some(tiered) if tiered.tier != self.tier => Ok(false),
+            // The bytes are not there: they are still on their way, or the tier was drained later.
+            Some(tiered) if held.as_ref().is_some_and(|held| !self.holds(held, copies)) => {
+                let catalog = self.ctx.proposer.catalog();
+                let after = tiered.transition.saturating_sub(1);
+                let found = queries::transitions(catalog, FRESH, shard, after, 1).await?;
+                if found.rows.first().is_some_and(|(number, _)| *number == tiered.transition) {
+                    return Ok(true);
+                }
+                // The move may have ended after the version was read.
+                let (bucket, selector) = (self.bucket.id, Some(selector(version)));
+                let now = queries::version(catalog, FRESH, bucket, key.clone(), selector).await?;
+                let held =
+                    now.and_then(VersionEntry::object).and_then(|now| backends_of(&now.body));
+                Ok(held.is_some_and(|held| self.holds(&held, copies)))
+            }
+            Some(_) => Ok(true),
+            None => Ok(held.is_some_and(|held| self.holds(&held, copies))),
+        }
+    }
+
+    /// Whether the tier would keep every blob where it is. The parts of one object may lie on
+    /// different disks of the tier.
+    fn holds(&self, blobs: &[Vec<BackendId>], copies: CopyPolicy) -> bool {
+        let TiersContext { targets, registry, .. } = &*self.ctx;
+        blobs.iter().all(|held| {
+            let chosen = targets.choose_in_tier(registry, &self.tier, held, copies);
+            chosen.is_ok_and(|chosen| held.iter().all(|id| chosen.contains(id)))
+        })
+    }
+
+    /// Waits until no object of this request is on its way any more.
+    async fn wait(&self, tally: &mut Tally, progress: &ProgressSender) -> Result<(), Error> {
+        let catalog = self.ctx.proposer.catalog();
+        loop {
+            let mut left = 0_u64;
+            for (shard, (first, last)) in &tally.ranges {
+                let after = first.saturating_sub(1);
+                let found = queries::transitions(catalog, FRESH, *shard, after, PAGE).await?;
+                let ours = found.rows.iter().filter(|(number, _)| number <= last);
+                ours.clone().try_for_each(|(_, row)| parking::ensure_not_parked(row))?;
+
+                let ours = ours.count();
+                left = left.saturating_add(match ours == PAGE {
+                    true => found.underway.objects,
+                    false => u64::try_from(ours).unwrap_or(u64::MAX),
+                });
+            }
+            tally.counts.left_objects = left;
+            if left == 0 || progress.send(Ok(tally.counts)).await.is_err() {
+                return Ok(());
+            }
+            self.check_origin().await?;
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Fails while the moves of an owned bucket wait for an operator.
+    async fn check_origin(&self) -> Result<OriginTotals, Error> {
+        if self.bucket.rules.adoption.is_none() {
+            return Ok(OriginTotals::default());
+        }
+        match queries::origin_totals(self.ctx.proposer.catalog(), FRESH, self.bucket.id).await? {
+            totals @ OriginTotals { strays: 0, .. } => Ok(totals),
+            OriginTotals { strays, .. } => {
+                Err(Error::Unmet(source_buckets::with_strays(&self.bucket, strays)))
+            }
+        }
+    }
+}
+
+/// The selected version of an object, or the current one.
+pub async fn find_version(
+    proposer: &Proposer,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    version: Option<VersionSelector>,
+) -> Result<Version, Error> {
+    let catalog = proposer.catalog();
+    let found = queries::version(catalog, FRESH, bucket.id, key.clone(), version).await?;
+    let subject = format!("s3://{}/{key}", bucket.name);
+    match found {
+        Some(VersionEntry::Object(version)) => Ok(version),
+        Some(VersionEntry::DeleteMarker(_)) => Err(rejected(&subject, Rejection::MethodNotAllowed)),
+        None => Err(rejected(&subject, Rejection::NoSuchKey)),
+    }
+}
+
+impl Tally {
+    fn count(&mut self, size_bytes: u64, sent: &SendOutcome) {
+        let Self { counts, ranges } = self;
+        match sent {
+            SendOutcome::AlreadyThere => counts.there_objects += 1,
+            SendOutcome::Gone => {}
+            SendOutcome::Moves(..) | SendOutcome::WouldMove => {
+                counts.objects += 1;
+                counts.size_bytes = counts.size_bytes.saturating_add(size_bytes);
+            }
+        }
+        if let SendOutcome::Moves(shard, number) = sent {
+            let range = ranges.entry(*shard).or_insert((*number, *number));
+            *range = (range.0.min(*number), range.1.max(*number));
+        }
+    }
+}
+
+pub fn selector(version: &Version) -> VersionSelector {
+    if version.null { VersionSelector::Null } else { VersionSelector::Id(version.id) }
+}
+
+/// The backends that have each blob of a version, every combination once. `None` if its parts are
+/// in rows of their own.
+fn backends_of(body: &Body) -> Option<Vec<Vec<BackendId>>> {
+    let backends = |blob: &Blob| {
+        let mut held: Vec<_> = blob.copies.iter().map(|copy| copy.backend).collect();
+        held.sort();
+        held
+    };
+    let mut blobs: Vec<_> = match body {
+        Body::Whole(blob) => vec![backends(blob)],
+        Body::Parts(parts) => parts.iter().map(|part| backends(&part.blob)).collect(),
+        Body::Manifest { .. } | Body::Original { .. } => return None,
+    };
+    blobs.sort();
+    blobs.dedup();
+    Some(blobs)
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::id::form::BlobForm;
+    use vaultaire_proto::object::{Location, Part};
+    use vaultaire_proto::{BlobKey, EpochId, NodeId};
+
+    use super::*;
+
+    #[test]
+    fn each_part_has_backends_of_its_own() {
+        let part = |number, backends: [u32; 2]| {
+            let key = BlobKey {
+                generation: 1,
+                shard: GroupId(1),
+                node: NodeId(1),
+                epoch: EpochId(1),
+                seq: 1,
+                form: BlobForm::Single,
+            };
+            let copies = backends.map(|id| Location { backend: BackendId(id), key }).to_vec();
+            let blob = Blob { size_bytes: 1, copies, ..Blob::default() };
+            Part { number, md5: [0; 16], checksum: None, blob }
+        };
+        let parts = vec![part(1, [5, 4]), part(2, [6, 5]), part(3, [4, 5])];
+        let pair = |first, second| vec![BackendId(first), BackendId(second)];
+        assert_eq!(backends_of(&Body::Parts(parts)), Some(vec![pair(4, 5), pair(5, 6)]));
+    }
+}

@@ -1,0 +1,392 @@
+//! Compares the catalog with the bytes on the backends while the node serves. It first checks rows against
+//! bytes (`rows`), then bytes against rows (`orphans`). What it names as damaged, the repair worker looks
+//! after. After the rows were put back to an earlier moment, it can bring together what belongs together
+//! (`reunion`).
+
+mod blocks;
+pub mod compare;
+pub mod orphans;
+mod unindexed;
+mod missing;
+mod duplicates;
+mod reunion;
+pub mod tally;
+pub mod rows;
+pub mod calls;
+pub mod relink;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::Location;
+use vaultaire_proto::row::{BackendRow, BlobOwner};
+use vaultaire_proto::{BackendId, BucketId, Consistency, GroupId, NodeId, Operation, Response};
+use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_router::targets::BackendSelector;
+use vaultaire_runtime::admin::{FindingKind, VerifyPhase, VerifyProgress, VerifySummary};
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::labels::short_backend;
+use vaultaire_storage::envelope::Envelope;
+use vaultaire_storage::registry::Registry;
+
+use crate::backends::BackendsContext;
+use crate::backends::blob_check::UnresponsiveBackends;
+use crate::backends::sync::BackendSync;
+use crate::verify::compare::Comparer;
+use crate::verify::reunion::Reunion;
+use crate::verify::rows::Unchecked;
+
+/// Copies between two progress reports.
+const PROGRESS_EVERY: u64 = 200;
+
+/// A check waits up to five seconds until this node can reach all backends.
+const BACKENDS_CHECKS_MAX: u32 = 20;
+const BACKENDS_PAUSE: Duration = Duration::from_millis(250);
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// Whether to read every byte. Otherwise only presence and size are checked.
+    pub checksums: bool,
+    /// Limits the check to this backend.
+    pub backend: Option<BackendId>,
+    /// Whether to report what no row knows and a sweep will delete, of earlier generations.
+    pub unswept: bool,
+    /// Whether to let sweeps look into epochs of earlier generations that no row knows.
+    pub adopts: bool,
+    /// Whether missing copies get their bytes back that lie elsewhere, where deletions wait for that.
+    pub reunites: bool,
+    /// Whether plain bytes in clouds are read to find out whose they are.
+    pub reads_clouds: bool,
+    /// How many more of those bytes may be read even without `reads_clouds`.
+    pub cloud_read_bytes: u64,
+    /// Whether archives are asked to restore the blobs that cannot be examined there.
+    pub restores_archived: bool,
+    pub adds_block_checksums: bool,
+}
+
+#[derive(Clone, Debug)]
+pub enum Event {
+    Progress(VerifyProgress),
+    Finding(Finding),
+    Summary(VerifySummary),
+}
+
+/// A problem that a check found. Fields that do not apply are empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Finding {
+    pub kind: FindingKind,
+    pub backend: String,
+    pub backend_key: String,
+    pub bucket: String,
+    pub object_key: String,
+    pub version_id: String,
+    /// How many copies this stands for, if it is about those of a whole backend.
+    pub unchecked_copies: u64,
+    /// When bytes were written that no row knows, as far as their backend tells, and how many they are.
+    pub written_ms: u64,
+    pub size_bytes: u64,
+    /// The size of the object or part, according to the label of those bytes.
+    pub content_bytes: Option<u64>,
+    pub detail: String,
+    /// Why a blob without a row could not be examined.
+    pub unexamined_reason: String,
+    pub is_archived: bool,
+    /// Whether that blob is newer than every version of the key that it names.
+    pub is_unrecovered: bool,
+    /// Whether a later examination of that blob may succeed.
+    pub may_get_name: bool,
+    pub envelope: Option<Envelope>,
+}
+
+/// Receives the events. The check ends when the receiver is dropped.
+pub type Events = mpsc::Sender<Result<Event, Error>>;
+
+#[derive(Debug)]
+pub struct Verifier {
+    proposer: Proposer,
+    registry: Arc<Registry>,
+    targets: Arc<BackendSelector>,
+    options: Options,
+    events: Events,
+    unresponsive: Arc<UnresponsiveBackends>,
+    unchecked: BTreeMap<BackendId, Unchecked>,
+    summary: VerifySummary,
+    /// What the summary does not count.
+    progress: VerifyProgress,
+    /// The bucket of the cluster's own log: checked, but not counted, as no client knows of it.
+    log_bucket: Option<BucketId>,
+    /// Whether deletions wait, since the rows were put back to an earlier moment.
+    keeps_unknown: bool,
+    reunion: Option<Reunion>,
+    /// Decrypts the names of unknown bytes. `None`: they stay secret.
+    keys: Option<Arc<KeyRing>>,
+    /// Finds out whether every node can apply what puts a copy back.
+    support: Option<CommandLevelCheck>,
+}
+
+impl Verifier {
+    pub fn new(
+        proposer: Proposer,
+        registry: Arc<Registry>,
+        targets: Arc<BackendSelector>,
+        options: Options,
+        events: Events,
+    ) -> Self {
+        Self {
+            proposer,
+            registry,
+            targets,
+            options,
+            events,
+            unresponsive: Arc::default(),
+            unchecked: BTreeMap::new(),
+            summary: VerifySummary::default(),
+            progress: VerifyProgress::default(),
+            log_bucket: None,
+            keeps_unknown: false,
+            reunion: options.reunites.then(Reunion::default),
+            keys: None,
+            support: None,
+        }
+    }
+
+    /// A check that can also decrypt names, and ask other nodes for their command level.
+    pub fn of_admin(ctx: &VerifyContext, options: Options, events: Events) -> Self {
+        let registry = Arc::clone(&ctx.registry);
+        let targets = Arc::clone(&ctx.targets);
+
+        Self {
+            keys: Some(Arc::clone(&ctx.keys)),
+            support: Some(ctx.control.command_levels.clone()),
+            ..Self::new(ctx.proposer.clone(), registry, targets, options, events)
+        }
+    }
+
+    /// Runs until the summary is sent, or an error makes further checks impossible.
+    pub async fn run(mut self) -> Result<(), Error> {
+        let started = Instant::now();
+        self.await_backends().await?;
+        self.count_totals().await?;
+        let status = queries::cluster_status(self.proposer.catalog(), Consistency::Linearizable);
+        let status = status.await?;
+        self.log_bucket = status.log_bucket;
+        self.keeps_unknown = status.unknown_since.is_some();
+        if let Some(reunion) = &mut self.reunion {
+            let rows =
+                queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
+            reunion
+                .lost_backends
+                .extend(rows.iter().filter(|row| row.state.is_gone()).map(|row| row.id));
+        }
+        let shards: Vec<GroupId> = self.proposer.shards().collect();
+        for shard in &shards {
+            self.check_blobs(*shard).await?;
+        }
+        for shard in &shards {
+            self.check_versions(*shard).await?;
+        }
+        let rows = queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
+        self.report_unchecked(&rows).await?;
+        self.check_backends(&rows).await?;
+        self.reunite().await?;
+        if self.options.unswept {
+            self.report_closed(&rows).await?;
+        }
+        self.summary.counts_block_checksums = true;
+        let took = started.elapsed().as_millis();
+        self.summary.duration_ms = u64::try_from(took).unwrap_or(u64::MAX);
+        self.send(Event::Summary(self.summary)).await
+    }
+
+    /// Reports only the blobs without a row, and the backends that cannot be listed.
+    pub async fn list_unknown(mut self) -> Result<(), Error> {
+        self.await_backends().await?;
+        let status = queries::cluster_status(self.proposer.catalog(), Consistency::Linearizable);
+        self.keeps_unknown = status.await?.unknown_since.is_some();
+        let rows = queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
+        self.check_backends(&rows).await?;
+        self.report_closed(&rows).await
+    }
+
+    /// Lets sweeps find what lies in write epochs that only lost nodes knew.
+    pub async fn adopt_epochs(mut self) -> Result<(), Error> {
+        self.await_backends().await?;
+        for backend in self.registry.all() {
+            self.check_keys(&backend).await?;
+        }
+        let rows = queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
+        self.report_closed(&rows).await?;
+        match self.summary.unreadable {
+            0 => Ok(()),
+            _ => Err(Error::Unmet("some backends could not be listed: try again".to_owned())),
+        }
+    }
+
+    async fn check_backends(&mut self, rows: &[BackendRow]) -> Result<(), Error> {
+        // A backend that has just become lost or removed is still registered, but cannot be read.
+        let is_gone = |id| rows.iter().any(|row| row.id == id && row.state.is_gone());
+        for backend in self.registry.all() {
+            if self.covers(backend.id()) && !is_gone(backend.id()) {
+                self.check_keys(&backend).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports the backends that are not open here, such as a disk that is not mounted: nobody knows
+    /// what they hold.
+    async fn report_closed(&mut self, rows: &[BackendRow]) -> Result<(), Error> {
+        let is_closed = |row: &&BackendRow| {
+            !row.state.is_gone() && self.covers(row.id) && self.registry.get(row.id).is_err()
+        };
+        for row in rows.iter().filter(is_closed).collect::<Vec<_>>() {
+            let (kind, backend) = (FindingKind::Unreadable, short_backend(row, rows));
+            let detail = "its keys could not be listed: it is not open on this node".to_owned();
+            self.report(Finding { kind, backend, detail, ..Finding::default() }).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until this node has registered the new backends of other nodes. If one stays away, the
+    /// check reports that its copies cannot be read.
+    async fn await_backends(&self) -> Result<(), Error> {
+        for _ in 0..BACKENDS_CHECKS_MAX {
+            let rows =
+                queries::backends(self.proposer.catalog(), Consistency::Linearizable).await?;
+            let is_there = |row: &BackendRow| {
+                row.state.is_gone() || !self.covers(row.id) || self.registry.get(row.id).is_ok()
+            };
+            if rows.iter().all(is_there) {
+                return Ok(());
+            }
+            tokio::time::sleep(BACKENDS_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    fn covers(&self, backend: BackendId) -> bool {
+        self.options.backend.is_none_or(|only| only == backend)
+    }
+
+    /// Adds up what the shards count as live, for the progress bar.
+    async fn count_totals(&mut self) -> Result<(), Error> {
+        let held = queries::live_data(self.proposer.catalog(), Consistency::Stale).await?;
+        for (id, (blobs, bytes)) in held {
+            if self.covers(id) {
+                let VerifyProgress { total_objects, total_bytes, .. } = &mut self.progress;
+                *total_objects = total_objects.saturating_add(blobs);
+                *total_bytes = total_bytes.saturating_add(bytes);
+            }
+        }
+        Ok(())
+    }
+
+    /// Commits a command about a copy, if every node can apply it.
+    async fn commit(&self, copy: Location, operation: Operation) -> Result<Response, Error> {
+        if let Some(support) = &self.support {
+            support.ensure(&operation).await?;
+        }
+        Ok(self.proposer.commit(copy.key.shard, operation).await?)
+    }
+
+    async fn send(&self, event: Event) -> Result<(), Error> {
+        let gone = |_| Error::Found("the client of this check has disconnected".to_owned());
+        self.events.send(Ok(event)).await.map_err(gone)
+    }
+
+    async fn progress(&self, phase: VerifyPhase) -> Result<(), Error> {
+        let progress = VerifyProgress {
+            phase: phase.into(),
+            objects: self.summary.objects,
+            blobs: self.summary.blobs,
+            checked_bytes: self.summary.checked_bytes,
+            ..self.progress
+        };
+        self.send(Event::Progress(progress)).await
+    }
+
+    /// Counts a checked copy, and reports progress now and then.
+    async fn count_copy(&mut self) -> Result<(), Error> {
+        self.summary.blobs += 1;
+        match self.summary.blobs % PROGRESS_EVERY {
+            0 => self.progress(VerifyPhase::Catalog).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn report(&mut self, finding: Finding) -> Result<(), Error> {
+        let count = match finding.kind {
+            FindingKind::Orphan => &mut self.summary.orphans,
+            FindingKind::Dangling => &mut self.summary.dangling,
+            FindingKind::ChecksumMismatch => &mut self.summary.checksum_mismatches,
+            FindingKind::SizeMismatch => &mut self.summary.size_mismatches,
+            FindingKind::Unreadable => &mut self.summary.unreadable,
+            FindingKind::Inconsistent | FindingKind::Unspecified => &mut self.summary.inconsistent,
+            FindingKind::Unswept => &mut self.summary.unswept,
+            FindingKind::FoundAgain => &mut self.summary.found_again,
+        };
+        *count += finding.unchecked_copies.max(1);
+        self.send(Event::Finding(finding)).await
+    }
+
+    /// Reports a problem of a blob: where it is stored, and its object as far as a row names it.
+    async fn report_blob(
+        &mut self,
+        kind: FindingKind,
+        location: Location,
+        owner: Option<&BlobOwner>,
+        detail: String,
+    ) -> Result<(), Error> {
+        let catalog = self.proposer.catalog();
+        let backend = match self.registry.get(location.backend) {
+            Ok(backend) => backend.name().to_owned(),
+            Err(_) => location.backend.to_string(),
+        };
+        let (bucket, object_key, version_id) = match owner {
+            Some(BlobOwner::Version { bucket, key, version }) => {
+                (Some(*bucket), key.to_string(), version.to_string())
+            }
+            Some(BlobOwner::Part { bucket, key, upload, number }) => {
+                (Some(*bucket), key.to_string(), format!("part {number} of upload {upload}"))
+            }
+            None => (None, String::new(), String::new()),
+        };
+        let bucket = match bucket {
+            Some(id) => match queries::bucket_by_id(catalog, Consistency::Stale, id).await? {
+                Some(row) => row.name.to_string(),
+                None => id.to_string(),
+            },
+            None => String::new(),
+        };
+        let backend_key = location.key.backend_key(catalog.cluster().cluster).to_string();
+        let blob = Finding { kind, backend, backend_key, detail, ..Finding::default() };
+        self.report(Finding { bucket, object_key, version_id, ..blob }).await
+    }
+}
+
+/// What a check of the stored bytes or of the replicas needs.
+#[derive(Debug)]
+pub struct VerifyContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub registry: Arc<Registry>,
+    pub targets: Arc<BackendSelector>,
+    pub backend_sync: Arc<BackendSync>,
+    /// Decrypts the names in the labels of blobs.
+    pub keys: Arc<KeyRing>,
+    pub comparer: Arc<Comparer>,
+    pub node: NodeId,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+    pub backends: Arc<BackendsContext>,
+}

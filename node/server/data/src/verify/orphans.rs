@@ -1,0 +1,322 @@
+//! Checks bytes against rows: every key under our prefix is known to a row, or belongs to a write
+//! epoch that a sweep will still clean up (I4). Any other key is an orphan, which only costs money.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::id::form::BlobForm;
+use vaultaire_proto::object::archived::RestoreSpeed;
+use vaultaire_proto::object::{Location, VersionEntry};
+use vaultaire_proto::row::{BlobState, Epoch, EpochState};
+use vaultaire_proto::{
+    BackendKey, BlobKey, BucketName, CatalogError, Consistency, EpochId, GroupId, NodeId,
+    ObjectKey, Operation, TimeMs,
+};
+use vaultaire_router::salvage::examination::{Examination, Obstacle};
+use vaultaire_runtime::admin::{FindingKind, VerifyPhase};
+use vaultaire_storage::backend::{Backend, BackendKind, BlobAttributes, RestoreOrder};
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pack::index::PackIndex;
+
+use crate::verify::reunion::Reunion;
+use crate::verify::{Finding, Options, Verifier};
+
+const PAGE: usize = 1000;
+
+/// For how long an archived blob is restored, so that an operator can examine and salvage it.
+pub const RESTORE_DAYS: u32 = 7;
+
+/// Bytes that no row knows.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct UnknownBlob {
+    pub location: Location,
+    pub size_bytes: u64,
+    /// Whether a sweep will look at their epoch again.
+    pub awaits_sweep: bool,
+}
+
+/// The write epoch that a key belongs to: its shard, generation, node and id.
+type EpochKey = (GroupId, (u32, NodeId, EpochId));
+
+impl Verifier {
+    /// Checks every key under our prefix on one backend.
+    pub(super) async fn check_keys(&mut self, backend: &Arc<dyn Backend>) -> Result<(), Error> {
+        let cluster = self.proposer.catalog().cluster().cluster;
+        let prefix = format!("w/{cluster}/");
+        let mut after: Option<BackendKey> = None;
+        loop {
+            self.progress(VerifyPhase::Backends).await?;
+            let page = match backend.list(&prefix, after.as_ref(), PAGE).await {
+                Ok(page) => page,
+                Err(error) => return self.report_unlisted(backend, &error).await,
+            };
+            let Some(last) = page.last() else { break };
+            after = Some(last.key.clone());
+            self.progress.listed_keys += page.len() as u64;
+            let mut by_epoch: BTreeMap<EpochKey, Vec<(BlobKey, u64)>> = BTreeMap::new();
+            for listed in &page {
+                match BlobKey::from_backend_key(&listed.key, cluster) {
+                    Some(blob) if self.has_shard(blob.shard) => {
+                        let epoch = (blob.generation, blob.node, blob.epoch);
+                        let blobs = by_epoch.entry((blob.shard, epoch)).or_default();
+                        blobs.push((blob, listed.size_bytes));
+                    }
+                    Some(_) | None => {
+                        let why =
+                            "no node of this cluster writes such keys: another program wrote it";
+                        let (kind, key) = (FindingKind::Orphan, listed.key.to_string());
+                        self.report_backend(kind, backend, key, why.to_owned()).await?;
+                    }
+                }
+            }
+            for (epoch, blobs) in by_epoch {
+                self.check_epoch(backend, epoch, blobs).await?;
+            }
+        }
+
+        if self.keeps_unknown && self.options.unswept && backend.kind() == BackendKind::Disk {
+            self.check_pack_indexes(backend).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn report_unlisted(
+        &mut self,
+        backend: &Arc<dyn Backend>,
+        error: &StorageError,
+    ) -> Result<(), Error> {
+        let why = format!("its keys could not be listed: {error}");
+        self.report_backend(FindingKind::Unreadable, backend, String::new(), why).await
+    }
+
+    pub(super) fn has_shard(&self, shard: GroupId) -> bool {
+        shard.is_shard() && shard.0 <= self.proposer.catalog().cluster().shards
+    }
+
+    async fn check_epoch(
+        &mut self,
+        backend: &Arc<dyn Backend>,
+        (shard, epoch): EpochKey,
+        blobs: Vec<(BlobKey, u64)>,
+    ) -> Result<(), Error> {
+        let catalog = self.proposer.catalog();
+        let keys = blobs.iter().map(|(blob, _)| *blob).collect();
+        let view = queries::sweep_view(catalog, shard, backend.id(), epoch, keys).await?;
+        let current = catalog.cluster().generation;
+        let (generation, node, id) = epoch;
+        let Options { unswept, adopts, .. } = self.options;
+        // Only nodes that are lost since have heard of it, or only rows that were put back since.
+        let is_forgotten = generation == current && (self.keeps_unknown || adopts);
+        let is_lost = view.epoch.is_none() && (generation < current || is_forgotten);
+        if is_lost && adopts && blobs.iter().any(|(blob, _)| !view.kept.contains(blob)) {
+            self.adopt(shard, Operation::AdoptEpoch { generation, node, epoch: id, is_forgotten })
+                .await?;
+        }
+        let is_open = view.epoch.as_ref().is_some_and(|row| row.state == EpochState::Open);
+        let awaits_sweep = awaits_sweep(view.epoch.as_ref()) || is_lost && (unswept || adopts);
+        for (key, size_bytes) in blobs {
+            let listed = UnknownBlob {
+                location: Location { backend: backend.id(), key },
+                size_bytes,
+                awaits_sweep,
+            };
+            // These are mostly uploads that are under way.
+            let is_new = generation == current && (is_open || !self.keeps_unknown);
+            let is_reported = !awaits_sweep || unswept && !is_new;
+
+            let (blobs, obstacle) = self.unknown_of(listed, &view.kept).await?;
+            if obstacle.is_some() && is_reported {
+                self.report_unknown(listed, Examination { obstacle, ..Default::default() }).await?;
+            }
+
+            for unknown in blobs {
+                if self.reunion.as_mut().is_some_and(|reunion| reunion.finds(&unknown)) {
+                    continue;
+                }
+                if is_reported {
+                    let examined = self.examine(&unknown).await?;
+                    self.report_unless_duplicate(unknown, examined).await?;
+                } else {
+                    self.summary.unswept += 1;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The listed blob if it has no row. A search for objects gets the members of a pack instead, and
+    /// an obstacle if the pack may have more.
+    async fn unknown_of(
+        &self,
+        listed: UnknownBlob,
+        kept: &BTreeSet<BlobKey>,
+    ) -> Result<(Vec<UnknownBlob>, Option<Obstacle>), Error> {
+        let catalog = self.proposer.catalog();
+        let fresh = Consistency::Linearizable;
+        let location = listed.location;
+
+        let whole = Vec::from_iter((!kept.contains(&location.key)).then_some(listed));
+        let seeks_objects = self.options.unswept || self.reunion.is_some();
+        if location.key.form != BlobForm::Pack || !seeks_objects {
+            return Ok((whole, None));
+        }
+        let row = queries::blob_row(catalog, fresh, location).await?;
+        if row.is_some_and(|row| !matches!(row.state, BlobState::Pack(usage) if usage.is_found)) {
+            return Ok((whole, None));
+        }
+
+        let (backend, key) = self.place(location)?;
+        let index = match PackIndex::read(&*backend, &key).await {
+            Ok(index) => index,
+            // Its other members were accepted as lost when deletions began.
+            Err(_) if whole.is_empty() && !self.keeps_unknown => return Ok((whole, None)),
+            Err(error) => return Ok((Vec::new(), Some(error.into()))),
+        };
+
+        let known = queries::pack_members(catalog, fresh, location).await?;
+        let known: BTreeSet<_> = known.into_iter().map(|(member, _)| member).collect();
+        let members = index.entries.iter().map(|entry| UnknownBlob {
+            location: location.with_form(BlobForm::Member(entry.extent)),
+            size_bytes: entry.extent.size_bytes.into(),
+            ..listed
+        });
+
+        let members = members.filter(|member| !known.contains(&member.location)).collect();
+        let corrupt = Obstacle::Undecided("the index of this pack is corrupt, and lacks members");
+        Ok((members, (!index.is_complete).then_some(corrupt)))
+    }
+
+    /// What cannot be adopted yet stays an orphan, which is no reason to keep all deletions waiting.
+    async fn adopt(&self, shard: GroupId, adopt: Operation) -> Result<(), Error> {
+        match self
+            .proposer
+            .commit_accepted("an epoch that is not in the metadata", shard, adopt)
+            .await
+        {
+            Ok(_) | Err(Error::Catalog(CatalogError::Unsupported)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) async fn examine(&self, unknown: &UnknownBlob) -> Result<Examination, Error> {
+        let (backend, key) = self.place(unknown.location)?;
+        let keys = self.keys.as_deref();
+        Ok(Box::pin(Examination::of(&*backend, &key, unknown.size_bytes, keys)).await)
+    }
+
+    /// Reports a blob without a row, as unreferenced or as unexamined.
+    pub(super) async fn report_unknown(
+        &mut self,
+        unknown: UnknownBlob,
+        examined: Examination,
+    ) -> Result<(), Error> {
+        let UnknownBlob { location, size_bytes, awaits_sweep } = unknown;
+        let Examination { attributes, written, mut obstacle, .. } = examined;
+        let (backend, key) = self.place(location)?;
+
+        // While deletions wait, nothing explains why a listed blob would be gone.
+        let is_gone =
+            matches!(&obstacle, Some(Obstacle::Unreadable(error)) if error.is_not_found());
+        if is_gone && !self.keeps_unknown {
+            return Ok(());
+        }
+        if self.reunion.as_ref().is_some_and(Reunion::has_overflowed) {
+            obstacle.get_or_insert(Obstacle::Undecided("too many copies are missing for one run"));
+        }
+        if attributes.key.is_empty() {
+            obstacle.get_or_insert(Obstacle::Nameless);
+        }
+
+        let is_archived = matches!(obstacle, Some(Obstacle::Archived));
+        if is_archived && self.options.restores_archived {
+            let until = self.proposer.clock().now();
+            let order = RestoreOrder { speed: RestoreSpeed::Standard, days: RESTORE_DAYS, until };
+            backend.restore(&key, order).await?;
+        }
+
+        let is_reconciling = self.keeps_unknown && self.reunion.is_some();
+        let is_unrecovered = is_reconciling
+            && obstacle.is_none()
+            && self.is_newest(&attributes, written.unwrap_or_default()).await?;
+
+        let end = match &obstacle {
+            Some(obstacle) => format!("the blob is unexamined: {obstacle}"),
+            None if is_unrecovered => "the object is NOT SALVAGED".to_owned(),
+            None if self.keeps_unknown => "they are kept until they are discarded".to_owned(),
+            None if awaits_sweep => "garbage collection will delete them".to_owned(),
+            None => "no further garbage collection is scheduled for them".to_owned(),
+        };
+        self.report(Finding {
+            kind: if awaits_sweep { FindingKind::Unswept } else { FindingKind::Orphan },
+            backend: backend.name().to_owned(),
+            backend_key: key.to_string(),
+            bucket: attributes.bucket,
+            object_key: attributes.key,
+            version_id: attributes.version,
+            unchecked_copies: 0,
+            written_ms: written.map_or(0, |written| written.0),
+            size_bytes,
+            detail: format!("{size_bytes} unreferenced bytes, and {end}"),
+            may_get_name: !matches!(
+                obstacle,
+                None | Some(Obstacle::Nameless | Obstacle::CustomerKey)
+            ),
+            unexamined_reason: obstacle.map(|obstacle| obstacle.to_string()).unwrap_or_default(),
+            is_archived,
+            is_unrecovered,
+            content_bytes: attributes.size_bytes,
+            envelope: attributes.envelope,
+        })
+        .await
+    }
+
+    /// Whether the key in a label has no version or delete marker from this time or later.
+    async fn is_newest(&self, label: &BlobAttributes, written: TimeMs) -> Result<bool, Error> {
+        let catalog = self.proposer.catalog();
+        let (Ok(name), Ok(key)) = (BucketName::parse(&label.bucket), ObjectKey::parse(&label.key))
+        else {
+            return Ok(false);
+        };
+        let Some(bucket) = queries::bucket(catalog, Consistency::Stale, name).await? else {
+            return Ok(true);
+        };
+
+        let fresh = Consistency::Linearizable;
+        let modified =
+            match queries::version_without_parts(catalog, fresh, bucket.id, key, None).await? {
+                Some(VersionEntry::Object(version)) => version.modified,
+                Some(VersionEntry::DeleteMarker(marker)) => marker.modified,
+                None => return Ok(true),
+            };
+        Ok(modified < written)
+    }
+
+    pub(super) fn place(
+        &self,
+        location: Location,
+    ) -> Result<(Arc<dyn Backend>, BackendKey), Error> {
+        let cluster = self.proposer.catalog().cluster().cluster;
+        Ok((self.registry.get(location.backend)?, location.key.backend_key(cluster)))
+    }
+
+    async fn report_backend(
+        &mut self,
+        kind: FindingKind,
+        backend: &Arc<dyn Backend>,
+        backend_key: String,
+        detail: String,
+    ) -> Result<(), Error> {
+        let backend = backend.name().to_owned();
+        self.report(Finding { kind, backend, backend_key, detail, ..Finding::default() }).await
+    }
+}
+
+/// Whether a sweep will still delete what nothing refers to in this epoch.
+fn awaits_sweep(epoch: Option<&Epoch>) -> bool {
+    match epoch.map(|row| &row.state) {
+        Some(EpochState::Open | EpochState::Closed { .. }) => true,
+        Some(EpochState::Swept) | None => false,
+    }
+}

@@ -1,0 +1,338 @@
+//! Relinks blobs that moved after the moment to which the catalog was restored: their rows name
+//! copies that are gone, and the new copies have no rows.
+//!
+//! Each blob without a row ends as referenced, unreferenced or unexamined. It is unreferenced only if
+//! it was shown to be none of the missing copies. `missing.rs` says what counts as evidence.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::TryStreamExt;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::PutCopy;
+use vaultaire_proto::object::{Blob, Location};
+use vaultaire_proto::planted::{self, PlantedFault};
+use vaultaire_proto::row::BlobState;
+use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Response};
+use vaultaire_router::salvage::examination::{Examination, Obstacle};
+use vaultaire_runtime::admin::FindingKind;
+use vaultaire_storage::backend::ByteStream;
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::pipeline::checksum::{Algorithms, Digests, Sums};
+use vaultaire_storage::pipeline::expand::expanded;
+
+use crate::verify::missing::{Loss, MissingCopy};
+use crate::verify::orphans::UnknownBlob;
+use crate::verify::{Verifier, relink};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// The missing copies that are remembered. The next run finds the places of the others.
+const MISSING_MAX: usize = 1_000_000;
+
+/// What the read of a small blob counts against `Options::cloud_read_bytes`.
+const READ_BYTES_MIN: u64 = 4096;
+
+const UNREAD: Obstacle =
+    Obstacle::Undecided("it may be a missing copy, and only --read-clouds can tell");
+const UNPROVED: Obstacle =
+    Obstacle::Undecided("it resembles a missing copy, but its bytes do not prove that");
+const REFUSED: Obstacle = Obstacle::Undecided(
+    "it is a missing copy, but can be relinked only after a recovery and on an active backend",
+);
+
+/// What two copies of a blob have in common, and a list of a backend tells: the shard and the size.
+type Likeness = (GroupId, u64);
+
+/// The copies that are missing, and the bytes that may be theirs.
+#[derive(Debug, Default)]
+pub(super) struct Reunion {
+    pub lost_backends: BTreeSet<BackendId>,
+    pub possible_duplicates: Vec<(UnknownBlob, Examination)>,
+    missing: BTreeMap<Likeness, Vec<(Location, Loss)>>,
+    missing_count: usize,
+    unknown: BTreeMap<Likeness, Vec<UnknownBlob>>,
+}
+
+impl Reunion {
+    /// Remembers a missing copy. Returns false if there are too many.
+    pub fn misses(&mut self, copy: Location, size_bytes: u64, loss: Loss) -> bool {
+        self.missing_count += 1;
+        if !self.has_overflowed() {
+            self.missing.entry((copy.key.shard, size_bytes)).or_default().push((copy, loss));
+        }
+        !self.has_overflowed()
+    }
+
+    /// Whether any blob may be a missing copy that is not remembered.
+    pub fn has_overflowed(&self) -> bool {
+        self.missing_count > MISSING_MAX
+    }
+
+    /// Remembers unknown bytes that may be one of the missing copies. Returns false if they are not.
+    pub fn finds(&mut self, unknown: &UnknownBlob) -> bool {
+        let likeness = (unknown.location.key.shard, unknown.size_bytes);
+        let is_like = self.missing.contains_key(&likeness);
+        if is_like {
+            self.unknown.entry(likeness).or_default().push(*unknown);
+        }
+        is_like
+    }
+}
+
+/// The missing copies of one likeness.
+#[derive(Default)]
+struct Wanted {
+    copies: Vec<MissingCopy>,
+    /// The former copies of blobs that were found in another tier. Their moves had released them.
+    moved_away: BTreeSet<Location>,
+    /// How many candidates claim to be each blob.
+    claims: BTreeMap<Claim, usize>,
+}
+
+/// The version or part, the checksum and the random bytes that a blob says it has.
+type Claim = (String, Option<u64>, Option<[u8; 32]>);
+
+fn claim(found: &Examination) -> Claim {
+    let salt = found.header.as_ref().map(|header| header.salt);
+    (found.attributes.version.clone(), found.crc64nvme(), salt)
+}
+
+enum Verdict {
+    Referenced,
+    Unreferenced,
+    Unexamined(Obstacle),
+}
+
+impl Verifier {
+    /// Relinks the blobs that can be proved, and reports the rest as missing and unknown.
+    pub(super) async fn reunite(&mut self) -> Result<(), Error> {
+        let Some(reunion) = &mut self.reunion else { return Ok(()) };
+        let missing = std::mem::take(&mut reunion.missing);
+        let mut unknown = std::mem::take(&mut reunion.unknown);
+
+        for (likeness, copies) in missing {
+            if let Some(candidates) = unknown.remove(&likeness) {
+                self.match_candidates(&copies, candidates).await?;
+            }
+
+            // The other losses were reported when they were found.
+            for (copy, _) in copies.iter().filter(|(_, loss)| *loss == Loss::Absent) {
+                let detail = format!("{} bytes expected, nothing found", likeness.1);
+                self.report_if_live(FindingKind::Dangling, *copy, detail).await?;
+            }
+        }
+        self.check_duplicates().await
+    }
+
+    /// Puts each blob in the place of one of these copies, if its bytes prove that it is the same.
+    pub(super) async fn relink_or_report(
+        &mut self,
+        blobs: Vec<(UnknownBlob, Examination)>,
+        copies: Vec<MissingCopy>,
+    ) -> Result<(), Error> {
+        let mut wanted = Wanted { copies, ..Wanted::default() };
+        for (unknown, mut examined) in blobs {
+            match self.find_owner(&unknown, &examined, &mut wanted).await? {
+                Verdict::Referenced => continue,
+                Verdict::Unreferenced => {}
+                Verdict::Unexamined(obstacle) => examined.obstacle = Some(obstacle),
+            }
+            self.report_unknown(unknown, examined).await?;
+        }
+        Ok(())
+    }
+
+    async fn match_candidates(
+        &mut self,
+        copies: &[(Location, Loss)],
+        candidates: Vec<UnknownBlob>,
+    ) -> Result<(), Error> {
+        let mut wanted = Wanted::default();
+        for (copy, loss) in copies {
+            wanted
+                .copies
+                .extend(MissingCopy::describe(self.proposer.catalog(), *copy, *loss).await?);
+        }
+
+        let mut examinations = Vec::new();
+        for candidate in candidates {
+            let examined = self.examine(&candidate).await?;
+            *wanted.claims.entry(claim(&examined)).or_default() += 1;
+            examinations.push((candidate, examined));
+        }
+
+        for (candidate, mut examined) in examinations {
+            match self.find_owner(&candidate, &examined, &mut wanted).await? {
+                Verdict::Referenced => continue,
+                Verdict::Unreferenced => {}
+                Verdict::Unexamined(obstacle) => {
+                    examined.obstacle.get_or_insert(obstacle);
+                }
+            }
+            self.report_unless_duplicate(candidate, examined).await?;
+        }
+
+        // Otherwise repair would copy the blob back into the tier that it has left.
+        for MissingCopy { copy, loss, .. } in wanted.copies {
+            if loss != Loss::Doubtful && wanted.moved_away.contains(&copy) {
+                self.commit(copy, Operation::DropCopy { copy }).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn find_owner(
+        &mut self,
+        unknown: &UnknownBlob,
+        examined: &Examination,
+        wanted: &mut Wanted,
+    ) -> Result<Verdict, Error> {
+        if planted::is(PlantedFault::MovedNotFound) {
+            return Ok(Verdict::Unreferenced);
+        }
+
+        let owners = match self.prove(unknown, examined, wanted).await {
+            Ok(owners) => owners,
+            Err(obstacle) => return Ok(Verdict::Unexamined(obstacle)),
+        };
+
+        let mut verdict = Verdict::Unreferenced;
+        for owner in owners {
+            match self.relink(unknown, wanted, owner).await? {
+                Verdict::Referenced => return Ok(Verdict::Referenced),
+                Verdict::Unreferenced => {}
+                unexamined @ Verdict::Unexamined(_) => verdict = unexamined,
+            }
+        }
+        Ok(verdict)
+    }
+
+    /// The positions of the missing copies that have these bytes. Reads them only if it must.
+    async fn prove(
+        &mut self,
+        unknown: &UnknownBlob,
+        examined: &Examination,
+        Wanted { copies: wanted, claims, .. }: &Wanted,
+    ) -> Result<Vec<usize>, Obstacle> {
+        let select = |accepts: &dyn Fn(&MissingCopy) -> bool| -> Vec<usize> {
+            (0..wanted.len()).filter(|at| accepts(&wanted[*at])).collect()
+        };
+        let is_labelled = |missing: &MissingCopy| missing.is(examined) == Some(true);
+
+        // Where there is a choice, a corrupt copy must not displace an intact one.
+        let is_only = claims.get(&claim(examined)) == Some(&1);
+
+        // A blob has one copy on a backend, so there the candidate can replace only the doubtful one.
+        let meets_doubtful = wanted.iter().any(|one| {
+            one.loss == Loss::Doubtful
+                && one.copy.backend == unknown.location.backend
+                && is_labelled(one)
+        });
+
+        let trusts_label = is_only && !meets_doubtful;
+        let labelled =
+            select(&|one| trusts_label && is_labelled(one) && one.loss != Loss::Doubtful);
+        if !labelled.is_empty() || wanted.iter().all(|missing| missing.is(examined) == Some(false))
+        {
+            return Ok(labelled);
+        }
+        if matches!(examined.obstacle, Some(Obstacle::Archived)) {
+            return Err(Obstacle::Archived);
+        }
+
+        let backend = self.registry.get(unknown.location.backend)?;
+        if !backend.kind().is_of_node() && !self.options.reads_clouds {
+            // An empty blob costs a request too.
+            let left =
+                self.options.cloud_read_bytes.checked_sub(unknown.size_bytes.max(READ_BYTES_MIN));
+            let Some(left) = left else {
+                self.summary.unread_bytes += unknown.size_bytes;
+                return Err(UNREAD);
+            };
+            self.options.cloud_read_bytes = left;
+        }
+
+        let key = unknown.location.key.backend_key(self.proposer.catalog().cluster().cluster);
+        let stored = sums_of(backend.get(&key, None).await?.stream).await?;
+        let is_alike = |missing: &MissingCopy| {
+            Some(missing.blob.crc64nvme) == stored.crc64nvme && missing.is(examined) != Some(false)
+        };
+
+        let mut content = stored;
+        if wanted.iter().any(|missing| is_alike(missing) && missing.blob.compression.is_some()) {
+            let bytes = backend.get(&key, None).await?.stream;
+            content = sums_of(expanded(bytes, key.to_string()).await?).await?;
+        }
+
+        let has_md5 = |missing: &MissingCopy| [stored.md5, content.md5].contains(&missing.md5);
+        let proved =
+            select(&|missing| is_alike(missing) && (is_labelled(missing) || has_md5(missing)));
+        let resembles = |missing: &MissingCopy| is_alike(missing) || is_labelled(missing);
+        if proved.is_empty() && wanted.iter().any(resembles) {
+            return Err(UNPROVED);
+        }
+        Ok(proved)
+    }
+
+    /// Puts proved bytes in the place of the missing copy at this position.
+    async fn relink(
+        &mut self,
+        unknown: &UnknownBlob,
+        wanted: &mut Wanted,
+        at: usize,
+    ) -> Result<Verdict, Error> {
+        let catalog = self.proposer.catalog();
+        let missing = wanted.copies[at].copy;
+        let Some(blob) = queries::blob_of(catalog, FRESH, missing.key.shard, missing).await? else {
+            return Ok(Verdict::Unreferenced);
+        };
+
+        // A blob has one copy on a backend. If that one is missing too, it has its own turn.
+        let is_there = |copy: &Location| copy.backend == unknown.location.backend;
+        if blob.copies.iter().any(|copy| *copy != missing && is_there(copy)) {
+            return Ok(Verdict::Unreferenced);
+        }
+
+        // Unless deletions wait, a sweep may be deleting the bytes.
+        if queries::cluster_status(catalog, FRESH).await?.unknown_since.is_none() {
+            return Ok(Verdict::Unexamined(REFUSED));
+        }
+
+        let found = Blob { copies: vec![unknown.location], ..blob.clone() };
+        let put = PutCopy { blob: found, beside: missing, replaces: true };
+        let command = relink::command(catalog, put).await?;
+        let has_moved = matches!(command, Operation::RelinkCopy(_));
+        if self.commit(missing, command).await? != Response::Done {
+            return Ok(Verdict::Unexamined(REFUSED));
+        }
+
+        wanted.copies.swap_remove(at);
+        if has_moved {
+            wanted.moved_away.extend(blob.copies);
+        }
+        let detail = format!("{} bytes were found here again", unknown.size_bytes);
+        self.report_if_live(FindingKind::FoundAgain, unknown.location, detail).await?;
+        Ok(Verdict::Referenced)
+    }
+
+    async fn report_if_live(
+        &mut self,
+        kind: FindingKind,
+        copy: Location,
+        detail: String,
+    ) -> Result<(), Error> {
+        let row = queries::blob_row(self.proposer.catalog(), FRESH, copy).await?;
+        let Some(BlobState::Live(owner)) = row.map(|row| row.state) else { return Ok(()) };
+        self.report_blob(kind, copy, Some(&owner), detail).await
+    }
+}
+
+async fn sums_of(mut bytes: ByteStream) -> Result<Sums, StorageError> {
+    let mut digests =
+        Digests::new(Algorithms { md5: true, crc64nvme: true, ..Algorithms::default() });
+    while let Some(chunk) = bytes.try_next().await? {
+        digests.update(&chunk);
+    }
+    Ok(digests.finish())
+}

@@ -1,0 +1,348 @@
+//! Checks rows against bytes: every live blob is on its backend as its row says, and every version
+//! refers to live blobs. Rows are read again before a problem is reported, as they may have
+//! changed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::{StreamExt, stream};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::{ScanPosition, queries};
+use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::{Blob, Body, Location, Version, VersionEntry};
+use vaultaire_proto::row::{BackendRow, BlobOwner, BlobRow, BlobState};
+use vaultaire_proto::{Consistency, GroupId};
+use vaultaire_runtime::admin::{FindingKind, VerifyPhase};
+use vaultaire_runtime::grpc::labels::short_backend;
+use vaultaire_storage::pack::TableEntry;
+
+use crate::backends::blob_check::{CopyStatus, RecordedBlob, check_copy, check_pack};
+use crate::region_clients;
+use crate::region_clients::holders::SharedBlob;
+use crate::repair::suspects::note_condition;
+use crate::verify::missing::Loss;
+use crate::verify::{Finding, Verifier};
+
+const COPIES_IN_FLIGHT: usize = 16;
+
+/// The copies of one backend for which no request was sent, and the last reason.
+#[derive(Debug, Default)]
+pub(super) struct Unchecked {
+    pub copies: u64,
+    pub why: String,
+}
+
+/// A copy of a live blob.
+struct LiveBlob {
+    location: Location,
+    recorded: RecordedBlob,
+    owner: BlobOwner,
+}
+
+fn live_blob(location: Location, row: BlobRow) -> Option<LiveBlob> {
+    let recorded = RecordedBlob { size_bytes: row.size_bytes, crc64nvme: row.crc64nvme };
+    match row.state {
+        BlobState::Live(owner) => Some(LiveBlob { location, recorded, owner }),
+        BlobState::Pack(_) | BlobState::Garbage { .. } | BlobState::Spent => None,
+    }
+}
+
+impl Verifier {
+    /// Checks the bytes of every live blob of a shard.
+    pub(super) async fn check_blobs(&mut self, shard: GroupId) -> Result<(), Error> {
+        let (mut after, mut packs) = (None::<Location>, BTreeMap::new());
+        loop {
+            let catalog = self.proposer.catalog();
+            let fresh = Consistency::Linearizable;
+            let mut page = queries::blobs(catalog, fresh, shard, after, queries::PAGE).await?;
+            let Some((last, _)) = page.last() else { return Ok(()) };
+            packs.retain(|pack, _| Some(*pack) == after.map(Location::stored));
+            after = Some(*last);
+            page.retain(|(location, _)| self.covers(location.backend));
+            packs.extend(self.intact_packs(&page).await);
+            let mut blobs = Vec::new();
+            for blob in page.into_iter().filter_map(|(location, row)| live_blob(location, row)) {
+                match packs.get(&blob.location.stored()) {
+                    Some(read_bytes) => {
+                        let checked_bytes = blob.recorded.size_bytes.min(*read_bytes);
+                        self.count_copy().await?;
+                        self.report_copy(&blob, CopyStatus::Intact { checked_bytes }).await?;
+                    }
+                    None => blobs.push(blob),
+                }
+            }
+            self.check_page(blobs).await?;
+        }
+    }
+
+    /// The packs of a page whose members need no requests of their own, with the bytes that were read of each.
+    async fn intact_packs(&self, page: &[(Location, BlobRow)]) -> Vec<(Location, u64)> {
+        let catalog = self.proposer.catalog();
+        let cluster = catalog.cluster().cluster;
+        let (backends, checksums) =
+            ((&*self.registry, &*self.unresponsive), self.options.checksums);
+        let packs = page
+            .iter()
+            .filter(|(_, row)| matches!(row.state, BlobState::Pack(usage) if !usage.is_found));
+        let checks = packs.map(|(pack, row)| async move {
+            let recorded = RecordedBlob { size_bytes: row.size_bytes, crc64nvme: row.crc64nvme };
+            let key = pack.key.backend_key(cluster);
+            if !checksums {
+                let status = check_copy(backends, pack.backend, &key, recorded, false).await;
+                return matches!(status, CopyStatus::Intact { .. }).then_some((*pack, 0));
+            }
+
+            let rows =
+                queries::pack_members(catalog, Consistency::Linearizable, *pack).await.ok()?;
+            let entry = |(member, row): &(Location, BlobRow)| {
+                Some(TableEntry { extent: member.in_pack()?.1, crc64nvme: row.crc64nvme })
+            };
+            let members: Vec<_> = rows.iter().filter_map(entry).collect();
+
+            let read_bytes = check_pack(backends, pack.backend, &key, recorded, &members).await?;
+            Some((*pack, read_bytes))
+        });
+        let checks = stream::iter(checks.collect::<Vec<_>>()).buffer_unordered(COPIES_IN_FLIGHT);
+        checks.filter_map(std::future::ready).collect().await
+    }
+
+    async fn check_page(&mut self, blobs: Vec<LiveBlob>) -> Result<(), Error> {
+        let cluster = self.proposer.catalog().cluster().cluster;
+        let (registry, unresponsive) = (self.registry.clone(), Arc::clone(&self.unresponsive));
+        let checksums = self.options.checksums;
+        let mut compared = stream::iter(blobs)
+            .map(|blob| {
+                let (registry, unresponsive) = (registry.clone(), Arc::clone(&unresponsive));
+                async move {
+                    let key = blob.location.key.backend_key(cluster);
+                    let backend = blob.location.backend;
+                    let backends = (&*registry, &*unresponsive);
+                    let found = check_copy(backends, backend, &key, blob.recorded, checksums).await;
+                    (blob, found)
+                }
+            })
+            .buffer_unordered(COPIES_IN_FLIGHT);
+        while let Some((blob, found)) = compared.next().await {
+            self.count_copy().await?;
+            self.report_copy(&blob, found).await?;
+        }
+        Ok(())
+    }
+
+    async fn report_copy(&mut self, blob: &LiveBlob, found: CopyStatus) -> Result<(), Error> {
+        let size_bytes = blob.recorded.size_bytes;
+        let mut is_remembered = false;
+        if let Some(reunion) = &mut self.reunion
+            && let Some(loss) =
+                Loss::of(&found, reunion.lost_backends.contains(&blob.location.backend))
+        {
+            is_remembered = reunion.misses(blob.location, size_bytes, loss);
+        }
+
+        let (kind, detail) = match found {
+            CopyStatus::Intact { checked_bytes } => {
+                let is_unread = self.options.checksums && checked_bytes < size_bytes;
+                self.summary.unread_archived_blobs += u64::from(is_unread);
+                self.summary.checked_bytes =
+                    self.summary.checked_bytes.saturating_add(checked_bytes);
+                return Ok(());
+            }
+            CopyStatus::Missing => {
+                (FindingKind::Dangling, format!("{size_bytes} bytes expected, nothing found"))
+            }
+            CopyStatus::WrongSize { found } => {
+                (FindingKind::SizeMismatch, format!("{size_bytes} bytes expected, {found} found"))
+            }
+            CopyStatus::WrongChecksum { why } => (FindingKind::ChecksumMismatch, why),
+            CopyStatus::Unreadable { why } | CopyStatus::NoAnswer { why } => {
+                (FindingKind::Unreadable, why)
+            }
+            CopyStatus::NotAsked { why } => {
+                let unchecked = self.unchecked.entry(blob.location.backend).or_default();
+                *unchecked = Unchecked { copies: unchecked.copies + 1, why };
+                return Ok(());
+            }
+        };
+        // The blob may have been deleted and collected since the page was read.
+        let catalog = self.proposer.catalog();
+        let now = queries::blob_row(catalog, Consistency::Linearizable, blob.location).await?;
+        if !now.is_some_and(|row| matches!(row.state, BlobState::Live(_))) {
+            return Ok(());
+        }
+        if kind != FindingKind::Unreadable {
+            // Collection must keep the sources of the blob before an operator sees the finding.
+            note_condition(&self.proposer, blob.location, true).await?;
+            self.targets.damaged.request_repair(blob.location);
+        }
+        if kind == FindingKind::Dangling && is_remembered {
+            return Ok(());
+        }
+        let shared = SharedBlob::of(catalog, blob.location, &blob.owner).await?;
+        let detail = match shared.and_then(|shared| shared.prospect()) {
+            Some(prospect) if kind != FindingKind::Unreadable => format!("{detail}; {prospect}"),
+            Some(_) | None => detail,
+        };
+        self.report_blob(kind, blob.location, Some(&blob.owner), detail).await
+    }
+
+    /// Reports once each backend whose copies were not checked: there may be millions of them. Some
+    /// may be gone since, as when a disk is taken away during the check.
+    pub(super) async fn report_unchecked(&mut self, rows: &[BackendRow]) -> Result<(), Error> {
+        if self.unchecked.is_empty() {
+            return Ok(());
+        }
+        let fresh = Consistency::Linearizable;
+        let live = queries::live_data(self.proposer.catalog(), fresh).await?;
+        let advice = match region_clients::takes_part(self.proposer.catalog()).await? {
+            true => "; `vaultaire backend losses` shows which can be recovered from other regions",
+            false => "",
+        };
+        for (id, Unchecked { copies, why }) in std::mem::take(&mut self.unchecked) {
+            let copies = copies.min(live.get(&id).map_or(0, |(blobs, _)| *blobs));
+            if copies == 0 {
+                continue;
+            }
+            let row = rows.iter().find(|row| row.id == id);
+            self.report(Finding {
+                kind: FindingKind::Unreadable,
+                backend: row.map_or_else(|| id.to_string(), |row| short_backend(row, rows)),
+                unchecked_copies: copies,
+                detail: format!("{copies} copies were not checked: {why}{advice}"),
+                ..Finding::default()
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Checks every version of a shard against the rows of its blobs.
+    pub(super) async fn check_versions(&mut self, shard: GroupId) -> Result<(), Error> {
+        let mut after: Option<ScanPosition> = None;
+        loop {
+            let catalog = self.proposer.catalog();
+            let fresh = Consistency::Linearizable;
+            let page = queries::versions(catalog, fresh, shard, after, queries::PAGE).await?;
+            let Some((last, _)) = page.last() else { return Ok(()) };
+            after = Some(last.clone());
+            self.progress(VerifyPhase::Versions).await?;
+            for (position, entry) in page {
+                let VersionEntry::Object(version) = entry else { continue };
+                let is_of_clients = self.log_bucket != Some(position.bucket);
+                let is_first_row = self.is_first_row(&position, &version).await?;
+                if is_first_row {
+                    let copies = blobs_of(&version).into_iter().flat_map(|blob| &blob.copies);
+                    let covered = copies.filter(|copy| self.covers(copy.backend)).count();
+                    self.progress.named_copies += covered as u64;
+                    self.summary.objects += u64::from(is_of_clients);
+                }
+
+                let version = match version.body {
+                    Body::Whole(_) | Body::Parts(_) => Some(version),
+                    Body::Original { .. } => None,
+                    Body::Manifest { .. } => self.current(&position, &version).await?,
+                };
+                let Some(version) = version else { continue };
+                if is_first_row && is_of_clients {
+                    self.check_block_checksums(&version).await?;
+                }
+                self.check_version(&position, version).await?;
+            }
+        }
+    }
+
+    /// Whether no other row counts for this version. The current version of a bucket that is, or
+    /// was, versioned has a row as the head of its key and one among the versions.
+    async fn is_first_row(
+        &self,
+        position: &ScanPosition,
+        version: &Version,
+    ) -> Result<bool, Error> {
+        match (position.version, version.null) {
+            (None, null) => Ok(null),
+            (Some(_), false) => Ok(true),
+            (Some(_), true) => {
+                let head = ScanPosition { version: None, ..position.clone() };
+                Ok(self.current(&head, version).await?.is_none())
+            }
+        }
+    }
+
+    async fn check_version(
+        &mut self,
+        position: &ScanPosition,
+        version: Version,
+    ) -> Result<(), Error> {
+        for blob in blobs_of(&version) {
+            for location in &blob.copies {
+                let catalog = self.proposer.catalog();
+                let row = queries::blob_row(catalog, Consistency::Stale, *location).await?;
+                let Some(contradiction) = contradiction(blob, row.as_ref()) else { continue };
+                let now = self.current(position, &version).await?;
+                let still = now.as_ref().is_some_and(|now| refers_to(now, location));
+                let row = queries::blob_row(catalog, Consistency::Linearizable, *location).await?;
+                if !still || self::contradiction(blob, row.as_ref()).is_none() {
+                    continue;
+                }
+                let owner = BlobOwner::Version {
+                    bucket: position.bucket,
+                    key: position.key.clone(),
+                    version: version.id,
+                };
+                let kind = FindingKind::Inconsistent;
+                self.report_blob(kind, *location, Some(&owner), contradiction).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the version again, with all its parts. Returns `None` if it is gone.
+    async fn current(
+        &self,
+        position: &ScanPosition,
+        version: &Version,
+    ) -> Result<Option<Version>, Error> {
+        let selector = match (position.version, version.null) {
+            (None, _) => None,
+            (Some(_), true) => Some(VersionSelector::Null),
+            (Some(id), false) => Some(VersionSelector::Id(id)),
+        };
+        let found = queries::version(
+            self.proposer.catalog(),
+            Consistency::Linearizable,
+            position.bucket,
+            position.key.clone(),
+            selector,
+        );
+        Ok(found.await?.and_then(VersionEntry::object).filter(|now| now.id == version.id))
+    }
+}
+
+pub(super) fn blobs_of(version: &Version) -> Vec<&Blob> {
+    match &version.body {
+        Body::Whole(blob) => vec![blob],
+        Body::Parts(parts) => parts.iter().map(|part| &part.blob).collect(),
+        Body::Manifest { .. } | Body::Original { .. } => Vec::new(),
+    }
+}
+
+fn refers_to(version: &Version, location: &Location) -> bool {
+    blobs_of(version).iter().any(|blob| blob.copies.contains(location))
+}
+
+/// Describes how a blob's row contradicts the version that refers to it.
+fn contradiction(blob: &Blob, row: Option<&BlobRow>) -> Option<String> {
+    let why = match row {
+        None => "the version refers to a blob that has no metadata",
+        Some(BlobRow { state: BlobState::Garbage { .. }, .. }) => {
+            "the version refers to a blob that is marked as garbage"
+        }
+        Some(BlobRow { state: BlobState::Spent, .. }) => {
+            "the version refers to a blob that is marked as deleted"
+        }
+        Some(row) if row.size_bytes != blob.size_bytes || row.crc64nvme != blob.crc64nvme => {
+            "size or checksum differ between the version and its blob's metadata"
+        }
+        Some(_) => return None,
+    };
+    Some(why.to_owned())
+}

@@ -1,0 +1,8 @@
+//! Users, keys, roles, SSO, share links, quotas and the audit log.
+
+pub mod audit;
+pub mod quotas;
+pub mod roles;
+pub mod shares;
+pub mod sign_in;
+pub mod users;

@@ -1,0 +1,483 @@
+//! Who may do what in a cluster, as a file for another one: users with their keys, groups, and the rules
+//! of buckets. Everything goes by name, since the numbers of users differ between clusters.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use vaultaire_cluster::data_dir::secrets::Secret;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::executor::Executor;
+use vaultaire_proto::catalog::queries::{self, PAGE};
+use vaultaire_proto::region::USER_PREFIX;
+use vaultaire_proto::row::identity::{ChangeRecord, Entity, SsoAccount};
+use vaultaire_proto::row::quota::Quota;
+use vaultaire_proto::row::{BucketPhase, CorsRule, role};
+use vaultaire_proto::{Catalog, Consistency, UserId};
+use vaultaire_runtime::grpc::handler::Effect;
+use vaultaire_runtime::passphrase::{self, Sealed, Unopened};
+use vaultaire_runtime::{admin, handlers};
+
+use crate::users::{IdentityContext, directory, revisions};
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// The format of the file. Newer ones are refused.
+const FORMAT: u32 = 2;
+
+/// Earlier releases read only this one. It is written unless they would then grant too much.
+const PLAIN_FORMAT: u32 = 1;
+
+/// What the content is sealed for.
+const SUBJECT: &str = "users";
+
+/// A file travels in one message of the admin API.
+pub const FILE_BYTES_MAX: usize = 15 * 1024 * 1024;
+
+/// Bounds each list that is read. A file has no room for so many.
+const PAGES_MAX: usize = 1000;
+
+handlers! {
+    context: IdentityContext;
+    ExportUsersRequest => export, |_| Effect::on("all users");
+}
+
+/// An export as it lies on a disk.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ExportFile {
+    #[serde(rename = "vaultaire_users")]
+    format: u32,
+    #[serde(flatten)]
+    sealed: Sealed,
+}
+
+/// What is sealed in a file. It has secrets, and therefore no `Debug`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Rights {
+    pub cluster_id: String,
+    pub taken_at_ms: u64,
+    /// The policy of each group.
+    pub groups: BTreeMap<String, String>,
+    pub users: BTreeMap<String, UserRights>,
+    /// By access key.
+    pub keys: BTreeMap<String, KeyRights>,
+    pub buckets: BTreeMap<String, BucketRights>,
+    #[serde(default)]
+    pub history: History,
+    /// The deleted users that had each name. Their IDs mean nothing to another cluster.
+    #[serde(skip)]
+    pub deleted_users: BTreeMap<String, Vec<DeletedUser>>,
+}
+
+#[derive(Clone, Debug)]
+pub struct DeletedUser {
+    pub id: u64,
+    pub sso: Option<Account>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UserRights {
+    /// Valid only in the cluster that made the file. None in files of earlier releases.
+    pub id: Option<u64>,
+    /// The ID that the user had here before its deletion, if an import restores the user.
+    #[serde(skip)]
+    pub former_id: Option<u64>,
+    pub policy: String,
+    /// Sorted, since their order means nothing.
+    pub groups: Vec<String>,
+    pub quota: Limits,
+    pub is_disabled: bool,
+    pub is_restricted: bool,
+    pub sso: Option<Account>,
+    /// Without this, the time of its status is only that of a redundant `user enable`.
+    pub has_revoked_sessions: bool,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeyRights {
+    pub user: String,
+    pub secret_key: String,
+    pub is_inactive: bool,
+    pub expires_ms: Option<u64>,
+    pub policy: String,
+    pub description: String,
+    /// Without this, the time of its status is only that of a redundant `access-key activate`.
+    pub has_revoked_sessions: bool,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct BucketRights {
+    pub owner: String,
+    pub policy: String,
+    pub cors: Vec<Cors>,
+    pub quota: Limits,
+    /// Whether its own public access block lets a policy make it public. That is for each cluster to say.
+    #[serde(skip)]
+    pub may_be_public: bool,
+    /// Whether a public policy takes effect. False in files of earlier releases, which do not say.
+    #[serde(default)]
+    pub serves_public: bool,
+    /// Whether ACLs grant access to it here. They are not exported.
+    #[serde(skip)]
+    pub has_acls: bool,
+}
+
+/// An [`SsoAccount`] in the file.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Account {
+    pub issuer: String,
+    pub subject: String,
+}
+
+/// When things were changed or deleted, by their names.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct History {
+    /// False in files of releases that keep no change records.
+    #[serde(default)]
+    pub is_recorded: bool,
+    pub users: BTreeMap<String, Times>,
+    pub user_policies: BTreeMap<String, Times>,
+    pub memberships: BTreeMap<String, Times>,
+    pub groups: BTreeMap<String, Times>,
+    pub keys: BTreeMap<String, Times>,
+    /// The status of a bucket's policy changes when the bucket is deleted.
+    #[serde(default)]
+    pub bucket_policies: BTreeMap<String, Times>,
+    /// The SSO accounts of deleted users, which must not sign in again.
+    pub deleted_accounts: BTreeMap<String, Account>,
+}
+
+/// A [`ChangeRecord`] in the file. 0: never, or before records were kept.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Times {
+    pub created_ms: u64,
+    pub changed_ms: u64,
+    pub status_changed_ms: u64,
+    pub deleted_ms: u64,
+}
+
+impl History {
+    /// Forgets deletions and changes of permissions, so that an older file overrides them.
+    pub fn forget_revocations(&mut self) {
+        // The deletion of a user whose name was reused stays, or the namesake would get its keys.
+        let users = self.users.values_mut().filter(|times| times.deleted_ms > times.created_ms);
+        for times in users.chain(self.keys.values_mut()) {
+            times.deleted_ms = 0;
+        }
+        self.user_policies.clear();
+        self.memberships.clear();
+        self.groups.clear();
+        self.bucket_policies.clear();
+        self.is_recorded = false;
+    }
+
+    fn add(&mut self, record: ChangeRecord) {
+        let (table, name) = match record.entity {
+            Entity::User(name) => (&mut self.users, name),
+            Entity::UserPolicy(name) => (&mut self.user_policies, name),
+            Entity::UserGroups(name) => (&mut self.memberships, name),
+            Entity::Group(name) => (&mut self.groups, name),
+            Entity::Key(id) => (&mut self.keys, id),
+            Entity::BucketPolicy(name) => (&mut self.bucket_policies, name),
+            Entity::Role(_) | Entity::Bucket(_) | Entity::Sharing => return,
+        };
+        let times = Times {
+            created_ms: record.created.0,
+            changed_ms: record.changed.0,
+            status_changed_ms: record.status_changed.0,
+            deleted_ms: record.deleted.map_or(0, |at| at.0),
+        };
+        table.insert(name, times);
+    }
+}
+
+impl UserRights {
+    /// Whether nothing but its restriction keeps the user from its own buckets.
+    pub fn is_only_restricted(&self) -> bool {
+        self.is_restricted && self.policy.is_empty() && self.groups.is_empty()
+    }
+}
+
+/// A [`Quota`] in the file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Limits {
+    pub size_bytes: Option<u64>,
+    pub objects: Option<u64>,
+}
+
+/// A [`CorsRule`] in the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cors {
+    id: String,
+    origins: Vec<String>,
+    methods: Vec<String>,
+    headers: Vec<String>,
+    exposed_headers: Vec<String>,
+    max_age_s: Option<u64>,
+}
+
+impl ExportFile {
+    /// Reads a file that an editor may have saved. The error says what else it is.
+    pub fn parse(bytes: &[u8]) -> Result<Self, String> {
+        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
+            return Err("it was saved as UTF-16: save it as UTF-8, or copy it unchanged".to_owned());
+        }
+        if bytes.starts_with(b"{\"vaultaire_backup\"") {
+            return Err("this is a backup, which `vaultaire cluster restore` reads".to_owned());
+        }
+        let value: serde_json::Value = serde_json::from_slice(bytes).unwrap_or_default();
+        match value.get("vaultaire_users").and_then(serde_json::Value::as_u64) {
+            Some(format) if [PLAIN_FORMAT, FORMAT].map(u64::from).contains(&format) => {
+                serde_json::from_value(value).map_err(|_| "it is damaged".to_owned())
+            }
+            Some(format) => Err(format!("its format, {format}, requires a newer release")),
+            None if value.get("secrets_key").is_some() => {
+                Err("these are encryption keys, which `vaultaire encryption import` reads".into())
+            }
+            None => {
+                Err("this is not a file from `vaultaire user export`, or it is truncated"
+                    .to_owned())
+            }
+        }
+    }
+
+    pub async fn open(self, passphrase: Secret) -> Result<Rights, Error> {
+        let opened = Executor::Threads.run(move || self.sealed.open(SUBJECT, &passphrase));
+        let opened = opened.await.map_err(|error| Error::engine("an export of users", error))?;
+        opened.map_err(|unopened| {
+            Error::Usage(match unopened {
+                Unopened::Damaged => "the export is damaged; make another".to_owned(),
+                Unopened::OtherPassphrase => {
+                    "the export was made with another passphrase, or changed since".to_owned()
+                }
+            })
+        })
+    }
+}
+
+async fn export(
+    ctx: &IdentityContext,
+    request: admin::ExportUsersRequest,
+) -> Result<admin::ExportUsersResponse, Error> {
+    let passphrase = Secret::new(request.passphrase);
+    passphrase::check(&passphrase, "an export contains the secrets of all users")?;
+
+    // Without its SSO accounts, an export could give a user's permissions to a namesake.
+    if !revisions::is_upgraded(ctx).await? {
+        ctx.control.ensure_groups()?;
+    }
+
+    let rights = Rights::of(ctx).await?.portable();
+    let format = if rights.needs_upgrade() { FORMAT } else { PLAIN_FORMAT };
+    let [users, keys, groups] =
+        [rights.users.len(), rights.keys.len(), rights.groups.len()].map(|count| count as u64);
+    let failed = |why: String| Error::engine("an export of users", why);
+    let sealed = Executor::Threads.run(move || Sealed::new(SUBJECT, &rights, &passphrase));
+    let sealed = sealed.await.map_err(|error| failed(error.to_string()))??;
+    let mut file = serde_json::to_vec_pretty(&ExportFile { format, sealed })
+        .map_err(|error| failed(error.to_string()))?;
+    file.push(b'\n');
+    if file.len() > FILE_BYTES_MAX {
+        return Err(Error::Unmet(format!(
+            "users and policies take {} bytes, and an export has room for {FILE_BYTES_MAX}",
+            file.len()
+        )));
+    }
+    Ok(admin::ExportUsersResponse { file, users, keys, groups })
+}
+
+impl Rights {
+    /// Those of this cluster. What is made meanwhile may be missing, but nothing refers to it.
+    pub async fn of(ctx: &IdentityContext) -> Result<Self, Error> {
+        let catalog = ctx.proposer.catalog();
+        let groups = queries::user_groups(catalog, FRESH).await?.into_iter();
+        let mut rights = Self {
+            cluster_id: catalog.cluster().cluster.to_string(),
+            taken_at_ms: ctx.clock.own().0,
+            groups: groups.map(|group| (group.name, group.policy)).collect(),
+            ..Self::default()
+        };
+
+        // Read first, so that an old state never gets the time of a newer change.
+        rights.history.is_recorded = revisions::is_upgraded(ctx).await?;
+        for record in directory::change_records(catalog).await? {
+            rights.history.add(record);
+        }
+
+        let names = rights.read_users(catalog).await?;
+        rights.read_keys(ctx, &names).await?;
+        rights.read_buckets(ctx, &names).await?;
+        Ok(rights)
+    }
+
+    /// Whether the IDs in its policies stand for the same users in the other cluster.
+    pub fn shares_ids_with(&self, other: &Self) -> bool {
+        let keeps_id = |(name, user): (&String, &UserRights)| {
+            let id_there = other.users.get(name).map_or(user.former_id, |there| there.id);
+            user.id.is_some() && user.id == id_there
+        };
+
+        self.users.iter().all(keeps_id) && (self.is_of_cluster(other) || !self.users.is_empty())
+    }
+
+    pub fn is_of_cluster(&self, other: &Self) -> bool {
+        !self.cluster_id.is_empty() && self.cluster_id == other.cluster_id
+    }
+
+    /// Whether a cluster below command level 22 would drop something that limits access.
+    pub fn needs_upgrade(&self) -> bool {
+        self.users
+            .values()
+            .any(|user| user.is_disabled || user.is_only_restricted() || user.sso.is_some())
+            || self
+                .keys
+                .values()
+                .any(|key| key.is_inactive || key.expires_ms.is_some() || !key.policy.is_empty())
+    }
+
+    async fn read_users(&mut self, catalog: &dyn Catalog) -> Result<Names, Error> {
+        let users = directory::users(catalog).await?;
+        let mut accounts = directory::sso_accounts(catalog).await?;
+
+        let mut names = Names::new();
+        for user in users {
+            let (mut rules, groups) = queries::user_rules(catalog, FRESH, user.id).await?;
+            self.groups.extend(groups.into_iter().map(|group| (group.name, group.policy)));
+            rules.groups.sort();
+            let rights = UserRights {
+                id: Some(user.id.0),
+                former_id: None,
+                has_revoked_sessions: rules.sessions_revoked > 0,
+                is_disabled: rules.is_disabled,
+                is_restricted: rules.needs_grants(),
+                sso: accounts.remove(&user.id).map(Account::from),
+                policy: rules.policy,
+                groups: rules.groups,
+                quota: rules.quota.into(),
+            };
+            self.users.insert(user.name.clone(), rights);
+            names.insert(user.id, user.name);
+        }
+
+        for (name, times) in &self.history.users {
+            if times.deleted_ms == 0 {
+                continue;
+            }
+
+            let rows = queries::deleted_users(catalog, FRESH, name.clone()).await?;
+            let deleted = rows.into_iter().map(|row| DeletedUser {
+                id: row.id.0,
+                sso: accounts.remove(&row.id).map(Account::from),
+            });
+            let deleted: Vec<_> = deleted.collect();
+            if let Some(account) = deleted.last().and_then(|user| user.sso.clone()) {
+                self.history.deleted_accounts.insert(name.clone(), account);
+            }
+            self.deleted_users.insert(name.clone(), deleted);
+        }
+        Ok(names)
+    }
+
+    async fn read_keys(&mut self, ctx: &IdentityContext, names: &Names) -> Result<(), Error> {
+        for row in directory::keys(ctx.proposer.catalog(), None).await? {
+            let Some(user) = names.get(&row.user).cloned() else { continue };
+            let secret = ctx.sealer.unseal(&row.access_key, &row.sealed_secret)?;
+            let rights = KeyRights {
+                user,
+                secret_key: secret.expose().to_owned(),
+                is_inactive: row.is_inactive,
+                expires_ms: row.limits.expires.map(|at| at.0),
+                policy: row.limits.policy,
+                description: row.description,
+                has_revoked_sessions: row.sessions_revoked > 0,
+            };
+            self.keys.insert(row.access_key, rights);
+        }
+        Ok(())
+    }
+
+    async fn read_buckets(&mut self, ctx: &IdentityContext, names: &Names) -> Result<(), Error> {
+        let catalog = ctx.proposer.catalog();
+        let mut after = None;
+        for _ in 0..PAGES_MAX {
+            let page = queries::buckets(catalog, FRESH, after, String::new(), PAGE).await?;
+            let Some(last) = page.last() else { return Ok(()) };
+            after = Some(last.name.clone());
+            for row in page.into_iter().filter(|row| row.phase != BucketPhase::Deleted) {
+                let Some(owner) = names.get(&row.owner).cloned() else { continue };
+                let extras = queries::bucket_extras(catalog, FRESH, row.id).await?;
+                let rights = BucketRights {
+                    owner,
+                    policy: extras.policy,
+                    cors: extras.cors.into_iter().map(Cors::from).collect(),
+                    quota: extras.quota.into(),
+                    has_acls: ctx.s3.acls_apply(&row),
+                    may_be_public: extras.public_access.is_some_and(|block| !block.block_policies),
+                    serves_public: ctx.s3.serves_public_policy(extras.public_access),
+                };
+                self.buckets.insert(row.name.to_string(), rights);
+            }
+        }
+        Err(too_many("buckets"))
+    }
+
+    /// With the key of another region, a cluster could be written to in that region's name.
+    fn portable(mut self) -> Self {
+        self.users.retain(|name, _| !is_local(name));
+        self.history.users.retain(|name, _| !is_local(name));
+        self.keys.retain(|_, key| !is_local(&key.user));
+        self.history.bucket_policies.retain(|name, _| self.buckets.contains_key(name));
+        self
+    }
+}
+
+type Names = BTreeMap<UserId, String>;
+
+/// Whether another region sends as this user, or a role acts as it. Each cluster has its own.
+pub fn is_local(user: &str) -> bool {
+    user.starts_with(USER_PREFIX) || role::of_user(user).is_some()
+}
+
+fn too_many(what: &str) -> Error {
+    Error::Unmet(format!("the cluster has more {what} than an export has room for"))
+}
+
+impl From<SsoAccount> for Account {
+    fn from(SsoAccount { issuer, subject }: SsoAccount) -> Self {
+        Self { issuer, subject }
+    }
+}
+
+impl From<Account> for SsoAccount {
+    fn from(Account { issuer, subject }: Account) -> Self {
+        Self { issuer, subject }
+    }
+}
+
+impl From<Quota> for Limits {
+    fn from(Quota { size_bytes, objects }: Quota) -> Self {
+        Self { size_bytes, objects }
+    }
+}
+
+impl From<Limits> for Quota {
+    fn from(Limits { size_bytes, objects }: Limits) -> Self {
+        Self { size_bytes, objects }
+    }
+}
+
+impl From<CorsRule> for Cors {
+    fn from(rule: CorsRule) -> Self {
+        let CorsRule { id, origins, methods, headers, exposed_headers, max_age_s } = rule;
+        Self { id, origins, methods, headers, exposed_headers, max_age_s }
+    }
+}
+
+impl From<Cors> for CorsRule {
+    fn from(rule: Cors) -> Self {
+        let Cors { id, origins, methods, headers, exposed_headers, max_age_s } = rule;
+        Self { id, origins, methods, headers, exposed_headers, max_age_s }
+    }
+}

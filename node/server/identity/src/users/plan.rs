@@ -1,0 +1,508 @@
+//! What an import of users changes, decided before anything is. The file adds and replaces. It removes
+//! only what it records as deleted, so one that is old or meant for elsewhere takes no key and no policy
+//! away: what only this cluster has is named instead.
+
+mod deletions;
+mod accounts;
+mod bucket_policies;
+mod grants;
+mod withholding;
+mod permissions;
+mod restoration;
+mod statements;
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod random_histories;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytesize::ByteSize;
+use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::TimeMs;
+use vaultaire_proto::policy::Policy;
+use vaultaire_proto::row::AccessKey;
+use vaultaire_proto::row::CorsRule;
+use vaultaire_proto::row::identity::KeyLimits;
+use vaultaire_proto::row::quota::Quota;
+use vaultaire_runtime::admin::import_users_response::{Difference, Outcome};
+use vaultaire_runtime::config::settings::is_well_known;
+
+use self::statements::Statements;
+use crate::users::export::{Account, BucketRights, Limits, Rights, Times, UserRights, is_local};
+use crate::users::lifecycle::names_user;
+
+/// How many conflicts a refusal names.
+const CONFLICTS_NAMED_MAX: usize = 10;
+
+const KEY_USES_IDS: &str = "its policy identifies users by ID, and IDs differ here. In the source cluster, replace the key with one whose policy names users and buckets, and export again";
+
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// Each with its subject. Revocations come first, so that no other failure blocks them.
+    /// Keys come last, so that none works before all that limits its user holds.
+    pub steps: Vec<(String, Step)>,
+    pub differences: Vec<Difference>,
+}
+
+/// One change, of the group, user or bucket with this name. `at_ms` is its time in the other cluster.
+#[derive(Debug)]
+pub enum Step {
+    Group { name: String, policy: String, at_ms: u64 },
+    DeleteGroup { name: String, at_ms: u64 },
+    User { name: String, rights: UserRights, at_ms: u64 },
+    UserStatus { name: String, is_disabled: bool, at_ms: u64 },
+    RestrictUser { name: String },
+    DeleteUser { name: String, at_ms: u64 },
+    UserPolicy { name: String, policy: String, at_ms: u64 },
+    UserGroups { name: String, groups: Vec<String>, at_ms: u64 },
+    UserQuota { name: String, quota: Quota },
+    BucketPolicy { name: String, policy: String, at_ms: u64 },
+    BucketCors { name: String, rules: Vec<CorsRule> },
+    BucketQuota { name: String, quota: Quota },
+    Key { name: String, credentials: Credentials, row: Box<AccessKey>, at_ms: u64 },
+    KeyStatus { access_key: String, is_inactive: bool, at_ms: u64 },
+    DeleteKey { access_key: String },
+}
+
+impl Plan {
+    pub fn new(file: &Rights, here: &Rights) -> Result<Self, Error> {
+        Self::default().complete(file.clone(), here.clone())
+    }
+
+    /// For `--restore-deleted`: the file also overrides later deletions and changes of permissions.
+    pub fn restoring(file: &Rights, here: &Rights) -> Result<Self, Error> {
+        let mut plan = Self::default();
+        let mut file = file.clone();
+        plan.find_former_ids(&mut file, here);
+
+        let mut here = here.clone();
+        here.history.forget_revocations();
+        plan.complete(file, here)
+    }
+
+    fn complete(mut self, file: Rights, here: Rights) -> Result<Self, Error> {
+        let (file, here) = self.deletions(file, here);
+        self.merge(file.clone(), here.clone())?;
+        self.withhold_excess(&file, &here);
+        Ok(self)
+    }
+
+    /// Plans each entry by itself, whatever the entries permit together.
+    fn merge(&mut self, mut file: Rights, mut here: Rights) -> Result<(), Error> {
+        let deleted: BTreeSet<String> = self.deleted_users().map(str::to_owned).collect();
+        self.reconcile_grants(&mut file, &mut here);
+        let here = &here;
+        refuse_conflicts(&file, here)?;
+
+        self.groups(&file, here)?;
+        let mut reused = Vec::new();
+        let mut users: Vec<_> = file.users.iter().collect();
+        users.sort_by_key(|(name, _)| !here.users.contains_key(*name));
+        for (name, wanted) in users {
+            let was_known = deleted.contains(name) || here.history.users.contains_key(name);
+            if was_known && !here.users.contains_key(name) {
+                reused.push((name.clone(), wanted.clone()));
+            } else {
+                self.user(name, wanted, &file, here)?;
+            }
+        }
+        self.other_groups(&file, here);
+        let is_only_here = |name: &&String| !file.users.contains_key(*name) && !is_local(name);
+        for name in here.users.keys().filter(is_only_here) {
+            self.tell(format!("user {name}"), Outcome::OnlyHere, "");
+        }
+        for (name, wanted) in &file.buckets {
+            self.bucket(name, wanted, &file, here);
+        }
+
+        // A name is reused only after the bucket policies that named its last holder are replaced.
+        for (name, wanted) in reused {
+            let last_holder = here.deleted_users.get(&name).and_then(|users| users.last());
+            let is_last_holder = last_holder.is_some_and(|user| Some(user.id) == wanted.former_id);
+            if !is_last_holder && let Some(bucket) = self.inherited_bucket(&name, &file, here) {
+                let why = format!(
+                    "the policy of bucket {bucket} still names the deleted user: remove the name, and import again"
+                );
+                self.require_action(format!("user {name}"), &why);
+                file.keys.retain(|_, key| key.user != name);
+            } else {
+                self.user(&name, &wanted, &file, here)?;
+            }
+        }
+        self.keys(&file, here);
+        Ok(())
+    }
+
+    fn deleted_users(&self) -> impl Iterator<Item = &str> {
+        self.steps.iter().filter_map(|(_, step)| match step {
+            Step::DeleteUser { name, .. } => Some(name.as_str()),
+            _ => None,
+        })
+    }
+
+    /// A bucket whose policy will still name a deleted user. The file's policies refer to its own users.
+    fn inherited_bucket<'a>(&self, user: &str, file: &Rights, here: &'a Rights) -> Option<&'a str> {
+        let is_replaced = |bucket: &str| {
+            self.steps
+                .iter()
+                .any(|(_, step)| matches!(step, Step::BucketPolicy { name, .. } if name == bucket))
+        };
+        here.buckets.iter().find_map(|(bucket, found)| {
+            let is_in_file = file
+                .buckets
+                .get(bucket)
+                .is_some_and(|wanted| wanted.owner == found.owner && wanted.policy == found.policy);
+            let is_inherited =
+                !is_in_file && names_user(&found.policy, bucket, user) && !is_replaced(bucket);
+            is_inherited.then_some(bucket.as_str())
+        })
+    }
+
+    fn groups(&mut self, file: &Rights, here: &Rights) -> Result<(), Error> {
+        for (name, policy) in &file.groups {
+            let subject = format!("group {name}");
+            let outcome = match here.groups.get(name) {
+                Some(found) if found == policy => continue,
+                Some(_) => Outcome::Replaced,
+                None => Outcome::Added,
+            };
+            let note = user_policy_note(&subject, policy)?;
+            let at_ms = times(&file.history.groups, name).changed_ms;
+            let step = Step::Group { name: name.clone(), policy: policy.clone(), at_ms };
+            self.change(subject, outcome, note, step);
+        }
+        Ok(())
+    }
+
+    /// Whether the user exists, is restricted and is disabled.
+    fn user_status(&mut self, user: &str, wanted: &UserRights, file: &Rights, here: &Rights) {
+        let name = || user.to_owned();
+        let there = times(&file.history.users, user);
+        let found = here.users.get(user);
+
+        let restriction = format!("restriction of user {user}");
+        match found {
+            None => {
+                let step =
+                    Step::User { name: name(), rights: wanted.clone(), at_ms: there.created_ms };
+                let note = if wanted.is_disabled { "disabled" } else { "" };
+                self.change(format!("user {user}"), Outcome::Added, note, step);
+            }
+            Some(found) if wanted.is_only_restricted() && !found.is_restricted => {
+                self.change(restriction, Outcome::Added, "", Step::RestrictUser { name: name() });
+            }
+            Some(found) if found.is_only_restricted() && !wanted.is_restricted => {
+                self.tell(restriction, Outcome::OnlyHere, "");
+            }
+            Some(_) => {}
+        }
+
+        let word = |user: &UserRights| if user.is_disabled { "disabled" } else { "enabled" };
+        let at_ms = there.status_changed_ms;
+        if wanted.has_revoked_sessions
+            && !wanted.is_disabled
+            && found.is_some_and(|found| !found.is_disabled)
+            && at_ms > times(&here.history.users, user).status_changed_ms
+        {
+            let step = Step::UserStatus { name: name(), is_disabled: true, at_ms: at_ms - 1 };
+            let subject = format!("sessions and share links of user {user}");
+            self.change(subject, Outcome::Deleted, "the user was disabled and enabled there", step);
+        }
+
+        self.status(
+            format!("status of user {user}"),
+            (word(wanted), there),
+            found.map(|found| (word(found), times(&here.history.users, user))),
+            Step::UserStatus { name: name(), is_disabled: wanted.is_disabled, at_ms },
+        );
+    }
+
+    /// The later change of a status wins. Its time is stored even if the status is the same, so that
+    /// an older export cannot undo it.
+    fn status(
+        &mut self,
+        subject: String,
+        (wanted, there): (&str, Times),
+        found: Option<(&str, Times)>,
+        step: Step,
+    ) {
+        let (found, here) = found.unwrap_or((wanted, Times::default()));
+        let is_revocation = matches!(
+            step,
+            Step::UserStatus { is_disabled: true, .. } | Step::KeyStatus { is_inactive: true, .. }
+        );
+        match (there.status_changed_ms > here.status_changed_ms, wanted == found) {
+            (true, true) => self.steps.push((subject, step)),
+            (true, false) if is_revocation => {
+                self.steps.insert(0, (subject.clone(), step));
+                self.tell(subject, Outcome::Replaced, wanted);
+            }
+            (true, false) => self.change(subject, Outcome::Replaced, wanted, step),
+            (false, true) => {}
+            (false, false) => self.tell(subject, Outcome::OnlyHere, found),
+        }
+    }
+
+    fn user(
+        &mut self,
+        user: &str,
+        wanted: &UserRights,
+        file: &Rights,
+        here: &Rights,
+    ) -> Result<(), Error> {
+        self.user_status(user, wanted, file, here);
+
+        let name = || user.to_owned();
+        let found = here.users.get(user).cloned().unwrap_or_default();
+        if let Some(outcome) = compare(&wanted.policy, &found.policy) {
+            let subject = format!("policy of user {user}");
+            let note = user_policy_note(&subject, &wanted.policy)?;
+            let at_ms = times(&file.history.user_policies, user).changed_ms;
+            let step = Step::UserPolicy { name: name(), policy: wanted.policy.clone(), at_ms };
+            self.change(subject, outcome, note, step);
+        }
+        if let Some(outcome) = compare(&wanted.groups, &found.groups) {
+            let note = both(outcome, wanted.groups.join(", "), found.groups.join(", "));
+            let at_ms = times(&file.history.memberships, user).changed_ms;
+            let step = Step::UserGroups { name: name(), groups: wanted.groups.clone(), at_ms };
+            self.change(format!("groups of user {user}"), outcome, &note, step);
+        }
+        if let Some(outcome) = compare(&wanted.quota, &found.quota) {
+            let note = both(outcome, limits(wanted.quota), limits(found.quota));
+            let step = Step::UserQuota { name: name(), quota: wanted.quota.into() };
+            self.change(format!("quota of user {user}"), outcome, &note, step);
+        }
+        Ok(())
+    }
+
+    fn bucket(&mut self, bucket: &str, wanted: &BucketRights, file: &Rights, here: &Rights) {
+        let Some(found) = here.buckets.get(bucket) else {
+            let has_quota = wanted.quota != Limits::default();
+            if has_quota || !wanted.policy.is_empty() || !wanted.cors.is_empty() {
+                let why = "there is no such bucket here";
+                self.tell(format!("rules of bucket {bucket}"), Outcome::LeftOut, why);
+            }
+            return;
+        };
+        if found.owner != wanted.owner {
+            let exported = (wanted, &file.history);
+            return self.bucket_of_other_owner(bucket, exported, (found, &here.history));
+        }
+
+        let name = || bucket.to_owned();
+        self.bucket_policy(bucket, (wanted, file), (found, here));
+        if let Some(outcome) = compare(&wanted.cors, &found.cors) {
+            let rules = wanted.cors.iter().cloned().map(CorsRule::from).collect();
+            let step = Step::BucketCors { name: name(), rules };
+            self.change(format!("CORS rules of bucket {bucket}"), outcome, "", step);
+        }
+        if let Some(outcome) = compare(&wanted.quota, &found.quota) {
+            let note = both(outcome, limits(wanted.quota), limits(found.quota));
+            let step = Step::BucketQuota { name: name(), quota: wanted.quota.into() };
+            self.change(format!("quota of bucket {bucket}"), outcome, &note, step);
+        }
+    }
+
+    fn keys(&mut self, file: &Rights, here: &Rights) {
+        let shares_ids = file.shares_ids_with(here);
+        for (access_key, key) in &file.keys {
+            let subject = format!("access key {access_key}");
+            let there = times(&file.history.keys, access_key);
+            let found = here.keys.get(access_key);
+
+            if found.is_none() && !shares_ids && Statements::parse(&key.policy).uses_ids() {
+                self.require_action(subject, KEY_USES_IDS);
+                continue;
+            }
+
+            if found.is_none() {
+                let secret_key = Secret::new(&key.secret_key);
+                let credentials = Credentials { access_key: access_key.clone(), secret_key };
+                if is_well_known(&credentials) {
+                    self.tell(subject, Outcome::LeftOut, "it is a well-known default");
+                    continue;
+                }
+
+                let row = Box::new(AccessKey {
+                    limits: KeyLimits {
+                        expires: key.expires_ms.map(TimeMs),
+                        policy: key.policy.clone(),
+                    },
+                    description: key.description.clone(),
+                    is_inactive: key.is_inactive,
+                    ..AccessKey::default()
+                });
+                let step =
+                    Step::Key { name: key.user.clone(), credentials, row, at_ms: there.created_ms };
+                self.change(subject.clone(), Outcome::Added, &format!("of {}", key.user), step);
+            }
+
+            if key.has_revoked_sessions
+                && !key.is_inactive
+                && found.is_some_and(|found| !found.is_inactive)
+                && there.status_changed_ms > times(&here.history.keys, access_key).status_changed_ms
+            {
+                let at_ms = there.status_changed_ms - 1;
+                let step =
+                    Step::KeyStatus { access_key: access_key.clone(), is_inactive: true, at_ms };
+                let note = "the key was deactivated and activated there";
+                self.change(format!("sessions of {subject}"), Outcome::Deleted, note, step);
+            }
+
+            let word = |is_inactive| if is_inactive { "inactive" } else { "active" };
+            self.status(
+                format!("status of {subject}"),
+                (word(key.is_inactive), there),
+                found.map(|found| (word(found.is_inactive), times(&here.history.keys, access_key))),
+                Step::KeyStatus {
+                    access_key: access_key.clone(),
+                    is_inactive: key.is_inactive,
+                    at_ms: there.status_changed_ms,
+                },
+            );
+        }
+
+        for (access_key, key) in &here.keys {
+            if !file.keys.contains_key(access_key) && !is_local(&key.user) {
+                let note = format!("of {}", key.user);
+                self.tell(format!("access key {access_key}"), Outcome::OnlyHere, &note);
+            }
+        }
+    }
+
+    /// Plans a step, unless it would remove what only this cluster has.
+    fn change(&mut self, subject: String, outcome: Outcome, note: &str, step: Step) {
+        if outcome != Outcome::OnlyHere {
+            self.steps.push((subject.clone(), step));
+        }
+        self.tell(subject, outcome, note);
+    }
+
+    fn tell(&mut self, subject: String, outcome: Outcome, note: &str) {
+        let outcome = outcome.into();
+        self.differences.push(Difference {
+            subject,
+            outcome,
+            note: note.into(),
+            needs_action: false,
+        });
+    }
+
+    /// Reports something that is left out, and that an operator must resolve.
+    fn require_action(&mut self, subject: String, note: &str) {
+        let outcome = Outcome::LeftOut.into();
+        self.differences.push(Difference {
+            subject,
+            outcome,
+            note: note.into(),
+            needs_action: true,
+        });
+    }
+}
+
+/// Clients that have such a key would act as somebody else here, or be locked out.
+fn refuse_conflicts(file: &Rights, here: &Rights) -> Result<(), Error> {
+    let conflicts = file.keys.iter().filter_map(|(access_key, wanted)| {
+        let found = here.keys.get(access_key)?;
+        if found.user != wanted.user {
+            let (here, there) = (&found.user, &wanted.user);
+            return Some(format!("access key {access_key} belongs to {here} here, not to {there}"));
+        }
+        if found.policy != wanted.policy || found.expires_ms != wanted.expires_ms {
+            return Some(format!("access key {access_key} has another policy or expiry here"));
+        }
+        (found.secret_key != wanted.secret_key)
+            .then(|| format!("access key {access_key} has another secret here"))
+    });
+    refuse(conflicts.collect(), "Delete it on one side with `vaultaire access-key delete`")?;
+
+    let advice = if file.history.is_recorded {
+        "If they are the same person, make the accounts equal with `vaultaire user link` or `unlink`, and export again; otherwise delete one of the users"
+    } else {
+        "Exports of earlier releases contain no SSO accounts: upgrade all nodes of the source, and export again"
+    };
+    refuse(account_conflicts(file, here), advice)
+}
+
+/// An SSO user is identified by its account. A namesake must not get its permissions, nor the reverse.
+fn account_conflicts(file: &Rights, here: &Rights) -> Vec<String> {
+    let holders: BTreeMap<&Account, &String> =
+        here.users.iter().filter_map(|(name, user)| Some((user.sso.as_ref()?, name))).collect();
+    let account = |user: &UserRights| match &user.sso {
+        Some(Account { issuer, subject }) => format!("the SSO account {subject:?} of {issuer}"),
+        None => "no SSO account".to_owned(),
+    };
+
+    let conflicts = file.users.iter().filter_map(|(name, wanted)| match here.users.get(name) {
+        Some(found) if found.sso == wanted.sso => None,
+        Some(found) => {
+            Some(format!("user {name} has {} here, and {} there", account(found), account(wanted)))
+        }
+        None => {
+            let holder = holders.get(wanted.sso.as_ref()?)?;
+            Some(format!("{} is user {holder} here, and {name} there", account(wanted)))
+        }
+    });
+    conflicts.collect()
+}
+
+fn times(table: &BTreeMap<String, Times>, name: &str) -> Times {
+    table.get(name).copied().unwrap_or_default()
+}
+
+fn refuse(mut conflicts: Vec<String>, advice: &str) -> Result<(), Error> {
+    if conflicts.is_empty() {
+        return Ok(());
+    }
+    if conflicts.len() > CONFLICTS_NAMED_MAX {
+        let more = conflicts.split_off(CONFLICTS_NAMED_MAX).len();
+        conflicts.push(format!("and {more} more"));
+    }
+    Err(Error::Unmet(format!("nothing was changed: {}. {advice}", conflicts.join("; "))))
+}
+
+/// How a value of the file differs from the one here. The default stands for none.
+fn compare<T: Default + PartialEq>(wanted: &T, found: &T) -> Option<Outcome> {
+    match () {
+        () if wanted == found => None,
+        () if *wanted == T::default() => Some(Outcome::OnlyHere),
+        () if *found == T::default() => Some(Outcome::Added),
+        () => Some(Outcome::Replaced),
+    }
+}
+
+/// What holds after the import, and what it replaces.
+fn both(outcome: Outcome, wanted: String, found: String) -> String {
+    match outcome {
+        Outcome::Replaced => format!("{wanted}; was {found}"),
+        Outcome::OnlyHere => found,
+        Outcome::Added | Outcome::Deleted | Outcome::LeftOut | Outcome::Unspecified => wanted,
+    }
+}
+
+fn limits(Limits { size_bytes, objects }: Limits) -> String {
+    let size = size_bytes.map(|size| ByteSize(size).to_string());
+    let objects = objects.map(|objects| format!("{objects} objects"));
+    size.into_iter().chain(objects).collect::<Vec<_>>().join(" and ")
+}
+
+/// Fails for a policy of a newer release. It cannot be left out: its user would have no limits.
+fn user_policy_note(subject: &str, text: &str) -> Result<&'static str, Error> {
+    if text.is_empty() {
+        return Ok("");
+    }
+    let policy = Policy::parse_of_user(text).map_err(|error| {
+        Error::Unmet(format!("nothing was changed: this release cannot read {subject}: {error}"))
+    })?;
+    Ok(if asks_for_number(&policy) {
+        "it asks for aws:userid or an account, which differ here"
+    } else {
+        ""
+    })
+}
+
+fn asks_for_number(policy: &Policy) -> bool {
+    policy.keys().any(|key| statements::ID_KEYS.contains(&key))
+}

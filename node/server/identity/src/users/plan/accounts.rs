@@ -1,0 +1,83 @@
+//! Offboarding of SSO users in an import. A user gets its name at its first sign-in, so one account can
+//! have different names in two clusters. Only issuer and subject identify it.
+
+use vaultaire_runtime::admin::import_users_response::Outcome;
+
+use super::deletions::{DELETED_HERE, remove_user};
+use super::{Plan, Step, times};
+use crate::users::export::{Account, Rights, Times};
+
+impl Plan {
+    /// Deletes the users whose accounts the file records as deleted under another name.
+    pub(super) fn deleted_accounts(&mut self, file: &mut Rights, here: &mut Rights) {
+        for (name, account) in file.history.deleted_accounts.clone() {
+            let Some(local_name) = holder(here, &account) else { continue };
+            let tombstone = times(&file.history.users, &name);
+            if was_imported(&name, tombstone, file, here) {
+                continue;
+            }
+
+            if times(&here.history.users, &local_name).created_ms >= tombstone.deleted_ms {
+                let why = format!(
+                    "it was created later, with the SSO account of the deleted user {name}"
+                );
+                self.spare(&local_name, &why, tombstone, here);
+            } else if local_name != name {
+                self.delete_or_disable(&local_name, tombstone.deleted_ms, file, here);
+            }
+        }
+    }
+
+    /// Disables the users whose accounts are disabled in the file under another name.
+    pub(super) fn disabled_accounts(&mut self, file: &mut Rights, here: &Rights) {
+        let disabled = file.users.iter().filter(|(_, user)| user.is_disabled);
+        let renamed: Vec<(String, String)> = disabled
+            .filter_map(|(name, user)| Some((name.clone(), holder(here, user.sso.as_ref()?)?)))
+            .filter(|(name, local_name)| name != local_name)
+            .collect();
+
+        for (name, local_name) in renamed {
+            let there = times(&file.history.users, &name);
+            let found = if here.users[&local_name].is_disabled { "disabled" } else { "enabled" };
+            let at_ms = there.status_changed_ms;
+            self.status(
+                format!("status of user {local_name}"),
+                ("disabled", there),
+                Some((found, times(&here.history.users, &local_name))),
+                Step::UserStatus { name: local_name.clone(), is_disabled: true, at_ms },
+            );
+
+            remove_user(file, &name);
+            let why = format!("its SSO account is user {local_name} here");
+            self.tell(format!("user {name}"), Outcome::LeftOut, &why);
+        }
+    }
+
+    /// Keeps an older file from restoring a deleted account under another name.
+    pub(super) fn accounts_deleted_here(&mut self, file: &mut Rights, here: &Rights) {
+        for (local_name, account) in &here.history.deleted_accounts {
+            let Some(name) = holder(file, account) else { continue };
+            let deleted_ms = times(&here.history.users, local_name).deleted_ms;
+            let is_outdated = deleted_ms > times(&file.history.users, &name).created_ms;
+            if is_outdated && !here.users.contains_key(&name) {
+                remove_user(file, &name);
+                self.tell(format!("user {name}"), Outcome::LeftOut, DELETED_HERE);
+            }
+        }
+    }
+}
+
+fn holder(rights: &Rights, account: &Account) -> Option<String> {
+    let found = rights.users.iter().find(|(_, user)| user.sso.as_ref() == Some(account));
+    found.map(|(name, _)| name.clone())
+}
+
+/// Whether this cluster has applied the deletion before, so that an operator has linked the account
+/// again since. An imported deletion keeps its time, under whichever name.
+fn was_imported(name: &str, tombstone: Times, file: &Rights, here: &Rights) -> bool {
+    here.history.users.iter().any(|(local_name, local)| {
+        let is_other_deletion = local_name != name
+            && times(&file.history.users, local_name).deleted_ms == local.deleted_ms;
+        local.deleted_ms == tombstone.deleted_ms && !is_other_deletion
+    })
+}

@@ -1,0 +1,138 @@
+//! Bucket policies in an import: the later change wins, as for the policies of users. A policy is applied
+//! whole or not at all. Skipping one that may be the later, and that revokes something, needs action.
+
+use vaultaire_proto::policy::Policy;
+use vaultaire_runtime::admin::import_users_response::Outcome;
+
+use super::deletions::{DELETED_HERE, supersedes};
+use super::grants::revokes;
+use super::statements::Statements;
+use super::{Plan, Step, asks_for_number, compare, times};
+use crate::users::export::{BucketRights, History, Rights, Times};
+
+const BUCKET_DELETED_HERE: &str = "the bucket was deleted and created again here";
+const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of this cluster";
+const WITHOUT_TIMES: &str = ". The export does not show when its policy was set, so set the same policy in both clusters, with users named by ARN";
+
+impl Plan {
+    pub(super) fn bucket_policy(
+        &mut self,
+        bucket: &str,
+        (source, file): (&BucketRights, &Rights),
+        (found, here): (&BucketRights, &Rights),
+    ) {
+        let wanted = &source.policy;
+        let exported = &file.history;
+        let own = &here.history;
+        let subject = format!("policy of bucket {bucket}");
+        let there = times(&exported.bucket_policies, bucket);
+        let local = times(&own.bucket_policies, bucket);
+        let at_ms = if wanted.is_empty() { there.deleted_ms } else { there.changed_ms };
+        let is_later = at_ms > local.changed_ms;
+        let step = |policy, at_ms| Step::BucketPolicy { name: bucket.to_owned(), policy, at_ms };
+
+        let old = Statements::parse(&found.policy);
+        let new = Statements::parse(wanted);
+        let revokes = revokes(&found.policy, wanted);
+
+        let outcome = match compare(wanted, &found.policy) {
+            // The same text names other users here.
+            None if new.uses_ids() && !file.shares_ids_with(here) => Outcome::Replaced,
+            // The time is stored even if nothing changes, so that an older export cannot undo it.
+            None if is_later && own.is_recorded => {
+                return self.steps.push((subject, step(wanted.clone(), at_ms)));
+            }
+            None => return,
+            Some(Outcome::OnlyHere) if is_later => Outcome::Deleted,
+            Some(Outcome::OnlyHere) => return self.tell(subject, Outcome::OnlyHere, ""),
+            Some(outcome) => outcome,
+        };
+
+        if outcome == Outcome::Replaced
+            && exported.is_recorded
+            && local.changed_ms > there.changed_ms
+        {
+            return self.keep_local_change(subject, there, revokes);
+        }
+        if outcome == Outcome::Added && supersedes(local, there) {
+            return self.tell(subject, Outcome::LeftOut, DELETED_HERE);
+        }
+
+        let loses_deny = old.iter().any(|one| one.is_deny() && !new.includes(one));
+
+        let (why, needs_action) = if local.status_changed_ms > there.changed_ms {
+            (BUCKET_DELETED_HERE.to_owned(), revokes)
+        } else if let Some(why) = unfit(bucket, source, found) {
+            (why, revokes)
+        } else if found.has_acls && loses_deny {
+            (LIMITS_ACLS.to_owned(), true)
+        } else {
+            return self.change(subject, outcome, "", step(wanted.clone(), at_ms));
+        };
+
+        if needs_action {
+            self.skip_revocations(subject, &why, there);
+        } else {
+            self.tell(subject, Outcome::LeftOut, &why);
+        }
+    }
+
+    /// The rules of one owner are not for the bucket of another.
+    pub(super) fn bucket_of_other_owner(
+        &mut self,
+        bucket: &str,
+        (wanted, exported): (&BucketRights, &History),
+        (found, own): (&BucketRights, &History),
+    ) {
+        let subject = format!("rules of bucket {bucket}");
+        let why = format!(
+            "it belongs to {} here, and to {} there; `vaultaire bucket transfer` changes the owner",
+            found.owner, wanted.owner
+        );
+
+        let there = times(&exported.bucket_policies, bucket);
+        let local = times(&own.bucket_policies, bucket);
+        let may_be_later = if wanted.policy.is_empty() {
+            there.deleted_ms > local.changed_ms
+        } else {
+            !exported.is_recorded || there.changed_ms == 0 || there.changed_ms >= local.changed_ms
+        };
+
+        if may_be_later && revokes(&found.policy, &wanted.policy) {
+            self.skip_revocations(subject, &why, there);
+        } else {
+            self.tell(subject, Outcome::LeftOut, &why);
+        }
+    }
+
+    fn skip_revocations(&mut self, subject: String, why: &str, there: Times) {
+        let mut note =
+            format!("{why}. No revocation of its policy applies until you set the policy here");
+        if there.changed_ms == 0 {
+            note.push_str(WITHOUT_TIMES);
+        }
+        self.require_action(subject, &note);
+    }
+}
+
+/// Why a policy is not for the bucket here.
+fn unfit(bucket: &str, source: &BucketRights, found: &BucketRights) -> Option<String> {
+    let text = &source.policy;
+    if text.is_empty() {
+        return None;
+    }
+    let why = match Policy::parse(text, bucket) {
+        Err(error) => return Some(format!("this release cannot read it: {error}")),
+        Ok(policy) if asks_for_number(&policy) || policy.numbers().next().is_some() => {
+            "it names users by number, and numbers differ here: name them by ARN"
+        }
+        Ok(policy) if policy.is_public() && !found.may_be_public => {
+            "it is public: allow that here with PutPublicAccessBlock first"
+        }
+        Ok(policy) if policy.is_public() && !source.serves_public => {
+            "it is public, and the export does not show that the source bucket allows public access: if you intend that, set it here with PutBucketPolicy"
+        }
+        Ok(_) => return None,
+    };
+    Some(why.to_owned())
+}

@@ -1,0 +1,191 @@
+//! Tombstones in an import. A deletion in the file is repeated here, and one here keeps an older file
+//! from bringing back what was deleted. Neither touches what was created or changed after it.
+
+use vaultaire_runtime::admin::import_users_response::Outcome;
+
+use super::{Plan, Step, times};
+use crate::users::export::{Account, Rights, Times, UserRights, is_local};
+
+pub(super) const DELETED_HERE: &str = "it was deleted here; --restore-deleted restores it";
+
+const NAME_REUSED: &str = "it was deleted here, and a new user has its name; delete that user before you use --restore-deleted";
+
+const HAS_MEMBERS: &str = "it still has members here. Remove them with `vaultaire user groups` and import again, or set its policy with `vaultaire group policy` to keep the group";
+
+impl Plan {
+    /// Plans the deletions, and returns what is left to compare of both sides.
+    pub(super) fn deletions(&mut self, mut file: Rights, mut here: Rights) -> (Rights, Rights) {
+        self.deleted_keys(&mut file, &mut here);
+        self.deleted_accounts(&mut file, &mut here);
+        self.disabled_accounts(&mut file, &here);
+
+        for (name, there) in file.history.users.clone() {
+            let local = times(&here.history.users, &name);
+            if there.deleted_ms > local.created_ms.max(local.deleted_ms) {
+                self.deleted_user(&name, there, &mut file, &mut here);
+            }
+        }
+        for (name, local) in &here.history.users {
+            let is_outdated = local.deleted_ms > times(&file.history.users, name).created_ms;
+            if is_outdated && remove_user(&mut file, name) {
+                let why = if here.users.contains_key(name) { NAME_REUSED } else { DELETED_HERE };
+                self.tell(format!("user {name}"), Outcome::LeftOut, why);
+            }
+        }
+        self.accounts_deleted_here(&mut file, &here);
+
+        (file, here)
+    }
+
+    /// The groups that the file lacks. One that it records as deleted goes once it has no members.
+    pub(super) fn other_groups(&mut self, file: &Rights, here: &Rights) {
+        for name in here.groups.keys().filter(|name| !file.groups.contains_key(*name)) {
+            let keeps_members = here.users.iter().any(|(user, found)| {
+                found.groups.contains(name)
+                    && file.users.get(user).is_none_or(|wanted| {
+                        wanted.groups.is_empty() || wanted.groups.contains(name)
+                    })
+            });
+            let there = times(&file.history.groups, name);
+            let is_deleted = supersedes(there, times(&here.history.groups, name));
+
+            if is_deleted && keeps_members {
+                self.require_action(format!("deletion of group {name}"), HAS_MEMBERS);
+                continue;
+            }
+
+            let outcome = if is_deleted { Outcome::Deleted } else { Outcome::OnlyHere };
+            self.change(
+                format!("group {name}"),
+                outcome,
+                "",
+                Step::DeleteGroup { name: name.clone(), at_ms: there.deleted_ms },
+            );
+        }
+    }
+
+    /// An imported key keeps its time of creation, which tells it from another key with the same id.
+    fn deleted_keys(&mut self, file: &mut Rights, here: &mut Rights) {
+        for (id, there) in &file.history.keys {
+            if !file.keys.contains_key(id)
+                && is_tombstone_of(*there, times(&here.history.keys, id))
+                && here.keys.get(id).is_some_and(|key| !is_local(&key.user))
+                && let Some(key) = here.keys.remove(id)
+            {
+                let step = Step::DeleteKey { access_key: id.clone() };
+                self.change(
+                    format!("access key {id}"),
+                    Outcome::Deleted,
+                    &format!("of {}", key.user),
+                    step,
+                );
+            }
+        }
+
+        for (id, local) in &here.history.keys {
+            if !here.keys.contains_key(id)
+                && is_tombstone_of(*local, times(&file.history.keys, id))
+                && file.keys.remove(id).is_some()
+            {
+                self.tell(format!("access key {id}"), Outcome::LeftOut, DELETED_HERE);
+            }
+        }
+    }
+
+    fn deleted_user(&mut self, user: &str, there: Times, file: &mut Rights, here: &mut Rights) {
+        let sso = file.history.deleted_accounts.get(user).cloned();
+
+        let Some(found) = here.users.get(user) else {
+            self.block_account(user, sso, Times { created_ms: 0, ..there }, here);
+            return;
+        };
+
+        // An imported user keeps its time of creation, whichever account is linked to it later.
+        let is_same =
+            there.created_ms > 0 && there.created_ms == times(&here.history.users, user).created_ms;
+        let has_other_account = found.sso != sso;
+        let is_namesake = !is_same
+            && has_other_account
+            && file.users.get(user).is_none_or(|successor| successor.sso != found.sso);
+        if is_namesake {
+            self.spare(user, "its SSO account differs here", there, here);
+            return;
+        }
+
+        self.delete_or_disable(user, there.deleted_ms, file, here);
+        if is_same && has_other_account && !here.users.contains_key(user) {
+            self.block_account(user, sso, there, here);
+        }
+    }
+
+    pub(super) fn delete_or_disable(
+        &mut self,
+        user: &str,
+        at_ms: u64,
+        file: &mut Rights,
+        here: &mut Rights,
+    ) {
+        let name = user.to_owned();
+        let subject = format!("user {user}");
+        if !here.buckets.values().any(|bucket| bucket.owner == user) {
+            self.change(subject, Outcome::Deleted, "", Step::DeleteUser { name, at_ms });
+            remove_user(here, user);
+            return;
+        }
+
+        if here.users.get(user).is_some_and(|found| !found.is_disabled) {
+            let step = Step::UserStatus { name, is_disabled: true, at_ms };
+            self.change(format!("status of {subject}"), Outcome::Replaced, "disabled", step);
+        }
+        let why = "it owns buckets here: run `vaultaire bucket transfer`, and import again";
+        self.tell(format!("deletion of {subject}"), Outcome::LeftOut, why);
+        remove_user(file, user);
+    }
+
+    /// Keeps a user who may be the deleted one. An operator must decide, by setting its status.
+    pub(super) fn spare(&mut self, user: &str, why: &str, tombstone: Times, here: &Rights) {
+        let subject = format!("deletion of user {user}");
+        let is_decided = here.users.get(user).is_some_and(|found| found.is_disabled)
+            || times(&here.history.users, user).status_changed_ms > tombstone.deleted_ms;
+        if is_decided {
+            self.tell(subject, Outcome::LeftOut, why);
+            return;
+        }
+
+        let advice = format!(
+            "run `vaultaire user delete {user}`, or `vaultaire user enable {user}` to keep the user"
+        );
+        self.require_action(subject, &format!("{why}: {advice}"));
+    }
+
+    /// Without a tombstone, the account of a deleted user could sign in here and get a new user.
+    fn block_account(&mut self, user: &str, sso: Option<Account>, there: Times, here: &Rights) {
+        if sso.is_none() || here.users.values().any(|other| other.sso == sso) {
+            return;
+        }
+
+        let subject = format!("user {user}");
+        let rights = UserRights { sso, is_disabled: true, ..UserRights::default() };
+        let creation = Step::User { name: user.to_owned(), rights, at_ms: there.created_ms };
+        let deletion = Step::DeleteUser { name: user.to_owned(), at_ms: there.deleted_ms };
+        self.steps.push((subject.clone(), creation));
+        self.change(subject, Outcome::Deleted, "its SSO account is blocked", deletion);
+    }
+}
+
+pub(super) fn supersedes(tombstone: Times, other: Times) -> bool {
+    tombstone.deleted_ms > other.changed_ms
+}
+
+/// Where a time of creation is unknown, the deletion only has to be the later event.
+fn is_tombstone_of(tombstone: Times, key: Times) -> bool {
+    let may_be_same =
+        tombstone.created_ms == key.created_ms || tombstone.created_ms.min(key.created_ms) == 0;
+    may_be_same && tombstone.deleted_ms > key.created_ms
+}
+
+/// Returns whether there was such a user.
+pub(super) fn remove_user(rights: &mut Rights, name: &str) -> bool {
+    rights.keys.retain(|_, key| key.user != name);
+    rights.users.remove(name).is_some()
+}

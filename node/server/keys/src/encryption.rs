@@ -1,0 +1,152 @@
+//! The keys that objects are encrypted with. The cluster makes the first one itself, as soon as
+//! every node can read what is encrypted; operators add others, and `named` ones that
+//! a `manager` may keep.
+
+pub mod named;
+pub mod manager;
+pub mod health;
+mod renewal;
+pub mod unsealer;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use vaultaire_cluster::catalog::commands::{Proposer, accepted};
+use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::RingKey;
+use vaultaire_proto::{Consistency, GroupId, Operation, Rejection, Response};
+use vaultaire_runtime::grpc::control::ControlPlane;
+use vaultaire_runtime::grpc::handler::{Effect, reads};
+use vaultaire_runtime::{admin, handlers};
+use vaultaire_storage::pipeline::seal;
+
+use crate::encryption::health::KeyHealth;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// How often a leader looks whether there is a key.
+pub const PAUSE: Duration = Duration::from_secs(30);
+
+/// What the calls about encryption keys need.
+#[derive(Debug)]
+pub struct EncryptionContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub sealer: Arc<Sealer>,
+    pub key_health: Arc<KeyHealth>,
+}
+
+handlers! {
+    context: EncryptionContext;
+    GetKeyRingRequest => get_ring, reads;
+    AddRingKeyRequest => add_ring_key, |_| Effect::on("the ring");
+    NoteKeyExportRequest => note_export, |_| Effect::on("the ring");
+}
+
+/// What the rows say of the keys.
+#[derive(Clone, Debug)]
+pub struct KeyRing {
+    pub keys: Vec<RingKey>,
+    /// The newest one that somebody has exported. 0: none was.
+    pub exported: u32,
+}
+
+impl KeyRing {
+    /// The number of the key for new objects. 0: there is none.
+    pub fn newest(&self) -> u32 {
+        self.keys.last().map_or(0, |row| row.number)
+    }
+}
+
+async fn get_ring(
+    ctx: &EncryptionContext,
+    _: admin::GetKeyRingRequest,
+) -> Result<admin::GetKeyRingResponse, Error> {
+    let ring = read(&ctx.proposer, FRESH).await?;
+    let to_proto = |row: RingKey| admin::get_key_ring_response::Key {
+        number: row.number,
+        sealed_key: row.sealed_key,
+        created_ms: row.created.0,
+    };
+    let named = named::all(ctx).await?;
+    let problems = ctx.key_health.by_number(&named).into_iter().collect();
+    Ok(admin::GetKeyRingResponse {
+        exported: ring.exported,
+        keys: ring.keys.into_iter().map(to_proto).collect(),
+        named: named.into_iter().map(named::to_proto).collect(),
+        problems,
+        cluster_id: ctx.proposer.catalog().cluster().cluster.to_string(),
+        secrets_file: ctx.sealer.path().display().to_string(),
+    })
+}
+
+async fn add_ring_key(
+    ctx: &EncryptionContext,
+    request: admin::AddRingKeyRequest,
+) -> Result<admin::AddRingKeyResponse, Error> {
+    let admin::AddRingKeyRequest { number, sealed_key } = request;
+    ctx.control.ensure_groups()?;
+    let probe = Operation::AddRingKey { number, sealed_key: Vec::new() };
+    ctx.control.ensure_supported(&probe).await?;
+    if number > 0 {
+        // A key that this node cannot open would make every object unreadable that it encrypts.
+        ctx.sealer.unseal_ring_key(number, &sealed_key).ok_or_else(|| {
+            Error::Usage(format!("key {number} is not encrypted with this cluster's secrets.key"))
+        })?;
+        ctx.control
+            .propose(&format!("key {number}"), Operation::AddRingKey { number, sealed_key })
+            .await?;
+        return Ok(admin::AddRingKeyResponse { number });
+    }
+    let number = read(&ctx.proposer, FRESH).await?.newest().saturating_add(1);
+    let response = add(&ctx.proposer, &ctx.sealer, number).await?;
+    accepted(&format!("key {number}"), response)?;
+    Ok(admin::AddRingKeyResponse { number })
+}
+
+async fn note_export(
+    ctx: &EncryptionContext,
+    request: admin::NoteKeyExportRequest,
+) -> Result<admin::NoteKeyExportResponse, Error> {
+    let operation = Operation::NoteKeyExport { number: request.number };
+    ctx.control.propose("the export of the keys", operation).await?;
+    Ok(admin::NoteKeyExportResponse {})
+}
+
+pub async fn read(proposer: &Proposer, consistency: Consistency) -> Result<KeyRing, Error> {
+    let (keys, exported) = queries::key_ring(proposer.catalog(), consistency).await?;
+    Ok(KeyRing { keys, exported })
+}
+
+/// Makes the first key, unless there is one or some node could not read what it encrypts.
+async fn make_first(
+    proposer: &Proposer,
+    support: &CommandLevelCheck,
+    sealer: &Sealer,
+) -> Result<(), Error> {
+    if read(proposer, Consistency::Stale).await?.newest() > 0 {
+        return Ok(());
+    }
+    support.ensure(&Operation::AddRingKey { number: 1, sealed_key: Vec::new() }).await?;
+    match add(proposer, sealer, 1).await? {
+        // Another node was faster.
+        Response::Done | Response::Rejected(Rejection::AlreadyExists) => Ok(()),
+        _ => Err(Error::UnexpectedAnswer { question: "add a key" }),
+    }
+}
+
+/// Makes the first key of a cluster: of a new one at once, and of one that was upgraded by and by.
+pub async fn step(proposer: &Proposer, support: &CommandLevelCheck, sealer: &Sealer) {
+    if let Err(error) = make_first(proposer, support, sealer).await {
+        tracing::debug!(%error, "objects are not encrypted until every node can read them");
+    }
+}
+
+/// Proposes a fresh key under this number.
+pub async fn add(proposer: &Proposer, sealer: &Sealer, number: u32) -> Result<Response, Error> {
+    let sealed_key = sealer.seal_ring_key(number, &seal::random());
+    Ok(proposer.commit(GroupId::CONTROL, Operation::AddRingKey { number, sealed_key }).await?)
+}

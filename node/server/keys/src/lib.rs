@@ -1,0 +1,3 @@
+//! Encryption keys: the key ring, named keys and key managers.
+
+pub mod encryption;

@@ -1,0 +1,180 @@
+//! The work on adopted buckets that the cluster owns. The leader of the control group runs a steward for each. All
+//! that is to do is in the rows and every command is a compare-and-set, so a steward may die, or have a twin.
+//!
+//! In reading order: `orders` (what operators ask for), `steward` (what follows in each mode), `audit` (makes the
+//! rows, and compares them with the origin), `copies` (verifies what has moved), `remains` (deletes there),
+//! `homeward` (writes back). Originals move to tiers by the `tiers::mover`.
+
+pub mod orders;
+mod steward;
+mod audit;
+mod copies;
+mod remains;
+mod homeward;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_util::task::AbortOnDropHandle;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::buckets;
+use vaultaire_data::data::limits::MoveLimits;
+use vaultaire_data::data::source_buckets::failed;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::custody::CustodyChange;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::custody::{Custody, OriginTotals};
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::settle::settle_bucket;
+use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection};
+use vaultaire_router::custody::{Custodian, OwnedBucket};
+use vaultaire_runtime::workers::WorkerContext;
+use vaultaire_storage::origin::deed::{self, Deed};
+use vaultaire_storage::origin::refusal::OriginError;
+
+use crate::custody::steward::Steward;
+
+pub const PAUSE: Duration = Duration::from_secs(1);
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+/// Far below what S3 allows for a prefix, which clients need too.
+const KEYS_AT_ONCE: usize = 32;
+
+/// After so long a steward reads the mode again.
+const STEP_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub struct Stewards {
+    custodian: Custodian,
+    limits: Arc<MoveLimits>,
+    running: BTreeMap<BucketId, AbortOnDropHandle<()>>,
+}
+
+/// An adopted bucket at one moment, at which all shards know its mode.
+#[derive(Debug)]
+pub struct Estate<'a> {
+    proposer: &'a Proposer,
+    bucket: OwnedBucket,
+    pub mode: AdoptionMode,
+    pub custody: Custody,
+}
+
+impl Stewards {
+    pub fn new(custodian: Custodian, limits: Arc<MoveLimits>) -> Self {
+        Self { custodian, limits, running: BTreeMap::new() }
+    }
+
+    pub async fn step(&mut self, context: &WorkerContext) {
+        let (buckets, held) = match (context.leads)(GroupId::CONTROL) {
+            false => (BTreeSet::new(), 0),
+            true => match with_rows(&context.proposer).await {
+                Ok(found) => found,
+                Err(error) => {
+                    return tracing::debug!(%error, "migrations could not be processed; will retry");
+                }
+            },
+        };
+        context.metrics.owned_buckets_held(held);
+        self.running.retain(|id, task| buckets.contains(id) && !task.is_finished());
+        for id in buckets {
+            self.running.entry(id).or_insert_with(|| {
+                let steward = Steward::new(context, Arc::clone(&self.limits));
+                AbortOnDropHandle::new(tokio::spawn(steward.run(
+                    context.clone(),
+                    self.custodian.clone(),
+                    id,
+                )))
+            });
+        }
+    }
+}
+
+/// The adopted buckets that have rows, and how many of them have an obstacle. It reads a page a second.
+async fn with_rows(proposer: &Proposer) -> Result<(BTreeSet<BucketId>, u64), Error> {
+    let (catalog, stale) = (proposer.catalog(), Consistency::Stale);
+    let (mut found, mut held, mut after) = (BTreeSet::new(), 0, None);
+    loop {
+        let page = queries::buckets(catalog, stale, after, String::new(), queries::PAGE).await?;
+        for row in page.iter().filter(|row| row.rules.adoption.is_some_and(AdoptionMode::has_rows))
+        {
+            found.insert(row.id);
+            held += u64::from(
+                !queries::bucket_extras(catalog, stale, row.id).await?.custody.obstacle.is_empty(),
+            );
+        }
+        let Some(last) = page.get(queries::PAGE - 1) else { return Ok((found, held)) };
+        after = Some(last.name.clone());
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+impl<'a> Estate<'a> {
+    pub async fn read(
+        proposer: &'a Proposer,
+        custodian: &Custodian,
+        id: BucketId,
+    ) -> Result<Self, Error> {
+        let catalog = proposer.catalog();
+        let refused = |rejection| Error::Rejected { subject: "the bucket".to_owned(), rejection };
+        let row = queries::bucket_by_id(catalog, FRESH, id)
+            .await?
+            .ok_or_else(|| refused(Rejection::NoSuchBucket))?;
+        let row = Some(settle_bucket(catalog, row).await?).filter(|row| row.settled);
+        let row = row.ok_or_else(|| refused(Rejection::OperationAborted))?;
+        let mode = row.rules.adoption.ok_or_else(|| refused(Rejection::NotAdopted))?;
+        let custody = queries::bucket_extras(catalog, FRESH, id).await?.custody;
+        Ok(Self { proposer, bucket: custodian.open(row).await.map_err(failed)?, mode, custody })
+    }
+
+    pub fn row(&self) -> &Bucket {
+        &self.bucket.row
+    }
+
+    pub async fn totals(&self) -> Result<OriginTotals, Error> {
+        Ok(queries::origin_totals(self.proposer.catalog(), FRESH, self.row().id).await?)
+    }
+
+    async fn change(&self, change: CustodyChange) -> Result<(), Error> {
+        let Bucket { id: bucket, name, .. } = self.row();
+        let (subject, operation) =
+            (format!("bucket {name}"), Operation::ChangeCustody { bucket: *bucket, change });
+        let response = self.proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await?;
+        settle_bucket(self.proposer.catalog(), buckets::expect_bucket(response)?).await?;
+        Ok(())
+    }
+
+    /// Fails if the bucket has changed since it was read.
+    async fn enter(&self, mode: Option<AdoptionMode>) -> Result<(), Error> {
+        self.change(CustodyChange::Mode { generation: self.row().generation, mode }).await?;
+        tracing::info!(bucket = %self.row().name, ?mode, "an adopted bucket has changed its mode");
+        Ok(())
+    }
+
+    fn deed(&self) -> Deed {
+        Deed::new(self.proposer.catalog().cluster(), self.row().id)
+    }
+
+    /// Fails unless the origin is this very cluster's. Rows that were restored may be older than what it has.
+    async fn check_deed(&self) -> Result<(), Error> {
+        match Deed::read(self.bucket.client()).await.map_err(unanswered)? == Some(self.deed()) {
+            true => Ok(()),
+            false => Err(Error::Unmet(without_deed(self.row()))),
+        }
+    }
+}
+
+pub fn without_deed(Bucket { name, .. }: &Bucket) -> String {
+    format!(
+        "{} in the source bucket does not name this cluster, as happens after a restore, so the \
+         source bucket is not modified; if no other cluster uses it, run `vaultaire adopt {name} \
+         --mode own` again",
+        deed::KEY
+    )
+}
+
+fn unanswered(error: OriginError) -> Error {
+    Error::Unmet(format!("the source {error}"))
+}

@@ -1,0 +1,237 @@
+//! Passes over all keys of an origin. The first one makes the rows, and each later one compares them with a listing.
+//! Clients write meanwhile, so a key counts as a difference only if a second look confirms it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::time::{Instant, sleep};
+use vaultaire_cluster::error::Error;
+use vaultaire_data::buckets::object_pages::ObjectPages;
+use vaultaire_data::data::source_buckets::failed;
+use vaultaire_proto::command::custody::{CustodyChange, Occasion};
+use vaultaire_proto::command::shard_of;
+use vaultaire_proto::row::custody::{Audit, Fingerprint};
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::{ObjectKey, Operation};
+use vaultaire_router::custody::Sighting;
+use vaultaire_storage::backoff::Backoff;
+use vaultaire_storage::origin::deed;
+use vaultaire_storage::origin::sorted::SortedListing;
+
+use super::steward::Progress;
+use super::{Estate, KEYS_AT_ONCE, STEP_MAX, unanswered};
+
+/// A write that was forwarded has got its row by then.
+const NOTED_AFTER: Duration = Duration::from_secs(2);
+
+/// Listings cost money, so the pause doubles with each audit that finds a difference.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(6 * 60 * 60));
+
+/// So many keys are looked at singly in one step.
+const SUSPECTS_MAX: usize = 1000;
+
+type Listed = (ObjectKey, Fingerprint);
+
+/// The objects of the origin after a key.
+struct Pages<'a> {
+    listing: SortedListing<'a>,
+    last: String,
+}
+
+/// Goes on for a while with the audit that is under way.
+pub async fn advance(estate: &Estate<'_>) -> Result<Progress, Error> {
+    let Some(audit) = &estate.custody.audit else { return Ok(Progress::Idle) };
+    if audit.holds_writes {
+        sleep(NOTED_AFTER).await;
+        let end = CustodyChange::Audited { audit: audit.clone(), is_over: true };
+        return estate.change(end).await.map(|()| Progress::Made);
+    }
+    // The first two attempts do not wait.
+    let rest = BACKOFF.nth(audit.attempt).saturating_sub(BACKOFF.nth(1));
+    if Duration::from_millis(estate.proposer.clock().now().since_ms(audit.began)) < rest {
+        return Ok(Progress::Idle);
+    }
+    estate.check_deed().await?;
+    let pages = Pages {
+        listing: SortedListing::new(estate.bucket.client(), &audit.after),
+        last: audit.after.clone(),
+    };
+    let change = match audit.attempt {
+        0 => index(estate, pages, audit.clone()).await?,
+        _ => compare(estate, pages, audit.clone()).await?,
+    };
+    estate.change(change).await.map(|()| Progress::Made)
+}
+
+async fn index(
+    estate: &Estate<'_>,
+    mut pages: Pages<'_>,
+    mut audit: Audit,
+) -> Result<CustodyChange, Error> {
+    let (mut next, until) = (pages.next().await?, Instant::now() + STEP_MAX);
+    while let Some(page) = next.take_if(|_| Instant::now() < until) {
+        audit.after.clone_from(&pages.last);
+        audit.objects += page.len() as u64;
+        (next, ()) = futures::try_join!(pages.next(), add(estate, page))?;
+    }
+    Ok(CustodyChange::Audited { audit, is_over: next.is_none() })
+}
+
+async fn add(estate: &Estate<'_>, page: Vec<Listed>) -> Result<(), Error> {
+    let (bucket, owner, shards) =
+        (estate.row().id, estate.row().owner, estate.proposer.catalog().cluster().shards);
+    let mut by_shard: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for listed in page {
+        by_shard.entry(shard_of(bucket, &listed.0, shards)).or_default().push(listed);
+    }
+    let commits = by_shard.into_iter().map(|(shard, rows)| {
+        estate.proposer.commit_accepted(
+            "the index",
+            shard,
+            Operation::AddOriginals { bucket, owner, rows },
+        )
+    });
+    try_join_all(commits).await.map(drop)
+}
+
+async fn compare(
+    estate: &Estate<'_>,
+    pages: Pages<'_>,
+    mut audit: Audit,
+) -> Result<CustodyChange, Error> {
+    let former = audit.clone();
+    let (suspects, is_over) = merge(estate, pages, &mut audit).await?;
+    let mut differences =
+        all(suspects.into_iter().map(|(key, listed)| examine(estate, key, listed))).await?;
+    if !differences.is_empty() {
+        sleep(NOTED_AFTER).await;
+        differences = all(differences.into_iter().map(|first| confirm(estate, first))).await?;
+    }
+    if let Some(first) = differences.first() {
+        let example = first.key.to_string();
+        // A steward that died between mending the rows and recording that would leave a false proof. So the first
+        // difference is recorded before, and these keys come again.
+        if former.example.is_empty() && estate.mode == AdoptionMode::Indexing {
+            return Ok(CustodyChange::Audited {
+                audit: Audit { example, ..former },
+                is_over: false,
+            });
+        }
+        (audit.example, audit.differences) =
+            (example, audit.differences + differences.len() as u64);
+    }
+    let told = all(differences.iter().map(|seen| tell(estate, seen))).await?;
+    // What has changed here since may still hide a direct write.
+    if told.len() < differences.len() && estate.mode.is_owned() {
+        return Ok(CustodyChange::Audited { audit: former, is_over: false });
+    }
+    audit.differences = audit.differences.max(u64::from(!audit.example.is_empty()));
+    audit.holds_writes = is_over && audit.differences == 0 && estate.mode == AdoptionMode::Indexing;
+    Ok(CustodyChange::Audited { is_over: is_over && !audit.holds_writes, audit })
+}
+
+/// Walks the listing and the rows side by side. Returns the keys that are not plainly the same original in both, and
+/// whether both have ended.
+async fn merge(
+    estate: &Estate<'_>,
+    mut pages: Pages<'_>,
+    audit: &mut Audit,
+) -> Result<(Vec<(ObjectKey, Option<Fingerprint>)>, bool), Error> {
+    let mut rows = ObjectPages::new(estate.row().id, String::new()).after(audit.after.clone());
+    let (mut there, mut here, mut suspects, mut until) =
+        (VecDeque::new(), VecDeque::new(), Vec::new(), None);
+    while suspects.len() < SUSPECTS_MAX && until.is_none_or(|until| Instant::now() < until) {
+        while there.is_empty()
+            && let Some(page) = pages.next().await?
+        {
+            there = page.into();
+        }
+        if here.is_empty() {
+            here = rows.next(estate.proposer.catalog()).await?.unwrap_or_default().into();
+        }
+        until.get_or_insert_with(|| Instant::now() + STEP_MAX);
+        let fronts =
+            there.front().map(|(key, _)| key).into_iter().chain(here.front().map(|row| &row.key));
+        let Some(key) = fronts.min().cloned() else { return Ok((suspects, true)) };
+        let listed = there.pop_front_if(|(other, _)| *other == key).map(|(_, listed)| listed);
+        let original =
+            here.pop_front_if(|row| row.key == key).and_then(|row| Fingerprint::of(&row.version));
+        key.as_str().clone_into(&mut audit.after);
+        audit.objects += u64::from(listed.is_some());
+        if listed != original {
+            suspects.push((key, listed));
+        }
+    }
+    Ok((suspects, false))
+}
+
+/// None: the rows explain what the origin has.
+async fn examine(
+    estate: &Estate<'_>,
+    key: ObjectKey,
+    listed: Option<Fingerprint>,
+) -> Result<Option<Sighting>, Error> {
+    let seen = estate.bucket.beside(&key, listed).await.map_err(failed)?;
+    if !seen.is_explained() {
+        return Ok(Some(estate.bucket.look(&key).await.map_err(failed)?)
+            .filter(|seen| !seen.is_explained()));
+    }
+    // A rule of the store has changed its class.
+    if seen
+        .head
+        .as_ref()
+        .and_then(Fingerprint::of)
+        .is_some_and(|original| Some(original) != seen.found)
+    {
+        tell(estate, &seen).await?;
+    }
+    Ok(None)
+}
+
+/// While writes are forwarded, rows that have changed are about to follow the origin by themselves.
+async fn confirm(estate: &Estate<'_>, first: Sighting) -> Result<Option<Sighting>, Error> {
+    let second = estate.bucket.look(&first.key).await.map_err(failed)?;
+    Ok((!second.is_explained() && (estate.mode.is_owned() || second.head == first.head))
+        .then_some(second))
+}
+
+async fn tell(estate: &Estate<'_>, seen: &Sighting) -> Result<Option<()>, Error> {
+    Ok(estate.bucket.tell(seen, Occasion::Doubt).await.map_err(failed)?.then_some(()))
+}
+
+/// The outcomes that there are, in order.
+fn all<T, F: Future<Output = Result<Option<T>, Error>>>(
+    work: impl Iterator<Item = F>,
+) -> impl Future<Output = Result<Vec<T>, Error>> {
+    let outcomes = stream::iter(Vec::from_iter(work)).buffered(KEYS_AT_ONCE);
+    outcomes.try_filter_map(futures::future::ok).try_collect()
+}
+
+impl Pages<'_> {
+    async fn next(&mut self) -> Result<Option<Vec<Listed>>, Error> {
+        let Some(page) = self.listing.next_page().await.map_err(unanswered)? else {
+            return Ok(None);
+        };
+        let mut rows = Vec::with_capacity(page.len());
+        for listed in page {
+            let unfit = |why: String| {
+                Error::Unmet(format!(
+                    "the source bucket lists {:?}{why}; such a bucket cannot be migrated",
+                    listed.key
+                ))
+            };
+            if listed.key <= self.last {
+                return Err(unfit(format!(" after {:?}, which is not S3's order", self.last)));
+            }
+            if listed.key != deed::KEY {
+                let key =
+                    ObjectKey::parse(&listed.key).map_err(|error| unfit(format!(": {error}")))?;
+                rows.push((key, listed.fingerprint().map_err(unanswered)?));
+            }
+            self.last = listed.key;
+        }
+        Ok(Some(rows))
+    }
+}

@@ -1,0 +1,137 @@
+//! Verifies the cluster's copies of moved objects before a bucket gives up their originals, and keeps
+//! track of the originals that must stay. `remains` does the deleting.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::Instant;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::data::source_buckets::failed;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::custody::Deviation;
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::{GroupId, ObjectKey};
+use vaultaire_router::custody::evidence::{CopyCheck, DamagedCopy};
+use vaultaire_storage::backoff::Backoff;
+
+use super::steward::Progress;
+use super::{Estate, FRESH, KEYS_AT_ONCE, PAUSE};
+
+/// Reading a copy may cost money, so the pause doubles with each failure.
+const BACKOFF: Backoff = Backoff::new(PAUSE, Duration::from_secs(3600));
+const REMEMBERED_MAX: usize = 20_000;
+
+/// Originals whose copies could not be verified. A key that is forgotten is only checked earlier.
+#[derive(Default)]
+pub struct KeptOriginals(BTreeMap<ObjectKey, FailedCheck>);
+
+struct FailedCheck {
+    revision: u64,
+    reason: String,
+    pause: Duration,
+    at: Instant,
+}
+
+/// The pass over all moved objects of a bucket that finishes and keeps its originals. No deletion checks
+/// these, and the operator may close the store afterwards.
+#[derive(Default)]
+pub struct FinalCheck {
+    /// Of the bucket. Each `finish` has its own, and starts the pass again.
+    generation: Option<u64>,
+    cursors: Vec<(GroupId, String)>,
+}
+
+impl KeptOriginals {
+    pub fn insert(&mut self, row: &Deviation, reason: String) {
+        let former = self.0.remove(&row.key);
+        let pause = former.map_or(PAUSE, |former| BACKOFF.after(former.pause));
+        if self.0.len() >= REMEMBERED_MAX {
+            self.0.pop_last();
+        }
+
+        let check = FailedCheck { revision: row.revision, reason, pause, at: Instant::now() };
+        self.0.insert(row.key.clone(), check);
+    }
+
+    pub fn remove(&mut self, row: &Deviation) {
+        self.0.remove(&row.key);
+    }
+
+    /// Whether it is too early for the next check.
+    pub fn is_waiting(&self, row: &Deviation) -> bool {
+        self.find(row).is_some_and(|check| check.at.elapsed() < check.pause)
+    }
+
+    /// What `adopt status` says about the first of these keys that is kept.
+    pub fn obstacle(&self, rows: &[Deviation]) -> Option<String> {
+        rows.iter().find_map(|row| Some(still_needed(&row.key, &self.find(row)?.reason)))
+    }
+
+    fn find(&self, row: &Deviation) -> Option<&FailedCheck> {
+        self.0.get(&row.key).filter(|check| check.revision == row.revision)
+    }
+}
+
+impl FinalCheck {
+    pub fn is_complete(&self, estate: &Estate<'_>) -> bool {
+        self.generation == Some(estate.row().generation) && self.cursors.is_empty()
+    }
+
+    /// Checks the next keys. After an error the same keys come again.
+    pub async fn advance(&mut self, estate: &Estate<'_>) -> Result<Progress, Error> {
+        let bucket = estate.row();
+        if self.generation != Some(bucket.generation) {
+            self.generation = Some(bucket.generation);
+            self.cursors = estate.proposer.shards().map(|shard| (shard, String::new())).collect();
+        }
+        let Some((shard, from)) = self.cursors.last_mut() else { return Ok(Progress::Made) };
+
+        let catalog = estate.proposer.catalog();
+        let page =
+            queries::deviations(catalog, FRESH, *shard, bucket.id, from.clone(), KEYS_AT_ONCE)
+                .await?;
+        let checks = page.iter().filter(|row| row.remnant.is_some()).map(|row| async move {
+            let outcome = check_kept(estate, &row.key).await;
+            outcome.map_err(|error| Error::Unmet(still_needed(&row.key, &error.to_string())))
+        });
+        join_all(checks).await.into_iter().collect::<Result<(), Error>>()?;
+
+        match page.get(KEYS_AT_ONCE - 1) {
+            Some(last) => *from = format!("{}\0", last.key),
+            None => _ = self.cursors.pop(),
+        }
+        Ok(Progress::Made)
+    }
+}
+
+async fn check_kept(estate: &Estate<'_>, key: &ObjectKey) -> Result<(), Error> {
+    match estate.bucket.check_copy(key).await.map_err(failed)? {
+        CopyCheck::Damaged(damaged) => revert(estate, damaged).await,
+        // Keeping the originals is the way to finish without restoring an archive.
+        CopyCheck::Passed(_) | CopyCheck::Changed | CopyCheck::Archived => Ok(()),
+    }
+}
+
+/// Makes a damaged object an original again. That cancels a `finish`.
+pub async fn revert(estate: &Estate<'_>, damaged: DamagedCopy) -> Result<(), Error> {
+    if estate.mode == AdoptionMode::Parting {
+        // A bucket that stays in this mode keeps showing why it cannot finish.
+        estate.bucket.find_original(&damaged).await.map_err(failed)?;
+
+        match estate.enter(Some(AdoptionMode::Owned)).await {
+            // Another key of the same batch was first. The shard checks the mode anyway.
+            Ok(()) | Err(Error::Rejected { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+
+    estate.bucket.revert(damaged).await.map_err(failed)
+}
+
+fn still_needed(key: &ObjectKey, reason: &str) -> String {
+    format!(
+        "{:?} is not verified in the cluster, so keep the source bucket: {reason}",
+        key.as_str()
+    )
+}

@@ -1,0 +1,228 @@
+//! The way home: rounds over all deviations, while clients make new ones. Once a round is short, writes wait for a
+//! last one. They never wait for an obstacle.
+
+use std::time::Duration;
+
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use tokio::time::{Instant, timeout};
+use vaultaire_cluster::error::Error;
+use vaultaire_data::data::limits::MoveLimits;
+use vaultaire_proto::catalog::{ListItem, ListUploads, queries};
+use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::row::custody::Deviation;
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::{GroupId, ObjectKey};
+use vaultaire_runtime::workers::WorkerContext;
+
+use super::remains::Deleter;
+use super::steward::Progress;
+use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX};
+
+const PAGE: usize = 256;
+
+/// Small objects spend their time waiting for answers, and many clients may write them at once.
+const SMALL_BYTES_MAX: u64 = 1 << 20;
+const SMALL_AT_ONCE: usize = 128;
+const LARGE_AT_ONCE: usize = 8;
+
+/// Longer than writes wait, since a round is faster without them.
+const SHORT_ROUND_MAX: Duration = Duration::from_secs(15);
+
+const OUTRUN: &str = "clients change objects faster than they can be written back; reduce the write rate for a while";
+
+struct Round<'a> {
+    context: &'a WorkerContext,
+    estate: &'a Estate<'a>,
+    limits: &'a MoveLimits,
+    /// The first of each. One key does not keep the others from going home.
+    held: Option<String>,
+    failure: Option<Error>,
+}
+
+/// What a round does about a key.
+enum Errand {
+    Wait(String),
+    /// The size is zero if the origin has the bytes already.
+    Send {
+        key: ObjectKey,
+        size_bytes: u64,
+    },
+    Delete(Deviation),
+}
+
+pub async fn step(
+    context: &WorkerContext,
+    estate: &Estate<'_>,
+    deleter: &mut Deleter,
+    limits: &MoveLimits,
+) -> Result<Progress, Error> {
+    let (began, mut round) = (
+        Instant::now(),
+        Round { context, estate, limits, held: None, failure: None }.run(deleter).boxed(),
+    );
+    if estate.mode == AdoptionMode::Returning {
+        let backlog = estate.totals().await?.deviations;
+        return match round.await? {
+            Progress::Made if began.elapsed() < SHORT_ROUND_MAX => {
+                estate.enter(Some(AdoptionMode::Closing)).await.map(|()| Progress::Made)
+            }
+            Progress::Made if estate.totals().await?.deviations > backlog => {
+                Ok(Progress::Held(OUTRUN.to_owned()))
+            }
+            progress => Ok(progress),
+        };
+    }
+    let outcome = timeout(STEP_MAX, &mut round).await;
+    let is_home =
+        matches!(outcome, Ok(Ok(Progress::Made))) && estate.totals().await?.deviations == 0;
+    let entered = estate
+        .enter(Some(if is_home { AdoptionMode::Clearing } else { AdoptionMode::Returning }))
+        .await;
+    // A round that is cut off would leave its claims to expire.
+    let outcome = match outcome {
+        Ok(outcome) => outcome,
+        Err(_) => round.await,
+    };
+    entered.and(outcome).map(|progress| {
+        if is_home || progress != Progress::Made { progress } else { Progress::Idle }
+    })
+}
+
+impl Round<'_> {
+    async fn run(mut self, deleter: &mut Deleter) -> Result<Progress, Error> {
+        // It replaces objects at the origin, and releases those here.
+        self.context.may_delete().await?;
+        let (catalog, row) = (self.context.proposer.catalog(), self.estate.row());
+        // All shards go together, since clients are the faster ones if a round has many steps.
+        let mut cursors =
+            Vec::from_iter(self.context.proposer.shards().map(|shard| (shard, String::new())));
+        while !cursors.is_empty() {
+            let page = self.next_page(&mut cursors).await?;
+            let now = queries::bucket_by_id(catalog, FRESH, row.id).await?;
+            if now.and_then(|now| now.rules.adoption) != Some(self.estate.mode) {
+                return Ok(Progress::Idle);
+            }
+            if queries::cluster_status(catalog, FRESH).await?.transitions_paused_at.is_some() {
+                return Ok(Progress::Held(
+                    "moves are paused; run `vaultaire tier resume`".to_owned(),
+                ));
+            }
+            self.carry(page, deleter).await?;
+        }
+        self.failure.take().map_or(Ok(()), Err)?;
+        Ok(self.held.take().or(self.open_upload().await?).map_or(Progress::Made, Progress::Held))
+    }
+
+    /// The next deviations of all shards. One that has no more loses its cursor.
+    async fn next_page(
+        &self,
+        cursors: &mut Vec<(GroupId, String)>,
+    ) -> Result<Vec<(GroupId, Deviation)>, Error> {
+        let (catalog, bucket) = (self.context.proposer.catalog(), self.estate.row().id);
+        let (count, mut page) = (PAGE.div_ceil(cursors.len()), Vec::new());
+        for (shard, from) in std::mem::take(cursors) {
+            let rows = queries::deviations(catalog, FRESH, shard, bucket, from, count).await?;
+            cursors.extend(rows.get(count - 1).map(|last| (shard, format!("{}\0", last.key))));
+            page.extend(rows.into_iter().map(|row| (shard, row)));
+        }
+        Ok(page)
+    }
+
+    async fn carry(
+        &mut self,
+        page: Vec<(GroupId, Deviation)>,
+        deleter: &mut Deleter,
+    ) -> Result<(), Error> {
+        let Self { context, estate, limits, .. } = *self;
+        let (mut objects, mut deleted) = (Vec::new(), Vec::new());
+        let looks = Vec::from_iter(page.into_iter().map(|(shard, row)| self.errand(shard, row)));
+        let errands: Vec<_> = stream::iter(looks).buffered(KEYS_AT_ONCE).try_collect().await?;
+        for errand in errands {
+            match errand {
+                Errand::Wait(why) => _ = self.held.get_or_insert(why),
+                Errand::Send { key, size_bytes } => objects.push((key, size_bytes)),
+                Errand::Delete(row) => deleted.push(row),
+            }
+        }
+        for batch in deleted.chunks(KEYS_AT_ONCE) {
+            match deleter.delete(context, estate, batch).await {
+                Ok(Progress::Made | Progress::Idle) => {}
+                Ok(Progress::Held(why)) => _ = self.held.get_or_insert(why),
+                Err(error) => _ = self.failure.get_or_insert(error),
+            }
+        }
+        if !objects.is_empty() {
+            estate.check_deed().await?;
+            context.may_delete().await?;
+        }
+        let (small, large): (Vec<_>, Vec<_>) =
+            objects.into_iter().partition(|(_, size_bytes)| *size_bytes <= SMALL_BYTES_MAX);
+        for (objects, at_once) in [(small, SMALL_AT_ONCE), (large, LARGE_AT_ONCE)] {
+            let sends = Vec::from_iter(
+                objects.into_iter().map(|(key, size_bytes)| send(estate, limits, key, size_bytes)),
+            );
+            let outcomes: Vec<_> = stream::iter(sends).buffer_unordered(at_once).collect().await;
+            self.failure = self.failure.take().or(outcomes.into_iter().find_map(Result::err));
+        }
+        Ok(())
+    }
+
+    async fn errand(&self, shard: GroupId, row: Deviation) -> Result<Errand, Error> {
+        if let Some(why) = self.hindrance(shard, &row).await? {
+            return Ok(Errand::Wait(format!("{:?} {why}", row.key.as_str())));
+        }
+        let (catalog, bucket) = (self.context.proposer.catalog(), self.estate.row().id);
+        let head = queries::version_without_parts(catalog, FRESH, bucket, row.key.clone(), None);
+        let Some(head) = head.await?.and_then(VersionEntry::object) else {
+            return Ok(Errand::Delete(row));
+        };
+        let is_there = head.is_original() || row.is_moved && row.remnant.is_some();
+        Ok(Errand::Send { key: row.key, size_bytes: if is_there { 0 } else { head.size_bytes } })
+    }
+
+    /// Why a key is left alone in this round.
+    async fn hindrance(&self, shard: GroupId, row: &Deviation) -> Result<Option<String>, Error> {
+        let (proposer, bucket) = (&self.context.proposer, self.estate.row());
+        if row.is_claimed(proposer.clock().now()) {
+            return Ok(Some(
+                "waits for gc.drain, since a request for it got no answer and may still arrive"
+                    .to_owned(),
+            ));
+        }
+        let strays =
+            queries::strays(proposer.catalog(), FRESH, shard, bucket.id, row.key.to_string(), 1)
+                .await?;
+        Ok(strays.iter().any(|stray| stray.key == row.key).then(|| {
+            format!(
+                "was changed both here and in the source bucket; resolve the conflict with \
+                 `vaultaire adopt resolve {}`",
+                bucket.name
+            )
+        }))
+    }
+
+    /// The store would not know an upload that was begun here. The mover ends those of moves.
+    async fn open_upload(&self) -> Result<Option<String>, Error> {
+        let list = ListUploads { bucket: self.estate.row().id, limit: 1, ..ListUploads::default() };
+        let page = queries::list_uploads(self.context.proposer.catalog(), FRESH, list).await?;
+        let Some(ListItem::Entry(upload)) = page.items.first() else { return Ok(None) };
+        Ok(Some(format!(
+            "the upload {} of {:?} is open; it must be completed, or aborted with `aws s3api abort-multipart-upload`",
+            upload.id,
+            upload.key.as_str()
+        )))
+    }
+}
+
+async fn send(
+    estate: &Estate<'_>,
+    limits: &MoveLimits,
+    key: ObjectKey,
+    size_bytes: u64,
+) -> Result<bool, Error> {
+    limits.bytes.take(size_bytes).await;
+    let outcome = estate.bucket.send_home(&key, estate.custody.terms).await;
+    outcome.map_err(|error| {
+        Error::Unmet(format!("{:?} cannot be written back: {}", key.as_str(), error.message()))
+    })
+}

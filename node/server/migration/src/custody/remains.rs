@@ -1,0 +1,216 @@
+//! Deletes at an origin what was moved, replaced or deleted here. It obeys all that the collector of garbage does: the
+//! drain, the time for backups, a pause, the rate and a brake. An original goes only after its copy was verified.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use tokio::time::Instant;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_data::data::brake::OriginBrake;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::custody::Deviation;
+use vaultaire_proto::{GroupId, ObjectKey, TimeMs};
+use vaultaire_router::custody::evidence::CopyCheck;
+use vaultaire_runtime::config::settings::GcSettings;
+use vaultaire_runtime::workers::WorkerContext;
+
+use super::copies::{self, KeptOriginals};
+use super::steward::Progress;
+use super::{Estate, FRESH, KEYS_AT_ONCE, STEP_MAX};
+
+const PAGE: usize = 256;
+
+const ARCHIVED: &str = "its copy is in an archive; restore it, or run `vaultaire adopt NAME --keep-originals` before `adopt finish`";
+
+pub struct Deleter {
+    throttle: Throttle,
+    brake: OriginBrake,
+    kept: KeptOriginals,
+    /// Where the search by key continues in each shard whose oldest originals are kept.
+    cursors: BTreeMap<GroupId, String>,
+}
+
+/// What became of one key.
+enum Deletion {
+    Done,
+    /// The key or the bucket has changed.
+    Skipped,
+    /// The cluster's copy is not verified, for this reason.
+    Kept(String),
+}
+
+impl Deleter {
+    pub fn new(garbage: &GcSettings) -> Self {
+        Self {
+            throttle: Throttle::new(garbage.deletes_per_second.into()),
+            brake: OriginBrake::new(garbage),
+            kept: KeptOriginals::default(),
+            cursors: BTreeMap::new(),
+        }
+    }
+
+    /// Deletes a page of what is due in each shard.
+    pub async fn collect(
+        &mut self,
+        context: &WorkerContext,
+        estate: &Estate<'_>,
+    ) -> Result<Progress, Error> {
+        if estate.custody.terms.keeps_originals {
+            return Ok(Progress::Idle);
+        }
+        let (until, mut due) = (context.collected_until().await?, Vec::new());
+        for shard in context.proposer.shards() {
+            due.extend(self.due(estate, shard, until).await?);
+        }
+        due.sort_by_key(|row| row.due);
+
+        let ready = Vec::from_iter(due.iter().filter(|row| !self.kept.is_waiting(row)).cloned());
+        let (began, mut progress) = (Instant::now(), Progress::Idle);
+        for batch in ready.chunks(KEYS_AT_ONCE) {
+            match self.delete(context, estate, batch).await? {
+                Progress::Made => progress = Progress::Made,
+                Progress::Idle => {}
+                held @ Progress::Held(_) => return Ok(held),
+            }
+            if began.elapsed() >= STEP_MAX || estate.totals().await?.strays > 0 {
+                break;
+            }
+        }
+
+        Ok(self.kept.obstacle(&due).map_or(progress, Progress::Held))
+    }
+
+    /// The oldest keys of a shard that are due. Kept originals stay the oldest and may fill that page, so
+    /// the others are then searched in the order of their keys.
+    async fn due(
+        &mut self,
+        estate: &Estate<'_>,
+        shard: GroupId,
+        until: TimeMs,
+    ) -> Result<Vec<Deviation>, Error> {
+        let catalog = estate.proposer.catalog();
+        let bucket = estate.row().id;
+        let mut due = queries::remnants(catalog, FRESH, shard, bucket, until, PAGE).await?;
+        if due.len() < PAGE || self.kept.obstacle(&due).is_none() {
+            return Ok(due);
+        }
+
+        let from = self.cursors.remove(&shard).unwrap_or_default();
+        let mut others = queries::deviations(catalog, FRESH, shard, bucket, from, PAGE).await?;
+        if let Some(last) = others.get(PAGE - 1) {
+            self.cursors.insert(shard, format!("{}\0", last.key));
+        }
+
+        others.retain(|row| {
+            row.has_remains() && row.due < until && due.iter().all(|old| old.key != row.key)
+        });
+        due.extend(others);
+        Ok(due)
+    }
+
+    /// Deletes a batch, all at once.
+    pub async fn delete(
+        &mut self,
+        context: &WorkerContext,
+        estate: &Estate<'_>,
+        batch: &[Deviation],
+    ) -> Result<Progress, Error> {
+        context.may_delete().await?;
+        let admitted = &batch[..self.admit(estate, batch).await?];
+        let outcomes = match admitted.is_empty() {
+            true => Ok(Vec::new()),
+            false => self.send(context, estate, admitted).await,
+        };
+        let is_done =
+            |place: usize| matches!(outcomes.as_ref().map(|all| &all[place]), Ok(Ok(true)));
+        let spared = admitted.iter().enumerate().filter(|(place, _)| !is_done(*place));
+        let spared = Vec::from_iter(spared.map(|(_, row)| lost_bytes(row)));
+        self.brake.give_back(&spared);
+        outcomes?.into_iter().try_for_each(|outcome| outcome.map(drop))?;
+        Ok(match (admitted.len() < batch.len(), spared.len() < admitted.len()) {
+            (true, _) => Progress::Held(format!(
+                "more would be deleted from the source bucket within an hour than \
+                 gc.brake_percent and gc.brake_floor allow; if this is intended, run `vaultaire \
+                 adopt allow-deletions {}`",
+                estate.row().name
+            )),
+            (false, true) => Progress::Made,
+            (false, false) => Progress::Idle,
+        })
+    }
+
+    async fn admit(&mut self, estate: &Estate<'_>, batch: &[Deviation]) -> Result<usize, Error> {
+        if estate.custody.released_until.is_some_and(|until| estate.proposer.clock().now() < until)
+        {
+            return Ok(batch.len());
+        }
+        let live_bytes = estate.totals().await?.original_bytes;
+        Ok(self.brake.admit(live_bytes, &Vec::from_iter(batch.iter().map(lost_bytes))))
+    }
+
+    async fn send(
+        &mut self,
+        context: &WorkerContext,
+        estate: &Estate<'_>,
+        batch: &[Deviation],
+    ) -> Result<Vec<Result<bool, Error>>, Error> {
+        self.throttle.take(batch.len() as u64).await;
+        estate.check_deed().await?;
+
+        let deletions = batch.iter().map(|row| delete_verified(context, estate, &row.key));
+        let outcomes = join_all(deletions).await;
+
+        let mut deleted = Vec::with_capacity(batch.len());
+        for (row, outcome) in batch.iter().zip(outcomes) {
+            match &outcome {
+                Ok(Deletion::Kept(reason)) => self.kept.insert(row, reason.clone()),
+                Ok(Deletion::Done | Deletion::Skipped) | Err(_) => self.kept.remove(row),
+            }
+            deleted.push(outcome.map(|deletion| matches!(deletion, Deletion::Done)));
+        }
+        Ok(deleted)
+    }
+}
+
+async fn delete_verified(
+    context: &WorkerContext,
+    estate: &Estate<'_>,
+    key: &ObjectKey,
+) -> Result<Deletion, Error> {
+    let began = Instant::now();
+    let evidence = match estate.bucket.check_copy(key).await {
+        Ok(CopyCheck::Passed(evidence)) => evidence,
+        Ok(CopyCheck::Changed) => return Ok(Deletion::Skipped),
+        Ok(CopyCheck::Archived) => return Ok(Deletion::Kept(ARCHIVED.to_owned())),
+        Ok(CopyCheck::Damaged(damaged)) => {
+            return Ok(match copies::revert(estate, damaged).await {
+                Ok(()) => Deletion::Skipped,
+                Err(error) => Deletion::Kept(error.to_string()),
+            });
+        }
+        Err(error) => return Ok(Deletion::Kept(error.message().to_owned())),
+    };
+
+    // Reading a large object takes long, and an operator may have stopped deletions meanwhile.
+    if began.elapsed() >= STEP_MAX {
+        let extras =
+            queries::bucket_extras(context.proposer.catalog(), FRESH, estate.row().id).await?;
+        if extras.custody.terms != estate.custody.terms {
+            return Ok(Deletion::Skipped);
+        }
+        estate.check_deed().await?;
+    }
+    context.may_delete().await?;
+
+    let is_deleted =
+        estate.bucket.delete_remains(evidence, estate.custody.terms).await.map_err(|error| {
+            Error::Unmet(format!("{:?} cannot be deleted: {}", key.as_str(), error.message()))
+        })?;
+    Ok(if is_deleted { Deletion::Done } else { Deletion::Skipped })
+}
+
+/// What has moved is deleted only once its copy is verified, so the brake does not count it.
+fn lost_bytes(row: &Deviation) -> u64 {
+    row.remnant.as_ref().filter(|_| !row.is_moved).map_or(0, |remnant| remnant.size_bytes)
+}

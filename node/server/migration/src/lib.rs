@@ -1,0 +1,3 @@
+//! The migration of an adopted bucket into the cluster, and its rollback.
+
+pub mod custody;

@@ -1,0 +1,3 @@
+//! Sends the events of buckets to webhooks.
+
+pub mod webhooks;

@@ -1,0 +1,50 @@
+//! Tiering plans for adopted buckets, whose objects stay in their source bucket. A plan moves an object
+//! by setting a tag that a lifecycle rule of the source bucket matches.
+//!
+//! In reading order: `files` (for `simulate --adopted`), `store` (prices and rules), `inventory`
+//! (objects), `store_log` (the store's own access log), `journal` (every tag), `review` (the effect of
+//! tags), `tags` (sets and removes them), `ledger` (what plans have found), `night` (one plan),
+//! `tiering` and `status` (admin calls).
+
+pub mod files;
+pub mod store;
+mod inventory;
+pub mod store_log;
+pub mod journal;
+mod review;
+mod tags;
+pub mod ledger;
+pub mod night;
+pub mod tiering;
+pub mod status;
+
+use vaultaire_cluster::catalog::commands::{Proposer, rejected};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::origin::OriginBucket;
+use vaultaire_proto::{Consistency, Rejection};
+use vaultaire_runtime::grpc::handler::reads;
+use vaultaire_runtime::{admin, handlers};
+
+use crate::learning::PlanningContext;
+
+const FRESH: Consistency = Consistency::Linearizable;
+
+handlers! {
+    context: PlanningContext;
+    ReadAdoptedBucketRequest => files::stream, reads;
+    GetAdoptionRulesRequest => tiering::rules, reads;
+}
+
+pub struct Adopted {
+    pub row: Bucket,
+    pub origin: OriginBucket,
+}
+
+pub async fn with_origin(proposer: &Proposer, row: Bucket) -> Result<Adopted, Error> {
+    match queries::bucket_extras(proposer.catalog(), FRESH, row.id).await?.origin {
+        Some(origin) => Ok(Adopted { row, origin }),
+        None => Err(rejected(&format!("bucket {}", row.name), Rejection::NotAdopted)),
+    }
+}

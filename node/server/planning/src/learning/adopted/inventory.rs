@@ -1,0 +1,332 @@
+//! The current objects of an adopted bucket, from a listing or from an S3 Inventory.
+//!
+//! A bucket may have several inventory configurations, some of them for one prefix, and no manifest names its
+//! filter. So plans keep to one configuration, and `tags` confirms each deletion with HEAD.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
+
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use reqwest::StatusCode;
+use reqwest::header::{ETAG, HeaderMap, HeaderValue, IF_MATCH, RANGE};
+use serde::Deserialize;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::accesses::blocking;
+use vaultaire_learner::digest::stock::{Stock, StockSorter, StockedObject};
+use vaultaire_learner::error::Error as LearnerError;
+use vaultaire_learner::logs::inventory;
+use vaultaire_learner::logs::inventory_stats::InventoryStats;
+use vaultaire_learner::logs::listings::{self, Listings};
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
+use vaultaire_runtime::log_clock::LogClock;
+use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
+use vaultaire_storage::origin::{OriginClient, OriginRequest};
+use vaultaire_storage::provider::Support;
+
+use super::ledger::AdoptionLedger;
+use super::store::{Store, failure, in_log};
+
+const MANIFEST: &str = "manifest.json";
+
+/// Others are of other buckets that share the folder.
+const MANIFESTS_MAX: usize = 64;
+
+/// S3 makes them daily or weekly, and takes up to two days.
+const AGE_DAYS_MAX: u64 = 9;
+
+/// Formats differ in size by less than this factor.
+const UNUSABLE_DISCOUNT: u64 = 4;
+
+/// How often a download that breaks off is continued.
+const RESUMES_MAX: usize = 5;
+
+pub struct Inventory {
+    pub stock: Stock,
+    /// When it was made, in the time of the log.
+    pub at_s: u64,
+    /// Where its configuration delivers, as `bucket/prefix/`. Empty: it is a listing.
+    pub folder: String,
+}
+
+/// `ledger` tells how the last one was taken.
+pub async fn take(store: &Store<'_>, ledger: &AdoptionLedger) -> Result<Inventory, Error> {
+    match store.client.origin().inventory.as_str() {
+        "" => list(store, &ledger.census.cuts).await,
+        place => read(store, place, &ledger.inventory_folder).await,
+    }
+}
+
+/// The pages of a listing, each of which is paid for.
+pub fn pages<'a>(
+    store: &'a Store<'_>,
+    client: &'a OriginClient,
+    range: KeyRange<'a>,
+) -> BoxStream<'a, Result<Vec<ListedOriginal>, Error>> {
+    let listing = Listing::new(client, Scope::CurrentObjects(range));
+    Box::pin(stream::try_unfold(listing, move |mut listing| async move {
+        let page = listing.next_page().await.map_err(|error| failure(client.origin(), &error))?;
+        Ok(page.inspect(|_| store.pay("", |prices| prices.list)).map(|page| (page, listing)))
+    }))
+}
+
+/// `cuts` are keys in order. The ranges between them are listed at once.
+async fn list(store: &Store<'_>, cuts: &[String]) -> Result<Inventory, Error> {
+    // In any other order, the ranges would overlap and have gaps.
+    let is_sorted = store.client.capabilities().sorted_listing == Support::Yes;
+    let cuts = if is_sorted { cuts } else { &[] };
+
+    let cut = |place: Option<usize>| cuts.get(place?).map(String::as_str);
+    let ranges = (0..=cuts.len()).map(|place| KeyRange {
+        prefix: "",
+        after: cut(place.checked_sub(1)),
+        last: cut(Some(place)),
+    });
+    let mut pages = stream::select_all(ranges.map(|range| pages(store, &store.client, range)));
+    let mut sorter = StockSorter::default();
+    while let Some(page) = pages.try_next().await? {
+        let page = page.into_iter().map(
+            |ListedOriginal { key, size_bytes, modified, storage_class, .. }| {
+                let (written_s, tier) = (store.listed_s(&modified), store.class(&storage_class));
+                stocked(key, size_bytes, written_s, tier)
+            },
+        );
+        let page: Vec<_> = page.collect();
+        sorter = blocking::change(sorter, |sorter| {
+            page.into_iter().try_for_each(|object| sorter.add(object))
+        })
+        .await?;
+    }
+    let stock = blocking::run(|| sorter.finish()).await?;
+    Ok(Inventory { stock, at_s: store.now_s(), folder: String::new() })
+}
+
+/// Its handle is its date, by which a HEAD tells whether it is still the version that was planned for.
+pub fn stocked(key: String, size_bytes: u64, written_s: u64, class: String) -> StockedObject {
+    StockedObject {
+        key,
+        size_bytes,
+        written_s,
+        tier: class,
+        handle: [written_s, 0, 0, 0],
+        ..StockedObject::default()
+    }
+}
+
+/// The little of a manifest that is needed to fetch its files.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Manifest {
+    source_bucket: String,
+    creation_timestamp: String,
+    file_format: String,
+    files: Vec<ManifestFile>,
+}
+
+#[derive(Deserialize)]
+struct ManifestFile {
+    key: String,
+    #[serde(default)]
+    size: u64,
+}
+
+/// The newest report of one inventory configuration.
+struct Report {
+    folder: String,
+    key: String,
+    manifest: Manifest,
+    /// When it was made, in the time of the log.
+    at_s: u64,
+}
+
+impl Report {
+    /// Why it cannot be used.
+    fn defect(&self, now_s: u64) -> Option<String> {
+        if self.at_s + AGE_DAYS_MAX * DAY_S < now_s {
+            return Some(format!("is of {}", Date::of_day(self.at_s / DAY_S)));
+        }
+
+        let is_orc = self.manifest.file_format.eq_ignore_ascii_case("orc");
+        is_orc.then(|| "is in ORC, and only CSV and Parquet are read".to_owned())
+    }
+
+    /// The largest report is most likely that of the whole bucket. Sizes also vary with the format,
+    /// so another configuration replaces the present one only if it is more than twice as large.
+    fn weight(&self, present_folder: &str) -> u64 {
+        let size_bytes =
+            self.manifest.files.iter().map(|file| file.size).fold(0, u64::saturating_add);
+        size_bytes.saturating_mul(if self.folder == present_folder { 2 } else { 1 })
+    }
+}
+
+async fn read(store: &Store<'_>, place: &str, present_folder: &str) -> Result<Inventory, Error> {
+    let (client, prefix) = store.beside(place)?;
+    let now_s = store.now_s();
+
+    // An unusable report that is far larger than the others is chosen too, and then refused: the others
+    // cover only a part of the bucket.
+    let reports = newest_reports(store, &client, prefix).await?.into_iter();
+    let report = reports.max_by_key(|report| {
+        let is_usable = report.defect(now_s).is_none();
+        let weight = report.weight(present_folder);
+        (if is_usable { weight } else { weight / UNUSABLE_DISCOUNT }, is_usable, report.at_s)
+    });
+    let report = report.ok_or_else(|| {
+        Error::Unmet(format!(
+            "s3://{}/{prefix} has no {MANIFEST} of bucket {}; S3 delivers the first one within two days",
+            client.origin().name,
+            store.client.origin().name
+        ))
+    })?;
+    if let Some(why) = report.defect(now_s) {
+        return Err(Error::Unmet(format!(
+            "the newest inventory in s3://{place} {why}; fix it at the source, or list the bucket with --inventory none"
+        )));
+    }
+
+    let Report { folder: report_folder, key, manifest, at_s } = report;
+    let folder = tempfile::tempdir()
+        .map_err(|source| Error::file("create a folder in", &std::env::temp_dir(), source))?;
+    for key in manifest.files.iter().map(|file| &file.key).chain([&key]) {
+        let name = Path::new(key).file_name().unwrap_or_default();
+        download(store, (&client, key), &folder.path().join(name)).await?;
+    }
+    let (clock, hot) = (store.clock(), store.class(""));
+    let stock = blocking::run(move || {
+        let mut rows = Rows {
+            sorter: StockSorter::default(),
+            clock,
+            hot,
+            now_s,
+            stats: InventoryStats::default(),
+            unkept: None,
+        };
+        inventory::read(&folder.path().join(MANIFEST), None, &mut rows)?;
+        rows.check_room()?;
+        rows.sorter.finish()
+    });
+    Ok(Inventory { stock: stock.await?, at_s, folder: report_folder })
+}
+
+async fn newest_reports(
+    store: &Store<'_>,
+    client: &OriginClient,
+    prefix: &str,
+) -> Result<Vec<Report>, Error> {
+    let (mut pages, mut found) =
+        (pages(store, client, KeyRange { prefix, ..KeyRange::default() }), Vec::new());
+    while let Some(page) = pages.next().await.transpose()? {
+        let manifests =
+            page.into_iter().filter(|file| file.key.rsplit('/').next() == Some(MANIFEST));
+        found.extend(manifests.map(|file| (file.modified, file.key)));
+        found.sort_unstable_by(|one, other| other.cmp(one));
+        found.truncate(MANIFESTS_MAX);
+    }
+
+    let mut reports: Vec<Report> = Vec::new();
+    for (modified, key) in found {
+        if !reports.is_empty() && store.listed_s(&modified) + AGE_DAYS_MAX * DAY_S < store.now_s() {
+            break;
+        }
+
+        // S3 delivers to CONFIGURATION/DATE/manifest.json.
+        let configuration = key.rsplitn(3, '/').nth(2).map(|path| format!("{path}/"));
+        let folder = format!("{}/{}", client.origin().name, configuration.unwrap_or_default());
+        if reports.iter().any(|report| report.folder == folder) {
+            continue;
+        }
+
+        store.pay("", |prices| prices.get);
+        let text =
+            client.read(&key, &[]).await.map_err(|error| failure(client.origin(), &error))?;
+        if let Ok(manifest) = serde_json::from_slice::<Manifest>(&text)
+            && manifest.source_bucket == store.client.origin().name
+        {
+            let created_ms = manifest.creation_timestamp.parse::<u64>().unwrap_or(0);
+            let at_s = in_log(store.clock(), created_ms / 1000);
+            reports.push(Report { folder, key, manifest, at_s });
+        }
+    }
+
+    Ok(reports)
+}
+
+/// A file may have gigabytes, so a body that breaks off is continued where it ended.
+async fn download(
+    store: &Store<'_>,
+    (client, key): (&OriginClient, &str),
+    path: &Path,
+) -> Result<(), Error> {
+    let failed = |error| failure(client.origin(), &error);
+    let unwritten = |source| Error::file("write", path, source);
+
+    let mut file = File::create(path).map_err(unwritten)?;
+    let mut written_bytes = 0;
+    let mut headers = HeaderMap::new();
+    let mut resumes = 0;
+    loop {
+        store.pay("", |prices| prices.get);
+        let request = OriginRequest { key, headers: headers.clone(), ..OriginRequest::default() };
+        let (head, mut body) = client.send(request).await.map_err(failed)?.into_parts();
+
+        // The store has ignored the range.
+        if written_bytes > 0 && head.status != StatusCode::PARTIAL_CONTENT {
+            file = File::create(path).map_err(unwritten)?;
+            written_bytes = 0;
+        }
+
+        let error = loop {
+            let chunk = match body.try_next().await {
+                Ok(Some(chunk)) => chunk,
+                Ok(None) => return Ok(()),
+                Err(error) => break error,
+            };
+            written_bytes += chunk.len();
+
+            let written =
+                tokio::task::spawn_blocking(move || file.write_all(&chunk).map(|()| file)).await;
+            file = written
+                .map_err(|error| Error::engine("an inventory", error))?
+                .map_err(unwritten)?;
+        };
+
+        let range = HeaderValue::try_from(format!("bytes={written_bytes}-")).ok();
+        let rest = range.zip(head.headers.get(ETAG).cloned()).filter(|_| resumes < RESUMES_MAX);
+        let Some((range, etag)) = rest else { return Err(failed(error)) };
+        headers = HeaderMap::from_iter([(RANGE, range), (IF_MATCH, etag)]);
+        resumes += 1;
+    }
+}
+
+struct Rows {
+    sorter: StockSorter,
+    clock: LogClock,
+    hot: String,
+    now_s: u64,
+    stats: InventoryStats,
+    unkept: Option<LearnerError>,
+}
+
+impl Listings for Rows {
+    fn stats(&mut self) -> &mut InventoryStats {
+        &mut self.stats
+    }
+
+    fn begin_table(&mut self, _: Option<u64>) {}
+
+    fn add_current(&mut self, listing: listings::Listing<'_>) {
+        let written_s = listing.written_s.map_or(self.now_s, |at_s| in_log(self.clock, at_s));
+        let class = listing.class.unwrap_or(&self.hot).to_owned();
+        let added =
+            self.sorter.add(stocked(listing.key.to_owned(), listing.size_bytes, written_s, class));
+        self.unkept = self.unkept.take().or(added.err());
+    }
+
+    /// No plan moves former versions.
+    fn add_former(&mut self, _: listings::Listing<'_>) {}
+
+    fn check_room(&mut self) -> Result<(), LearnerError> {
+        self.unkept.take().map_or(Ok(()), Err)
+    }
+}

@@ -1,0 +1,221 @@
+//! The plan for the cluster's own buckets: gathers its input, computes and stores it, and has it carried out.
+
+use std::collections::BTreeMap;
+
+use futures::TryStreamExt;
+use serde::{Deserialize, Serialize};
+use vaultaire_cluster::error::Error;
+use vaultaire_data::accesses::blocking;
+use vaultaire_data::accesses::objects::json;
+use vaultaire_data::pricing::gather::{self, TieredBuckets};
+use vaultaire_learner::digest::Digest;
+use vaultaire_learner::digest::joined::{DigestedObjects, Join};
+use vaultaire_learner::digest::own::OwnObjects;
+use vaultaire_learner::live::day::{BucketRules, Day};
+use vaultaire_learner::live::savings::Savings;
+use vaultaire_learner::live::{self, Planned};
+use vaultaire_learner::progress::Progress;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::prices::calendar::{DAY_S, Date};
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::{BucketName, Consistency, TimeMs};
+
+use super::planner::{PlanOptions, Planner, SAVINGS, saved, to_i64};
+use super::{models, records, renewals, sends, stock};
+
+/// Objects in the internal bucket: the model of the last plans, and the last plan that was carried out.
+const MODEL: &str = "learner/model";
+const CARRIED_OUT: &str = "learner/carried-out.json";
+
+/// A bucket's first requests may come through a node whose clock is behind.
+const CLOCKS_APART_MS: u64 = 5 * 60 * 1000;
+
+/// The last plan that was carried out completely. The next one considers only objects that have
+/// changed since.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+struct CarriedOut {
+    until_s: u64,
+    /// Sum of the generations of all tierings and their buckets. If it changes, all objects are considered again.
+    settings: u64,
+}
+
+pub struct NightlyPlan<'a> {
+    pub planner: &'a Planner,
+    pub buckets: TieredBuckets,
+    pub digest: Digest,
+    /// The midnight to plan for.
+    pub now_s: u64,
+}
+
+impl NightlyPlan<'_> {
+    /// `now` is the cluster's time.
+    pub async fn run(&self, now: TimeMs, wanted: PlanOptions) -> Result<(), Error> {
+        let Self { planner, buckets, now_s, .. } = self;
+        let (objects, now_s) = (&planner.objects, *now_s);
+        let (former, book) = (
+            planner.own_savings().await?.unwrap_or_default(),
+            gather::cluster_book(objects).await?,
+        );
+        let rules = self.rules(&book, &former).await?;
+        let before = planner.read(CARRIED_OUT).await?.unwrap_or_default();
+        let before: CarriedOut = serde_json::from_slice(&before).unwrap_or_default();
+        let settings =
+            buckets.values().map(|(bucket, tiering)| bucket.generation + tiering.generation).sum();
+        // A plan from the future was made with a wrong clock.
+        let is_future = former.until > now_s;
+        // Once a month all objects are considered again, including those that no budget had room
+        // for, until such a plan was carried out completely.
+        let is_month_open = month(before.until_s) != month(now_s);
+        let plans_all = wanted.all || is_month_open || is_future || before.settings != settings;
+        let planned_s = if plans_all { 0 } else { before.until_s };
+        let compare = wanted.compare || month(former.until) != month(now_s);
+        let mut planned = self.plan(book.clone(), rules.clone(), (planned_s, compare)).await?;
+        let savings = &mut planned.savings;
+        if !compare && !is_future {
+            (savings.rules, savings.least, savings.compared) =
+                (former.rules, former.least, former.compared);
+            savings.rules.retain(|name, _| live::compared::is_possible(name, &book));
+        }
+        if savings.unpriced_objects > 0 {
+            tracing::warn!(
+                objects = savings.unpriced_objects,
+                "objects in tiers without a price are left where they are; `vaultaire tier price` sets one"
+            );
+        }
+        savings.demonstration = planner.notes.clock.demonstration(now);
+        savings.note_moves(former.moved);
+        let bucket = objects.make_bucket().await?;
+        if let Some(model) = &planned.model {
+            objects.put(&bucket, MODEL, models::stored(now_s, model)).await?;
+        }
+        let books: BTreeMap<&String, Book> =
+            rules.iter().map(|(name, own)| (name, own.terms.applied_to(&book))).collect();
+        let best = blocking::batches(&planned.proposals, records::RECORDS_MAX)
+            .try_next()
+            .await?
+            .unwrap_or_default();
+        // A record says that a move costs least, which a rule's need not.
+        let is_planned =
+            |bucket| rules.get(bucket).is_some_and(|rules: &BucketRules| rules.own_rule.is_none());
+        let reasons = best
+            .iter()
+            .filter(|own| is_planned(&own.bucket))
+            .filter_map(|own| Some(own.record(books.get(&own.bucket)?)));
+        records::store(objects, (&bucket, records::OF_CLUSTER), now_s, reasons).await?;
+        renewals::ask(objects, buckets, &planned.renewals).await?;
+        let failures = &planned.savings.rule_failures;
+        for (bucket, why) in failures {
+            tracing::warn!(bucket, why, "objects remain in their current tiers");
+        }
+        if sends::carry_out(planner, (buckets, &book), &planned).await? && failures.is_empty() {
+            objects
+                .put(&bucket, CARRIED_OUT, json(&CarriedOut { until_s: now_s, settings })?)
+                .await?;
+        }
+        // Stored last, so that the plan is made again if anything before fails.
+        objects.put(&bucket, SAVINGS, json(&planned.savings)?).await
+    }
+
+    async fn rules(
+        &self,
+        book: &Book,
+        former: &Savings,
+    ) -> Result<BTreeMap<String, BucketRules>, Error> {
+        let mut rules = BTreeMap::new();
+        for (bucket, tiering) in self.buckets.values() {
+            let shares = self.planner.shares(bucket.id).await?;
+            let risked = shares.values().map(|share| share.risked).fold(0, u64::saturating_add);
+            let packed_since =
+                bucket.rules.packing.since.map(|since| self.planner.notes.clock.of(since));
+            let of_one = BucketRules {
+                allowed: tiering.tiers.iter().filter_map(|tier| book.tier(tier)).collect(),
+                live: tiering.live,
+                budget: to_i64(
+                    tiering.budget_nano_usd.saturating_add(saved(former, bucket.name.as_str())),
+                ),
+                risked: to_i64(risked),
+                terms: gather::terms(&self.planner.objects, bucket).await?,
+                packed_since_s: packed_since.unwrap_or_default().0 / 1000,
+                own_rule: self.planner.functions.rule_of(bucket.id).await?,
+                in_place: None,
+            };
+            rules.insert(bucket.name.to_string(), of_one);
+        }
+        Ok(rules)
+    }
+
+    /// The buckets that are learnt from, by name: all of the log that still exist, except adopted ones.
+    async fn known_buckets(&self) -> Result<BTreeMap<String, Bucket>, Error> {
+        let tiered = self.buckets.values().map(|(row, _)| (row.name.to_string(), row.clone()));
+        let mut known: BTreeMap<String, Bucket> = tiered.collect();
+        let names: Vec<BucketName> =
+            self.digest.buckets().filter_map(|name| BucketName::parse(name).ok()).collect();
+        for name in names {
+            let row =
+                queries::bucket(self.planner.objects.proposer.catalog(), Consistency::Stale, name)
+                    .await?;
+            if let Some(row) = row.filter(|row| gather::exists(row) && row.rules.adoption.is_none())
+            {
+                known.entry(row.name.to_string()).or_insert(row);
+            }
+        }
+        Ok(known)
+    }
+
+    async fn plan(
+        &self,
+        book: Book,
+        rules: BTreeMap<String, BucketRules>,
+        (planned_s, compare): (u64, bool),
+    ) -> Result<Planned, Error> {
+        let (objects, clock, now_s) = (&self.planner.objects, self.planner.notes.clock, self.now_s);
+        let known = self.known_buckets().await?;
+        let times = known.keys().filter_map(|name| self.digest.times_s(name));
+        let times_s = times.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)));
+        let Some((first_s, last_s)) = times_s.filter(|(first_s, _)| *first_s < now_s) else {
+            return Err(Error::Unmet(
+                "the access log is still empty: a plan can be made a few minutes after objects \
+                 were written or read, once the nodes have stored their logs"
+                    .to_owned(),
+            ));
+        };
+        let numbers = known
+            .values()
+            .map(|row| row.id)
+            .zip(0..)
+            .filter(|(id, _)| self.buckets.contains_key(id));
+        let stock = stock::take(&objects.proposer, &numbers.collect(), clock).await?;
+        let created_s =
+            |row: &Bucket| clock.of(TimeMs(row.created.0.saturating_sub(CLOCKS_APART_MS))).0 / 1000;
+        let created_s = known.values().map(created_s).collect();
+        let entries = known.keys().map(|name| vec![self.digest.entries(name)]).collect();
+        let (tiers, model) = (objects.targets.tiers(), self.planner.read(MODEL).await?);
+        blocking::run(move || {
+            let times_s = (first_s, last_s.min(now_s - 1));
+            let objects = &DigestedObjects {
+                join: Join { buckets: known.into_keys().collect(), entries, stock: &stock },
+                interpreter: OwnObjects { book: &book, tiers: &tiers, times_s, created_s },
+            };
+            let (model, seed) = (models::usable((first_s, now_s), model.as_deref()), models::SEED);
+            let day = Day {
+                objects,
+                book: &book,
+                from_s: first_s,
+                now_s,
+                planned_s,
+                buckets: &rules,
+                model,
+                seed,
+                compare,
+            };
+            live::plan(&day, &Progress::default())
+        })
+        .await
+    }
+}
+
+fn month(at_s: u64) -> (u32, u8) {
+    let date = Date::of_day(at_s / DAY_S);
+    (date.year, date.month)
+}

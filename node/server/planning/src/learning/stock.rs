@@ -1,0 +1,146 @@
+//! The objects in buckets that use tiers, and the tiers that hold them, read from all shards.
+
+use std::collections::{BTreeMap, HashMap};
+
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::accesses::blocking;
+use vaultaire_data::buckets::url_encoded;
+use vaultaire_learner::digest::stock::{Stock, StockSorter, StockedObject};
+use vaultaire_learner::objects::source::Handle;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
+use vaultaire_proto::{BackendId, BucketId, Consistency, TimeMs, VersionId};
+use vaultaire_runtime::log_clock::LogClock;
+
+pub const INVENTORY_HEADER: &str = "Bucket,Key,Size,LastModifiedDate\n";
+
+/// The version that a plan has seen, as it travels through the learner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PlannedVersion {
+    pub version: VersionId,
+    /// The one that sent it to a tier last.
+    pub transition: Option<u64>,
+    /// In the time of the log.
+    pub written_s: u64,
+}
+
+impl PlannedVersion {
+    fn handle(self) -> Handle {
+        let VersionId { generation, index, sub } = self.version;
+        let transition = self.transition.map_or(0, |transition| transition + 1);
+        [self.written_s, u64::from(generation) << 32 | u64::from(sub), index, transition]
+    }
+
+    pub fn of([written_s, halves, index, transition]: Handle) -> Self {
+        let version = VersionId { generation: (halves >> 32) as u32, index, sub: halves as u32 };
+        Self { version, transition: transition.checked_sub(1), written_s }
+    }
+}
+
+/// Reads all current objects of these buckets, each of which has a number in the stock.
+pub async fn take(
+    proposer: &Proposer,
+    buckets: &BTreeMap<BucketId, u32>,
+    clock: LogClock,
+) -> Result<Stock, Error> {
+    let catalog = proposer.catalog();
+    let rows = queries::backends(catalog, Consistency::Linearizable).await?;
+    let tiers: HashMap<BackendId, String> =
+        rows.into_iter().map(|row| (row.id, row.name)).collect();
+    let mut sorter = StockSorter::default();
+    for shard in proposer.shards() {
+        // The first page waits until this node has applied all that was committed before.
+        let (mut after, mut consistency) = (None, Consistency::Linearizable);
+        loop {
+            let page = queries::versions(catalog, consistency, shard, after, queries::PAGE).await?;
+            // The current versions of all keys come first; the rows after them are not needed.
+            after = page.last().map(|(last, _)| last.clone()).filter(|last| last.version.is_none());
+            consistency = Consistency::Stale;
+            let current = page.into_iter().filter(|(position, _)| position.version.is_none());
+            let objects = current.filter_map(|(position, entry)| {
+                let VersionEntry::Object(version) = entry else { return None };
+                let (bucket, key) =
+                    (*buckets.get(&position.bucket)?, position.key.as_str().to_owned());
+                Some(StockedObject { bucket, key, ..stocked(version, &tiers, clock) })
+            });
+            let objects: Vec<_> = objects.collect();
+            sorter = blocking::change(sorter, |sorter| {
+                objects.into_iter().try_for_each(|one| sorter.add(one))
+            })
+            .await?;
+            if after.is_none() {
+                break;
+            }
+        }
+    }
+    blocking::run(|| sorter.finish()).await
+}
+
+fn stocked(version: Version, tiers: &HashMap<BackendId, String>, clock: LogClock) -> StockedObject {
+    let in_log = |time: TimeMs| clock.of(TimeMs(time.0 / 1000 * 1000)).0 / 1000;
+    let (written_s, transition) =
+        (in_log(version.modified), version.tiered.as_ref().map(|sent| sent.transition));
+    let size_bytes = version.billed_bytes();
+    let restore = version
+        .archived
+        .and_then(|archived| archived.restore)
+        .filter(|restore| !restore.is_underway);
+    StockedObject {
+        size_bytes,
+        written_s,
+        tier: common_tier(&version.body, tiers).unwrap_or_default(),
+        sent: version.tiered.map(|sent| (in_log(sent.since), sent.tier)),
+        restored: restore
+            .and_then(|restore| Some(clock.renewal(restore.requested..restore.readable_until?))),
+        handle: PlannedVersion { version: version.id, transition, written_s }.handle(),
+        ..StockedObject::default()
+    }
+}
+
+fn common_tier(body: &Body, tiers: &HashMap<BackendId, String>) -> Option<String> {
+    let blobs: Vec<&Blob> = match body {
+        Body::Whole(blob) => vec![blob],
+        Body::Parts(parts) => parts.iter().map(|part| &part.blob).collect(),
+        Body::Manifest { .. } | Body::Original { .. } => return None,
+    };
+    let mut held =
+        blobs.into_iter().flat_map(|blob| &blob.copies).map(|copy| tiers.get(&copy.backend));
+    let first = held.next()??;
+    held.all(|tier| tier == Some(first)).then(|| first.clone())
+}
+
+/// An object as a line of an inventory that the learner reads.
+pub fn inventory_line(bucket: &str, object: &StockedObject) -> String {
+    let written = i64::try_from(object.written_s).unwrap_or_default();
+    let written = chrono::DateTime::from_timestamp(written, 0).unwrap_or_default();
+    let written = written.format("%Y-%m-%dT%H:%M:%SZ");
+    format!("{bucket},{},{},{written}\n", url_encoded(&object.key), object.size_bytes)
+}
+
+/// The bucket and the encoded key of each object in such an inventory.
+pub fn names_in(inventory: &str) -> impl Iterator<Item = (&str, &str)> {
+    inventory.lines().skip(1).filter_map(|line| {
+        let mut fields = line.split(',');
+        fields.next().zip(fields.next())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_comes_back_from_its_handle() {
+        for transition in [None, Some(0), Some(9)] {
+            let version = VersionId { generation: u32::MAX, index: 7, sub: 3 };
+            let planned = PlannedVersion { version, transition, written_s: 5 };
+            assert_eq!(PlannedVersion::of(planned.handle()), planned);
+        }
+    }
+
+    #[test]
+    fn keys_are_encoded_as_inventories_have_them() {
+        assert_eq!(url_encoded("a b,\"ü\"/c.jpg"), "a%20b%2C%22%C3%BC%22/c.jpg");
+    }
+}

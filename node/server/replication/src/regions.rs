@@ -1,0 +1,49 @@
+//! Other regions: clusters that keep the same buckets.
+//!
+//! Operators set `remotes` and `rules`. `apply` then writes a row for each version that is to go, and the
+//! `sender` on each shard's leader runs a `shipment` for each remote: its `board` says which rows are next,
+//! and a `transfer` sends one. `homecoming` decides when clients may return after an absence. The clients
+//! for remotes are in `region_clients`.
+
+pub mod remotes;
+pub mod rules;
+pub mod cost;
+pub mod foreign;
+
+pub mod sender;
+pub mod shipment;
+mod destination;
+pub mod board;
+pub mod transfer;
+pub mod newest;
+
+pub mod status;
+pub mod compare;
+pub mod homecoming;
+
+use std::fmt::Debug;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::data_dir::secrets::Sealer;
+use vaultaire_data::accesses::objects::InternalBucket;
+use vaultaire_data::region_clients::RegionClients;
+use vaultaire_router::reader::ObjectReader;
+use vaultaire_runtime::grpc::control::ControlPlane;
+
+/// What the calls about remotes and replication rules need.
+#[derive(Debug)]
+pub struct ReplicationContext {
+    pub proposer: Proposer,
+    pub control: ControlPlane,
+    pub sealer: Arc<Sealer>,
+    pub regions: Arc<RegionClients>,
+    pub reader: ObjectReader,
+    pub objects: InternalBucket,
+    /// The certificate authority of the S3 port, if this node has made its own.
+    pub ca_file: Option<PathBuf>,
+    /// Ends long streams when the node stops.
+    pub stop: CancellationToken,
+}

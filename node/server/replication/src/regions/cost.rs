@@ -1,0 +1,362 @@
+//! What the rules for one destination would cost, by the price books of both regions. It reads the list of
+//! versions, and changes nothing. An amount is absent if a book lacks one of its prices: never zero.
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use vaultaire_cluster::error::Error;
+use vaultaire_data::archives::requests::RestorePrices;
+use vaultaire_data::pricing::gather;
+use vaultaire_data::region_clients;
+use vaultaire_learner::live::terms;
+use vaultaire_proto::catalog::{ListItem, ListVersions, ListedVersion, queries};
+use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::money::NanoUsd;
+use vaultaire_proto::object::archived::RestoreSpeed;
+use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_proto::object::{Body, Version, VersionEntry};
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::region::{RegionAnswer, RegionRequest, TierPrice};
+use vaultaire_proto::row::Bucket;
+use vaultaire_proto::row::replication::ReplicationRule;
+use vaultaire_proto::{BackendId, Consistency, ObjectKey, TimeMs};
+use vaultaire_runtime::admin;
+use vaultaire_storage::region::RegionError;
+
+use crate::regions::ReplicationContext;
+use crate::regions::transfer::RESTORED_DAYS;
+
+const FRESH: Consistency = Consistency::Linearizable;
+const PAGE: usize = 5000;
+const DAY_MS: u64 = 24 * 3_600_000;
+const MONTH_MS: u64 = 30 * DAY_MS;
+/// What a book may call the way to another region, if it does not know the remote by its name.
+const DESTINATIONS: [&str; 2] = ["other-region", "internet"];
+
+/// The rules for one destination, as they would be.
+#[derive(Clone, Debug)]
+pub struct Planned {
+    pub rules: Vec<ReplicationRule>,
+    /// Whether a pass would offer what is there.
+    pub has_pass: bool,
+    /// Whether the bucket has replicated there before.
+    pub was_linked: bool,
+}
+
+pub async fn estimate(
+    ctx: &ReplicationContext,
+    bucket: &Bucket,
+    mut planned: Planned,
+) -> Result<admin::ReplicationCost, Error> {
+    planned.rules.sort_by_key(|rule| Reverse(rule.priority));
+    let catalog = ctx.proposer.catalog();
+    let prefix = match planned.rules.as_slice() {
+        [only] => only.filter.prefix.clone().unwrap_or_default(),
+        _ => String::new(),
+    };
+    let (here, there) = (here(ctx, bucket).await?, there(ctx, bucket, &planned.rules).await?);
+    let mut survey = Survey::new(planned, here, there, bucket.created..ctx.proposer.clock().now());
+    let mut list = ListVersions { bucket: bucket.id, prefix, limit: PAGE, ..Default::default() };
+    loop {
+        let page = queries::list_versions(catalog, FRESH, list.clone()).await?;
+        let mut last = None;
+        for item in page.items {
+            let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
+            if let VersionEntry::Object(version) = &entry {
+                survey.add(&key, version);
+            }
+            last = Some((key, entry.id()));
+        }
+        let Some((key, id)) = last.filter(|_| page.truncated) else { return Ok(survey.priced()) };
+        (list.key_marker, list.version_marker) = (key.to_string(), Some(VersionSelector::Id(id)));
+    }
+}
+
+/// The prices of this region.
+#[derive(Debug)]
+struct Here {
+    /// With the names of the cluster's tiers. The error says what to do.
+    book: Result<Book, String>,
+    hot: String,
+    tiers: BTreeMap<BackendId, String>,
+}
+
+async fn here(ctx: &ReplicationContext, bucket: &Bucket) -> Result<Here, Error> {
+    let book = match gather::bucket_book(&ctx.objects, bucket).await {
+        Err(Error::Unmet(why)) => Err(why),
+        book => Ok(book?),
+    };
+    let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
+    let tiers = rows.into_iter().map(|row| (row.id, row.name)).collect();
+    Ok(Here { book, hot: gather::hot_tier(&ctx.objects), tiers })
+}
+
+/// What the destination has said.
+#[derive(Debug)]
+struct There {
+    /// One for each rule. The error says why there are none.
+    prices: Result<Vec<TierPrice>, String>,
+    sends_back: bool,
+}
+
+async fn there(
+    ctx: &ReplicationContext,
+    bucket: &Bucket,
+    rules: &[ReplicationRule],
+) -> Result<There, Error> {
+    let Some(ReplicationRule { remote, destination, .. }) = rules.first() else {
+        return Ok(There { prices: Ok(Vec::new()), sends_back: false });
+    };
+    let to =
+        region_clients::far_bucket(ctx.proposer.catalog(), bucket.id, destination.clone()).await?;
+    let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
+    let request = RegionRequest::Inspect { to, storage_classes, needs_lock: false };
+    let (why, sends_back) = match region_clients::ask(&*ctx.regions.named(remote).await?, request)
+        .await
+    {
+        Ok(RegionAnswer::Greeting { prices, sends_back, .. }) if prices.len() == rules.len() => {
+            return Ok(There { prices: Ok(prices), sends_back });
+        }
+        Ok(RegionAnswer::Greeting { sends_back, .. }) => {
+            ("does not report its prices: look them up at its provider".to_owned(), sends_back)
+        }
+        Ok(other) => (RegionError::unexpected(&other).to_string(), false),
+        Err(error) => (error.to_string(), false),
+    };
+    Ok(There { prices: Err(format!("{remote} {why}")), sends_back })
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Sum {
+    versions: u64,
+    /// Each is read and written with a request of its own.
+    blobs: u64,
+    size_bytes: u64,
+    /// With the least size that the destination bills.
+    billed_bytes: u64,
+}
+
+impl Sum {
+    fn add(&mut self, version: &Version, billed_bytes_min: u64) {
+        self.versions += 1;
+        self.blobs += match &version.body {
+            Body::Whole(_) | Body::Original { .. } => 1,
+            Body::Parts(parts) => parts.len() as u64,
+            Body::Manifest { parts } => u64::from(*parts),
+        };
+        self.size_bytes = self.size_bytes.saturating_add(version.size_bytes);
+        self.billed_bytes =
+            self.billed_bytes.saturating_add(version.size_bytes.max(billed_bytes_min));
+    }
+}
+
+/// By the tier that is read here, and the place of the rule.
+type Sums = BTreeMap<(String, usize), Sum>;
+
+/// Sums up the versions of a bucket.
+#[derive(Debug)]
+struct Survey {
+    planned: Planned,
+    here: Here,
+    there: There,
+    now: TimeMs,
+    /// How far back writes count as recent.
+    recent_ms: u64,
+    recent: Sums,
+    existing: Sums,
+    /// By the archive.
+    restores: BTreeMap<String, RestorePrices>,
+    archived: Sum,
+    known: u64,
+}
+
+impl Survey {
+    fn new(planned: Planned, here: Here, there: There, life: std::ops::Range<TimeMs>) -> Self {
+        // The first minutes of a bucket say little about a month.
+        let recent_ms = life.end.since_ms(life.start).clamp(DAY_MS, MONTH_MS);
+        let (recent, existing, restores) = Default::default();
+        let (now, archived) = (life.end, Sum::default());
+        Self {
+            planned,
+            here,
+            there,
+            now,
+            recent_ms,
+            recent,
+            existing,
+            restores,
+            archived,
+            known: 0,
+        }
+    }
+
+    /// Chooses as a pass does.
+    fn add(&mut self, key: &ObjectKey, version: &Version) {
+        let mut rules = self.planned.rules.iter().enumerate();
+        let found = rules.find(|(_, rule)| rule.selects(key, &version.attributes.tags));
+        let Some((place, rule)) = found else { return };
+        let price = self.there.prices.iter().flatten().nth(place);
+        let billed_bytes_min = price.map_or(0, |price| price.billed_bytes_min);
+        let (is_own, is_known) = match version.replication.status {
+            ReplicationStatus::Unasked | ReplicationStatus::Local | ReplicationStatus::Failed => {
+                (true, false)
+            }
+            ReplicationStatus::Completed | ReplicationStatus::Pending => {
+                (true, self.planned.was_linked)
+            }
+            ReplicationStatus::Replica => (false, self.there.sends_back),
+        };
+        // A new version is sent before it moves, and a new replica is not passed on.
+        if is_own && self.now.since_ms(version.modified) <= self.recent_ms {
+            let sum = self.recent.entry((self.here.hot.clone(), place)).or_default();
+            sum.add(version, billed_bytes_min);
+        }
+        if !self.planned.has_pass {
+            return;
+        }
+        if is_known {
+            self.known += 1;
+        } else if version.archived.is_some() && !rule.restores_archives {
+            self.archived.add(version, 0);
+        } else {
+            let tier = self.here.tier_of(version);
+            if version.archived.as_ref().is_some_and(|archived| !archived.is_readable(self.now)) {
+                let restores = self.restores.entry(tier.clone()).or_default();
+                restores.add(self.here.book.as_ref().ok(), version, RESTORED_DAYS, self.now);
+            }
+            self.existing.entry((tier, place)).or_default().add(version, billed_bytes_min);
+        }
+    }
+
+    fn priced(&self) -> admin::ReplicationCost {
+        let remote = self.planned.rules.first().map_or("", |rule| &rule.remote);
+        let book = self.here.book.as_ref().ok();
+        let egress = book.and_then(|book| {
+            let mut names = [remote].into_iter().chain(DESTINATIONS);
+            names.find_map(|to| Some((to, terms::egress(book, to)?)))
+        });
+        let price = egress.map(|(_, price)| price);
+        let restores = self.restores.values().map(|prices| {
+            // An archive without the cheapest speed restores at its usual one.
+            let offer = prices.of(RestoreSpeed::Bulk).or_else(|| prices.of(RestoreSpeed::Standard));
+            offer.filter(|_| prices.unpriced == 0).map(|(amount, _)| amount)
+        });
+        let existing = admin::ReplicasCost {
+            restores_nano_usd: restores.sum(),
+            ..self.cost(&self.existing, price, MONTH_MS)
+        };
+        let tiers = self.there.prices.iter().flatten().map(|price| price.tier.clone());
+        admin::ReplicationCost {
+            existing: self.planned.has_pass.then_some(existing),
+            month: Some(self.cost(&self.recent, price, self.recent_ms)),
+            recent_ms: self.recent_ms,
+            archived_versions: self.archived.versions,
+            archived_bytes: self.archived.size_bytes,
+            known_versions: self.known,
+            price_book: book.map(|book| book.name.clone()).unwrap_or_default(),
+            egress_to: egress.map(|(to, _)| to.to_owned()).unwrap_or_default(),
+            egress_nano_usd: price.and_then(|price| i64::try_from(price.0).ok()),
+            tiers: tiers.collect::<BTreeSet<_>>().into_iter().collect(),
+            unknown: self.unknown(remote, price),
+        }
+    }
+
+    /// Prices what was written within some time, as if that had gone on for a month.
+    fn cost(&self, sums: &Sums, egress: Option<NanoUsd>, within_ms: u64) -> admin::ReplicasCost {
+        let in_month =
+            |amount: i128| amount.saturating_mul(MONTH_MS.into()) / i128::from(within_ms);
+        let count = |of: fn(&Sum) -> u64| {
+            let all = sums.values().map(|sum| i128::from(of(sum))).sum();
+            u64::try_from(in_month(all)).unwrap_or(u64::MAX)
+        };
+        let total = |of: &dyn Fn(&str, usize, &Sum) -> Option<i128>| {
+            let all: Option<i128> =
+                sums.iter().map(|((tier, rule), sum)| of(tier, *rule, sum)).sum();
+            all.map(|all| i64::try_from(in_month(all)).unwrap_or(i64::MAX))
+        };
+        let book = self.here.book.as_ref().ok();
+        let own = |tier: &str| book?.tiers.get(book?.tier(tier)?);
+        let far = |rule: usize| {
+            let price = self.there.prices.iter().flatten().nth(rule)?;
+            Some((price, price.gibibyte_month?))
+        };
+        let of_bytes =
+            |price, sum: &Sum| Some(book?.rounded(book?.for_bytes(price, sum.size_bytes))?.0);
+        admin::ReplicasCost {
+            versions: count(|sum| sum.versions),
+            size_bytes: count(|sum| sum.size_bytes),
+            egress_nano_usd: total(&|_, _, sum| of_bytes(egress?, sum)),
+            retrieval_nano_usd: total(&|tier, _, sum| of_bytes(own(tier)?.retrieval, sum)),
+            reads_nano_usd: total(&|tier, _, sum| {
+                Some(own(tier)?.requests.get.0 * i128::from(sum.blobs))
+            }),
+            restores_nano_usd: Some(0),
+            writes_nano_usd: total(&|_, rule, sum| {
+                i128::from(far(rule)?.0.put).checked_mul(sum.blobs.into())
+            }),
+            storage_nano_usd: total(&|_, rule, sum| {
+                let (price, gibibyte) = far(rule)?;
+                let beside = i128::from(price.object_month).checked_mul(sum.blobs.into())?;
+                (i128::from(gibibyte).checked_mul(sum.billed_bytes.into())? >> 30)
+                    .checked_add(beside)
+            }),
+        }
+    }
+
+    /// Says for each price that is lacking what to do.
+    fn unknown(&self, remote: &str, egress: Option<NanoUsd>) -> Vec<String> {
+        let mut unknown = BTreeSet::new();
+        match &self.here.book {
+            Err(why) => _ = unknown.insert(why.clone()),
+            Ok(book) => {
+                if egress.is_none() {
+                    unknown.insert(format!(
+                        "the price book {} has no egress to {remote}: add `[[egress]]` with `to = \"{remote}\"` and `gb`, and give it to `vaultaire tier prices`",
+                        book.name
+                    ));
+                }
+                let tiers = self.existing.keys().map(|(tier, _)| tier);
+                unknown.extend(tiers.filter(|tier| book.tier(tier).is_none()).map(|tier| {
+                    format!(
+                        "tier {tier} has no price: set one with `vaultaire tier price {tier} PRICE`"
+                    )
+                }));
+                let archives = self.restores.iter().filter(|(_, prices)| prices.unpriced > 0);
+                unknown.extend(archives.filter(|(tier, _)| book.tier(tier).is_some()).map(
+                    |(tier, _)| {
+                        format!(
+                            "the price of tier {tier} does not cover restores: set an archive \
+                        price with `vaultaire tier price {tier} PRICE`"
+                        )
+                    },
+                ));
+            }
+        }
+        match &self.there.prices {
+            Err(why) => _ = unknown.insert(why.clone()),
+            Ok(prices) => {
+                let lacking = prices.iter().filter(|price| price.gibibyte_month.is_none());
+                unknown.extend(lacking.map(|TierPrice { tier, .. }| {
+                    format!("tier {tier} of {remote} has no price: run `vaultaire tier prices BOOK {tier}=PRICE` there")
+                }));
+            }
+        }
+        unknown.into_iter().collect()
+    }
+}
+
+impl Here {
+    /// The tier of a version's first bytes. Lists do not have the parts of a large one.
+    fn tier_of(&self, version: &Version) -> String {
+        let blob = match &version.body {
+            Body::Whole(blob) => Some(blob),
+            Body::Parts(parts) => parts.first().map(|part| &part.blob),
+            Body::Manifest { .. } | Body::Original { .. } => None,
+        };
+        let held = blob.and_then(|blob| self.tiers.get(&blob.copies.first()?.backend));
+        held.or(version.tiered.as_ref().map(|sent| &sent.tier)).unwrap_or(&self.hot).clone()
+    }
+}

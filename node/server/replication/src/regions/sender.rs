@@ -1,0 +1,143 @@
+//! The worker that sends to other regions, from the shards that this node leads. It keeps one shipment
+//! running for each shard and remote, so that a region that never answers delays no other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_util::task::AbortOnDropHandle;
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_data::region_clients;
+use vaultaire_data::region_clients::RegionClients;
+use vaultaire_data::region_clients::pace::UNLIMITED;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::replication::LinkChange;
+use vaultaire_proto::row::link::{LinkProgress, Links};
+use vaultaire_proto::row::replication::Remote;
+use vaultaire_proto::{BucketId, Consistency, GroupId, Operation};
+use vaultaire_router::reader::ObjectReader;
+use vaultaire_runtime::metrics::LinkGauges;
+use vaultaire_runtime::workers::WorkerContext;
+
+use crate::regions::shipment::Shipment;
+
+pub const PAUSE: Duration = Duration::from_millis(250);
+
+#[derive(Debug)]
+pub struct ReplicaSender {
+    clients: Arc<RegionClients>,
+    reader: ObjectReader,
+    limit: Arc<Throttle>,
+    shipments: BTreeMap<(GroupId, String), RunningShipment>,
+    /// How many replicas had crossed when this node looked last.
+    crossed: BTreeMap<(GroupId, BucketId), u64>,
+}
+
+/// It ends when this is dropped.
+#[derive(Debug)]
+struct RunningShipment {
+    remote: Remote,
+    /// Otherwise it only takes leave.
+    has_links: bool,
+    task: AbortOnDropHandle<()>,
+}
+
+impl ReplicaSender {
+    pub fn new(clients: Arc<RegionClients>, reader: ObjectReader) -> Self {
+        let limit = Arc::new(Throttle::new(UNLIMITED));
+        Self { clients, reader, limit, shipments: BTreeMap::new(), crossed: BTreeMap::new() }
+    }
+
+    /// The bytes of all its shipments share the limit.
+    pub fn limited(self, limit: Arc<Throttle>) -> Self {
+        Self { limit, ..self }
+    }
+
+    pub async fn step(&mut self, context: &WorkerContext) {
+        self.shipments
+            .retain(|(shard, _), running| (context.leads)(*shard) && !running.task.is_finished());
+        self.crossed.retain(|(shard, _), _| (context.leads)(*shard));
+        let mut gauges = BTreeMap::new();
+        for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
+            if let Err(error) = self.look(context, shard, &mut gauges).await {
+                tracing::warn!(%shard, %error, "replication could not be processed; will retry");
+            }
+        }
+        context.metrics.replication_links(gauges);
+    }
+
+    async fn look(
+        &mut self,
+        context: &WorkerContext,
+        shard: GroupId,
+        gauges: &mut BTreeMap<(String, String), LinkGauges>,
+    ) -> Result<(), Error> {
+        let catalog = context.proposer.catalog();
+        let mut links = queries::links(catalog, Consistency::Stale, shard, None).await?;
+        for LinkProgress { link, .. } in
+            links.links.extract_if(.., |progress| progress.link.is_removed).collect::<Vec<_>>()
+        {
+            let purge = Operation::ChangeLink {
+                bucket: link.bucket,
+                link: link.id,
+                change: LinkChange::Purge,
+            };
+            context.proposer.commit(shard, purge).await?;
+        }
+        self.measure(context, shard, &links, gauges).await?;
+        if links.links.is_empty() && self.shipments.is_empty() {
+            return Ok(());
+        }
+        let mut remotes = region_clients::all(catalog, Consistency::Stale).await?;
+        remotes.retain(|remote| !remote.is_paused);
+        self.shipments.retain(|(of, _), running| *of != shard || remotes.contains(&running.remote));
+        for remote in remotes {
+            let name = (shard, remote.name.clone());
+            let has_links = links.links.iter().any(|one| one.link.remote == remote.name);
+            if has_links == self.shipments.get(&name).is_some_and(|running| running.has_links) {
+                continue;
+            }
+            let region = self.clients.of(&remote)?;
+            let shipment =
+                Shipment::new(context.clone(), self.reader.clone(), shard, &remote.name, region)
+                    .limited(Arc::clone(&self.limit));
+            let task = if has_links {
+                tokio::spawn(shipment.run())
+            } else {
+                tokio::spawn(shipment.take_leave())
+            };
+            self.shipments.insert(
+                name,
+                RunningShipment { remote, has_links, task: AbortOnDropHandle::new(task) },
+            );
+        }
+        Ok(())
+    }
+
+    async fn measure(
+        &mut self,
+        context: &WorkerContext,
+        shard: GroupId,
+        links: &Links,
+        gauges: &mut BTreeMap<(String, String), LinkGauges>,
+    ) -> Result<(), Error> {
+        let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
+        let now = context.proposer.clock().now();
+        for LinkProgress { link, oldest } in &links.links {
+            let Some(bucket) = queries::bucket_by_id(catalog, stale, link.bucket).await? else {
+                continue;
+            };
+            let sum = gauges.entry((bucket.name.to_string(), link.remote.clone())).or_default();
+            sum.lag_ms = sum.lag_ms.max(oldest.map_or(0, |oldest| now.since_ms(oldest)));
+            sum.waiting += link.new.count + link.existing.count;
+            sum.parked += link.parked.count;
+            sum.held += link.held.count;
+            let row = queries::shard_bucket(catalog, stale, shard, link.bucket).await?;
+            let crossed = row.and_then(|row| row.shared).map_or(0, |shared| shared.crossed);
+            let before = self.crossed.insert((shard, link.bucket), crossed).unwrap_or(crossed);
+            context.metrics.replicas_crossed(bucket.name.as_str(), crossed.saturating_sub(before));
+        }
+        Ok(())
+    }
+}

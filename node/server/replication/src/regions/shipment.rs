@@ -1,0 +1,463 @@
+//! All that one shard sends to one remote. Transfers, notes and passes run side by side.
+//!
+//! A row is removed only after a note that follows its transfer. The remote counts notes, so if it ever
+//! loses what it had acknowledged, it has lost that note too, and the next one finds that out. Only a
+//! remote that is put back between a transfer and its note, to a copy made since the note before, and so
+//! quickly that no note fails, would go unnoticed.
+//!
+//! The first note asks what the remote has taken last. A shard that never had that row was put back. It says
+//! so in its notes, and gets its own versions back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use vaultaire_cluster::error::Error;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_data::region_clients::pace::UNLIMITED;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::replication::{
+    DELIVERIES_MAX, Delivery, LinkChange, LinkNews, ReplicasSent,
+};
+use vaultaire_proto::region::{FarMark, FarNote, OFFERED_MAX, RegionAnswer, RegionRequest};
+use vaultaire_proto::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Taken};
+use vaultaire_proto::row::replication;
+use vaultaire_proto::state::pass::AHEAD_MAX;
+use vaultaire_proto::{BucketId, Consistency, GroupId, LinkId, Operation};
+use vaultaire_router::reader::ObjectReader;
+use vaultaire_runtime::workers::WorkerContext;
+use vaultaire_storage::backoff::Backoff;
+use vaultaire_storage::region::{Region, RegionError};
+
+use crate::regions::board::{Board, Job};
+use crate::regions::destination::Destinations;
+use crate::regions::transfer::Transfer;
+use crate::regions::transfer::foreign::WriteOrder;
+
+const JOBS_MAX: usize = 32;
+/// Existing versions leave room for new ones.
+const OLD_JOBS_MAX: usize = 24;
+/// No job starts while so many deliveries wait for a note.
+const UNRECORDED_MAX: usize = 4 * DELIVERIES_MAX;
+/// How often the rows are looked at: while something waits, and otherwise.
+const LOOK_BUSY: Duration = Duration::from_millis(20);
+const LOOK_IDLE: Duration = Duration::from_millis(100);
+/// A look reads every link, so many links make it rarer.
+const LOOK_PER_LINK: Duration = Duration::from_micros(500);
+const PASS_PAUSE: Duration = Duration::from_millis(250);
+/// The time between two notes: at least, and while nothing happens.
+const NOTE_GAP: Duration = Duration::from_millis(100);
+const NOTE_IDLE: Duration = Duration::from_secs(2);
+/// A note may wait behind transfers that fill the line.
+const NOTE_MAX: Duration = Duration::from_secs(15);
+/// How long a remote is left alone that has not taken a note, doubled each time. A region that comes back
+/// waits for the next one.
+const REST_MIN: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::new(REST_MIN, Duration::from_secs(4));
+
+type LinkName = (BucketId, LinkId);
+
+/// Why a note is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    /// It also asks what the remote has taken last.
+    Contact,
+    Progress,
+}
+
+pub struct Shipment {
+    context: WorkerContext,
+    reader: ObjectReader,
+    shard: GroupId,
+    remote: String,
+    region: Arc<dyn Region>,
+    boards: Mutex<BTreeMap<LinkName, (Board, Arc<Transfer>)>>,
+    delivered: Notify,
+    limit: Arc<Throttle>,
+    destinations: Destinations,
+}
+
+impl Shipment {
+    pub fn new(
+        context: WorkerContext,
+        reader: ObjectReader,
+        shard: GroupId,
+        remote: &str,
+        region: Arc<dyn Region>,
+    ) -> Self {
+        let (remote, boards, delivered) = (remote.to_owned(), Mutex::default(), Notify::new());
+        let limit = Arc::new(Throttle::new(UNLIMITED));
+        let destinations = Destinations::default();
+        Self { context, reader, shard, remote, region, boards, delivered, limit, destinations }
+    }
+
+    pub fn limited(self, limit: Arc<Throttle>) -> Self {
+        Self { limit, ..self }
+    }
+
+    /// Runs until it is dropped. No bytes are read for a remote that takes no notes.
+    pub async fn run(self) {
+        let mut rest = REST_MIN;
+        loop {
+            let error = match self.make_contact().await {
+                Ok(()) => {
+                    rest = REST_MIN;
+                    let Err(error) = tokio::try_join!(
+                        self.send_rows(),
+                        self.send_notes(),
+                        self.continue_passes()
+                    );
+                    error
+                }
+                Err(error) => error,
+            };
+            self.boards.lock().clear();
+            if let Err(error) = self.record_failure(error.to_string()).await {
+                tracing::warn!(shard = %self.shard, remote = self.remote, %error, "the state of a remote was not recorded");
+            }
+            sleep(rest).await;
+            rest = BACKOFF.after(rest);
+        }
+    }
+
+    /// Nothing leaves before it is known whether the shard was put back: new rows would hide the lost ones.
+    async fn make_contact(&self) -> Result<(), Error> {
+        // A new leader must not show an older receipt than the former one did.
+        queries::links(
+            self.context.proposer.catalog(),
+            Consistency::Linearizable,
+            self.shard,
+            None,
+        )
+        .await?;
+        self.note(Occasion::Contact).await.map(drop)
+    }
+
+    /// Tells the remote that no link is left, so that it shows no mark that never moves again.
+    pub async fn take_leave(self) {
+        if let Err(error) = self.note(Occasion::Progress).await {
+            tracing::debug!(shard = %self.shard, remote = self.remote, %error, "the recovery point could not be updated on a remote");
+        }
+    }
+
+    /// The shard's links to the remote, as this node has them.
+    async fn links(&self) -> Result<Links, Error> {
+        let mut all =
+            queries::links(self.context.proposer.catalog(), Consistency::Stale, self.shard, None)
+                .await?;
+        all.links
+            .retain(|LinkProgress { link, .. }| link.remote == self.remote && !link.is_removed);
+        Ok(all)
+    }
+
+    async fn send_rows(&self) -> Result<Infallible, Error> {
+        let (mut jobs, mut old_jobs, mut turn) = (JoinSet::new(), 0, None);
+        let mut look_at = Instant::now();
+        loop {
+            if Instant::now() >= look_at {
+                look_at = Instant::now() + self.read_rows().await?;
+            }
+            while jobs.len() < JOBS_MAX {
+                let next = match self.next_job(true, &mut turn) {
+                    None if old_jobs < OLD_JOBS_MAX => {
+                        self.next_job(false, &mut turn).map(|job| (job, 1))
+                    }
+                    new => new.map(|job| (job, 0)),
+                };
+                let Some(((link, transfer, job), old)) = next else { break };
+                old_jobs += old;
+                jobs.spawn(async move { (link, old, transfer.run(job).await, transfer) });
+            }
+            tokio::select! {
+                biased;
+                Some(ended) = jobs.join_next() => {
+                    let (link, old, outcomes, transfer) = ended.map_err(|error| Error::engine("a transfer", error))?;
+                    old_jobs -= old;
+                    // The link may have been removed and made again meanwhile.
+                    if let Some((board, own)) = self.boards.lock().get_mut(&link)
+                        && Arc::ptr_eq(own, &transfer)
+                    {
+                        board.finish(outcomes, Instant::now());
+                    }
+                    self.delivered.notify_one();
+                }
+                () = sleep_until(look_at) => {}
+            }
+        }
+    }
+
+    /// Reads the rows that boards ask for, and returns how long it is until the next look.
+    async fn read_rows(&self) -> Result<Duration, Error> {
+        let (catalog, links) = (self.context.proposer.catalog(), self.links().await?.links);
+        let names: BTreeSet<LinkName> =
+            links.iter().map(|LinkProgress { link, .. }| (link.bucket, link.id)).collect();
+        self.boards.lock().retain(|name, _| names.contains(name));
+        for LinkProgress { link, .. } in &links {
+            let name = (link.bucket, link.id);
+            if !self.boards.lock().contains_key(&name) {
+                let board = (Board::default(), Arc::new(self.transfer(link).await?));
+                self.boards.lock().insert(name, board);
+            }
+            for lane in [Lane::New, Lane::Existing, Lane::Parked] {
+                let wanted = self.with_board(name, |board| board.wants(link, lane, Instant::now()));
+                let Some(from) = wanted.flatten() else { continue };
+                let page = queries::unsent(
+                    catalog,
+                    Consistency::Stale,
+                    self.shard,
+                    name,
+                    lane,
+                    from,
+                    OFFERED_MAX,
+                )
+                .await?;
+                let is_at_end = page.len() < OFFERED_MAX;
+                self.with_board(name, |board| board.take(lane, page, is_at_end, Instant::now()));
+            }
+        }
+        let is_busy =
+            links.iter().any(|LinkProgress { link, .. }| link.new.count > 0 || link.is_copying());
+        let per_link = LOOK_PER_LINK.saturating_mul(u32::try_from(links.len()).unwrap_or(u32::MAX));
+        Ok(per_link.max(if is_busy { LOOK_BUSY } else { LOOK_IDLE }))
+    }
+
+    async fn transfer(&self, link: &Link) -> Result<Transfer, Error> {
+        let proposer = self.context.proposer.clone();
+        let bucket =
+            queries::bucket_by_id(proposer.catalog(), Consistency::Stale, link.bucket).await?;
+        let name = bucket.map(|bucket| bucket.name.to_string()).unwrap_or_default();
+        Ok(Transfer {
+            order: WriteOrder::new(&self.context, self.shard, link),
+            destination: link.destination.clone(),
+            sent_bytes: self.context.metrics.replicated_bytes(name, self.remote.clone()),
+            proposer,
+            reader: self.reader.clone(),
+            limit: Arc::clone(&self.limit),
+            bucket: link.bucket,
+            source: self.source(link),
+            remote: self.remote.clone(),
+            region: Arc::clone(&self.region),
+        })
+    }
+
+    fn source(&self, link: &Link) -> u64 {
+        link.source(self.context.proposer.catalog().cluster().cluster, self.shard)
+    }
+
+    fn with_board<T>(&self, name: LinkName, change: impl FnOnce(&mut Board) -> T) -> Option<T> {
+        self.boards.lock().get_mut(&name).map(|(board, _)| change(board))
+    }
+
+    /// A job of the first link after `turn` that has one, so that buckets take turns.
+    fn next_job(
+        &self,
+        of_new: bool,
+        turn: &mut Option<LinkName>,
+    ) -> Option<(LinkName, Arc<Transfer>, Job)> {
+        let (mut boards, now) = (self.boards.lock(), Instant::now());
+        if boards.values().map(|(board, _)| board.deliveries.len()).sum::<usize>() >= UNRECORDED_MAX
+        {
+            return None;
+        }
+        let (earlier, later): (Vec<_>, Vec<_>) =
+            boards.iter_mut().partition(|(name, _)| Some(**name) <= *turn);
+        let started = later.into_iter().chain(earlier).find_map(|(name, (board, transfer))| {
+            Some((*name, Arc::clone(transfer), board.start(of_new, now)?))
+        })?;
+        *turn = Some(started.0);
+        Some(started)
+    }
+
+    async fn continue_passes(&self) -> Result<Infallible, Error> {
+        loop {
+            let mut links = self.links().await?.links;
+            links.retain(|LinkProgress { link, .. }| {
+                link.is_passing() && link.existing.count < AHEAD_MAX
+            });
+            if links.is_empty() {
+                sleep(PASS_PAUSE).await;
+            }
+            for LinkProgress { link, .. } in links {
+                let page = Operation::ChangeLink {
+                    bucket: link.bucket,
+                    link: link.id,
+                    change: LinkChange::ContinuePass,
+                };
+                self.context.proposer.commit_accepted(&self.remote, self.shard, page).await?;
+            }
+        }
+    }
+
+    async fn send_notes(&self) -> Result<Infallible, Error> {
+        // The first note of a new link has had no marks.
+        let mut has_news = true;
+        loop {
+            let began = Instant::now();
+            sleep(NOTE_GAP).await;
+            if !has_news {
+                tokio::select! {
+                    biased;
+                    () = self.delivered.notified() => {}
+                    () = sleep_until(began + NOTE_IDLE) => {}
+                }
+            }
+            has_news = self.note(Occasion::Progress).await?;
+        }
+    }
+
+    /// Tells the remote the marks, and the shard the answer and what had arrived before. Returns whether that
+    /// may have moved a mark.
+    async fn note(&self, occasion: Occasion) -> Result<bool, Error> {
+        let mut deliveries = self.take_deliveries();
+        let links = self.links().await?;
+        let (heard, mut buckets, taken) = self.exchange(&links, occasion).await?;
+        if let Some(store) = self.region.foreign() {
+            let here = (self.context.proposer.catalog(), self.shard);
+            let confirmed = links.heard(&self.remote).map(|heard| heard.at).unwrap_or_default();
+            for (progress, id) in links.links.iter().zip(&mut buckets) {
+                *id = self.destinations.id(here, store, &progress.link, *id, confirmed).await?;
+            }
+        }
+
+        let mut taken_from = BTreeMap::<u64, Vec<Taken>>::new();
+        for row in taken {
+            taken_from.entry(row.source).or_default().push(row);
+        }
+        let mut news = Vec::new();
+        for (LinkProgress { link, .. }, destination_id) in links.links.iter().zip(buckets) {
+            let name = (link.bucket, link.id);
+            let problem = match destination_id {
+                BucketId(0) => format!("{} has no bucket {}", self.remote, link.destination),
+                _ if link.new.count == 0 && !link.is_copying() => String::new(),
+                _ => self.with_board(name, |board| board.problem.clone()).unwrap_or_default(),
+            };
+            let deliveries = deliveries.remove(&name).unwrap_or_default();
+            let taken = taken_from.remove(&self.source(link)).unwrap_or_default();
+            if !deliveries.is_empty()
+                || !taken.is_empty()
+                || problem != link.problem
+                || Some(destination_id) != link.destination_id
+            {
+                news.push(LinkNews {
+                    bucket: link.bucket,
+                    link: link.id,
+                    destination_id,
+                    problem,
+                    deliveries,
+                    taken,
+                });
+            }
+        }
+        if links.contact(&self.remote).is_some_and(|contact| !contact.problem.is_empty()) {
+            tracing::info!(shard = %self.shard, remote = self.remote, "a remote accepts replicas again");
+        }
+        self.record(Some(heard), String::new(), news.clone()).await?;
+        // What is left is of links that were removed.
+        self.boards.lock().retain(|name, _| deliveries.get(name).is_none_or(Vec::is_empty));
+        for LinkNews { bucket, link, deliveries, .. } in &news {
+            self.with_board((*bucket, *link), |board| board.recorded(deliveries));
+        }
+        Ok(!news.is_empty())
+    }
+
+    fn take_deliveries(&self) -> BTreeMap<LinkName, Vec<Delivery>> {
+        let mut room = DELIVERIES_MAX;
+        let mut boards = self.boards.lock();
+        let taken = boards.iter_mut().map(|(name, (board, _))| {
+            let count = board.deliveries.len().min(room);
+            room -= count;
+            (*name, board.deliveries.drain(..count).collect())
+        });
+        taken.collect()
+    }
+
+    /// Returns the answer to a note, with the id of each link's destination and what was taken.
+    async fn exchange(
+        &self,
+        links: &Links,
+        occasion: Occasion,
+    ) -> Result<(Heard, Vec<BucketId>, Vec<Taken>), Error> {
+        let mark = |progress: &LinkProgress| FarMark {
+            bucket: progress.link.destination.clone(),
+            id: progress.link.destination_id,
+            until: links.mark(progress).filter(|_| !progress.link.is_copying()),
+            except: progress.link.except(),
+        };
+        let at = self.context.proposer.clock().now().max(links.clock);
+        let asked = links.links.iter().filter(|_| occasion == Occasion::Contact);
+        let note = FarNote {
+            shard: self.shard,
+            shards: self.context.proposer.catalog().cluster().shards,
+            receipt: links.heard(&self.remote).map(|heard| heard.receipt).unwrap_or_default(),
+            sent_at: at,
+            marks: links.links.iter().map(mark).collect(),
+            lost_at: links.contact(&self.remote).map(|contact| contact.lost_at).unwrap_or_default(),
+            sources: asked.map(|progress| self.source(&progress.link)).collect(),
+        };
+        let error = match self.ask_twice(RegionRequest::Note(note)).await {
+            Ok(RegionAnswer::Noted { cluster, receipt, is_mending, buckets, taken })
+                if buckets.len() == links.links.len() =>
+            {
+                let notes =
+                    queries::mark_notes(self.context.proposer.catalog(), Consistency::Stale)
+                        .await?;
+                let put_back_at = replication::put_back_at(&notes, cluster);
+                return Ok((
+                    Heard { cluster, receipt, at, is_mending, put_back_at },
+                    buckets.into_iter().map(BucketId).collect(),
+                    taken,
+                ));
+            }
+            Ok(other) => RegionError::unexpected(&other),
+            Err(error) => error,
+        };
+        Err(Error::Unmet(format!("{} {error}", self.remote)))
+    }
+
+    /// A note that fails ends all transfers, and one connection that breaks is not worth that.
+    async fn ask_twice(&self, note: RegionRequest) -> Result<RegionAnswer, RegionError> {
+        let twice = async {
+            match self.region.ask(note.clone(), None).await {
+                Err(RegionError::Unreachable(_)) => self.region.ask(note, None).await,
+                answer => answer,
+            }
+        };
+        let late = format!("it has not answered within {} s", NOTE_MAX.as_secs());
+        timeout(NOTE_MAX, twice).await.unwrap_or(Err(RegionError::Unreachable(late)))
+    }
+
+    /// Tells the shard why nothing arrives, so that every node can tell operators.
+    async fn record_failure(&self, problem: String) -> Result<(), Error> {
+        if self
+            .links()
+            .await?
+            .contact(&self.remote)
+            .is_some_and(|contact| contact.problem == problem)
+        {
+            return Ok(());
+        }
+        tracing::warn!(shard = %self.shard, remote = self.remote, problem, "replication to a remote is delayed");
+        self.record(None, problem, Vec::new()).await
+    }
+
+    async fn record(
+        &self,
+        heard: Option<Heard>,
+        problem: String,
+        links: Vec<LinkNews>,
+    ) -> Result<(), Error> {
+        let (remote, brake_percent) = (self.remote.clone(), self.context.garbage.brake_percent);
+        let contact = Contact { remote, heard, problem, brake_percent, ..Contact::default() };
+        let sent = ReplicasSent { contact, links };
+        self.context
+            .proposer
+            .commit_accepted(&self.remote, self.shard, Operation::ReplicasSent(sent))
+            .await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,226 @@
+//! Tells how far replication has got, from the rows of all shards, and lets rows go on that wait for an
+//! operator. Every node gives the same answer.
+
+use std::collections::BTreeMap;
+
+use vaultaire_cluster::catalog::commands::unexpected;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::region_clients;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::replication::LinkChange;
+use vaultaire_proto::row::link::{Lane, Link, LinkProgress, Links};
+use vaultaire_proto::row::replication;
+use vaultaire_proto::{
+    BucketId, Catalog, Consistency, GroupId, LinkId, Operation, Response, TimeMs,
+};
+use vaultaire_runtime::admin::{self, ExistingVersions, ReplicationLink};
+use vaultaire_runtime::grpc::handler::{Effect, reads};
+use vaultaire_runtime::grpc::names;
+use vaultaire_runtime::handlers;
+
+use crate::regions::ReplicationContext;
+
+const FRESH: Consistency = Consistency::Linearizable;
+const STALE: Consistency = Consistency::Stale;
+
+handlers! {
+    context: ReplicationContext;
+    GetReplicationStatusRequest => status, reads;
+    RequeueReplicasRequest => requeue, |request| Effect::on(&request.bucket);
+}
+
+/// One shard's part of a link.
+struct LinkPart<'a> {
+    shard: GroupId,
+    links: &'a Links,
+    progress: &'a LinkProgress,
+}
+
+async fn status(
+    ctx: &ReplicationContext,
+    request: admin::GetReplicationStatusRequest,
+) -> Result<admin::GetReplicationStatusResponse, Error> {
+    let catalog = ctx.proposer.catalog();
+    let bucket = match request.bucket.as_str() {
+        "" => None,
+        name => Some(names::find_bucket(&ctx.proposer, name).await?.id),
+    };
+    if !queries::knows_regions(catalog, FRESH).await? {
+        return Ok(admin::GetReplicationStatusResponse::default());
+    }
+    let (links, now) = links(ctx, bucket).await?;
+    let (notes, mut received) = (queries::mark_notes(catalog, STALE).await?, Vec::new());
+    let is_mending = ctx.reader.is_mending().await?;
+    for (sender, mark) in replication::marks(&notes) {
+        if bucket.is_none_or(|bucket| bucket == mark.bucket) {
+            received.push(admin::ReceivedMark {
+                bucket: name_of(catalog, mark.bucket).await?,
+                sender: sender.to_owned(),
+                complete_until_ms: mark.until.filter(|_| !is_mending).map(|until| until.0),
+                except: mark.except,
+            });
+        }
+    }
+    Ok(admin::GetReplicationStatusResponse { links, received, now_ms: now.0 })
+}
+
+async fn name_of(catalog: &dyn Catalog, bucket: BucketId) -> Result<String, Error> {
+    let row = queries::bucket_by_id(catalog, STALE, bucket).await?;
+    Ok(row.map(|row| row.name.to_string()).unwrap_or_default())
+}
+
+/// The links of one bucket or of all, and a time that nothing written so far is later than.
+pub async fn links(
+    ctx: &ReplicationContext,
+    bucket: Option<BucketId>,
+) -> Result<(Vec<ReplicationLink>, TimeMs), Error> {
+    let (catalog, mut of_shards) = (ctx.proposer.catalog(), Vec::new());
+    for shard in ctx.proposer.shards() {
+        of_shards.push((shard, queries::links(catalog, FRESH, shard, bucket).await?));
+    }
+    let now = of_shards
+        .iter()
+        .map(|(_, links)| links.clock)
+        .fold(ctx.proposer.clock().now(), TimeMs::max);
+    let mut parts: BTreeMap<(BucketId, LinkId), Vec<LinkPart<'_>>> = BTreeMap::new();
+    for (shard, links) in &of_shards {
+        for progress in links.links.iter().filter(|progress| !progress.link.is_removed) {
+            let part = LinkPart { shard: *shard, links, progress };
+            parts.entry((progress.link.bucket, progress.link.id)).or_default().push(part);
+        }
+    }
+    let (remotes, mut shown) = (region_clients::all(catalog, STALE).await?, Vec::new());
+    for parts in parts.values() {
+        let mut link = summed(catalog, parts, now).await?;
+        link.is_paused =
+            remotes.iter().any(|remote| remote.name == link.remote && remote.is_paused);
+        link.note = notes(catalog, &link, parts).await?.join("; ");
+        shown.push(link);
+    }
+    shown.sort_by(|one, other| (&one.bucket, &one.remote).cmp(&(&other.bucket, &other.remote)));
+    Ok((shown, now))
+}
+
+async fn summed(
+    catalog: &dyn Catalog,
+    parts: &[LinkPart<'_>],
+    now: TimeMs,
+) -> Result<ReplicationLink, Error> {
+    let (mut sum, mut copied_bytes, mut size_bytes) = (ReplicationLink::default(), 0, 0);
+    for LinkPart { shard, progress: LinkProgress { link, oldest }, .. } in parts {
+        sum.bucket = name_of(catalog, link.bucket).await?;
+        (sum.remote, sum.destination) = (link.remote.clone(), link.destination.to_string());
+        sum.lag_ms = sum.lag_ms.max(oldest.map_or(0, |oldest| now.since_ms(oldest)));
+        sum.waiting += link.new.count + link.existing.count;
+        sum.waiting_bytes += link.new.size_bytes + link.existing.size_bytes;
+        sum.parked += link.parked.count;
+        sum.held += link.held.count;
+        let row = queries::shard_bucket(catalog, STALE, *shard, link.bucket).await?;
+        sum.crossed += row.and_then(|row| row.shared).map_or(0, |shared| shared.crossed);
+        size_bytes += row.map_or(0, |row| row.size_bytes);
+        copied_bytes += link
+            .pass
+            .as_ref()
+            .map_or(0, |pass| pass.seen_bytes)
+            .saturating_sub(link.existing.size_bytes);
+    }
+    // A shard that has not learned of the rule yet promises nothing.
+    let marks = parts.iter().map(|part| part.links.mark(part.progress)).min().flatten();
+    sum.complete_until_ms =
+        marks.filter(|_| parts.len() == usize::from(catalog.cluster().shards)).map(|mark| mark.0);
+    let any = |holds: fn(&Link) -> bool| parts.iter().any(|part| holds(&part.progress.link));
+    let percent = u32::try_from(u128::from(copied_bytes) * 100 / u128::from(size_bytes.max(1)))
+        .unwrap_or(100);
+    let (existing, percent) =
+        match (any(Link::is_refilling), any(Link::is_copying), any(|link| link.pass.is_some())) {
+            (true, ..) => (ExistingVersions::Refilling, percent.min(99)),
+            (false, true, _) => (ExistingVersions::Copying, percent.min(99)),
+            (false, false, true) => (ExistingVersions::Done, 100),
+            (false, false, false) => (ExistingVersions::Unspecified, 0),
+        };
+    Ok(ReplicationLink { existing: existing.into(), existing_percent: percent, ..sum })
+}
+
+/// What is wrong with a link, and what to do about it.
+async fn notes(
+    catalog: &dyn Catalog,
+    sum: &ReplicationLink,
+    parts: &[LinkPart<'_>],
+) -> Result<Vec<String>, Error> {
+    let ReplicationLink { bucket, remote, parked, held, .. } = sum;
+    let contacts = || parts.iter().filter_map(|part| part.links.contact(remote));
+    let problems = contacts()
+        .map(|contact| &contact.problem)
+        .chain(parts.iter().map(|part| &part.progress.link.problem));
+    let mut notes = Vec::new();
+    match sum.is_paused {
+        true => notes.push(format!(
+            "paused, by an operator or a restore: `vaultaire remote resume {remote}`"
+        )),
+        false => notes.extend(problems.into_iter().find(|problem| !problem.is_empty()).cloned()),
+    }
+    if contacts().any(|contact| contact.heard.is_some_and(|heard| heard.is_mending)) {
+        notes
+            .push(format!("{remote} has lost a backend, and has not yet repaired all of its data"));
+    }
+    if *held > 0 {
+        notes.push(format!(
+            "{held} delete markers are held by the mass-deletion guard, because too much was \
+             deleted within an hour: allow them with `vaultaire replication allow-deletions \
+             {bucket}`"
+        ));
+    }
+    if let Some(LinkPart { shard, progress: LinkProgress { link, .. }, .. }) =
+        parts.iter().find(|part| part.progress.link.parked.count > 0)
+    {
+        let first = queries::unsent(
+            catalog,
+            STALE,
+            *shard,
+            (link.bucket, link.id),
+            Lane::Parked,
+            link.parked.first,
+            1,
+        );
+        notes.extend(
+            first
+                .await?
+                .first()
+                .map(|row| format!("{parked} failed, such as {:?}: {}", row.key, row.refusal)),
+        );
+    }
+    Ok(notes)
+}
+
+async fn requeue(
+    ctx: &ReplicationContext,
+    request: admin::RequeueReplicasRequest,
+) -> Result<admin::RequeueReplicasResponse, Error> {
+    let bucket = names::find_bucket(&ctx.proposer, &request.bucket).await?;
+    if !bucket.rules.has_replication {
+        return Err(Error::Unmet(format!("bucket {} does not replicate", bucket.name)));
+    }
+    let (lane, change) = if request.held {
+        (Lane::Held, LinkChange::Release)
+    } else {
+        (Lane::Parked, LinkChange::Retry)
+    };
+    let mut count = 0;
+    for shard in ctx.proposer.shards() {
+        for LinkProgress { link, .. } in
+            queries::links(ctx.proposer.catalog(), FRESH, shard, Some(bucket.id)).await?.links
+        {
+            count += link.backlog(lane).count;
+            // Each page takes a row at least. What is parked anew meanwhile may stay.
+            for _ in 0..=link.backlog(lane).count {
+                let page = Operation::ChangeLink { bucket: bucket.id, link: link.id, change };
+                match ctx.proposer.commit(shard, page).await? {
+                    Response::Pruned { more: true } => {}
+                    Response::Pruned { more: false } => break,
+                    other => return Err(unexpected(&request.bucket, "change of a link", other)),
+                }
+            }
+        }
+    }
+    Ok(admin::RequeueReplicasResponse { count })
+}

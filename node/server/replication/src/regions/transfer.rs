@@ -1,0 +1,316 @@
+//! Sends versions of one link. Every step can be repeated, and the sender keeps nothing between them: the
+//! destination knows a version by its id, and which of its parts have arrived.
+
+pub mod foreign;
+mod number;
+
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use prometheus_client::metrics::counter::Counter;
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_data::region_clients::far_bucket;
+use vaultaire_data::region_clients::pace::paced;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::archives::RequestRestore;
+use vaultaire_proto::command::{Target, VersionSelector, shard_of};
+use vaultaire_proto::object::archived::RestoreSpeed;
+use vaultaire_proto::object::guards::Encryption;
+use vaultaire_proto::object::{Body, Part, Version, VersionEntry};
+use vaultaire_proto::region::{self, FarBucket, RegionAnswer, RegionRequest, Replica, Verdict};
+use vaultaire_proto::row::link::{Lane, Unsent};
+use vaultaire_proto::row::named_key::{self, OF_RING};
+use vaultaire_proto::{BucketId, BucketName, CatalogError, Consistency, ObjectKey, Operation};
+use vaultaire_router::reader::ObjectReader;
+use vaultaire_storage::error::Class;
+use vaultaire_storage::region::{Payload, Region, RegionError};
+
+use crate::regions::board::{Job, Outcome, Parcel};
+
+/// Parts of one object that are on their way at a time, so that the line is busy while one is synced.
+const PARTS_AT_ONCE: usize = 4;
+/// A restored copy outlasts a weekend in which the other region is down.
+pub const RESTORED_DAYS: u32 = 3;
+
+#[derive(Debug)]
+pub struct Transfer {
+    pub order: foreign::WriteOrder,
+    pub proposer: Proposer,
+    pub reader: ObjectReader,
+    pub limit: Arc<Throttle>,
+    pub bucket: BucketId,
+    pub source: u64,
+    pub remote: String,
+    pub region: Arc<dyn Region>,
+    pub destination: BucketName,
+    pub sent_bytes: Counter,
+}
+
+impl From<CatalogError> for Outcome {
+    fn from(error: CatalogError) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
+impl Transfer {
+    /// Returns an outcome for each row of the job.
+    pub async fn run(&self, job: Job) -> Vec<(Parcel, Outcome)> {
+        if let Some(store) = self.region.foreign() {
+            return self.run_foreign(store, job).await;
+        }
+        let (outcomes, parcels) = match job {
+            Job::Offer(parcels) => (self.offer(&parcels).await, parcels),
+            Job::Send(parcel) => {
+                (self.send(&parcel).await.map(|outcome| vec![outcome]), vec![parcel])
+            }
+        };
+        let outcomes = outcomes.unwrap_or_else(|outcome| vec![outcome; parcels.len()]);
+        parcels.into_iter().zip(outcomes).collect()
+    }
+
+    /// The destination with the bucket's present owner, which `bucket transfer` can change at any time.
+    async fn to(&self) -> Result<FarBucket, Outcome> {
+        let to = far_bucket(self.proposer.catalog(), self.bucket, self.destination.clone()).await;
+        to.map_err(|error| Outcome::Failed(error.to_string()))
+    }
+
+    /// The version of a row. This node's rows are at least as new as that row. None: it was removed.
+    async fn find(
+        &self,
+        row: &Unsent,
+        with_parts: bool,
+    ) -> Result<Option<VersionEntry>, CatalogError> {
+        let (catalog, stale) = (self.proposer.catalog(), Consistency::Stale);
+        let (key, selector) = (row.key.clone(), Some(VersionSelector::of(row.version, row.null)));
+        let found = match with_parts {
+            true => queries::version(catalog, stale, self.bucket, key, selector).await?,
+            false => {
+                queries::version_without_parts(catalog, stale, self.bucket, key, selector).await?
+            }
+        };
+        Ok(found.filter(|entry| entry.id() == row.version))
+    }
+
+    async fn offer(&self, parcels: &[Parcel]) -> Result<Vec<Outcome>, Outcome> {
+        let (mut outcomes, mut places, mut replicas) =
+            (vec![Outcome::Arrived; parcels.len()], Vec::new(), Vec::new());
+        for (place, parcel) in parcels.iter().enumerate() {
+            if let Some(entry) = self.find(&parcel.row, false).await? {
+                places.push(place);
+                replicas.push(self.replica(parcel, entry).await?);
+            }
+        }
+        let verdicts =
+            match self.ask(RegionRequest::Offer { to: self.to().await?, replicas }, None).await? {
+                RegionAnswer::Verdicts { verdicts } if verdicts.len() == places.len() => verdicts,
+                other => return Err(self.outcome(RegionError::unexpected(&other))),
+            };
+        for (place, Verdict { is_wanted, refusal }) in places.into_iter().zip(verdicts) {
+            outcomes[place] = match refusal {
+                Some(why) => Outcome::Refused(format!("{} refuses: {why}", self.remote)),
+                // New tags do not bring back a version that somebody has removed there.
+                None if is_wanted && parcels[place].row.is_whole => Outcome::Wanted,
+                None => Outcome::Arrived,
+            };
+        }
+        Ok(outcomes)
+    }
+
+    async fn send(&self, parcel: &Parcel) -> Result<Outcome, Outcome> {
+        let version = match self.find(&parcel.row, true).await? {
+            None => return Ok(Outcome::Arrived),
+            Some(VersionEntry::Object(version)) if parcel.row.is_whole => version,
+            Some(_) => return Ok(self.offer(std::slice::from_ref(parcel)).await?.swap_remove(0)),
+        };
+        // It has changed while it waited, perhaps after its bytes had left.
+        if parcel.lane == Lane::New && parcel.row.revision > 0 {
+            match self.offer(std::slice::from_ref(parcel)).await?.swap_remove(0) {
+                Outcome::Wanted => {}
+                outcome => return Ok(outcome),
+            }
+        }
+        if version.archived.is_some()
+            && parcel.row.restores
+            && self.reader.check_readable(&version).is_err()
+        {
+            self.restore(&parcel.row).await?;
+            return Ok(Outcome::Refused("it is being restored from its archive".to_owned()));
+        }
+        let replica = self.replica(parcel, VersionEntry::Object(version.clone())).await?;
+        match &replica.entry {
+            VersionEntry::Object(Version { body: Body::Parts(parts), .. }) => {
+                self.send_parts(&replica, &version, parts).await?;
+            }
+            _ => {
+                let payload = self.payload(&replica, &version, 0, version.size_bytes)?;
+                self.deliver(RegionRequest::Put { to: self.to().await?, replica }, Some(payload))
+                    .await?;
+            }
+        }
+        Ok(Outcome::Arrived)
+    }
+
+    /// The parts stay as they are, so the replica has the same ETag and can be read by part.
+    async fn send_parts(
+        &self,
+        replica: &Replica,
+        version: &Version,
+        parts: &[Part],
+    ) -> Result<(), Outcome> {
+        self.reader
+            .check_readable(version)
+            .map_err(|error| Outcome::Refused(error.message().to_owned()))?;
+        let begin = RegionRequest::Begin { to: self.to().await?, replica: replica.clone() };
+        let arrived = match self.ask(begin, None).await? {
+            RegionAnswer::Done => return Ok(()),
+            RegionAnswer::Begun { parts } => parts,
+            other => return Err(self.outcome(RegionError::unexpected(&other))),
+        };
+        let missing = parts
+            .iter()
+            .cloned()
+            .enumerate()
+            .filter(|(_, part)| arrived.binary_search(&part.number.into()).is_err());
+        let sending = stream::iter(missing.collect::<Vec<_>>()).map(|(place, part)| async move {
+            let payload = self.payload(replica, version, place, part.blob.size_bytes)?;
+            let to = self.to().await?;
+            let key = replica.key.clone();
+            self.deliver(
+                RegionRequest::PutPart { to, key, version: version.id, part },
+                Some(payload),
+            )
+            .await
+        });
+        sending.buffer_unordered(PARTS_AT_ONCE).try_collect::<()>().await?;
+        self.deliver(
+            RegionRequest::Complete { to: self.to().await?, replica: replica.clone() },
+            None,
+        )
+        .await
+    }
+
+    fn payload(
+        &self,
+        replica: &Replica,
+        version: &Version,
+        place: usize,
+        size_bytes: u64,
+    ) -> Result<Payload, Outcome> {
+        let stream = self.reader.blob(self.bucket, &replica.key, version, place);
+        let stream = stream.map_err(|error| Outcome::Refused(error.message().to_owned()))?;
+        let sent_bytes = self.sent_bytes.clone();
+        let counted = paced(stream, Arc::clone(&self.limit)).inspect_ok(move |chunk| {
+            sent_bytes.inc_by(chunk.len() as u64);
+        });
+        Ok(Payload { size_bytes, stream: Box::pin(counted) })
+    }
+
+    /// The row is parked meanwhile, and tried again by itself.
+    async fn restore(&self, row: &Unsent) -> Result<(), CatalogError> {
+        let catalog = self.proposer.catalog();
+        let Some(bucket) = queries::bucket_by_id(catalog, Consistency::Stale, self.bucket).await?
+        else {
+            return Ok(());
+        };
+        let target = Target {
+            bucket: bucket.id,
+            bucket_generation: bucket.generation,
+            key: row.key.clone(),
+        };
+        let (days, speed) = (RESTORED_DAYS, RestoreSpeed::Bulk);
+        let request = RequestRestore {
+            target,
+            version: row.version,
+            days,
+            speed,
+            renews: false,
+            replaces: None,
+        };
+        let shard = shard_of(bucket.id, &row.key, catalog.cluster().shards);
+        self.proposer.commit(shard, Operation::RequestRestore(request)).await.map(drop)
+    }
+
+    async fn deliver(
+        &self,
+        request: RegionRequest,
+        payload: Option<Payload>,
+    ) -> Result<(), Outcome> {
+        match self.ask(request, payload).await? {
+            RegionAnswer::Done => Ok(()),
+            other => Err(self.outcome(RegionError::unexpected(&other))),
+        }
+    }
+
+    async fn ask(
+        &self,
+        request: RegionRequest,
+        payload: Option<Payload>,
+    ) -> Result<RegionAnswer, Outcome> {
+        self.region.ask(request, payload).await.map_err(|error| self.outcome(error))
+    }
+
+    /// Whether a failure is about the version, about the bucket, or about the moment.
+    fn outcome(&self, error: RegionError) -> Outcome {
+        let kind = match &error {
+            RegionError::Refused { code, .. } => match code.as_str() {
+                "AccessDenied" | "BadDigest" | "InvalidArgument" => Outcome::Refused,
+                "InvalidBucketState" | "InvalidRequest" | "NoSuchBucket" | "QuotaExceeded"
+                | "SlowDown" => Outcome::Blocked,
+                _ => Outcome::Failed,
+            },
+            RegionError::Unreadable(error) => match error.class() {
+                Class::Archived | Class::Corrupt | Class::Missing => Outcome::Refused,
+                Class::Conflict
+                | Class::Operator
+                | Class::Request
+                | Class::Transient
+                | Class::Unknown => Outcome::Failed,
+            },
+            RegionError::OlderRelease => Outcome::Blocked,
+            RegionError::Unreachable(_) | RegionError::Garbled(_) => Outcome::Failed,
+        };
+        kind(format!("{} {error}", self.remote))
+    }
+
+    /// The key over there for a version that a named key encrypts: the one of its rule, or else of the same id.
+    async fn key_id(
+        &self,
+        key: &ObjectKey,
+        entry: &VersionEntry,
+    ) -> Result<Option<String>, CatalogError> {
+        let VersionEntry::Object(Version { attributes, .. }) = entry else { return Ok(None) };
+        let Some(Encryption::Named { id, number }) = &attributes.guards.encryption else {
+            return Ok(None);
+        };
+        let extras =
+            queries::bucket_extras(self.proposer.catalog(), Consistency::Linearizable, self.bucket)
+                .await?;
+        let rules = extras.replication.rules.into_iter();
+        let rules = rules
+            .filter(|rule| rule.link() == self.order.link && rule.selects(key, &attributes.tags));
+        let named =
+            rules.max_by_key(|rule| (rule.is_enabled, rule.priority)).map(|rule| rule.key_id);
+
+        // A migrated object keeps the id of its former store's key, but the cluster's key encrypts it.
+        let is_of_store = *number == 0 && !["", OF_RING].contains(&named_key::name_of(id));
+        let own = (!is_of_store).then(|| id.clone());
+        Ok(named.filter(|id| !id.is_empty()).or(own))
+    }
+
+    async fn replica(&self, parcel: &Parcel, entry: VersionEntry) -> Result<Replica, CatalogError> {
+        let Parcel { lane, row } = parcel;
+        let number =
+            number::of(&self.proposer, (self.bucket, self.order.link), parcel, &entry).await?;
+
+        Ok(Replica {
+            key_id: self.key_id(&row.key, &entry).await?,
+            key: row.key.clone(),
+            entry: region::portable(entry),
+            number,
+            storage_class: row.storage_class.clone(),
+            is_new: *lane == Lane::New,
+            source: self.source,
+        })
+    }
+}

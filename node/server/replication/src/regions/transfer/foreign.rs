@@ -1,0 +1,400 @@
+//! Sends to an S3 service of another maker, which takes what arrives last for the newest. So a row does not
+//! send its own version: it is done once its key has that version there, or a later one.
+//!
+//! These keep an older version from landing above a newer one, and a repeat from landing at all:
+//!
+//! 1. One row of a key is worked on at a time. It asks with HEAD, and then sends the newest version that goes.
+//! 2. A write is conditional on what HEAD has shown, where the store can do that.
+//! 3. Its last bytes leave only after a majority has confirmed that this node leads the shard.
+//! 4. A write that got no answer, or that a former leader may have sent, is given time to land.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Debug};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use vaultaire_cluster::catalog::commands::Proposer;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::{Body, Part, VersionEntry};
+use vaultaire_proto::row::link::{Link, Unsent};
+use vaultaire_proto::{BucketId, CatalogError, Consistency, GroupId, LinkId, ObjectKey, VersionId};
+use vaultaire_runtime::workers::{Leads, WorkerContext};
+use vaultaire_storage::error::Error as StorageError;
+use vaultaire_storage::provider::Support;
+use vaultaire_storage::region::foreign::description::{FarObject, Standing};
+use vaultaire_storage::region::foreign::objects::{Condition, FarKey};
+use vaultaire_storage::region::foreign::{ForeignStore, UNFIT};
+use vaultaire_storage::region::{Payload, RegionError};
+
+use super::{PARTS_AT_ONCE, Transfer};
+use crate::regions::board::{Job, Outcome, Parcel};
+use crate::regions::newest::Search;
+
+/// How long a write may take to land after its last byte has left.
+const LANDING: Duration = Duration::from_secs(5);
+/// A row waits so long for another one of its key. Then it leaves its place to other keys.
+const TURN_MAX: Duration = Duration::from_secs(2);
+/// A write is refused because the key has changed, is refused for its condition as such, and goes without one.
+const ATTEMPTS_MAX: usize = 3;
+
+/// The newest version that a key is known to have reached there.
+type Turn = tokio::sync::Mutex<Option<VersionId>>;
+
+/// What the rows of a link must know of each other.
+#[derive(Debug)]
+pub struct WriteOrder {
+    pub link: LinkId,
+    leader: Leader,
+    /// Until then a write of a former sender may land.
+    quiet_at: Instant,
+    /// Of the keys that rows are being sent for.
+    turns: Mutex<BTreeMap<ObjectKey, Weak<Turn>>>,
+}
+
+#[derive(Clone)]
+struct Leader {
+    proposer: Proposer,
+    leads: Leads,
+    shard: GroupId,
+    bucket: BucketId,
+}
+
+/// Why a key was not brought up to date.
+enum Setback {
+    Here(Outcome),
+    There(RegionError),
+}
+
+/// One row on its way.
+struct Errand<'a> {
+    transfer: &'a Transfer,
+    parcel: &'a Parcel,
+    store: &'a ForeignStore,
+    far: FarKey<'a>,
+}
+
+impl WriteOrder {
+    pub fn new(context: &WorkerContext, shard: GroupId, link: &Link) -> Self {
+        let (proposer, leads) = (context.proposer.clone(), Arc::clone(&context.leads));
+        // A row stays until its write is known to have landed.
+        let has_rows = link.new.count + link.existing.count + link.parked.count > 0;
+        Self {
+            link: link.id,
+            leader: Leader { proposer, leads, shard, bucket: link.bucket },
+            quiet_at: Instant::now() + if has_rows { LANDING } else { Duration::ZERO },
+            turns: Mutex::default(),
+        }
+    }
+
+    fn turn(&self, key: &ObjectKey) -> Arc<Turn> {
+        let mut turns = self.turns.lock();
+        turns.retain(|_, turn| turn.strong_count() > 0);
+        let turn = turns.get(key).and_then(Weak::upgrade).unwrap_or_default();
+        turns.insert(key.clone(), Arc::downgrade(&turn));
+        turn
+    }
+}
+
+impl Leader {
+    /// After a linearizable read, this node knows who leads.
+    async fn confirm(&self) -> Result<(), String> {
+        let read = queries::shard_bucket(
+            self.proposer.catalog(),
+            Consistency::Linearizable,
+            self.shard,
+            self.bucket,
+        );
+        read.await.map_err(|error| error.to_string())?;
+        (self.leads)(self.shard)
+            .then_some(())
+            .ok_or_else(|| "another node has taken over sending".to_owned())
+    }
+
+    /// Holds the last chunk back until the lead is confirmed: the others may have taken hours.
+    fn guard(&self, Payload { size_bytes, stream }: Payload) -> Payload {
+        let (leader, mut left_bytes) = (self.clone(), size_bytes);
+        let guarded = stream.and_then(move |chunk| {
+            left_bytes = left_bytes.saturating_sub(chunk.len() as u64);
+            let leader = (left_bytes == 0).then(|| leader.clone());
+            async move {
+                if let Some(leader) = leader {
+                    leader
+                        .confirm()
+                        .await
+                        .map_err(|why| StorageError::Body { source: why.into() })?;
+                }
+                Ok(chunk)
+            }
+        });
+        Payload { size_bytes, stream: Box::pin(guarded) }
+    }
+}
+
+impl Debug for Leader {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "Leader({})", self.shard)
+    }
+}
+
+impl From<Outcome> for Setback {
+    fn from(outcome: Outcome) -> Self {
+        Self::Here(outcome)
+    }
+}
+
+impl From<CatalogError> for Setback {
+    fn from(error: CatalogError) -> Self {
+        Self::Here(error.into())
+    }
+}
+
+impl From<RegionError> for Setback {
+    fn from(error: RegionError) -> Self {
+        Self::There(error)
+    }
+}
+
+impl Transfer {
+    pub(super) async fn run_foreign(
+        &self,
+        store: &ForeignStore,
+        job: Job,
+    ) -> Vec<(Parcel, Outcome)> {
+        let parcel = match job {
+            // A store can only be asked about one key at a time.
+            Job::Offer(parcels) => {
+                return parcels.into_iter().map(|parcel| (parcel, Outcome::Wanted)).collect();
+            }
+            Job::Send(parcel) => parcel,
+        };
+        let outcome = match self.take_turn(store, &parcel).await {
+            Ok(()) => Outcome::Arrived,
+            Err(Setback::Here(outcome)) => outcome,
+            Err(Setback::There(error)) => self.foreign_outcome(error),
+        };
+        vec![(parcel, outcome)]
+    }
+
+    async fn take_turn(&self, store: &ForeignStore, parcel: &Parcel) -> Result<(), Setback> {
+        sleep_until(self.order.quiet_at).await;
+        let (row, turn) = (&parcel.row, self.order.turn(&parcel.row.key));
+        let busy = |_| {
+            Outcome::Failed(format!(
+                "{:?} waits until another of its versions has arrived",
+                row.key
+            ))
+        };
+        let mut reached = timeout(TURN_MAX, turn.lock()).await.map_err(busy)?;
+        // So a key that is written all the time takes one transfer for many rows.
+        if *reached > Some(row.version) {
+            return Ok(());
+        }
+        store.check_versioning(&self.destination).await?;
+        let far = store.key(&self.destination, &row.key).await?;
+        let errand = Errand { transfer: self, parcel, store, far };
+        match row.is_whole {
+            true => *reached = errand.bring_up_to_date().await?.max(*reached),
+            false => errand.update_attributes().await?,
+        }
+        Ok(())
+    }
+
+    /// Stores have many codes of their own. What is not known to be about the bucket or the moment parks one
+    /// version, so that it holds up no other.
+    fn foreign_outcome(&self, error: RegionError) -> Outcome {
+        let RegionError::Refused { code, .. } = &error else { return self.outcome(error) };
+        let kind = match code.as_str() {
+            UNFIT
+            | "AllAccessDisabled"
+            | "InvalidAccessKeyId"
+            | "InvalidStorageClass"
+            | "NoSuchBucket"
+            | "QuotaExceeded"
+            | "RequestTimeTooSkewed"
+            | "SlowDown"
+            | "XMinioAdminBucketQuotaExceeded"
+            | "XMinioStorageFull" => Outcome::Blocked,
+            "ConditionalRequestConflict"
+            | "IncompleteBody"
+            | "NoSuchKey"
+            | "NoSuchUpload"
+            | "OperationAborted"
+            | "PreconditionFailed"
+            | "RequestTimeout"
+            | "TooManyRequests" => Outcome::Failed,
+            _ => Outcome::Refused,
+        };
+        kind(format!("{} {error}", self.remote))
+    }
+}
+
+impl Errand<'_> {
+    /// Returns the version that the key has reached there. None: that of the row was removed here.
+    async fn bring_up_to_date(&self) -> Result<Option<VersionId>, Setback> {
+        let Transfer { proposer, reader, bucket, order, remote, .. } = self.transfer;
+        let search =
+            Search { catalog: proposer.catalog(), reader, bucket: *bucket, link: order.link };
+        // What HEAD had shown before a write that was refused for its condition, and the code of that.
+        let mut refused: Option<(Option<FarObject>, String)> = None;
+        for _ in 0..ATTEMPTS_MAX {
+            let current = self.far.head().await?;
+            let row = search.successor(&self.parcel.row).await?;
+            let Some(entry) = self.transfer.find(&row, true).await? else {
+                if row.version == self.parcel.row.version {
+                    return Ok(None);
+                }
+                continue;
+            };
+            let why = match Standing::of(current.as_ref(), &entry) {
+                Standing::Behind => None,
+                Standing::Same if row.version == self.parcel.row.version => {
+                    return self.update(current.as_ref(), &entry).await.map(|()| Some(row.version));
+                }
+                Standing::Same | Standing::Ahead => return Ok(Some(row.version)),
+                Standing::Overwritten => Some(
+                    "a later object under this key, which somebody else has written; delete that, or write the key here again",
+                ),
+                Standing::Itself => Some("this version: it is this cluster, or one of its regions"),
+            };
+            if let Some(why) = why {
+                return Err(Outcome::Refused(format!("{remote} has {why}")).into());
+            }
+            let known = self.store.profile().capabilities();
+            let takes_conditions = match entry {
+                VersionEntry::Object(_) => known.conditional_writes,
+                VersionEntry::DeleteMarker(_) => known.conditional_deletes,
+            };
+            // If the key has not changed, the store has refused a condition that held.
+            let needless =
+                refused.take().filter(|(before, _)| *before == current).map(|(_, code)| code);
+            let is_conditional = needless.is_none() && takes_conditions != Support::No;
+            let condition = match is_conditional {
+                true => current.as_ref().map_or(Condition::Nothing, Condition::Object),
+                false => Condition::Anything,
+            };
+            match self.write(&row, &entry, current.as_ref(), condition).await {
+                Ok(()) => {
+                    if needless.as_deref() == Some("NotImplemented") {
+                        self.store.profile().record(|known| match entry {
+                            VersionEntry::Object(_) => known.conditional_writes = Support::No,
+                            VersionEntry::DeleteMarker(_) => {
+                                known.conditional_deletes = Support::No
+                            }
+                        });
+                    }
+                    return Ok(Some(row.version));
+                }
+                Err(Setback::There(RegionError::Refused { code, .. }))
+                    if is_conditional
+                        && ["NoSuchKey", "NotImplemented", "PreconditionFailed"]
+                            .contains(&code.as_str()) =>
+                {
+                    refused = Some((current, code));
+                }
+                Err(setback) => return Err(self.after(setback).await),
+            }
+        }
+        Err(Outcome::Failed(format!("{:?} keeps changing in {remote}", self.parcel.row.key)).into())
+    }
+
+    /// Only an upload that was cut is worth going on with.
+    async fn after(&self, setback: Setback) -> Setback {
+        match &setback {
+            Setback::There(RegionError::Unreachable(_) | RegionError::Garbled(_)) => {
+                sleep(LANDING).await
+            }
+            Setback::There(RegionError::Refused { code, .. })
+                if ["RequestTimeout", "SlowDown"].contains(&code.as_str()) => {}
+            Setback::There(_) | Setback::Here(_) => self.far.forget_upload().await,
+        }
+        setback
+    }
+
+    /// New tags and locks are for the current object alone, and bring nothing back.
+    async fn update_attributes(&self) -> Result<(), Setback> {
+        let current = self.far.head().await?;
+        match self.transfer.find(&self.parcel.row, false).await? {
+            Some(entry) if Standing::of(current.as_ref(), &entry) == Standing::Same => {
+                self.update(current.as_ref(), &entry).await
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    async fn update(
+        &self,
+        current: Option<&FarObject>,
+        entry: &VersionEntry,
+    ) -> Result<(), Setback> {
+        let (Some(current), VersionEntry::Object(version)) = (current, entry) else {
+            return Ok(());
+        };
+        self.confirm_lead().await?;
+        match self.far.update(current, version, self.transfer.proposer.clock().now()).await {
+            Ok(()) => Ok(()),
+            Err(error) => Err(self.after(Setback::There(error)).await),
+        }
+    }
+
+    async fn write(
+        &self,
+        row: &Unsent,
+        entry: &VersionEntry,
+        current: Option<&FarObject>,
+        condition: Condition<'_>,
+    ) -> Result<(), Setback> {
+        let transfer = self.transfer;
+        let VersionEntry::Object(version) = entry else {
+            self.confirm_lead().await?;
+            return self.far.add_marker(condition).await.map_err(Setback::There);
+        };
+        match transfer.reader.check_readable(version) {
+            Ok(()) => {}
+            Err(_) if version.archived.is_some() && row.restores => {
+                transfer.restore(row).await?;
+                return Err(
+                    Outcome::Refused("it is being restored from its archive".to_owned()).into()
+                );
+            }
+            Err(error) => return Err(Outcome::Refused(error.message().to_owned()).into()),
+        }
+        let replica = transfer.replica(self.parcel, entry.clone()).await?;
+        let headers = self.far.headers(version, &replica, transfer.proposer.clock().now()).await?;
+        let Body::Parts(parts) = &version.body else {
+            if version.size_bytes == 0 {
+                self.confirm_lead().await?;
+            }
+            let payload = transfer.order.leader.guard(transfer.payload(
+                &replica,
+                version,
+                0,
+                version.size_bytes,
+            )?);
+            return self
+                .far
+                .put(headers, version.etag.md5, payload, condition)
+                .await
+                .map_err(Setback::There);
+        };
+        // The parts stay as they are, so the ETag does too.
+        let upload = self.far.upload(headers, version.id, current).await?;
+        let missing: Vec<usize> =
+            (0..parts.len()).filter(|place| !upload.has_part(*place)).collect();
+        let (upload, replica) = (&*upload, &replica);
+        let sending = stream::iter(missing).map(|place| async move {
+            let Part { md5, blob, .. } = &parts[place];
+            let payload = transfer.payload(replica, version, place, blob.content_bytes())?;
+            self.far.put_part(upload, place, *md5, payload).await.map_err(Setback::There)
+        });
+        sending.buffer_unordered(PARTS_AT_ONCE).try_collect::<()>().await?;
+        self.confirm_lead().await?;
+        self.far.complete(upload, condition).await.map_err(Setback::There)
+    }
+
+    async fn confirm_lead(&self) -> Result<(), Outcome> {
+        self.transfer.order.leader.confirm().await.map_err(Outcome::Failed)
+    }
+}
