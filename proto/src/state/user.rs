@@ -74,8 +74,11 @@ pub(crate) fn restore(
     rules: UserRules,
     account: Option<&SsoAccount>,
 ) -> Outcome {
-    let deleted: Option<User> = rows::get(context.tables, &key::deleted_user(id));
-    let user = deleted.filter(|user| user.name == name).ok_or(Rejection::NoSuchUser)?;
+    // A name has one record of changes, which must keep the deletion of a namesake.
+    let user = match deleted(context.tables, name).as_slice() {
+        [only] if only.id == id => only.clone(),
+        _ => return Err(Rejection::NoSuchUser),
+    };
     check_new(context.tables, name, &rules, account)?;
 
     context.tables.delete(&key::deleted_user(id));

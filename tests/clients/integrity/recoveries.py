@@ -442,7 +442,8 @@ def returned_disk(case):
     pathlib.Path(site.node.config).write_text(only_hot)
     site.configure("")
     site.here.cli("backend", "remove", "cold", "--lost", "--accept-loss", 4)
-    (lost,) = (backend["full_name"] for backend in site.here.cli("backend", "list")["backends"] if backend["state"] == "lost")
+    backends = site.here.cli("backend", "list")["backends"]
+    (lost,) = (backend["full_name"] for backend in backends if backend["state"] == "lost")
 
     disk = site.folder / "cold-1"
     flip_bit(max(disk.glob("blobs/w/**/@*"), key=lambda path: path.stat().st_size))

@@ -266,6 +266,20 @@ fn a_restored_user_keeps_its_id_but_no_session() {
     assert_eq!(["ann", "console"].map(|id| control.usable(id)), [None, None]);
     let rules = user_rules::of(&control.tables, user);
     assert!(!rules.is_disabled && rules.sessions_revoked > 0, "{rules:?}");
+
+    control.accepts(IdentityChange::DeleteUser { user });
+    let Response::User(namesake) = control.accepts(IdentityChange::CreateUser {
+        name: "ann".into(),
+        policy: String::new(),
+        groups: Vec::new(),
+        is_restricted: true,
+    }) else {
+        panic!()
+    };
+    control.accepts(IdentityChange::DeleteUser { user: namesake.id });
+    for id in [user, namesake.id] {
+        control.rejects(restore("ann", id), Rejection::NoSuchUser);
+    }
 }
 
 #[test]

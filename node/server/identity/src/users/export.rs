@@ -158,11 +158,9 @@ pub struct Times {
 }
 
 impl History {
-    /// Forgets deletions and changes of permissions, so that an older file overrides them.
+    /// Forgets deletions of keys and changes of permissions, so that an older file overrides them.
     pub fn forget_revocations(&mut self) {
-        // The deletion of a user whose name was reused stays, or the namesake would get its keys.
-        let users = self.users.values_mut().filter(|times| times.deleted_ms > times.created_ms);
-        for times in users.chain(self.keys.values_mut()) {
+        for times in self.keys.values_mut() {
             times.deleted_ms = 0;
         }
         self.user_policies.clear();

@@ -75,9 +75,9 @@ impl Plan {
     pub fn restoring(file: &Rights, here: &Rights) -> Result<Self, Error> {
         let mut plan = Self::default();
         let mut file = file.clone();
-        plan.find_former_ids(&mut file, here);
-
         let mut here = here.clone();
+
+        plan.find_restored_users(&mut file, &mut here);
         here.history.forget_revocations();
         plan.complete(file, here)
     }
@@ -119,9 +119,8 @@ impl Plan {
 
         // A name is reused only after the bucket policies that named its last holder are replaced.
         for (name, wanted) in reused {
-            let last_holder = here.deleted_users.get(&name).and_then(|users| users.last());
-            let is_last_holder = last_holder.is_some_and(|user| Some(user.id) == wanted.former_id);
-            if !is_last_holder && let Some(bucket) = self.inherited_bucket(&name, &file, here) {
+            let is_restored = wanted.former_id.is_some();
+            if !is_restored && let Some(bucket) = self.inherited_bucket(&name, &file, here) {
                 let why = format!(
                     "the policy of bucket {bucket} still names the deleted user: remove the name, and import again"
                 );
@@ -497,7 +496,7 @@ fn user_policy_note(subject: &str, text: &str) -> Result<&'static str, Error> {
         Error::Unmet(format!("nothing was changed: this release cannot read {subject}: {error}"))
     })?;
     Ok(if asks_for_number(&policy) {
-        "it asks for aws:userid or an account, which differ here"
+        "it asks for aws:userid or an account, which differ between clusters"
     } else {
         ""
     })

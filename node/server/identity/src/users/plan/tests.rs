@@ -682,19 +682,49 @@ fn former_ids(plan: &Plan) -> Vec<Option<u64>> {
 
 #[test]
 fn a_restored_user_keeps_its_id_or_is_left_out() {
-    let mut file = with_ann(UserRights { id: Some(7), ..UserRights::default() });
-    let restored = |file: &Rights, ids: &[u64]| Plan::restoring(file, &with_deleted_ann(ids));
-    assert_eq!(former_ids(&restored(&file, &[3]).unwrap()), [Some(3)]);
+    let created = |created_ms| Times { created_ms, deleted_ms: 20, ..Times::default() };
+    let restore = |cluster: &str, id, (there_ms, here_ms), deleted_ids: &[u64]| {
+        let mut file = with_ann(UserRights { id, ..UserRights::default() });
+        file.cluster_id = cluster.into();
+        file.history.users.insert("ann".into(), Times { deleted_ms: 0, ..created(there_ms) });
+        let mut here = with_deleted_ann(deleted_ids);
+        here.history.users.insert("ann".into(), created(here_ms));
 
-    let ambiguous = restored(&file, &[7, 9]).unwrap();
-    assert_eq!(former_ids(&ambiguous), []);
-    assert_eq!(needing_action(&ambiguous), ["user ann"]);
+        let plan = Plan::restoring(&file, &here).unwrap();
+        assert_eq!(needing_action(&plan).len() + former_ids(&plan).len(), 1, "{plan:?}");
+        former_ids(&plan)
+    };
 
-    file.history.users.insert("ann".into(), Times { created_ms: 10, ..Times::default() });
-    assert_eq!(former_ids(&restored(&file, &[3]).unwrap()), [], "it may be another person");
+    assert_eq!(restore("here", Some(7), (0, 0), &[7]), [Some(7)]);
+    assert_eq!(restore("here", None, (0, 0), &[7]), [Some(7)], "an earlier release's export");
+    assert_eq!(restore("there", Some(3), (10, 10), &[7]), [Some(7)], "an imported user");
 
-    file.cluster_id = "here".into();
-    assert_eq!(former_ids(&restored(&file, &[7, 9]).unwrap()), [Some(7)]);
+    assert_eq!(restore("here", Some(7), (10, 10), &[7, 9]), [], "the name was reused");
+    assert_eq!(restore("here", Some(3), (10, 10), &[7]), [], "another ID");
+    assert_eq!(restore("there", Some(7), (10, 11), &[7]), [], "created separately");
+    assert_eq!(restore("there", Some(7), (0, 0), &[7]), [], "created by earlier releases");
+}
+
+#[test]
+fn a_restored_user_keeps_an_account_that_was_linked_after_the_export() {
+    let sso = Some(Account { issuer: "i".into(), subject: "s".into() });
+    let mut here = with_deleted_ann(&[3]);
+    here.deleted_users.get_mut("ann").unwrap()[0].sso.clone_from(&sso);
+    let file = Rights { cluster_id: "here".into(), ..with_ann(UserRights::default()) };
+
+    let steps = Plan::restoring(&file, &here).unwrap().steps;
+    assert!(matches!(&steps[0].1, Step::User { rights, .. } if rights.sso == sso), "{steps:?}");
+}
+
+#[test]
+fn a_user_that_both_clusters_have_deleted_is_not_recorded_twice() {
+    let account = Account { issuer: "i".into(), subject: "s".into() };
+    let mut here = with_deleted_ann(&[3]);
+    here.history.deleted_accounts.insert("ann".into(), account);
+    let mut file = here.clone();
+    file.history.users.insert("ann".into(), Times { deleted_ms: 30, ..Times::default() });
+
+    assert!(order(&file, &here).is_empty());
 }
 
 #[test]
