@@ -68,6 +68,9 @@ pub enum Command {
         /// The disk's directory on the node that receives the command. It is only read.
         #[arg(long, value_name = "DIRECTORY")]
         from: PathBuf,
+        /// Also copy the blobs that restored metadata does not know, for `catalog salvage`.
+        #[arg(long)]
+        copy_unknown: bool,
     },
     /// List or extract the blobs of a pack file, offline.
     Unpack(unpack::Args),
@@ -100,8 +103,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Losses { name, check_all } => {
             losses::list(args.target.connect().await?, output, &name, check_all).await
         }
-        Command::Recover { name, from } => {
-            losses::recover(args.target.connect().await?, output, &name, &from).await
+        Command::Recover { name, from, copy_unknown } => {
+            losses::recover(args.target.connect().await?, output, &name, &from, copy_unknown).await
         }
     }
 }

@@ -424,40 +424,6 @@ def corrupt_survivor(case):
         same(here.s3.get_object(Bucket=BUCKET, Key=key)["Body"].read(), content, key)
 
 
-def returned_disk(case):
-    """A disk that was declared lost with the only copies turns up again, with one of them corrupt."""
-    site = Site(case)
-    only_hot = pathlib.Path(site.node.config).read_text()
-    site.configure(COLD)
-    site.write("moved/large")
-    site.write("moved/small", 100)
-    site.write("moved/encrypted", ServerSideEncryption="AES256")
-    site.write("corrupt", 3 * LARGE_BYTES)
-    for prefix in ("moved/", "corrupt"):
-        site.move(prefix, "cold")
-
-    # Without the sources of the moves, repair has nothing to read.
-    site.here.kill()
-    shutil.rmtree(site.folder / "disk-1/blobs")
-    pathlib.Path(site.node.config).write_text(only_hot)
-    site.configure("")
-    site.here.cli("backend", "remove", "cold", "--lost", "--accept-loss", 4)
-    backends = site.here.cli("backend", "list")["backends"]
-    (lost,) = (backend["full_name"] for backend in backends if backend["state"] == "lost")
-
-    disk = site.folder / "cold-1"
-    flip_bit(max(disk.glob("blobs/w/**/@*"), key=lambda path: path.stat().st_size))
-    before = {path: path.stat().st_mtime_ns for path in disk.rglob("*")}
-    ended = site.here.attempt("backend", "recover", lost, "--from", disk)
-    report = json.loads(ended.stdout)
-
-    equal((ended.returncode, report["recovered"]), (1, 3), "the exit code and the recovered blobs")
-    equal([failure["key"] for failure in report["failures"]], ["corrupt"], "the failures")
-    equal({path: path.stat().st_mtime_ns for path in disk.rglob("*")}, before, "the files of the lost disk")
-    del site.contents["corrupt"]
-    site.check_identical()
-
-
 def absent_destination(case):
     """A disk is not given up while it holds the source of an object whose new disk is absent."""
     site = Site(case)

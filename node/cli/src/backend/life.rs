@@ -67,8 +67,9 @@ fn summary(backend: &admin::Backend, to: admin::BackendChange, options: ChangeOp
         admin::BackendChange::Activate => format!("backend {name} accepts new objects again"),
         admin::BackendChange::Lose => format!(
             "backend {name} is marked as lost: {holds} are being rebuilt from other copies or \
-             regions; `vaultaire backend losses {name}` lists objects without an intact copy. Do \
-             not erase the backend while `vaultaire backend list` shows it. An empty replacement \
+             regions; `vaultaire backend losses {name}` lists objects without an intact copy. The \
+             other copies may not all have been checked: before you erase a disk that can be read \
+             again, run `vaultaire backend recover {name} --from DIRECTORY`. An empty replacement \
              disk becomes a new backend when its node restarts"
         ),
         admin::BackendChange::Remove => format!("backend {name} is removed"),

@@ -33,14 +33,14 @@ struct Losses {
     doubt: String,
     /// The others, by remote.
     in_regions: BTreeMap<String, Sum>,
-    /// Blobs whose other copies were not read. None: the node's release reads none.
-    unchecked: Option<u64>,
+    /// None: the node's release checks no copies.
+    summary: Option<admin::LossSummary>,
 }
 
 impl Losses {
     fn add(&mut self, loss: admin::Loss) {
-        if let Some(summary) = loss.summary {
-            self.unchecked = Some(summary.unchecked_blobs);
+        if loss.summary.is_some() {
+            self.summary = loss.summary;
             return;
         }
 
@@ -62,7 +62,7 @@ impl Losses {
     fn text(&self, name: &str) -> String {
         let Sum { count, size_bytes } = self.lost;
         let mut lines = vec![match count {
-            0 if self.unchecked == Some(0) => {
+            0 if self.summary == Some(admin::LossSummary::default()) => {
                 format!("everything on backend {name} has a copy elsewhere")
             }
             0 => format!("no blob on backend {name} is known to lack a copy elsewhere"),
@@ -84,12 +84,17 @@ impl Losses {
                 bytes(sum.size_bytes)
             )
         }));
-        match self.unchecked {
+        match self.summary.map(|summary| summary.unchecked_blobs) {
             Some(0) => {}
             Some(blobs) => lines.push(format!(
                 "the other copies of {blobs} blob(s) were NOT CHECKED; --check-all reads all of them"
             )),
             None => lines.push("this node's release does not check the other copies".to_owned()),
+        }
+        if let Some(blobs @ 1..) = self.summary.map(|summary| summary.size_only_blobs) {
+            lines.push(format!(
+                "the other copies of {blobs} blob(s) are in a cloud or an archive, and were checked only by size"
+            ));
         }
         if count > 0 && name.contains('#') {
             lines.push(format!(
@@ -153,7 +158,8 @@ pub async fn list(
         "count": found.lost.count,
         "size_bytes": found.lost.size_bytes,
         "doubtful": found.doubtful,
-        "unchecked": found.unchecked,
+        "unchecked": found.summary.map(|summary| summary.unchecked_blobs),
+        "checked_by_size": found.summary.map(|summary| summary.size_only_blobs),
         "losses": found.listed.iter().map(|loss| to_json(loss, ("doubt", &loss.doubt))).collect::<Vec<_>>(),
         "in_regions": found.in_regions.iter().map(|(remote, sum)| json!({
             "remote": remote,
@@ -168,17 +174,20 @@ pub async fn list(
 #[derive(Default)]
 struct Recovered {
     copied: Sum,
+    /// The blobs that the metadata does not know, copied or not.
+    unknown: Sum,
     failed: u64,
     /// The first failures, each with its reason.
     listed: Vec<(admin::Loss, String)>,
 }
 
 impl Recovered {
-    fn add(&mut self, answer: admin::RecoveredBlob) {
+    fn add(&mut self, answer: admin::RecoveredBlob, copies_unknown: bool) {
         let blob = answer.blob.unwrap_or_default();
-        if answer.problem.is_empty() {
-            self.copied.count += 1;
-            self.copied.size_bytes = self.copied.size_bytes.saturating_add(blob.size_bytes);
+        if answer.problem.is_empty() || answer.is_unknown && !copies_unknown {
+            let sum = if answer.is_unknown { &mut self.unknown } else { &mut self.copied };
+            sum.count += 1;
+            sum.size_bytes = sum.size_bytes.saturating_add(blob.size_bytes);
             return;
         }
 
@@ -188,39 +197,48 @@ impl Recovered {
         }
     }
 
-    fn text(&self, name: &str) -> String {
-        let Sum { count, size_bytes } = self.copied;
-        let summary = format!(
-            "recovered {count} blob(s), {}; keep the disk until `vaultaire backend list` no longer shows {name}",
-            bytes(size_bytes)
-        );
-        if self.failed == 0 {
-            return summary;
+    fn text(&self, copies_unknown: bool) -> String {
+        let mut lines = Vec::new();
+        if self.failed > 0 {
+            let rows = self.listed.iter().map(|(blob, problem)| {
+                let version = version_or_upload(blob);
+                vec![blob.bucket.clone(), blob.object_key.clone(), version, problem.clone()]
+            });
+            lines.push(table(&["BUCKET", "KEY", "VERSION", "PROBLEM"], rows));
         }
 
-        let rows = self.listed.iter().map(|(blob, problem)| {
-            vec![
-                blob.bucket.clone(),
-                blob.object_key.clone(),
-                version_or_upload(blob),
-                problem.clone(),
-            ]
-        });
-        format!("{}\n{summary}", table(&["BUCKET", "KEY", "VERSION", "PROBLEM"], rows))
+        let Sum { count, size_bytes } = self.copied;
+        lines.push(format!("recovered {count} blob(s), {}", bytes(size_bytes)));
+        if copies_unknown && self.unknown.count > 0 {
+            lines.push(format!(
+                "copied {} unknown blob(s), {}. Keep the disk until you have run `vaultaire catalog \
+                 reconcile`, and `vaultaire catalog salvage` for the objects that it lists",
+                self.unknown.count,
+                bytes(self.unknown.size_bytes)
+            ));
+        }
+        lines.join("\n")
     }
 }
 
-pub async fn recover(client: Client, output: Output, name: &str, from: &Path) -> Result<(), Error> {
+pub async fn recover(
+    client: Client,
+    output: Output,
+    name: &str,
+    from: &Path,
+    copy_unknown: bool,
+) -> Result<(), Error> {
     let absolute = std::path::absolute(from).map_err(|source| Error::file("find", from, source))?;
     let directory = absolute.into_os_string().into_string().map_err(|_| {
         Error::Usage("the directory's path is not UTF-8: mount the disk elsewhere".to_owned())
     })?;
 
-    let request = admin::RecoverBackendRequest { name: format!("{BACKENDS}{name}"), directory };
+    let request =
+        admin::RecoverBackendRequest { name: format!("{BACKENDS}{name}"), directory, copy_unknown };
     let mut stream = client.call(request).await?;
     let mut found = Recovered::default();
     while let Some(answer) = stream.message().await.map_err(refused)? {
-        found.add(answer);
+        found.add(answer, copy_unknown);
     }
 
     let failures = found.listed.iter().map(|(blob, problem)| to_json(blob, ("problem", problem)));
@@ -228,13 +246,27 @@ pub async fn recover(client: Client, output: Output, name: &str, from: &Path) ->
         "backend": name,
         "recovered": found.copied.count,
         "size_bytes": found.copied.size_bytes,
+        "unknown": found.unknown.count,
         "failed": found.failed,
         "failures": failures.collect::<Vec<_>>(),
     });
-    output.print(&value, || found.text(name))?;
+    output.print(&value, || found.text(copy_unknown))?;
 
-    match found.failed {
-        0 => Ok(()),
-        failed => Err(Error::Found(format!("{failed} blob(s) could not be recovered"))),
+    let mut problems = Vec::new();
+    if found.failed > 0 {
+        problems.push(format!("{} blob(s) could not be recovered", found.failed));
     }
+    if found.unknown.count > 0 && !copy_unknown {
+        problems.push(format!(
+            "the disk has {} blob(s), {}, that the restored metadata does not know, and that may be \
+             later objects: run the command again with --copy-unknown",
+            found.unknown.count,
+            bytes(found.unknown.size_bytes)
+        ));
+    }
+
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(Error::Found(format!("{}. Do not erase the disk", problems.join("; "))))
 }

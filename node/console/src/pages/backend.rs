@@ -121,7 +121,7 @@ pub async fn lose(visit: &Visit<'_>) -> Outcome {
     let mut first = Vec::new();
     while let Some(loss) = stream.message().await? {
         if let Some(summary) = loss.summary {
-            unchecked = summary.unchecked_blobs;
+            unchecked = summary.unchecked_blobs + summary.size_only_blobs;
             continue;
         }
         count += u64::from(loss.remote.is_empty());
@@ -130,7 +130,7 @@ pub async fn lose(visit: &Visit<'_>) -> Outcome {
     let losses = html! {
         @if count > 0 { p.problem { "Data without another copy: " (counted(count, "blob")) "." } }
         @if unchecked > 0 {
-            p { "The other copies of " (counted(unchecked, "blob")) " were not checked. Do not erase the disk until the rebuild is complete." }
+            p { "The other copies of " (counted(unchecked, "blob")) " were not read. If the disk becomes readable again, run " code { "vaultaire backend recover" } " before you erase it." }
         }
         (table(&["Object without another copy", "Size"], "No data on this backend is known to lack a copy elsewhere.", html! {
             @for loss in &first { tr { th { bdi { (loss.bucket) "/" (loss.object_key) } small { (loss.doubt) } } td { (size(loss.size_bytes)) } } }

@@ -12,6 +12,7 @@
 mod blob_repair;
 mod damaged;
 pub mod lost_copies;
+mod lost_garbage;
 pub mod move_sources;
 mod fetch;
 mod originals;
@@ -34,9 +35,7 @@ use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::object::Location;
 use vaultaire_proto::row::{BackendState, BlobState, ShardBackend};
 use vaultaire_proto::settle::settle_backend;
-use vaultaire_proto::{
-    BackendId, BlobKey, Consistency, EpochId, GroupId, NodeId, Operation, TimeMs,
-};
+use vaultaire_proto::{BackendId, BlobKey, Consistency, EpochId, GroupId, NodeId, Operation};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_storage::backoff::Backoff;
@@ -48,6 +47,7 @@ use crate::region_clients::holders::Rests;
 use crate::repair::blob_repair::{BackendStates, BlobRepair, RepairOutcome};
 use crate::repair::damaged::DamagedCopyQueue;
 use crate::repair::fetch::Fetcher;
+use crate::repair::lost_garbage::LostGarbage;
 
 pub const PAUSE: Duration = Duration::from_secs(1);
 
@@ -71,6 +71,7 @@ pub struct Repairer {
     /// The backends of each shard when it was looked at last.
     backends: BTreeMap<GroupId, BTreeMap<BackendId, BackendState>>,
     damaged: DamagedCopyQueue,
+    lost_garbage: LostGarbage,
     paid_drops: Rests<Location>,
     /// The backends that new objects had to do without when this looked last.
     out: BTreeSet<BackendId>,
@@ -115,6 +116,7 @@ impl Repairer {
             walks: BTreeMap::new(),
             backends: BTreeMap::new(),
             damaged: DamagedCopyQueue::default(),
+            lost_garbage: LostGarbage::default(),
             paid_drops: Rests::new(damaged::PAID_RETRY_AFTER_MAX),
             out: BTreeSet::new(),
         }
@@ -171,7 +173,7 @@ impl Repairer {
         let mut walks = vec![Walk::Census];
         for (backend, row) in &rows {
             if row.state.is_gone() {
-                forget_garbage(context, shard, *backend).await?;
+                self.lost_garbage.forget(context, &self.throttle, shard, *backend).await?;
             }
             if states.leaving.contains(backend) && row.live_blobs > 0 {
                 walks.push(Walk::Leave(*backend));
@@ -353,31 +355,13 @@ pub fn first_location(backend: BackendId) -> Location {
     }
 }
 
-/// Marks all garbage of a lost or removed backend as collected, since nothing can be deleted there.
-async fn forget_garbage(
-    context: &DataContext,
-    shard: GroupId,
-    backend: BackendId,
-) -> Result<(), Error> {
-    let (catalog, far) = (context.proposer.catalog(), TimeMs(u64::MAX - 1));
-    loop {
-        let fresh = Consistency::Linearizable;
-        let page = queries::garbage(catalog, fresh, shard, backend, far, PAGE).await?;
-        if page.is_empty() {
-            return Ok(());
-        }
-        let blobs = page.iter().map(|row| row.location).collect();
-        context.proposer.commit_accepted("garbage", shard, Operation::Collected { blobs }).await?;
-    }
-}
-
-/// Removes lost backends without live blobs. As every shard knows their state, they stay empty.
+/// Removes lost backends without live blobs or needed garbage. As every shard knows their state, they stay empty.
 async fn remove_lost_backends(context: &DataContext) -> Result<(), Error> {
     let (catalog, fresh) = (context.proposer.catalog(), Consistency::Linearizable);
     let rows = queries::backends(catalog, Consistency::Stale).await?;
     for row in rows.into_iter().filter(|row| row.state == BackendState::Lost && row.settled) {
         let (live_blobs, _) = queries::live_data_of(catalog, fresh, row.id).await?;
-        if live_blobs == 0 {
+        if live_blobs == 0 && !lost_garbage::remains(context, &row).await? {
             let set = Operation::SetBackendState { backend: row.id, state: BackendState::Removed };
             context.proposer.commit_accepted("a lost backend", GroupId::CONTROL, set).await?;
             let rows = queries::backends(catalog, fresh).await?;

@@ -43,13 +43,14 @@ const EXAMPLES_MAX: usize = 3;
 /// How long a backend may take to identify itself before it counts as unreachable.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-const SOURCE_MAY_EXIST: &str = "the source of a recent move may still exist, and repair uses it once the backend is removed with --lost";
+const SOURCE_MAY_EXIST: &str = "the source of a recent move may still exist, and repair uses it for a backend that is declared lost";
 
 const OTHER_COPIES_ARE_BAD: &str = "the other copies are corrupt, missing or unreadable, so this backend may hold the last intact one";
 
 const OTHER_COPY_IS_UNREACHABLE: &str = "another copy is on a backend that cannot be reached, so this backend may hold the last intact one";
 
-const NEW_COPY_IS_BAD: &str = "the new copy is corrupt, missing or unreachable, and repair can still use the one on this backend";
+const NEW_COPY_IS_BAD: &str =
+    "the new copy is corrupt, missing or unreachable, so this backend may hold the last intact one";
 
 handlers! {
     context: DecommissionContext;
@@ -87,14 +88,14 @@ async fn list(
         }
 
         if request.with_summary {
-            let summary = Some(admin::LossSummary { unchecked_blobs: survivors.unchecked_blobs() });
+            let summary = Some(survivors.summary());
             let _ = sender.send(Ok(admin::Loss { summary, ..admin::Loss::default() })).await;
         }
         Ok(())
     }))
 }
 
-fn as_live_row(source: MoveSource) -> BlobRow {
+pub fn as_live_row(source: MoveSource) -> BlobRow {
     let MoveSource { bucket, key, version, size_bytes, crc64nvme, .. } = source;
     BlobRow {
         size_bytes,

@@ -1,5 +1,7 @@
 //! Answers `backend recover`: opens the directory of a lost disk, and passes each blob that the
-//! metadata still has on that disk to `repair::lost_copies`.
+//! metadata still has on that disk to `repair::lost_copies`. `unknown_blobs` handles the other ones.
+
+mod unknown_blobs;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,10 +12,9 @@ use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::{BackendRow, BackendState, BlobState};
+use vaultaire_proto::row::{BackendRow, BlobState};
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_runtime::grpc::handler::Effect;
-use vaultaire_runtime::grpc::labels::short_backend;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::{names, streams};
 use vaultaire_runtime::{admin, handlers};
@@ -24,7 +25,7 @@ use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
 use crate::data::DataContext;
-use crate::decommission::losses::loss;
+use crate::decommission::losses::{as_live_row, loss};
 use crate::repair::first_location;
 use crate::repair::lost_copies::{LostCopies, Recovery};
 
@@ -32,8 +33,13 @@ const FRESH: Consistency = Consistency::Linearizable;
 
 const ANSWERS_MAX: usize = 64;
 
+/// Each of these blobs may be a pack with a thousand sources.
+const PAGE: usize = 64;
+
 /// Few, because the disk may be failing.
 const COPIES_IN_FLIGHT: usize = 4;
+
+type Sender = mpsc::Sender<Result<admin::RecoveredBlob, Error>>;
 
 pub struct LostDiskContext {
     pub data: DataContext,
@@ -52,30 +58,41 @@ async fn recover(
     request: admin::RecoverBackendRequest,
 ) -> Result<Answers<admin::RecoveredBlob>, Error> {
     let rows = queries::backends(ctx.data.proposer.catalog(), FRESH).await?;
-    let row = names::backend(&request.name, &rows)?.clone();
-    let name = short_backend(&row, &rows);
-    if row.state != BackendState::Lost || row.kind != BackendKind::Disk.as_str() {
+    let row = find(&request.name, &rows)?.clone();
+    let name = request.name.trim_start_matches(names::BACKENDS);
+    if !row.state.is_gone() || row.kind != BackendKind::Disk.as_str() {
         return Err(Error::Unmet(format!(
             "backend {name} is not a lost disk; `vaultaire backend list` shows lost disks with names such as hot@3#7"
         )));
     }
 
     let disk = Registry::default();
-    disk.insert(Arc::new(open(ctx, &row, &name, request.directory.into()).await?))?;
+    let directory = PathBuf::from(&request.directory);
+    disk.insert(Arc::new(open(ctx, &row, name, directory.clone()).await?))?;
+    let copies_unknown = request.copy_unknown;
+    let lists_unknown = copies_unknown || unknown_blobs::may_exist(&ctx.data, directory).await?;
 
     let shared = Arc::clone(ctx);
     Ok(streams::start(&ctx.stop, ANSWERS_MAX, move |answers| async move {
-        let copies = LostCopies {
-            context: &shared.data,
-            throttle: &shared.throttle,
-            disk: &disk,
-            tier: &row.name,
-        };
+        let copies = LostCopies { context: &shared.data, throttle: &shared.throttle, disk: &disk };
         for shard in shared.data.proposer.shards() {
             recover_shard(&copies, shard, row.id, &answers).await?;
         }
+
+        if lists_unknown {
+            unknown_blobs::report(&copies, row.id, copies_unknown, &answers).await?;
+        }
         Ok(())
     }))
+}
+
+/// A lost disk keeps its name after its removal, because it may still hold unknown blobs.
+fn find<'rows>(name: &str, rows: &'rows [BackendRow]) -> Result<&'rows BackendRow, Error> {
+    let is_meant = |row: &&BackendRow| {
+        let pool = name.trim_start_matches(names::BACKENDS).split(['@', '#']).next();
+        pool == Some(row.name.as_str()) && name.ends_with(&format!("#{}", row.id))
+    };
+    rows.iter().find(is_meant).map_or_else(|| names::backend(name, rows), Ok)
 }
 
 async fn open(
@@ -115,26 +132,34 @@ async fn recover_shard(
     copies: &LostCopies<'_>,
     shard: GroupId,
     backend: BackendId,
-    answers: &mpsc::Sender<Result<admin::RecoveredBlob, Error>>,
+    answers: &Sender,
 ) -> Result<(), Error> {
     let proposer = &copies.context.proposer;
     let mut after = first_location(backend);
 
     while !answers.is_closed() {
-        let mut page =
-            queries::blobs(proposer.catalog(), FRESH, shard, Some(after), queries::PAGE).await?;
+        let mut page = queries::blobs(proposer.catalog(), FRESH, shard, Some(after), PAGE).await?;
         page.retain(|(copy, _)| copy.backend == backend);
         let Some((last, _)) = page.last() else { break };
         after = *last;
 
-        let recoveries = page.into_iter().map(|(copy, row)| async move {
-            let BlobState::Live(owner) = &row.state else { return Ok::<_, Error>(None) };
-            let problem = match copies.recover(copy, owner).await? {
-                Recovery::NotNeeded => return Ok(None),
+        // A member would name the sources of its pack again.
+        let stored = page.iter().map(|(copy, _)| *copy).filter(|copy| copy.in_pack().is_none());
+        let (_, successors) =
+            queries::successors(proposer.catalog(), FRESH, shard, stored.collect()).await?;
+        page.retain(|(_, row)| matches!(row.state, BlobState::Live(_)));
+        page.extend(
+            successors.into_iter().map(|one| (one.source.location, as_live_row(one.source))),
+        );
+
+        let recoveries = page.into_iter().map(|(source, row)| async move {
+            let problem = match copies.recover(source).await? {
+                Recovery::NotNeeded => return Ok::<_, Error>(None),
                 Recovery::Copied => String::new(),
                 Recovery::Failed(why) => why,
             };
-            Ok(Some(admin::RecoveredBlob { blob: loss(proposer, row).await?, problem }))
+            let blob = loss(proposer, row).await?;
+            Ok(Some(admin::RecoveredBlob { blob, problem, is_unknown: false }))
         });
 
         let mut outcomes = stream::iter(recoveries.collect::<Vec<_>>()).buffered(COPIES_IN_FLIGHT);

@@ -4,8 +4,8 @@
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::MOVE_SOURCES_LEVEL;
-use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::row::move_source::MoveSource;
+use vaultaire_proto::row::{BackendRow, BackendState};
 use vaultaire_proto::{BackendId, Consistency};
 
 use crate::decommission::DecommissionContext;
@@ -44,7 +44,7 @@ impl NeededSources {
         let catalog = ctx.proposer.catalog();
         let mut found = Self::default();
         let level = queries::cluster_status(catalog, FRESH).await?.kinds;
-        if level < MOVE_SOURCES_LEVEL || row.state.is_gone() {
+        if level < MOVE_SOURCES_LEVEL || row.state == BackendState::Removed {
             return Ok(found);
         }
 

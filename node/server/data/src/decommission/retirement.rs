@@ -75,7 +75,11 @@ pub async fn ensure_allowed(
              lost, run `vaultaire backend remove {name} --lost`"
         )),
         (BackendState::Removed, BackendState::Draining | BackendState::Lost) => {
-            let (blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
+            let (mut blobs, _) = live_data_of(ctx.proposer.catalog(), FRESH, row.id).await?;
+            if blobs == 0 && row.state == BackendState::Lost {
+                blobs = NeededSources::on(ctx, row).await?.count;
+            }
+
             match blobs {
                 0 if row.state == BackendState::Draining => {
                     ensure_dispensable(ctx, row, &name).await
@@ -339,7 +343,8 @@ async fn ensure_copied(
     }
     Err(Error::Unmet(format!(
         "on the disks of node {node}, {only}; if the disks are reachable, move the data with \
-         `vaultaire backend drain`; --accept-loss {} discards it permanently",
+         `vaultaire backend drain`; --accept-loss {} removes the node anyway, and only \
+         `vaultaire backend recover` can then read the data from its disks",
         only.blobs
     )))
 }

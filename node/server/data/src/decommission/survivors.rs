@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, ClusterId};
+use vaultaire_runtime::admin;
 use vaultaire_storage::backend::BackendKind;
 use vaultaire_storage::registry::Registry;
 
@@ -46,6 +47,7 @@ pub struct SurvivorCheck {
     unresponsive: UnresponsiveBackends,
     bytes_left: AtomicU64,
     unchecked_blobs: AtomicU64,
+    size_only_blobs: AtomicU64,
 }
 
 impl SurvivorCheck {
@@ -63,6 +65,7 @@ impl SurvivorCheck {
             unresponsive: UnresponsiveBackends::default(),
             bytes_left: AtomicU64::new(bytes),
             unchecked_blobs: AtomicU64::new(0),
+            size_only_blobs: AtomicU64::new(0),
         }
     }
 
@@ -71,15 +74,22 @@ impl SurvivorCheck {
     }
 
     /// How many blobs have passed [`Self::are_all_unusable`] without a copy being read.
-    pub fn unchecked_blobs(&self) -> u64 {
-        self.unchecked_blobs.load(Ordering::Relaxed)
+    pub fn summary(&self) -> admin::LossSummary {
+        admin::LossSummary {
+            unchecked_blobs: self.unchecked_blobs.load(Ordering::Relaxed),
+            size_only_blobs: self.size_only_blobs.load(Ordering::Relaxed),
+        }
     }
 
     /// Whether each of these copies of a blob is unreachable, corrupt, missing or unreadable.
     pub async fn are_all_unusable(&self, blob: &Blob, copies: &[Location]) -> bool {
         for copy in copies.iter().filter(|copy| self.is_reachable(**copy)) {
             match self.check(blob, *copy).await {
-                Some(CopyStatus::Intact { .. }) => return false,
+                Some(CopyStatus::Intact { checked_bytes }) => {
+                    let is_unread = checked_bytes < blob.size_bytes;
+                    self.size_only_blobs.fetch_add(is_unread.into(), Ordering::Relaxed);
+                    return false;
+                }
                 Some(_) => {}
                 None => {
                     self.unchecked_blobs.fetch_add(1, Ordering::Relaxed);

@@ -194,6 +194,10 @@ impl BlobRepair<'_> {
 
         for other in staying {
             match inspect(context, throttle, blob, other).await {
+                // Its size is no reason to forget a copy that `backend recover` may still read.
+                CopyCondition::Archived if states.gone.contains(&copy.backend) => {
+                    unknown = Some("the other copy is archived; restore the object".to_owned());
+                }
                 CopyCondition::Good | CopyCondition::Archived => {
                     has_good = true;
                     break;
@@ -212,7 +216,7 @@ impl BlobRepair<'_> {
         }
     }
 
-    async fn commit_drop(&self, copy: Location) -> Result<RepairOutcome, Error> {
+    pub async fn commit_drop(&self, copy: Location) -> Result<RepairOutcome, Error> {
         match self.context.proposer.commit(self.shard, Operation::DropCopy { copy }).await? {
             Response::Done => {
                 steps::reach(steps::CrashPoint::CopyDropped);

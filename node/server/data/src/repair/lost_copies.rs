@@ -1,12 +1,14 @@
-//! Repairs a blob from its copy on a lost disk that can be read after all. The metadata keeps that copy
-//! until another one is known to be intact, so declaring a disk lost destroys nothing.
+//! Repairs a blob from a lost disk that can be read after all: from its copy there, or from the source of
+//! its move. The metadata keeps both until another copy is known to be intact, so declaring a disk lost
+//! destroys nothing.
 
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::PutCopy;
 use vaultaire_proto::object::{Blob, Location};
-use vaultaire_proto::row::{BlobOwner, CopyPolicy};
+use vaultaire_proto::row::move_source::MoveSource;
+use vaultaire_proto::row::{BlobOwner, BlobRow, BlobState, CopyPolicy};
 use vaultaire_proto::{BackendId, Consistency};
 use vaultaire_storage::registry::Registry;
 
@@ -37,75 +39,103 @@ pub struct LostCopies<'call> {
     pub throttle: &'call Throttle,
     /// Holds only the lost disk, so that nothing else can use it.
     pub disk: &'call Registry,
-    /// The name of the lost backend.
-    pub tier: &'call str,
+}
+
+/// A live blob whose bytes may be on the lost disk.
+struct Wanted {
+    blob: Blob,
+    owner: BlobOwner,
+    /// One of its live copies: the one on the lost disk, unless that is the source of a move.
+    copy: Location,
+    moved_from: Option<MoveSource>,
+}
+
+/// Where a new copy goes, and its relation to an existing one.
+struct Placement {
+    to: BackendId,
+    beside: Location,
+    replaces: bool,
 }
 
 impl LostCopies<'_> {
-    pub async fn recover(&self, copy: Location, owner: &BlobOwner) -> Result<Recovery, Error> {
+    /// `source` is a live copy on the lost disk, or the source of a move there.
+    pub async fn recover(&self, source: Location) -> Result<Recovery, Error> {
         for _ in 0..ATTEMPTS_MAX {
-            if let Some(outcome) = self.attempt(copy, owner).await? {
+            let Some(wanted) = self.find(source).await? else { return Ok(Recovery::NotNeeded) };
+            if let Some(outcome) = self.attempt(source, wanted).await? {
                 return Ok(outcome);
             }
         }
         Ok(Recovery::Failed("its copies keep changing; run the command again".to_owned()))
     }
 
-    /// None: the new copy was not recorded.
-    async fn attempt(&self, copy: Location, owner: &BlobOwner) -> Result<Option<Recovery>, Error> {
-        let Self { context, throttle, .. } = *self;
-        let catalog = context.proposer.catalog();
-        let shard = copy.key.shard;
-        let Some(blob) = queries::blob_of(catalog, FRESH, shard, copy).await? else {
-            return Ok(Some(Recovery::NotNeeded));
-        };
-        let states = backend_states(&queries::shard_backends(catalog, FRESH, shard).await?);
+    async fn find(&self, source: Location) -> Result<Option<Wanted>, Error> {
+        let catalog = self.context.proposer.catalog();
+        let shard = source.key.shard;
 
-        // Each entry is a copy to replace, and the backend for the new one. A corrupt copy is replaced
-        // in place, because its backend may be the only one left, and takes no second copy.
-        let mut replacements = Vec::new();
-        for other in blob.copies.iter().filter(|other| !states.gone.contains(&other.backend)) {
-            match inspect(context, throttle, &blob, *other).await {
-                CopyCondition::Good | CopyCondition::Archived => {
-                    return Ok(Some(Recovery::NotNeeded));
-                }
-                CopyCondition::Damaged(_) | CopyCondition::Unreadable(_)
-                    if !states.leaving.contains(&other.backend) =>
-                {
-                    replacements.push((*other, other.backend));
-                }
-                CopyCondition::Damaged(_)
-                | CopyCondition::Unreadable(_)
-                | CopyCondition::Unknown(_) => {}
+        let (blob, moved_from) = match queries::blob_of(catalog, FRESH, shard, source).await? {
+            Some(blob) => (blob, None),
+            None => {
+                let stored = vec![source.stored()];
+                let (_, successors) = queries::successors(catalog, FRESH, shard, stored).await?;
+                let found = successors.into_iter().find(|one| one.source.location == source);
+                let Some(successor) = found else { return Ok(None) };
+                (successor.blob, Some(successor.source))
             }
-        }
-        replacements.extend(self.new_place(&blob, owner).await?.map(|to| (copy, to)));
+        };
 
+        let first = blob.copies.first().copied();
+        let copy = first.filter(|_| moved_from.is_some()).unwrap_or(source);
+        let owner = match (&moved_from, queries::blob_row(catalog, FRESH, copy).await?) {
+            (Some(MoveSource { bucket, key, version, .. }), _) => {
+                BlobOwner::Version { bucket: *bucket, key: key.clone(), version: *version }
+            }
+            (None, Some(BlobRow { state: BlobState::Live(owner), .. })) => owner,
+            (None, _) => return Ok(None),
+        };
+        Ok(Some(Wanted { blob, owner, copy, moved_from }))
+    }
+
+    /// None: the new copy was not recorded.
+    async fn attempt(&self, source: Location, wanted: Wanted) -> Result<Option<Recovery>, Error> {
+        let Self { context, throttle, .. } = *self;
+        let shard = source.key.shard;
+        let rows = queries::shard_backends(context.proposer.catalog(), FRESH, shard).await?;
+        let states = backend_states(&rows);
         let repair = BlobRepair {
             context,
             throttle,
             fetcher: None,
             paid_drops: None,
             shard,
-            copy,
-            owner: owner.clone(),
+            copy: wanted.copy,
+            owner: wanted.owner.clone(),
             states: &states,
         };
+        let Some(placements) = self.placements(&repair, &wanted).await? else {
+            return Ok(Some(Recovery::NotNeeded));
+        };
+
         let mut problem = NO_TARGET.to_owned();
-        for (beside, to) in replacements {
-            match repair.copy_from(self.disk, &blob, copy, to).await {
+        for Placement { to, beside, replaces } in placements {
+            match repair.copy_from(self.disk, &wanted.blob, source, to).await {
                 Ok(lease) => {
-                    let put = PutCopy { blob, beside, replaces: true };
-                    let outcome = repair.commit(put, to, lease).await?;
-                    return Ok((outcome == RepairOutcome::Moved).then_some(Recovery::Copied));
+                    let put = PutCopy { blob: wanted.blob, beside, replaces };
+                    if repair.commit(put, to, lease).await? != RepairOutcome::Moved {
+                        return Ok(None);
+                    }
+
+                    // Repair could not verify a new copy in an archive, and would keep the lost one.
+                    if wanted.copy == source && beside != source {
+                        repair.commit_drop(source).await?;
+                    }
+                    return Ok(Some(Recovery::Copied));
+                }
+                Err(CopyError::Source(error)) if error.is_not_found() => {
+                    return Ok(Some(Recovery::Failed("it is missing from the directory".into())));
                 }
                 Err(CopyError::Source(error)) => {
-                    let why = if error.is_not_found() {
-                        "it is missing from the directory".to_owned()
-                    } else {
-                        error.to_string()
-                    };
-                    return Ok(Some(Recovery::Failed(why)));
+                    return Ok(Some(Recovery::Failed(error.to_string())));
                 }
                 Err(CopyError::Other(error)) => problem = error.to_string(),
             }
@@ -113,20 +143,62 @@ impl LostCopies<'_> {
         Ok(Some(Recovery::Failed(problem)))
     }
 
-    /// A backend without a copy: of the lost one's tier, or else of the tier for new objects. An archived
+    /// The places to try for a new copy, in order. None: the blob needs no new copy.
+    async fn placements(
+        &self,
+        repair: &BlobRepair<'_>,
+        wanted: &Wanted,
+    ) -> Result<Option<Vec<Placement>>, Error> {
+        let Wanted { blob, moved_from, .. } = wanted;
+        let states = repair.states;
+        let is_gone = |copy: &Location| states.gone.contains(&copy.backend);
+
+        // Garbage collection also accepts the size of a moved blob in an archive.
+        let size_suffices =
+            |copy| moved_from.as_ref().is_some_and(|source| !source.corrupt_copies.contains(copy));
+
+        let mut placements = Vec::new();
+        for other in blob.copies.iter().filter(|other| !is_gone(other)) {
+            match inspect(self.context, self.throttle, blob, *other).await {
+                CopyCondition::Good => return Ok(None),
+                CopyCondition::Archived if size_suffices(other) => return Ok(None),
+                CopyCondition::Unknown(_) => {}
+                _ if states.leaving.contains(&other.backend) => {}
+                // It is replaced in place: its backend may be the only one left, and takes no second copy.
+                CopyCondition::Archived
+                | CopyCondition::Damaged(_)
+                | CopyCondition::Unreadable(_) => {
+                    placements.push(Placement {
+                        to: other.backend,
+                        beside: *other,
+                        replaces: true,
+                    });
+                }
+            }
+        }
+
+        if let Some(to) = self.free_backend(wanted).await? {
+            placements.push(Placement { to, beside: wanted.copy, replaces: is_gone(&wanted.copy) });
+        }
+        Ok(Some(placements))
+    }
+
+    /// A backend without a copy: of the blob's tier, or else of the tier for new objects. An archived
     /// version stays in its tier.
-    async fn new_place(&self, blob: &Blob, owner: &BlobOwner) -> Result<Option<BackendId>, Error> {
+    async fn free_backend(&self, wanted: &Wanted) -> Result<Option<BackendId>, Error> {
         let DataContext { proposer, registry, targets, .. } = self.context;
-        let version = blob_label::version_of(proposer.catalog(), FRESH, owner).await?;
+        let rows = queries::backends(proposer.catalog(), FRESH).await?;
+        let tier = rows.into_iter().find(|row| row.id == wanted.copy.backend).map(|row| row.name);
+
+        let version = blob_label::version_of(proposer.catalog(), FRESH, &wanted.owner).await?;
         let is_archived = version.is_some_and(|version| version.archived.is_some());
         let fallback = targets.hot_tier().filter(|_| !is_archived);
 
-        let held: Vec<BackendId> = blob.copies.iter().map(|copy| copy.backend).collect();
-        let tiers = [self.tier].into_iter().chain(fallback.as_deref());
-        let mut candidates = tiers.flat_map(|tier| {
-            // Among one more backend than the blob has copies, one is free. A small tier has fewer.
-            let counts = 1..=u32::try_from(held.len()).unwrap_or(0).saturating_add(1);
-            counts.flat_map(move |count| {
+        // Among one more backend than the blob has copies, one is free. A small tier has fewer.
+        let held: Vec<BackendId> = wanted.blob.copies.iter().map(|copy| copy.backend).collect();
+        let count_max = u32::try_from(held.len()).unwrap_or(0).saturating_add(1);
+        let mut candidates = tier.iter().chain(&fallback).flat_map(|tier| {
+            (1..=count_max).flat_map(move |count| {
                 let copies = CopyPolicy { count, ..CopyPolicy::default() };
                 targets.choose_in_tier(registry, tier, &[], copies).unwrap_or_default()
             })
