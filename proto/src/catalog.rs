@@ -128,8 +128,8 @@ pub enum Query {
     UserRules(UserId),
     /// A long-term key in any state. Never used for authentication.
     StoredKey(String),
-    /// The deleted users that had this name, in the order of their IDs.
-    DeletedUsers(String),
+    /// The last deleted user that had this name.
+    DeletedUser(String),
     /// 0: the entity does not exist.
     Revision(Entity),
     /// When identities were changed or deleted.
@@ -441,7 +441,7 @@ impl Query {
             | Self::Users { .. }
             | Self::UserRules(_)
             | Self::StoredKey(_)
-            | Self::DeletedUsers(_)
+            | Self::DeletedUser(_)
             | Self::Revision(_)
             | Self::ChangeRecords { .. }
             | Self::SsoBindings { .. }

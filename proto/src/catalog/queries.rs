@@ -101,7 +101,7 @@ typed_queries! {
     user_rules(user: UserId) -> UserRules { row: UserRules, groups: Vec<UserGroup> }
         = Query::UserRules(user);
     stored_key(access_key: String) -> AccessKey(Option<AccessKey>) = Query::StoredKey(access_key);
-    deleted_users(name: String) -> Users(Vec<User>) = Query::DeletedUsers(name);
+    deleted_user(name: String) -> User(Option<User>) = Query::DeletedUser(name);
     revision(entity: Entity) -> Revision(u64) = Query::Revision(entity);
     change_records(after: Option<Entity>, limit: usize) -> ChangeRecords(Vec<ChangeRecord>)
         = Query::ChangeRecords { after, limit };

@@ -33,8 +33,6 @@ pub enum IdentityChange {
         account: Option<SsoAccount>,
         is_restricted: bool,
         is_disabled: bool,
-        /// The deleted user of this name that is restored. None: the user gets a new ID.
-        restores: Option<UserId>,
     },
     /// `Operation::ChangeUserRules`, recorded with its time in another region.
     ImportRules {

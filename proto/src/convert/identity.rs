@@ -51,7 +51,7 @@ choice!(
     IdentityChange => ChangeOneof in change_identity, "change of an identity",
     records {
         CreateUser { name, policy, groups, is_restricted },
-        ImportUser { name, account, is_restricted, is_disabled, restores },
+        ImportUser { name, account, is_restricted, is_disabled },
         ImportRules { rules },
         ImportBucketPolicy { bucket, policy },
         SetUserStatus { user, is_disabled },

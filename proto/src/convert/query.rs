@@ -37,7 +37,7 @@ choice!(
         BucketExtras in BucketExtras { bucket },
         UserRules in UserRules { user },
         StoredKey in StoredKey { access_key },
-        DeletedUsers in DeletedUsers { name },
+        DeletedUser in DeletedUser { name },
     },
     records {
         Buckets { owner, after, prefix, limit },

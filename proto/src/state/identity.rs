@@ -26,16 +26,13 @@ pub(crate) fn change(context: &mut Context<'_>, request: &ChangeIdentity) -> Out
             };
             user::create_with(context, name, rules, None)
         }
-        IdentityChange::ImportUser { name, account, is_restricted, is_disabled, restores } => {
+        IdentityChange::ImportUser { name, account, is_restricted, is_disabled } => {
             let rules = UserRules {
                 is_restricted: *is_restricted,
                 is_disabled: *is_disabled,
                 ..UserRules::default()
             };
-            match restores {
-                Some(id) => user::restore(context, *id, name, rules, account.as_ref()),
-                None => user::create_with(context, name, rules, account.as_ref()),
-            }
+            user::create_with(context, name, rules, account.as_ref())
         }
         IdentityChange::ImportRules { rules } => user_rules::change(context, rules),
         IdentityChange::ImportBucketPolicy { bucket, policy } => {

@@ -58,12 +58,18 @@ pub(crate) fn link(context: &mut Context<'_>, id: UserId, account: Option<&SsoAc
         None => {}
     }
 
-    let had_account = unbind(context, id);
+    let bindings = page(context.tables, None, usize::MAX);
+    let former = bindings.iter().find(|binding| binding.user == id);
+    if let Some(former) = former {
+        context.tables.delete(&key_of(&former.account));
+        role::forget_account(context, &former.account);
+        copy_to_rules(context, id, None);
+    }
     if let Some(account) = account {
         bind(context, account, &user);
     }
 
-    if had_account || account.is_some() {
+    if former.is_some() || account.is_some() {
         role::revoke_sessions(context, id)?;
         for row in access_key::of_user(context.tables, id) {
             access_key::revoke_sessions(context, &row.access_key);
@@ -72,17 +78,6 @@ pub(crate) fn link(context: &mut Context<'_>, id: UserId, account: Option<&SsoAc
 
     revision::note(context, Entity::User(user.name), Event::Changed);
     Ok(Response::Done)
-}
-
-/// Returns whether the user had an account.
-pub(crate) fn unbind(context: &mut Context<'_>, id: UserId) -> bool {
-    let bindings = page(context.tables, None, usize::MAX);
-    let Some(former) = bindings.iter().find(|binding| binding.user == id) else { return false };
-
-    context.tables.delete(&key_of(&former.account));
-    role::forget_account(context, &former.account);
-    copy_to_rules(context, id, None);
-    true
 }
 
 pub(crate) fn bind(context: &mut Context<'_>, account: &SsoAccount, user: &User) {

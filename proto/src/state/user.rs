@@ -1,5 +1,5 @@
-//! Users, in the control group. An id never passes to another user, so a later user of the same name has
-//! none of the keys, links, objects or ACL grants of a deleted one. A restored user keeps its id.
+//! Users, in the control group. An id is never used again, so a later user of the same name has none
+//! of the keys, links, objects or ACL grants of a deleted one.
 
 use crate::id::UserId;
 use crate::rejection::Rejection;
@@ -28,9 +28,9 @@ pub fn for_display(reader: &dyn Reader, id: UserId) -> Option<User> {
     })
 }
 
-pub fn deleted(reader: &dyn Reader, name: &str) -> Vec<User> {
+pub fn last_deleted(reader: &dyn Reader, name: &str) -> Option<User> {
     let deleted: Vec<User> = rows::all(reader, &key::all(Prefix::DeletedUser));
-    deleted.into_iter().filter(|user| user.name == name).collect()
+    deleted.into_iter().rfind(|user| user.name == name)
 }
 
 pub(crate) fn get(reader: &dyn Reader, id: UserId) -> Result<User, Rejection> {
@@ -60,55 +60,13 @@ pub(crate) fn create_with(
     rules: UserRules,
     account: Option<&SsoAccount>,
 ) -> Outcome {
-    check_new(context.tables, name, &rules, account)?;
-
-    let user = add(context, name);
-    set_up(context, user, rules, account)
-}
-
-/// Undoes a deletion. Policies that identify the user by ID apply again, but its sessions stay ended.
-pub(crate) fn restore(
-    context: &mut Context<'_>,
-    id: UserId,
-    name: &str,
-    rules: UserRules,
-    account: Option<&SsoAccount>,
-) -> Outcome {
-    // A name has one record of changes, which must keep the deletion of a namesake.
-    let user = match deleted(context.tables, name).as_slice() {
-        [only] if only.id == id => only.clone(),
-        _ => return Err(Rejection::NoSuchUser),
-    };
-    check_new(context.tables, name, &rules, account)?;
-
-    context.tables.delete(&key::deleted_user(id));
-    insert(context, &user);
-    sso::unbind(context, id);
-
-    let sessions_revoked = context.position_number();
-    set_up(context, user, UserRules { sessions_revoked, ..rules }, account)
-}
-
-fn check_new(
-    reader: &dyn Reader,
-    name: &str,
-    rules: &UserRules,
-    account: Option<&SsoAccount>,
-) -> Result<(), Rejection> {
-    check_name(reader, name)?;
-    user_rules::check_groups(reader, &rules.groups)?;
-    if account.is_some_and(|account| sso::holder(reader, account).is_some()) {
+    check_name(context.tables, name)?;
+    user_rules::check_groups(context.tables, &rules.groups)?;
+    if account.is_some_and(|account| sso::holder(context.tables, account).is_some()) {
         return Err(Rejection::AccountLinked);
     }
-    Ok(())
-}
 
-fn set_up(
-    context: &mut Context<'_>,
-    user: User,
-    rules: UserRules,
-    account: Option<&SsoAccount>,
-) -> Outcome {
+    let user = add(context, name);
     user_rules::set_grants(context, user.id, |_| rules)?;
     if let Some(account) = account {
         sso::bind(context, account, &user);
@@ -119,14 +77,10 @@ fn set_up(
 pub(crate) fn add(context: &mut Context<'_>, name: &str) -> User {
     let row =
         User { id: UserId(context.position_number()), name: name.to_owned(), created: context.now };
-    insert(context, &row);
+    context.tables.put(key::user_by_name(name), row.id.0.to_be_bytes().to_vec());
+    rows::put(context.tables, key::user(row.id), &row);
+    revision::note(context, Entity::User(name.to_owned()), Event::Created);
     row
-}
-
-fn insert(context: &mut Context<'_>, row: &User) {
-    context.tables.put(key::user_by_name(&row.name), row.id.0.to_be_bytes().to_vec());
-    rows::put(context.tables, key::user(row.id), row);
-    revision::note(context, Entity::User(row.name.clone()), Event::Created);
 }
 
 pub(crate) fn set_status(context: &mut Context<'_>, id: UserId, is_disabled: bool) -> Outcome {

@@ -256,38 +256,11 @@ async fn an_import_carries_offboarding_and_an_older_one_does_not_undo_it() {
         assert_eq!(refusal(&away.client(key), "k").await, expected, "{}", key["name"]);
     }
 
-    away.import(&older, "--restore-deleted").done();
-    assert_eq!(away.json("user show bob")["sso"]["subject"], "17");
-    assert_eq!(read(&away.client(&keys[1]), "dev", "k").await, b"v");
-}
-
-#[tokio::test]
-async fn a_deny_on_the_id_of_a_restored_user_still_applies() {
-    let home = Site::start().await;
-    let away = Site::start().await;
-    home.json("user create ann --policy @read");
-    let key = home.json("key create --name ann");
-    let foreign = home.export();
-    away.import(&foreign, "").done();
-    let own = away.export();
-
-    let user = away.json("user show ann");
-    let deny = serde_json::json!({ "Statement": {
-        "Effect": "Deny", "Principal": { "AWS": text(&user, "user_id") },
-        "Action": "s3:GetObject", "Resource": "arn:aws:s3:::dev/secret",
-    }});
-    away.set_policy(&deny.to_string()).await;
-    write(&away.server.client(), "dev", "secret", "v").await;
-
-    let ann = away.client(&key);
-    for export in [foreign, own] {
-        away.json("user delete ann");
-        away.import(&export, "--restore-deleted").done();
-
-        assert_eq!(away.json("user show ann")["user_id"], user["user_id"]);
-        assert_eq!(read(&ann, "dev", "k").await, b"v");
-        assert_eq!(refusal(&ann, "secret").await, "AccessDenied");
-    }
+    let rollback = away.import(&older, "--restore-deleted");
+    assert_eq!(rollback.code, 1, "{rollback:?}");
+    assert!(subjects(&rollback.json(), "left_out").contains(&"user bob".to_owned()));
+    assert_eq!(refusal(&away.client(&keys[1]), "k").await, "InvalidAccessKeyId");
+    assert_eq!(read(&away.client(&keys[3]), "dev", "k").await, b"v");
 }
 
 #[tokio::test]

@@ -27,7 +27,7 @@ pub enum Command {
     Disable { name: String },
     /// Enable a disabled user.
     Enable { name: String },
-    /// Delete a user who owns no bucket, with its keys, sessions and share links.
+    /// Permanently delete a user who owns no bucket, with its keys, sessions and share links.
     Delete { name: String },
     /// Limit a user to what policies allow, even in buckets that the user owns.
     Restrict { name: String },

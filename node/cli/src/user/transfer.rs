@@ -34,8 +34,8 @@ pub struct ImportArgs {
     /// Show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
-    /// Also restore users and keys that were deleted here after the export, and permissions that
-    /// were deleted or changed.
+    /// Also restore the keys and permissions that were deleted or changed here after the export.
+    /// Deleted users are never restored.
     #[arg(long)]
     restore_deleted: bool,
 }

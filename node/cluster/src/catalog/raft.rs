@@ -217,7 +217,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::UnsettledBuckets { .. }
         | Query::AccessKeys { .. }
         | Query::Users { .. }
-        | Query::DeletedUsers(_)
+        | Query::DeletedUser(_)
         | Query::ChangeRecords { .. }
         | Query::SsoBindings { .. }
         | Query::UserGroups

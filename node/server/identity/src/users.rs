@@ -132,8 +132,7 @@ pub async fn find_even_deleted(ctx: &IdentityContext, resource: &str) -> Result<
     let name = names::user(resource)?;
     let mut found = queries::user_by_name(catalog, name).await?;
     if found.is_none() && revisions::is_upgraded(ctx).await? {
-        let fresh = Consistency::Linearizable;
-        found = queries::deleted_users(catalog, fresh, name.to_owned()).await?.pop();
+        found = queries::deleted_user(catalog, Consistency::Linearizable, name.to_owned()).await?;
     }
     found.map(|user| user.id).ok_or_else(|| rejected(resource, Rejection::NoSuchUser))
 }

@@ -92,7 +92,6 @@ fn changes() -> Vec<(&'static str, IdentityChange)> {
                 account: account.clone(),
                 is_restricted: true,
                 is_disabled: true,
-                restores: Some(USER),
             },
         ),
         ("set_user_status", IdentityChange::SetUserStatus { user: USER, is_disabled: true }),

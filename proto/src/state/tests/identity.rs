@@ -244,45 +244,6 @@ fn an_owner_is_deleted_after_a_transfer_and_leaves_nothing_to_a_namesake() {
 }
 
 #[test]
-fn a_restored_user_keeps_its_id_but_no_session() {
-    let mut control = Control::upgraded();
-    let [user, bob] = ["ann", "bob"].map(|name| control.add_user(name));
-    let restore = |name: &str, id| IdentityChange::ImportUser {
-        name: name.into(),
-        account: None,
-        is_restricted: false,
-        is_disabled: false,
-        restores: Some(id),
-    };
-    control.accepts(session(user, "console", ""));
-    control.accepts(IdentityChange::DeleteUser { user });
-
-    control.rejects(restore("eve", user), Rejection::NoSuchUser);
-    control.rejects(restore("ann", bob), Rejection::NoSuchUser);
-    control.accepts(restore("ann", user));
-    control.rejects(restore("ann", user), Rejection::NoSuchUser);
-
-    assert_eq!(user::by_name(&control.tables, "ann").unwrap().id, user);
-    assert_eq!(["ann", "console"].map(|id| control.usable(id)), [None, None]);
-    let rules = user_rules::of(&control.tables, user);
-    assert!(!rules.is_disabled && rules.sessions_revoked > 0, "{rules:?}");
-
-    control.accepts(IdentityChange::DeleteUser { user });
-    let Response::User(namesake) = control.accepts(IdentityChange::CreateUser {
-        name: "ann".into(),
-        policy: String::new(),
-        groups: Vec::new(),
-        is_restricted: true,
-    }) else {
-        panic!()
-    };
-    control.accepts(IdentityChange::DeleteUser { user: namesake.id });
-    for id in [user, namesake.id] {
-        control.rejects(restore("ann", id), Rejection::NoSuchUser);
-    }
-}
-
-#[test]
 fn an_offboarded_account_cannot_sign_in_under_any_name_until_it_is_linked() {
     let mut control = Control::upgraded();
     let [ann, bob] = ["ann", "bob"].map(|name| control.add_user(name));

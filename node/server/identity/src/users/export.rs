@@ -63,25 +63,13 @@ pub struct Rights {
     pub buckets: BTreeMap<String, BucketRights>,
     #[serde(default)]
     pub history: History,
-    /// The deleted users that had each name. Their IDs mean nothing to another cluster.
-    #[serde(skip)]
-    pub deleted_users: BTreeMap<String, Vec<DeletedUser>>,
-}
-
-#[derive(Clone, Debug)]
-pub struct DeletedUser {
-    pub id: u64,
-    pub sso: Option<Account>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct UserRights {
-    /// Valid only in the cluster that made the file. None in files of earlier releases.
+    /// Only for reading the cluster's own bucket policies. None in files of earlier releases.
     pub id: Option<u64>,
-    /// The ID that the user had here before its deletion, if an import restores the user.
-    #[serde(skip)]
-    pub former_id: Option<u64>,
     pub policy: String,
     /// Sorted, since their order means nothing.
     pub groups: Vec<String>,
@@ -159,6 +147,9 @@ pub struct Times {
 
 impl History {
     /// Forgets deletions of keys and changes of permissions, so that an older file overrides them.
+    ///
+    /// The deletion of a user is permanent. Policies identify a user by ID, name or SSO account, and any
+    /// of them may have passed to somebody else, so a restored user could escape a Deny.
     pub fn forget_revocations(&mut self) {
         for times in self.keys.values_mut() {
             times.deleted_ms = 0;
@@ -313,15 +304,11 @@ impl Rights {
     /// Whether the IDs in its policies stand for the same users in the other cluster.
     pub fn shares_ids_with(&self, other: &Self) -> bool {
         let keeps_id = |(name, user): (&String, &UserRights)| {
-            let id_there = other.users.get(name).map_or(user.former_id, |there| there.id);
-            user.id.is_some() && user.id == id_there
+            user.id.is_some() && user.id == other.users.get(name).and_then(|there| there.id)
         };
+        let is_own = !self.cluster_id.is_empty() && self.cluster_id == other.cluster_id;
 
-        self.users.iter().all(keeps_id) && (self.is_of_cluster(other) || !self.users.is_empty())
-    }
-
-    pub fn is_of_cluster(&self, other: &Self) -> bool {
-        !self.cluster_id.is_empty() && self.cluster_id == other.cluster_id
+        self.users.iter().all(keeps_id) && (is_own || !self.users.is_empty())
     }
 
     /// Whether a cluster below command level 22 would drop something that limits access.
@@ -346,7 +333,6 @@ impl Rights {
             rules.groups.sort();
             let rights = UserRights {
                 id: Some(user.id.0),
-                former_id: None,
                 has_revoked_sessions: rules.sessions_revoked > 0,
                 is_disabled: rules.is_disabled,
                 is_restricted: rules.needs_grants(),
@@ -360,20 +346,13 @@ impl Rights {
         }
 
         for (name, times) in &self.history.users {
-            if times.deleted_ms == 0 {
-                continue;
+            if times.deleted_ms > 0
+                && !accounts.is_empty()
+                && let Some(user) = queries::deleted_user(catalog, FRESH, name.clone()).await?
+                && let Some(account) = accounts.remove(&user.id)
+            {
+                self.history.deleted_accounts.insert(user.name, account.into());
             }
-
-            let rows = queries::deleted_users(catalog, FRESH, name.clone()).await?;
-            let deleted = rows.into_iter().map(|row| DeletedUser {
-                id: row.id.0,
-                sso: accounts.remove(&row.id).map(Account::from),
-            });
-            let deleted: Vec<_> = deleted.collect();
-            if let Some(account) = deleted.last().and_then(|user| user.sso.clone()) {
-                self.history.deleted_accounts.insert(name.clone(), account);
-            }
-            self.deleted_users.insert(name.clone(), deleted);
         }
         Ok(names)
     }

@@ -8,14 +8,14 @@ use vaultaire_proto::command::changes::UserRulesChange;
 use vaultaire_proto::command::identity::{ChangeIdentity, IdentityChange};
 use vaultaire_proto::row::{AccessKey, Bucket};
 use vaultaire_proto::settle::settle_bucket;
-use vaultaire_proto::{Consistency, Operation, TimeMs, UserId};
+use vaultaire_proto::{Consistency, Operation, TimeMs};
 use vaultaire_runtime::accounts::{create_key, ensure_user};
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers};
 
 use crate::quotas::{self, QuotaOwner};
-use crate::users::export::{ExportFile, History, Rights};
+use crate::users::export::{ExportFile, History, Rights, UserRights};
 use crate::users::plan::{Plan, Step};
 use crate::users::{IdentityContext, revisions};
 
@@ -39,11 +39,10 @@ async fn import(
     }
 
     let here = Rights::of(ctx).await?;
-    let grant_time = if request.restore_deleted { GrantTime::Now } else { GrantTime::OfFile };
-    let Plan { steps, differences } = if request.restore_deleted {
-        Plan::restoring(&wanted, &here)?
+    let (Plan { steps, differences }, grant_time) = if request.restore_deleted {
+        (Plan::restoring(&wanted, here)?, GrantTime::Now)
     } else {
-        Plan::new(&wanted, &here)?
+        (Plan::new(&wanted, &here)?, GrantTime::OfFile)
     };
     if !request.validate_only {
         for (done, (subject, step)) in steps.into_iter().enumerate() {
@@ -98,14 +97,10 @@ async fn carry_out(
             ensure_user(&ctx.proposer, &name).await.map(drop)
         }
         Step::User { name, rights, at_ms } => {
-            let change = IdentityChange::ImportUser {
-                name,
-                account: rights.sso.map(Into::into),
-                is_restricted: rights.is_restricted,
-                is_disabled: rights.is_disabled,
-                restores: rights.former_id.map(UserId),
-            };
-            replay(change, at_ms).await
+            let UserRights { sso, is_restricted, is_disabled, .. } = rights;
+            let account = sso.map(Into::into);
+            replay(IdentityChange::ImportUser { name, account, is_restricted, is_disabled }, at_ms)
+                .await
         }
         Step::UserStatus { name, is_disabled, at_ms } => {
             let user = user(&name).await?;

@@ -118,7 +118,7 @@ async fn link(
 /// Bucket policies name users, so a new user would get what they granted to a deleted namesake.
 async fn refuse_inheritance(ctx: &IdentityContext, name: &str) -> Result<(), Error> {
     let catalog = ctx.proposer.catalog();
-    if queries::deleted_users(catalog, FRESH, name.to_owned()).await?.is_empty()
+    if queries::deleted_user(catalog, FRESH, name.to_owned()).await?.is_none()
         || queries::user_by_name(catalog, name).await?.is_some()
     {
         return Ok(());

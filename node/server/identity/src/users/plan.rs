@@ -8,7 +8,6 @@ mod bucket_policies;
 mod grants;
 mod withholding;
 mod permissions;
-mod restoration;
 mod statements;
 #[cfg(test)]
 mod tests;
@@ -68,25 +67,22 @@ pub enum Step {
 
 impl Plan {
     pub fn new(file: &Rights, here: &Rights) -> Result<Self, Error> {
-        Self::default().complete(file.clone(), here.clone())
-    }
-
-    /// For `--restore-deleted`: the file also overrides later deletions and changes of permissions.
-    pub fn restoring(file: &Rights, here: &Rights) -> Result<Self, Error> {
         let mut plan = Self::default();
-        let mut file = file.clone();
-        let mut here = here.clone();
-
-        plan.find_restored_users(&mut file, &mut here);
-        here.history.forget_revocations();
-        plan.complete(file, here)
+        let (file, here) = plan.deletions(file.clone(), here.clone());
+        plan.merge(file.clone(), here.clone())?;
+        plan.withhold_excess(&file, &here);
+        Ok(plan)
     }
 
-    fn complete(mut self, file: Rights, here: Rights) -> Result<Self, Error> {
-        let (file, here) = self.deletions(file, here);
-        self.merge(file.clone(), here.clone())?;
-        self.withhold_excess(&file, &here);
-        Ok(self)
+    /// For `--restore-deleted`. The rollback is incomplete if the file has a user who was deleted here.
+    pub fn restoring(file: &Rights, mut here: Rights) -> Result<Self, Error> {
+        here.history.forget_revocations();
+
+        let mut plan = Self::new(file, &here)?;
+        for line in &mut plan.differences {
+            line.needs_action |= line.note == deletions::USER_DELETED_HERE;
+        }
+        Ok(plan)
     }
 
     /// Plans each entry by itself, whatever the entries permit together.
@@ -119,8 +115,7 @@ impl Plan {
 
         // A name is reused only after the bucket policies that named its last holder are replaced.
         for (name, wanted) in reused {
-            let is_restored = wanted.former_id.is_some();
-            if !is_restored && let Some(bucket) = self.inherited_bucket(&name, &file, here) {
+            if let Some(bucket) = self.inherited_bucket(&name, &file, here) {
                 let why = format!(
                     "the policy of bucket {bucket} still names the deleted user: remove the name, and import again"
                 );

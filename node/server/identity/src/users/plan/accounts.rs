@@ -3,7 +3,7 @@
 
 use vaultaire_runtime::admin::import_users_response::Outcome;
 
-use super::deletions::{DELETED_HERE, remove_user};
+use super::deletions::{USER_DELETED_HERE, remove_user};
 use super::{Plan, Step, times};
 use crate::users::export::{Account, Rights, Times};
 
@@ -61,7 +61,7 @@ impl Plan {
             let is_outdated = deleted_ms > times(&file.history.users, &name).created_ms;
             if is_outdated && !here.users.contains_key(&name) {
                 remove_user(file, &name);
-                self.tell(format!("user {name}"), Outcome::LeftOut, DELETED_HERE);
+                self.tell(format!("user {name}"), Outcome::LeftOut, USER_DELETED_HERE);
             }
         }
     }

@@ -8,8 +8,8 @@ use crate::users::export::{Account, Rights, Times, UserRights, is_local};
 
 pub(super) const DELETED_HERE: &str = "it was deleted here; --restore-deleted restores it";
 
-const NAME_REUSED: &str =
-    "it was deleted here, and cannot be restored because a new user has its name";
+pub(super) const USER_DELETED_HERE: &str =
+    "it was deleted here, and the deletion of a user is permanent";
 
 const HAS_MEMBERS: &str = "it still has members here. Remove them with `vaultaire user groups` and import again, or set its policy with `vaultaire group policy` to keep the group";
 
@@ -29,8 +29,7 @@ impl Plan {
         for (name, local) in &here.history.users {
             let is_outdated = local.deleted_ms > times(&file.history.users, name).created_ms;
             if is_outdated && remove_user(&mut file, name) {
-                let why = if here.users.contains_key(name) { NAME_REUSED } else { DELETED_HERE };
-                self.tell(format!("user {name}"), Outcome::LeftOut, why);
+                self.tell(format!("user {name}"), Outcome::LeftOut, USER_DELETED_HERE);
             }
         }
         self.accounts_deleted_here(&mut file, &here);
@@ -97,9 +96,7 @@ impl Plan {
         let sso = file.history.deleted_accounts.get(user).cloned();
 
         let Some(found) = here.users.get(user) else {
-            if !is_blocked(user, sso.as_ref(), there, here) {
-                self.block_account(user, sso, Times { created_ms: 0, ..there }, here);
-            }
+            self.block_account(user, sso, Times { created_ms: 0, ..there }, here);
             return;
         };
 
@@ -174,12 +171,6 @@ impl Plan {
         self.steps.push((subject.clone(), creation));
         self.change(subject, Outcome::Deleted, "its SSO account is blocked", deletion);
     }
-}
-
-/// Whether this cluster has deleted the same user itself. A second record would count as a namesake.
-fn is_blocked(user: &str, sso: Option<&Account>, there: Times, here: &Rights) -> bool {
-    let has_account = sso.is_some() && here.history.deleted_accounts.get(user) == sso;
-    has_account && times(&here.history.users, user).deleted_ms > there.created_ms
 }
 
 pub(super) fn supersedes(tombstone: Times, other: Times) -> bool {

@@ -121,7 +121,7 @@ impl Permissions<'_> {
                 "Add it to the bucket's policy here, naming users by ARN, and import again"
             }
             Source::User | Source::Group(_) => {
-                "Add the Deny or the group membership here, or remove the Deny there and export again. --restore-deleted would apply it too, but also restores every user and key that was deleted here"
+                "Add the Deny or the group membership here, or remove the Deny there and export again. --restore-deleted would apply it too, but also restores every key that was deleted here"
             }
         };
         Some(format!("{} would not apply here. {advice}", lost.describe()))
@@ -208,7 +208,7 @@ pub fn after_steps(before: &Rights, steps: &[(String, Step)]) -> Rights {
             }
             Step::User { name, rights, .. } => {
                 let user = UserRights {
-                    id: Some(rights.former_id.unwrap_or(NO_USER_ID)),
+                    id: Some(NO_USER_ID),
                     is_restricted: rights.is_restricted,
                     is_disabled: rights.is_disabled,
                     ..UserRights::default()

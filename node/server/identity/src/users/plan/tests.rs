@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::users::export::{DeletedUser, KeyRights};
+use crate::users::export::KeyRights;
 
 const READ: &str =
     r#"{"Statement": {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}}"#;
@@ -505,15 +505,11 @@ fn a_key_whose_policy_uses_an_id_is_imported_only_where_the_id_is_the_same() {
     assert_eq!(needing_action(&elsewhere), ["access key ANN"]);
     assert_eq!(order(&file, &Rights::default()), ["user ann"]);
 
-    // A cluster that was restored from a backup may have no record of its own user.
+    // A cluster that was restored from a backup may have to create its own user again.
     let home = Rights { cluster_id: "home".into(), ..Rights::default() };
     assert_eq!(order(&file, &home), ["user ann"]);
 
     assert_eq!(order(&file, &with_id(home, 17)), ["access key ANN"]);
-
-    let home = Rights { cluster_id: "home".into(), ..with_deleted_ann(&[17]) };
-    let restored = Plan::restoring(&file, &home).unwrap();
-    assert!(restored.steps.iter().any(|(_, step)| matches!(step, Step::Key { .. })));
 }
 
 #[test]
@@ -596,6 +592,33 @@ fn restoring_a_deleted_user_gives_nothing_to_its_namesake() {
 }
 
 #[test]
+fn a_deleted_user_is_never_restored() {
+    let file = with_key("ANN", "ann", "a secret");
+    let mut here = Rights::default();
+    here.history.users.insert("ann".into(), Times { deleted_ms: 20, ..Times::default() });
+    assert!(needing_action(&Plan::new(&file, &here).unwrap()).is_empty());
+
+    let plan = Plan::restoring(&file, here).unwrap();
+    assert!(plan.steps.is_empty(), "{plan:?}");
+    assert_eq!(needing_action(&plan), ["user ann"]);
+}
+
+#[test]
+fn a_bucket_policy_for_a_deleted_user_grants_nothing_to_its_namesake() {
+    let mut file = with_bucket("bob", &json!({ "AWS": "arn:aws:iam::1:user/ann" }));
+    file.users.insert("ann".into(), UserRights::default());
+    let mut here = with_bucket("bob", &Value::Null);
+    here.users.insert("ann".into(), UserRights::default());
+    assert_eq!(order(&file, &here), ["policy of bucket photos"]);
+
+    let reused = Times { deleted_ms: 20, created_ms: 30, ..Times::default() };
+    here.history.users.insert("ann".into(), reused);
+    let plan = Plan::new(&file, &here).unwrap();
+    assert!(plan.steps.is_empty(), "{plan:?}");
+    assert!(needing_action(&plan).contains(&"policy of bucket photos"), "{plan:?}");
+}
+
+#[test]
 fn a_suspension_between_two_exports_ends_sessions_once() {
     let here = with_key("ANN", "ann", "a secret");
     let mut file = here.clone();
@@ -660,89 +683,4 @@ fn a_user_who_is_disabled_only_at_the_source_gains_nothing() {
 
     here.history.users.insert("ann".to_owned(), status_changed_at(20));
     assert!(!grants(Plan::new(&file, &here).unwrap()));
-}
-
-/// A cluster that has deleted users named `ann` with these IDs.
-fn with_deleted_ann(ids: &[u64]) -> Rights {
-    let mut here = Rights { cluster_id: "here".into(), ..Rights::default() };
-    let deleted = ids.iter().map(|id| DeletedUser { id: *id, sso: None });
-    here.deleted_users.insert("ann".into(), deleted.collect());
-    here.history.users.insert("ann".into(), Times { deleted_ms: 20, ..Times::default() });
-    here
-}
-
-/// The former ID of each user that the plan creates.
-fn former_ids(plan: &Plan) -> Vec<Option<u64>> {
-    let created = plan.steps.iter().filter_map(|(_, step)| match step {
-        Step::User { rights, .. } => Some(rights.former_id),
-        _ => None,
-    });
-    created.collect()
-}
-
-#[test]
-fn a_restored_user_keeps_its_id_or_is_left_out() {
-    let created = |created_ms| Times { created_ms, deleted_ms: 20, ..Times::default() };
-    let restore = |cluster: &str, id, (there_ms, here_ms), deleted_ids: &[u64]| {
-        let mut file = with_ann(UserRights { id, ..UserRights::default() });
-        file.cluster_id = cluster.into();
-        file.history.users.insert("ann".into(), Times { deleted_ms: 0, ..created(there_ms) });
-        let mut here = with_deleted_ann(deleted_ids);
-        here.history.users.insert("ann".into(), created(here_ms));
-
-        let plan = Plan::restoring(&file, &here).unwrap();
-        assert_eq!(needing_action(&plan).len() + former_ids(&plan).len(), 1, "{plan:?}");
-        former_ids(&plan)
-    };
-
-    assert_eq!(restore("here", Some(7), (0, 0), &[7]), [Some(7)]);
-    assert_eq!(restore("here", None, (0, 0), &[7]), [Some(7)], "an earlier release's export");
-    assert_eq!(restore("there", Some(3), (10, 10), &[7]), [Some(7)], "an imported user");
-
-    assert_eq!(restore("here", Some(7), (10, 10), &[7, 9]), [], "the name was reused");
-    assert_eq!(restore("here", Some(3), (10, 10), &[7]), [], "another ID");
-    assert_eq!(restore("there", Some(7), (10, 11), &[7]), [], "created separately");
-    assert_eq!(restore("there", Some(7), (0, 0), &[7]), [], "created by earlier releases");
-}
-
-#[test]
-fn a_restored_user_keeps_an_account_that_was_linked_after_the_export() {
-    let sso = Some(Account { issuer: "i".into(), subject: "s".into() });
-    let mut here = with_deleted_ann(&[3]);
-    here.deleted_users.get_mut("ann").unwrap()[0].sso.clone_from(&sso);
-    let file = Rights { cluster_id: "here".into(), ..with_ann(UserRights::default()) };
-
-    let steps = Plan::restoring(&file, &here).unwrap().steps;
-    assert!(matches!(&steps[0].1, Step::User { rights, .. } if rights.sso == sso), "{steps:?}");
-}
-
-#[test]
-fn a_user_that_both_clusters_have_deleted_is_not_recorded_twice() {
-    let account = Account { issuer: "i".into(), subject: "s".into() };
-    let mut here = with_deleted_ann(&[3]);
-    here.history.deleted_accounts.insert("ann".into(), account);
-    let mut file = here.clone();
-    file.history.users.insert("ann".into(), Times { deleted_ms: 30, ..Times::default() });
-
-    assert!(order(&file, &here).is_empty());
-}
-
-#[test]
-fn a_user_who_was_created_after_the_deletion_gets_a_new_id() {
-    let mut file = with_ann(UserRights::default());
-    file.history.users.insert("ann".into(), Times { created_ms: 30, ..Times::default() });
-    assert_eq!(former_ids(&Plan::restoring(&file, &with_deleted_ann(&[3])).unwrap()), [None]);
-}
-
-#[test]
-fn an_account_is_not_restored_under_another_name() {
-    let sso = Some(Account { issuer: "i".into(), subject: "s".into() });
-    let mut here = with_deleted_ann(&[3]);
-    here.deleted_users.get_mut("ann").unwrap()[0].sso.clone_from(&sso);
-    let mut file = Rights::default();
-    file.users.insert("anna".into(), UserRights { sso, ..UserRights::default() });
-
-    let plan = Plan::restoring(&file, &here).unwrap();
-    assert_eq!(former_ids(&plan), []);
-    assert_eq!(needing_action(&plan), ["user anna"]);
 }

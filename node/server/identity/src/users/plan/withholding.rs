@@ -14,6 +14,7 @@ use super::permissions::{Permissions, Policies, after_steps};
 use super::statements::{Statement, Statements};
 use super::{Plan, Step, times};
 use crate::users::export::Rights;
+use crate::users::lifecycle::names_user;
 
 struct Check<'a> {
     before: Policies<'a>,
@@ -163,8 +164,11 @@ impl<'a> Check<'a> {
         let is_disabled =
             |rights: &Rights| rights.users.get(user).is_some_and(|own| own.is_disabled);
         let is_enabled_here_only = is_disabled(exported.rights) && !is_disabled(self.after.rights);
-        let there =
-            if is_enabled_here_only { Permissions::default() } else { exported.permissions(user) };
+        let there = if is_enabled_here_only || self.is_namesake(user, exported.rights) {
+            Permissions::default()
+        } else {
+            exported.permissions(user)
+        };
 
         let before = self.before.permissions(user);
         let excess = self.after.permissions(user).excess_allow([&there, &before]);
@@ -175,6 +179,16 @@ impl<'a> Check<'a> {
             return excess;
         }
         self.after_in_full.permissions(user).released_allow(&before)
+    }
+
+    /// Whether the export's bucket policies mean a deleted user by the name that this user has here.
+    fn is_namesake(&self, user: &str, file: &Rights) -> bool {
+        let was_deleted = |rights: &Rights| times(&rights.history.users, user).deleted_ms > 0;
+        let mut buckets = file.buckets.iter();
+
+        !file.users.contains_key(user)
+            && (was_deleted(file) || was_deleted(self.before.rights))
+            && buckets.any(|(name, bucket)| names_user(&bucket.policy, name, user))
     }
 
     /// None: the step gives nothing to a user at risk. `new_keys` has the user of each new key.
