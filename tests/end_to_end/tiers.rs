@@ -135,9 +135,16 @@ async fn objects_move_from_disk_to_disk_and_nobody_who_reads_them_notices() {
     let one = format!("s3://{BUCKET}/{}", key(0));
     let back = cluster.run_cli(1, &["transition", &one, "--to", "hot"]);
     assert_eq!(back["objects"], 1, "{back}");
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(cluster.run_cli(3, &["tier", "list"])["moving_objects"], 1, "it waits");
-    cluster.run_cli(2, &["tier", "resume"]);
+    std::thread::scope(|scope| {
+        let repeated =
+            scope.spawn(|| cluster.run_cli(1, &["transition", &one, "--to", "hot", "--wait"]));
+        std::thread::sleep(Duration::from_secs(2));
+        assert_eq!(cluster.run_cli(3, &["tier", "list"])["moving_objects"], 1, "it waits");
+
+        let has_returned_early = repeated.is_finished();
+        cluster.run_cli(2, &["tier", "resume"]);
+        assert!(!has_returned_early, "--wait ignores the move that was already queued");
+    });
     cluster.wait_until("it has come back", |cluster| tier(cluster, 1, "hot")["live_blobs"] == 2);
     assert_all_readable(&cluster.client(3)).await;
     assert_verified(&cluster, 1);

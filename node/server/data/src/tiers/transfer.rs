@@ -13,7 +13,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::{MoveBlobs, SendToTier, Target, VersionSelector, shard_of};
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::row::custody::OriginTotals;
-use vaultaire_proto::row::{Bucket, CopyPolicy};
+use vaultaire_proto::row::{Bucket, CopyPolicy, Transition};
 use vaultaire_proto::{
     BackendId, Consistency, GroupId, ObjectKey, Operation, Rejection, Response, VersionId,
 };
@@ -138,6 +138,8 @@ pub struct TierTransfer {
 /// What became of one object.
 pub enum SendOutcome {
     AlreadyThere,
+    /// An earlier request has sent it, as this transition, which may not have ended.
+    AlreadySent(GroupId, u64),
     /// It moves, as the transition of this number in this shard.
     Moves(GroupId, u64),
     WouldMove,
@@ -169,17 +171,17 @@ impl TierTransfer {
     ) -> Result<(), Error> {
         let mut tally = Tally::default();
         let refusals = self.check_origin().await?.refusals;
-        match selection {
+        match &selection {
             Selection::One(key, version) => {
-                let version = self.version(&key, version).await?;
+                let version = self.version(key, *version).await?;
                 let size_bytes = version.size_bytes;
-                let sent = self.send(key, version).await?;
+                let sent = self.send(key.clone(), version).await?;
                 tally.count(size_bytes, &sent);
             }
-            Selection::Many(prefix) => self.walk(prefix, &mut tally, progress).await?,
+            Selection::Many(prefix) => self.walk(prefix.clone(), &mut tally, progress).await?,
         }
-        if wait {
-            self.wait(&mut tally, progress).await?;
+        if wait && !self.dry_run {
+            self.wait(&selection, &mut tally, progress).await?;
             let OriginTotals { refusals: now, refusal, .. } = self.check_origin().await?;
             if now > refusals {
                 return Err(Error::Unmet(format!(
@@ -238,7 +240,10 @@ impl TierTransfer {
         let mut target = self.target(&key);
         for _ in 0..ATTEMPTS_MAX {
             if self.is_in_tier(shard, &key, &version).await? {
-                return Ok(SendOutcome::AlreadyThere);
+                return Ok(match &version.tiered {
+                    Some(tiered) => SendOutcome::AlreadySent(shard, tiered.transition),
+                    None => SendOutcome::AlreadyThere,
+                });
             }
             if self.dry_run {
                 return Ok(SendOutcome::WouldMove);
@@ -326,21 +331,16 @@ impl TierTransfer {
     }
 
     /// Waits until no object of this request is on its way any more.
-    async fn wait(&self, tally: &mut Tally, progress: &ProgressSender) -> Result<(), Error> {
-        let catalog = self.ctx.proposer.catalog();
+    async fn wait(
+        &self,
+        selection: &Selection,
+        tally: &mut Tally,
+        progress: &ProgressSender,
+    ) -> Result<(), Error> {
         loop {
             let mut left = 0_u64;
-            for (shard, (first, last)) in &tally.ranges {
-                let after = first.saturating_sub(1);
-                let found = queries::transitions(catalog, FRESH, *shard, after, PAGE).await?;
-                let ours = found.rows.iter().filter(|(number, _)| number <= last);
-                ours.clone().try_for_each(|(_, row)| parking::ensure_not_parked(row))?;
-
-                let ours = ours.count();
-                left = left.saturating_add(match ours == PAGE {
-                    true => found.underway.objects,
-                    false => u64::try_from(ours).unwrap_or(u64::MAX),
-                });
+            for (shard, range) in &tally.ranges {
+                left = left.saturating_add(self.count_left(selection, *shard, *range).await?);
             }
             tally.counts.left_objects = left;
             if left == 0 || progress.send(Ok(tally.counts)).await.is_err() {
@@ -348,6 +348,40 @@ impl TierTransfer {
             }
             self.check_origin().await?;
             tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Counts the selected objects among a shard's transitions from `first` to `last`. Beyond one page,
+    /// the count is an estimate.
+    async fn count_left(
+        &self,
+        selection: &Selection,
+        shard: GroupId,
+        (first, last): (u64, u64),
+    ) -> Result<u64, Error> {
+        let is_selected = |row: &Transition| {
+            let has_key = match selection {
+                Selection::One(key, _) => row.key == *key,
+                Selection::Many(prefix) => row.key.as_str().starts_with(prefix),
+            };
+            has_key && row.bucket == self.bucket.id && row.tier == self.tier
+        };
+
+        let mut after = first.saturating_sub(1);
+        loop {
+            let catalog = self.ctx.proposer.catalog();
+            let found = queries::transitions(catalog, FRESH, shard, after, PAGE).await?;
+            let mut in_range = found.rows.iter().filter(|(number, _)| *number <= last);
+            let ours = in_range.clone().map(|(_, row)| row).filter(|row| is_selected(row));
+            ours.clone().try_for_each(parking::ensure_not_parked)?;
+
+            let ours = ours.count() as u64;
+            match in_range.next_back().filter(|_| found.rows.len() == PAGE) {
+                None => return Ok(ours),
+                Some((number, _)) if ours == 0 => after = *number,
+                Some(_) if ours == PAGE as u64 => return Ok(found.underway.objects),
+                Some(_) => return Ok(ours),
+            }
         }
     }
 
@@ -386,14 +420,14 @@ impl Tally {
     fn count(&mut self, size_bytes: u64, sent: &SendOutcome) {
         let Self { counts, ranges } = self;
         match sent {
-            SendOutcome::AlreadyThere => counts.there_objects += 1,
+            SendOutcome::AlreadyThere | SendOutcome::AlreadySent(..) => counts.there_objects += 1,
             SendOutcome::Gone => {}
             SendOutcome::Moves(..) | SendOutcome::WouldMove => {
                 counts.objects += 1;
                 counts.size_bytes = counts.size_bytes.saturating_add(size_bytes);
             }
         }
-        if let SendOutcome::Moves(shard, number) = sent {
+        if let SendOutcome::Moves(shard, number) | SendOutcome::AlreadySent(shard, number) = sent {
             let range = ranges.entry(*shard).or_insert((*number, *number));
             *range = (range.0.min(*number), range.1.max(*number));
         }
