@@ -8,6 +8,7 @@ use serde_json::json;
 use vaultaire_cluster::data_dir::secrets::Secret;
 use vaultaire_cluster::data_dir::{discovery, files};
 use vaultaire_cluster::error::Error;
+use vaultaire_data::backup::file::BackupFile;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::method::Answers;
 
@@ -68,6 +69,13 @@ async fn create(
     let mut file = files::create_private(path)?;
     let received = receive(pieces, &mut file, path).await.and_then(|written| {
         file.sync_all().map_err(|source| Error::file("write", path, source))?;
+
+        // A node of an earlier release ends the stream without an error when it stops.
+        BackupFile::open(path).and_then(|mut backup| backup.verify()).map_err(|error| {
+            Error::Found(format!(
+                "the backup is incomplete and was removed; run the command again ({error})"
+            ))
+        })?;
         Ok(written)
     });
     let Written { size_bytes, kept_ms } = received.inspect_err(|_| {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use vaultaire_cluster::error::Error;
-use vaultaire_cluster::tables::stream::ChunkReader;
+use vaultaire_cluster::tables::stream::{self, ChunkReader};
 use vaultaire_proto::{ClusterId, GroupId};
 
 use crate::backup::keys::SealedKeys;
@@ -77,6 +77,16 @@ impl BackupFile {
     /// The chunks of the next group.
     pub fn next_group(&mut self) -> ChunkReader<'_, BufReader<File>> {
         ChunkReader::new(&mut self.file)
+    }
+
+    /// Reads the rest of the file, and checks that it is complete and intact. Blocks.
+    pub fn verify(&mut self) -> Result<(), Error> {
+        for group in self.header.groups() {
+            if let Err(error) = stream::verify(self.next_group()) {
+                return Err(self.damaged(format!("group {group}: {error}")));
+            }
+        }
+        self.ensure_ended()
     }
 
     /// Fails if anything follows the last group.

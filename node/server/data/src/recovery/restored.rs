@@ -12,7 +12,7 @@ use vaultaire_cluster::raft::startup::{Origin, cluster_id};
 use vaultaire_cluster::runtime::executor::Executor;
 use vaultaire_cluster::tables::Store;
 use vaultaire_cluster::tables::meta::Meta;
-use vaultaire_cluster::tables::stream::{self, Rows};
+use vaultaire_cluster::tables::stream::Rows;
 use vaultaire_proto::row::{NodePhase, NodeRole, NodeRow};
 use vaultaire_proto::{NodeId, TimeMs};
 use vaultaire_runtime::config::settings::{NamedBackend, Settings};
@@ -187,14 +187,7 @@ fn ensure_meant(
 
 /// Reads the whole file once, so that a damaged one changes nothing.
 async fn check(mut file: BackupFile) -> Result<(), Error> {
-    let checked = Executor::Threads.run_aside(move || {
-        for group in file.header.groups() {
-            if let Err(error) = stream::verify(file.next_group()) {
-                return Err(file.damaged(format!("group {group}: {error}")));
-            }
-        }
-        file.ensure_ended()
-    });
+    let checked = Executor::Threads.run_aside(move || file.verify());
     checked.await.map_err(|error| Error::engine("reading the backup", error))?
 }
 

@@ -6,11 +6,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::status;
+use vaultaire_proto::CatalogError;
 
 use crate::grpc::method::Answers;
-
-const NODE_STOPPED: &str =
-    "the node stopped before the request completed: run the command again against a running node";
 
 /// Streams the answers that `work` sends. Its error is the last answer. A stream that the node's stop
 /// cuts short also ends with an error, so that no caller takes a part for the whole. `work` waits while
@@ -28,7 +26,7 @@ where
     let (stop, work) = (stop.clone(), work(answers.clone()));
     tokio::spawn(async move {
         let outcome = stop.run_until_cancelled(work).await;
-        if let Err(error) = outcome.unwrap_or_else(|| Err(Error::Unmet(NODE_STOPPED.to_owned()))) {
+        if let Err(error) = outcome.unwrap_or(Err(Error::Catalog(CatalogError::Stopped))) {
             // A caller who went away needs no error.
             let _ = answers.send(Err(error)).await;
         }
@@ -46,6 +44,8 @@ mod tests {
         let mut answers = start::<(), _>(&stop, 1, |_| std::future::pending());
 
         stop.cancel();
-        assert!(answers.message().await.is_err_and(|status| status.message() == NODE_STOPPED));
+        assert!(
+            answers.message().await.is_err_and(|status| status.code() == tonic::Code::Unavailable)
+        );
     }
 }
