@@ -22,6 +22,7 @@ use vaultaire_learner::logs::listings::{self, Listings};
 use vaultaire_proto::prices::calendar::{DAY_S, Date};
 use vaultaire_runtime::log_clock::LogClock;
 use vaultaire_storage::origin::listing::{KeyRange, ListedOriginal, Listing, Scope};
+use vaultaire_storage::origin::refusal::OriginError;
 use vaultaire_storage::origin::{OriginClient, OriginRequest};
 use vaultaire_storage::provider::Support;
 
@@ -166,7 +167,7 @@ async fn read(store: &Store<'_>, place: &str, present_folder: &str) -> Result<In
 
     // An unusable report that is far larger than the others is chosen too, and then refused: the others
     // cover only a part of the bucket.
-    let reports = newest_reports(store, &client, prefix).await?.into_iter();
+    let reports = newest_reports(store, &client, prefix, present_folder).await?.into_iter();
     let report = reports.max_by_key(|report| {
         let is_usable = report.defect(now_s).is_none();
         let weight = report.weight(present_folder);
@@ -181,7 +182,8 @@ async fn read(store: &Store<'_>, place: &str, present_folder: &str) -> Result<In
     })?;
     if let Some(why) = report.defect(now_s) {
         return Err(Error::Unmet(format!(
-            "the newest inventory in s3://{place} {why}; fix it at the source, or list the bucket with --inventory none"
+            "the newest inventory in s3://{} {why}; fix it at the source, specify another one with --inventory, or list the bucket with --inventory none",
+            report.folder
         )));
     }
 
@@ -213,6 +215,7 @@ async fn newest_reports(
     store: &Store<'_>,
     client: &OriginClient,
     prefix: &str,
+    present_folder: &str,
 ) -> Result<Vec<Report>, Error> {
     let (mut pages, mut found) =
         (pages(store, client, KeyRange { prefix, ..KeyRange::default() }), Vec::new());
@@ -226,20 +229,32 @@ async fn newest_reports(
 
     let mut reports: Vec<Report> = Vec::new();
     for (modified, key) in found {
-        if !reports.is_empty() && store.listed_s(&modified) + AGE_DAYS_MAX * DAY_S < store.now_s() {
-            break;
-        }
-
         // S3 delivers to CONFIGURATION/DATE/manifest.json.
         let configuration = key.rsplitn(3, '/').nth(2).map(|path| format!("{path}/"));
         let folder = format!("{}/{}", client.origin().name, configuration.unwrap_or_default());
-        if reports.iter().any(|report| report.folder == folder) {
+
+        // An old report matters only if the plans have used its configuration.
+        let is_old = store.listed_s(&modified) + AGE_DAYS_MAX * DAY_S < store.now_s();
+        let is_obsolete = is_old && !reports.is_empty() && folder != present_folder;
+        if is_obsolete || reports.iter().any(|report| report.folder == folder) {
             continue;
         }
 
         store.pay("", |prices| prices.get);
-        let text =
-            client.read(&key, &[]).await.map_err(|error| failure(client.origin(), &error))?;
+        let text = match client.read(&key, &[]).await {
+            Ok(text) => text,
+            // It may be another bucket's, with other permissions or another KMS key.
+            Err(error) if is_refused(&error) && !reports.is_empty() && folder != present_folder => {
+                tracing::warn!(key, %error, "an older inventory manifest cannot be read, and is skipped");
+                continue;
+            }
+            Err(error) => {
+                return Err(Error::Unmet(format!(
+                    "cannot read {key:?}: {}; if it is not an inventory of this bucket, specify a longer prefix with --inventory",
+                    failure(client.origin(), &error)
+                )));
+            }
+        };
         if let Ok(manifest) = serde_json::from_slice::<Manifest>(&text)
             && manifest.source_bucket == store.client.origin().name
         {
@@ -250,6 +265,10 @@ async fn newest_reports(
     }
 
     Ok(reports)
+}
+
+fn is_refused(error: &OriginError) -> bool {
+    error.has_status(StatusCode::FORBIDDEN) || error.has_status(StatusCode::NOT_FOUND)
 }
 
 /// A file may have gigabytes, so a body that breaks off is continued where it ended.
