@@ -3,6 +3,7 @@
 pub mod fields;
 mod life;
 mod losses;
+mod recover;
 mod unpack;
 
 use std::path::PathBuf;
@@ -68,9 +69,9 @@ pub enum Command {
         /// The disk's directory on the node that receives the command. It is only read.
         #[arg(long, value_name = "DIRECTORY")]
         from: PathBuf,
-        /// Also copy the blobs that restored metadata does not know, for `catalog salvage`.
+        /// List the blobs that the metadata does not know, even if no restore is recorded.
         #[arg(long)]
-        copy_unknown: bool,
+        list_unknown: bool,
     },
     /// List or extract the blobs of a pack file, offline.
     Unpack(unpack::Args),
@@ -103,8 +104,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Losses { name, check_all } => {
             losses::list(args.target.connect().await?, output, &name, check_all).await
         }
-        Command::Recover { name, from, copy_unknown } => {
-            losses::recover(args.target.connect().await?, output, &name, &from, copy_unknown).await
+        Command::Recover { name, from, list_unknown } => {
+            recover::run(args.target.connect().await?, output, &name, &from, list_unknown).await
         }
     }
 }

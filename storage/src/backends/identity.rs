@@ -24,7 +24,7 @@ const FORMAT_VERSION: u32 = 3;
 const FORMAT_VERSION_OF_LATER: u32 = 2;
 const FORMAT_VERSION_OF_FIRST: u32 = 1;
 
-const FIRST_GENERATION: u32 = 1;
+pub const FIRST_GENERATION: u32 = 1;
 
 /// Expected by those who only read, whatever the generation is.
 pub const ANY_GENERATION: u32 = 0;

@@ -91,11 +91,14 @@ def returned_after_restore(case):
     lost = lose_cold(site, only_hot, 0)
     eventually(lambda: len(site.here.cli("backend", "list")["backends"]) == 1, "the removal of the lost disk")
 
-    recover = ("backend", "recover", lost, "--from", site.folder / "cold-1")
-    site.here.refuses(*recover, saying=["--copy-unknown", "Do not erase"])
-    site.here.cli(*recover, "--copy-unknown")
-    site.here.cli("catalog", "salvage", f"s3://{BUCKET}/")
-    site.check_identical()
+    # The operator has accepted the metadata as it is, without having seen the disk.
+    site.here.cli("catalog", "reconcile", "--discard", 0)
+    ended = site.here.attempt("backend", "recover", lost, "--from", site.folder / "cold-1")
+    (unknown,) = json.loads(ended.stdout)["unknown"]
+    equal((ended.returncode, unknown["key"]), (1, "later"), "the exit code and the unknown blob")
+
+    folder, _, name = unknown["backend_key"].rpartition("/")
+    same((site.folder / "cold-1/blobs" / folder / f"@{name}").read_bytes(), site.contents["later"], "its file")
 
 
 def returned_archive(case):

@@ -1,8 +1,6 @@
-//! `backend losses` lists the objects that depend on one backend, and `backend recover` copies them
-//! from a lost disk.
+//! `backend losses` lists the objects that depend on one backend.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
@@ -13,7 +11,7 @@ use crate::client::{Client, refused};
 use crate::output::{Output, bytes, table};
 
 /// How many blobs are listed; all are counted.
-const LOSSES_MAX: usize = 1000;
+pub const LOSSES_MAX: usize = 1000;
 
 /// A number of blobs, and their size.
 #[derive(Clone, Copy, Default)]
@@ -118,7 +116,7 @@ impl Losses {
     }
 }
 
-fn version_or_upload(loss: &admin::Loss) -> String {
+pub fn version_or_upload(loss: &admin::Loss) -> String {
     if loss.upload_id.is_empty() {
         loss.version_id.clone()
     } else {
@@ -127,7 +125,7 @@ fn version_or_upload(loss: &admin::Loss) -> String {
 }
 
 /// `remark` is the name and the value of a further field.
-fn to_json(loss: &admin::Loss, (field, remark): (&str, &str)) -> Value {
+pub fn to_json(loss: &admin::Loss, (field, remark): (&str, &str)) -> Value {
     json!({
         "bucket": loss.bucket,
         "key": loss.object_key,
@@ -168,105 +166,4 @@ pub async fn list(
         })).collect::<Vec<_>>(),
     });
     output.print(&value, || found.text(name))
-}
-
-/// The result of `backend recover`.
-#[derive(Default)]
-struct Recovered {
-    copied: Sum,
-    /// The blobs that the metadata does not know, copied or not.
-    unknown: Sum,
-    failed: u64,
-    /// The first failures, each with its reason.
-    listed: Vec<(admin::Loss, String)>,
-}
-
-impl Recovered {
-    fn add(&mut self, answer: admin::RecoveredBlob, copies_unknown: bool) {
-        let blob = answer.blob.unwrap_or_default();
-        if answer.problem.is_empty() || answer.is_unknown && !copies_unknown {
-            let sum = if answer.is_unknown { &mut self.unknown } else { &mut self.copied };
-            sum.count += 1;
-            sum.size_bytes = sum.size_bytes.saturating_add(blob.size_bytes);
-            return;
-        }
-
-        self.failed += 1;
-        if self.listed.len() < LOSSES_MAX {
-            self.listed.push((blob, answer.problem));
-        }
-    }
-
-    fn text(&self, copies_unknown: bool) -> String {
-        let mut lines = Vec::new();
-        if self.failed > 0 {
-            let rows = self.listed.iter().map(|(blob, problem)| {
-                let version = version_or_upload(blob);
-                vec![blob.bucket.clone(), blob.object_key.clone(), version, problem.clone()]
-            });
-            lines.push(table(&["BUCKET", "KEY", "VERSION", "PROBLEM"], rows));
-        }
-
-        let Sum { count, size_bytes } = self.copied;
-        lines.push(format!("recovered {count} blob(s), {}", bytes(size_bytes)));
-        if copies_unknown && self.unknown.count > 0 {
-            lines.push(format!(
-                "copied {} unknown blob(s), {}. Keep the disk until you have run `vaultaire catalog \
-                 reconcile`, and `vaultaire catalog salvage` for the objects that it lists",
-                self.unknown.count,
-                bytes(self.unknown.size_bytes)
-            ));
-        }
-        lines.join("\n")
-    }
-}
-
-pub async fn recover(
-    client: Client,
-    output: Output,
-    name: &str,
-    from: &Path,
-    copy_unknown: bool,
-) -> Result<(), Error> {
-    let absolute = std::path::absolute(from).map_err(|source| Error::file("find", from, source))?;
-    let directory = absolute.into_os_string().into_string().map_err(|_| {
-        Error::Usage("the directory's path is not UTF-8: mount the disk elsewhere".to_owned())
-    })?;
-
-    let request =
-        admin::RecoverBackendRequest { name: format!("{BACKENDS}{name}"), directory, copy_unknown };
-    let mut stream = client.call(request).await?;
-    let mut found = Recovered::default();
-    while let Some(answer) = stream.message().await.map_err(refused)? {
-        found.add(answer, copy_unknown);
-    }
-
-    let failures = found.listed.iter().map(|(blob, problem)| to_json(blob, ("problem", problem)));
-    let value = json!({
-        "backend": name,
-        "recovered": found.copied.count,
-        "size_bytes": found.copied.size_bytes,
-        "unknown": found.unknown.count,
-        "failed": found.failed,
-        "failures": failures.collect::<Vec<_>>(),
-    });
-    output.print(&value, || found.text(copy_unknown))?;
-
-    let mut problems = Vec::new();
-    if found.failed > 0 {
-        problems.push(format!("{} blob(s) could not be recovered", found.failed));
-    }
-    if found.unknown.count > 0 && !copy_unknown {
-        problems.push(format!(
-            "the disk has {} blob(s), {}, that the restored metadata does not know, and that may be \
-             later objects: run the command again with --copy-unknown",
-            found.unknown.count,
-            bytes(found.unknown.size_bytes)
-        ));
-    }
-
-    if problems.is_empty() {
-        return Ok(());
-    }
-    Err(Error::Found(format!("{}. Do not erase the disk", problems.join("; "))))
 }

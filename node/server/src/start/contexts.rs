@@ -273,6 +273,7 @@ impl NodeParts<'_> {
         Arc::new(LostDiskContext {
             data: self.data.clone(),
             throttle: Arc::clone(self.repair_limit),
+            keys: Arc::clone(&self.planner.objects.keys),
             stop: self.stop.clone(),
         })
     }

@@ -1,5 +1,5 @@
 //! Answers `backend recover`: opens the directory of a lost disk, and passes each blob that the
-//! metadata still has on that disk to `repair::lost_copies`. `unknown_blobs` handles the other ones.
+//! metadata still has on that disk to `repair::lost_copies`. `unknown_blobs` names the other ones.
 
 mod unknown_blobs;
 
@@ -9,11 +9,13 @@ use std::sync::Arc;
 use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
+use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, BlobState};
 use vaultaire_proto::{BackendId, Consistency, GroupId};
+use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::{names, streams};
@@ -45,6 +47,7 @@ pub struct LostDiskContext {
     pub data: DataContext,
     /// The limit of repair.
     pub throttle: Arc<Throttle>,
+    pub keys: Arc<KeyRing>,
     pub stop: CancellationToken,
 }
 
@@ -58,6 +61,7 @@ async fn recover(
     request: admin::RecoverBackendRequest,
 ) -> Result<Answers<admin::RecoveredBlob>, Error> {
     let rows = queries::backends(ctx.data.proposer.catalog(), FRESH).await?;
+    let directory = PathBuf::from(&request.directory);
     let row = find(&request.name, &rows)?.clone();
     let name = request.name.trim_start_matches(names::BACKENDS);
     if !row.state.is_gone() || row.kind != BackendKind::Disk.as_str() {
@@ -67,10 +71,7 @@ async fn recover(
     }
 
     let disk = Registry::default();
-    let directory = PathBuf::from(&request.directory);
-    disk.insert(Arc::new(open(ctx, &row, name, directory.clone()).await?))?;
-    let copies_unknown = request.copy_unknown;
-    let lists_unknown = copies_unknown || unknown_blobs::may_exist(&ctx.data, directory).await?;
+    disk.insert(Arc::new(open(ctx, &row, name, directory).await?))?;
 
     let shared = Arc::clone(ctx);
     Ok(streams::start(&ctx.stop, ANSWERS_MAX, move |answers| async move {
@@ -79,20 +80,27 @@ async fn recover(
             recover_shard(&copies, shard, row.id, &answers).await?;
         }
 
-        if lists_unknown {
-            unknown_blobs::report(&copies, row.id, copies_unknown, &answers).await?;
-        }
-        Ok(())
+        unknown_blobs::report(&shared, &*disk.get(row.id)?, request.list_unknown, &answers).await
     }))
 }
 
-/// A lost disk keeps its name after its removal, because it may still hold unknown blobs.
+/// A lost disk keeps its name after its removal, because it may still hold unknown blobs. Its ID may be
+/// omitted if no other lost or removed disk has the name.
 fn find<'rows>(name: &str, rows: &'rows [BackendRow]) -> Result<&'rows BackendRow, Error> {
+    let own = name.trim_start_matches(names::BACKENDS);
     let is_meant = |row: &&BackendRow| {
-        let pool = name.trim_start_matches(names::BACKENDS).split(['@', '#']).next();
-        pool == Some(row.name.as_str()) && name.ends_with(&format!("#{}", row.id))
+        let with_node = row.node.map(|node| name_with_node(&row.name, node));
+        let mut forms = with_node.into_iter().chain([row.name.clone()]);
+        row.state.is_gone() && forms.any(|form| own == form || own == format!("{form}#{}", row.id))
     };
-    rows.iter().find(is_meant).map_or_else(|| names::backend(name, rows), Ok)
+
+    match rows.iter().filter(is_meant).collect::<Vec<_>>().as_slice() {
+        [] => names::backend(name, rows),
+        [only] => Ok(only),
+        _ => Err(Error::Usage(format!(
+            "several lost disks had the name {own}; specify {own}#ID, with the backend_id in the disk's identity.json"
+        ))),
+    }
 }
 
 async fn open(
@@ -159,7 +167,7 @@ async fn recover_shard(
                 Recovery::Failed(why) => why,
             };
             let blob = loss(proposer, row).await?;
-            Ok(Some(admin::RecoveredBlob { blob, problem, is_unknown: false }))
+            Ok(Some(admin::RecoveredBlob { blob, problem, unknown_key: String::new() }))
         });
 
         let mut outcomes = stream::iter(recoveries.collect::<Vec<_>>()).buffered(COPIES_IN_FLIGHT);
