@@ -27,6 +27,9 @@ const FORMAT: u32 = 2;
 /// Earlier releases read only this one. It is written unless they would then grant too much.
 const PLAIN_FORMAT: u32 = 1;
 
+/// How `queries::user` ends the name of a deleted user.
+const DELETED_SUFFIX: &str = " (deleted)";
+
 /// What the content is sealed for.
 const SUBJECT: &str = "users";
 
@@ -134,6 +137,9 @@ pub struct History {
     pub bucket_policies: BTreeMap<String, Times>,
     /// The SSO accounts of deleted users, which must not sign in again.
     pub deleted_accounts: BTreeMap<String, Account>,
+    /// The same for the earlier holders of a name that was deleted again. Their own times are not kept.
+    #[serde(default)]
+    pub earlier_accounts: Vec<(String, Account)>,
 }
 
 /// A [`ChangeRecord`] in the file. 0: never, or before records were kept.
@@ -159,6 +165,12 @@ impl History {
         self.groups.clear();
         self.bucket_policies.clear();
         self.is_recorded = false;
+    }
+
+    /// Every account of a deleted user, with that user's name.
+    pub fn blocked_accounts(&self) -> impl Iterator<Item = (&String, &Account)> {
+        let earlier = self.earlier_accounts.iter().map(|(name, account)| (name, account));
+        self.deleted_accounts.iter().chain(earlier)
     }
 
     fn add(&mut self, record: ChangeRecord) {
@@ -352,6 +364,14 @@ impl Rights {
                 && let Some(account) = accounts.remove(&user.id)
             {
                 self.history.deleted_accounts.insert(user.name, account.into());
+            }
+        }
+
+        for (id, account) in accounts {
+            let shown = queries::user(catalog, FRESH, id).await?.map(|user| user.name);
+            if let Some(name) = shown.as_deref().and_then(|name| name.strip_suffix(DELETED_SUFFIX))
+            {
+                self.history.earlier_accounts.push((name.to_owned(), account.into()));
             }
         }
         Ok(names)

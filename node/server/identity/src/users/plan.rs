@@ -68,9 +68,10 @@ pub enum Step {
 impl Plan {
     pub fn new(file: &Rights, here: &Rights) -> Result<Self, Error> {
         let mut plan = Self::default();
+        let exported = file;
         let (file, here) = plan.deletions(file.clone(), here.clone());
         plan.merge(file.clone(), here.clone())?;
-        plan.withhold_excess(&file, &here);
+        plan.withhold_excess(&file, &here, &namesakes(exported, &file, &here));
         Ok(plan)
     }
 
@@ -394,6 +395,22 @@ impl Plan {
             needs_action: true,
         });
     }
+}
+
+/// The users here whose names stand for other people in the export's bucket policies: for users who were
+/// deleted, or who are left out. `rest` lacks both.
+fn namesakes<'a>(exported: &Rights, rest: &Rights, here: &'a Rights) -> BTreeSet<&'a str> {
+    let is_namesake = |user: &&str| {
+        let was_deleted = |rights: &Rights| times(&rights.history.users, user).deleted_ms > 0;
+        let is_other_person =
+            exported.users.contains_key(*user) || was_deleted(exported) || was_deleted(here);
+        let mut buckets = exported.buckets.iter();
+
+        !rest.users.contains_key(*user)
+            && is_other_person
+            && buckets.any(|(name, bucket)| names_user(&bucket.policy, name, user))
+    };
+    here.users.keys().map(String::as_str).filter(is_namesake).collect()
 }
 
 /// Clients that have such a key would act as somebody else here, or be locked out.

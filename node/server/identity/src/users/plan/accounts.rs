@@ -22,8 +22,35 @@ impl Plan {
                     "it was created later, with the SSO account of the deleted user {name}"
                 );
                 self.spare(&local_name, &why, tombstone, here);
-            } else if local_name != name {
+            } else if local_name == name {
+                // `deleted_user` decides.
+            } else if file.users.contains_key(&local_name)
+                || times(&here.history.users, &name).deleted_ms > 0
+            {
+                // An operator may have given the account to another person, and a deletion is permanent.
+                let why = format!("it has the SSO account of the deleted user {name}");
+                self.spare(&local_name, &why, tombstone, here);
+            } else {
                 self.delete_or_disable(&local_name, tombstone.deleted_ms, file, here);
+            }
+        }
+    }
+
+    /// The file does not say when these accounts were deleted, so an operator decides about their users.
+    pub(super) fn earlier_accounts(&mut self, file: &Rights, here: &Rights) {
+        for (name, account) in &file.history.earlier_accounts {
+            let tombstone = times(&file.history.users, name);
+            let why = format!("it has the SSO account of an earlier deleted user {name}");
+
+            if let Some(local_name) = holder(here, account) {
+                self.spare(&local_name, &why, tombstone, here);
+            } else if here.history.blocked_accounts().all(|(_, blocked)| blocked != account)
+                && !here.users.contains_key(name)
+            {
+                let deleted_ms =
+                    tombstone.deleted_ms.max(times(&here.history.users, name).deleted_ms);
+                let times = Times { deleted_ms, ..Times::default() };
+                self.record_deletion(name, Some(account.clone()), times, here);
             }
         }
     }
@@ -53,16 +80,33 @@ impl Plan {
         }
     }
 
-    /// Keeps an older file from restoring a deleted account under another name.
+    /// Keeps a file from bringing back a deleted account, unless its cluster has seen that deletion, and an
+    /// operator has linked the account again there.
     pub(super) fn accounts_deleted_here(&mut self, file: &mut Rights, here: &Rights) {
-        for (local_name, account) in &here.history.deleted_accounts {
+        for (local_name, account) in here.history.blocked_accounts() {
             let Some(name) = holder(file, account) else { continue };
-            let deleted_ms = times(&here.history.users, local_name).deleted_ms;
-            let is_outdated = deleted_ms > times(&file.history.users, &name).created_ms;
-            if is_outdated && !here.users.contains_key(&name) {
-                remove_user(file, &name);
-                self.tell(format!("user {name}"), Outcome::LeftOut, USER_DELETED_HERE);
+            if here.users.contains_key(&name) {
+                continue;
             }
+
+            let deleted_ms = times(&here.history.users, local_name).deleted_ms;
+            let mut records = file.history.users.iter();
+            let has_seen_deletion = records.any(|(other, there)| {
+                there.deleted_ms == deleted_ms || other == local_name && there.deleted_ms > 0
+            });
+
+            let subject = format!("user {name}");
+            if deleted_ms > times(&file.history.users, &name).created_ms {
+                self.tell(subject, Outcome::LeftOut, USER_DELETED_HERE);
+            } else if !has_seen_deletion {
+                let why = format!(
+                    "its SSO account belongs to the deleted user {local_name} here. Delete it in the source cluster too, or admit it with `vaultaire user create` and `vaultaire user link`"
+                );
+                self.require_action(subject, &why);
+            } else {
+                continue;
+            }
+            remove_user(file, &name);
         }
     }
 }

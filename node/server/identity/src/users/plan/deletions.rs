@@ -18,6 +18,7 @@ impl Plan {
     pub(super) fn deletions(&mut self, mut file: Rights, mut here: Rights) -> (Rights, Rights) {
         self.deleted_keys(&mut file, &mut here);
         self.deleted_accounts(&mut file, &mut here);
+        self.earlier_accounts(&file, &here);
         self.disabled_accounts(&mut file, &here);
 
         for (name, there) in file.history.users.clone() {
@@ -85,9 +86,12 @@ impl Plan {
         for (id, local) in &here.history.keys {
             if !here.keys.contains_key(id)
                 && is_tombstone_of(*local, times(&file.history.keys, id))
-                && file.keys.remove(id).is_some()
+                && let Some(key) = file.keys.remove(id)
             {
-                self.tell(format!("access key {id}"), Outcome::LeftOut, DELETED_HERE);
+                let user_deleted_ms = times(&here.history.users, &key.user).deleted_ms;
+                let has_user = user_deleted_ms <= times(&file.history.users, &key.user).created_ms;
+                let why = if has_user { DELETED_HERE } else { "its user was deleted here" };
+                self.tell(format!("access key {id}"), Outcome::LeftOut, why);
             }
         }
     }
@@ -96,7 +100,11 @@ impl Plan {
         let sso = file.history.deleted_accounts.get(user).cloned();
 
         let Some(found) = here.users.get(user) else {
-            self.block_account(user, sso, Times { created_ms: 0, ..there }, here);
+            // A successor in the file holds the name, so nobody else can inherit it.
+            let is_known = times(&here.history.users, user).deleted_ms > there.created_ms;
+            if sso.is_some() || !is_known && !file.users.contains_key(user) {
+                self.record_deletion(user, sso, Times { created_ms: 0, ..there }, here);
+            }
             return;
         };
 
@@ -113,8 +121,8 @@ impl Plan {
         }
 
         self.delete_or_disable(user, there.deleted_ms, file, here);
-        if is_same && has_other_account && !here.users.contains_key(user) {
-            self.block_account(user, sso, there, here);
+        if is_same && has_other_account && sso.is_some() && !here.users.contains_key(user) {
+            self.record_deletion(user, sso, there, here);
         }
     }
 
@@ -158,18 +166,27 @@ impl Plan {
         self.require_action(subject, &format!("{why}: {advice}"));
     }
 
-    /// Without a tombstone, the account of a deleted user could sign in here and get a new user.
-    fn block_account(&mut self, user: &str, sso: Option<Account>, there: Times, here: &Rights) {
-        if sso.is_none() || here.users.values().any(|other| other.sso == sso) {
+    /// Records the deletion of a user who does not exist here. Otherwise its account could sign in and get
+    /// a new user, and a namesake could get the grants of bucket policies that still name it.
+    pub(super) fn record_deletion(
+        &mut self,
+        user: &str,
+        sso: Option<Account>,
+        there: Times,
+        here: &Rights,
+    ) {
+        if sso.is_some() && here.users.values().any(|other| other.sso == sso) {
             return;
         }
 
         let subject = format!("user {user}");
+        let note =
+            if sso.is_some() { "its SSO account is blocked" } else { "the deletion is recorded" };
         let rights = UserRights { sso, is_disabled: true, ..UserRights::default() };
         let creation = Step::User { name: user.to_owned(), rights, at_ms: there.created_ms };
         let deletion = Step::DeleteUser { name: user.to_owned(), at_ms: there.deleted_ms };
         self.steps.push((subject.clone(), creation));
-        self.change(subject, Outcome::Deleted, "its SSO account is blocked", deletion);
+        self.change(subject, Outcome::Deleted, note, deletion);
     }
 }
 

@@ -684,3 +684,58 @@ fn a_user_who_is_disabled_only_at_the_source_gains_nothing() {
     here.history.users.insert("ann".to_owned(), status_changed_at(20));
     assert!(!grants(Plan::new(&file, &here).unwrap()));
 }
+
+#[test]
+fn an_account_that_may_have_passed_to_another_person_deletes_nobody() {
+    let mut file = without_ann();
+    file.history.deleted_accounts.insert("ann".into(), account());
+    let mut here = with_sso_user("bob", 5);
+    here.history.users.insert("ann".into(), Times { deleted_ms: 99, ..Times::default() });
+
+    let plan = Plan::new(&file, &here).unwrap();
+    assert!(plan.steps.is_empty(), "{plan:?}");
+    assert_eq!(needing_action(&plan), ["deletion of user bob"]);
+}
+
+#[test]
+fn the_deletion_of_a_user_who_never_existed_here_is_recorded() {
+    let steps = Plan::new(&without_ann(), &Rights::default()).unwrap().steps;
+    assert!(matches!(steps[..], [(_, Step::User { .. }), (_, Step::DeleteUser { .. })]));
+    assert!(order(&without_ann(), &without_ann()).is_empty());
+}
+
+#[test]
+fn a_disabled_user_with_another_name_here_grants_nothing_to_its_namesake() {
+    let mut file = with_sso_user("ann", 3);
+    file.users.get_mut("ann").unwrap().is_disabled = true;
+    file.buckets = with_bucket("bob", &json!({ "AWS": "arn:aws:iam::1:user/ann" })).buckets;
+    let mut here = with_sso_user("anna", 5);
+    here.users.insert("ann".into(), UserRights::default());
+    here.buckets = with_bucket("bob", &Value::Null).buckets;
+
+    assert!(needing_action(&Plan::new(&file, &here).unwrap()).contains(&"policy of bucket photos"));
+}
+
+#[test]
+fn an_account_stays_deleted_when_its_name_is_deleted_again() {
+    let mut deleted = without_ann();
+    deleted.history.earlier_accounts.push(("ann".into(), account()));
+    let active = with_sso_user("anna", 5);
+
+    assert!(order(&active, &deleted).is_empty());
+    assert_eq!(needing_action(&Plan::new(&deleted, &active).unwrap()), ["deletion of user anna"]);
+}
+
+#[test]
+fn a_first_sign_in_elsewhere_does_not_bring_back_a_deleted_account() {
+    let mut here = without_ann();
+    here.history.deleted_accounts.insert("ann".into(), account());
+    let mut file = with_sso_user("ann", 99);
+
+    let plan = Plan::new(&file, &here).unwrap();
+    assert!(plan.steps.is_empty(), "{plan:?}");
+    assert_eq!(needing_action(&plan), ["user ann"]);
+
+    file.history.users.get_mut("ann").unwrap().deleted_ms = here.history.users["ann"].deleted_ms;
+    assert_eq!(order(&file, &here), ["user ann"], "an operator has linked the account again");
+}

@@ -14,7 +14,6 @@ use super::permissions::{Permissions, Policies, after_steps};
 use super::statements::{Statement, Statements};
 use super::{Plan, Step, times};
 use crate::users::export::Rights;
-use crate::users::lifecycle::names_user;
 
 struct Check<'a> {
     before: Policies<'a>,
@@ -25,6 +24,8 @@ struct Check<'a> {
     at_risk: BTreeMap<&'a str, String>,
     /// Those of them who are enabled here, and lose a Deny of the export.
     without_deny: Vec<&'a str>,
+    /// The export permits nothing to these users, although it has their names.
+    namesakes: &'a BTreeSet<&'a str>,
 }
 
 /// A step that would give something to users at risk.
@@ -36,9 +37,14 @@ struct Reduction<'a> {
 
 impl Plan {
     /// `file` and `here` lack the users that either cluster has deleted.
-    pub(super) fn withhold_excess(&mut self, file: &Rights, here: &Rights) {
+    pub(super) fn withhold_excess(
+        &mut self,
+        file: &Rights,
+        here: &Rights,
+        namesakes: &BTreeSet<&str>,
+    ) {
         let after = after_steps(here, &self.steps);
-        let check = Check::new(file, here, &after);
+        let check = Check::new(file, here, &after, namesakes);
         let new_keys: BTreeMap<String, String> = self
             .steps
             .iter()
@@ -126,7 +132,12 @@ impl Plan {
 }
 
 impl<'a> Check<'a> {
-    fn new(file: &'a Rights, here: &'a Rights, after: &'a Rights) -> Self {
+    fn new(
+        file: &'a Rights,
+        here: &'a Rights,
+        after: &'a Rights,
+        namesakes: &'a BTreeSet<&'a str>,
+    ) -> Self {
         let buckets = differing_buckets(file, here);
         let all_buckets: Vec<&str> = here.buckets.keys().map(String::as_str).collect();
         let exported = Policies::new(file, &buckets);
@@ -136,6 +147,7 @@ impl<'a> Check<'a> {
             after_in_full: Policies::new(after, &all_buckets),
             at_risk: BTreeMap::new(),
             without_deny: Vec::new(),
+            namesakes,
         };
 
         let shares_ids = file.shares_ids_with(here);
@@ -164,7 +176,7 @@ impl<'a> Check<'a> {
         let is_disabled =
             |rights: &Rights| rights.users.get(user).is_some_and(|own| own.is_disabled);
         let is_enabled_here_only = is_disabled(exported.rights) && !is_disabled(self.after.rights);
-        let there = if is_enabled_here_only || self.is_namesake(user, exported.rights) {
+        let there = if is_enabled_here_only || self.namesakes.contains(user) {
             Permissions::default()
         } else {
             exported.permissions(user)
@@ -179,16 +191,6 @@ impl<'a> Check<'a> {
             return excess;
         }
         self.after_in_full.permissions(user).released_allow(&before)
-    }
-
-    /// Whether the export's bucket policies mean a deleted user by the name that this user has here.
-    fn is_namesake(&self, user: &str, file: &Rights) -> bool {
-        let was_deleted = |rights: &Rights| times(&rights.history.users, user).deleted_ms > 0;
-        let mut buckets = file.buckets.iter();
-
-        !file.users.contains_key(user)
-            && (was_deleted(file) || was_deleted(self.before.rights))
-            && buckets.any(|(name, bucket)| names_user(&bucket.policy, name, user))
     }
 
     /// None: the step gives nothing to a user at risk. `new_keys` has the user of each new key.
