@@ -1,7 +1,10 @@
 //! `vaultaire backup`: writes the rows of all groups and the keys into a file, while the cluster serves.
 
-use std::io::Write;
+use std::fs::File;
+use std::io::{PipeWriter, Write};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
+use std::thread::JoinHandle;
 
 use clap::Subcommand;
 use serde_json::json;
@@ -61,21 +64,20 @@ async fn create(
 ) -> Result<(), Error> {
     let passphrase = passphrase(passphrase_file)?.expose().to_owned();
     let client = target.connect().await?;
+
+    // A node of an earlier release ends the stream without an error when it stops.
+    let is_older = client.refuse_older_release().await.is_err();
+    let check = is_older.then(StreamCheck::start).transpose();
+    let check = check.map_err(|source| Error::file("verify", path, source))?;
+
     let request = admin::CreateBackupRequest { passphrase };
     let pieces = client.call(request).await?;
     if path == Path::new(STDOUT) {
-        return receive(pieces, &mut std::io::stdout(), path).await.map(drop);
+        return receive(pieces, &mut std::io::stdout(), path, check).await.map(drop);
     }
     let mut file = files::create_private(path)?;
-    let received = receive(pieces, &mut file, path).await.and_then(|written| {
+    let received = receive(pieces, &mut file, path, check).await.and_then(|written| {
         file.sync_all().map_err(|source| Error::file("write", path, source))?;
-
-        // A node of an earlier release ends the stream without an error when it stops.
-        BackupFile::open(path).and_then(|mut backup| backup.verify()).map_err(|error| {
-            Error::Found(format!(
-                "the backup is incomplete and was removed; run the command again ({error})"
-            ))
-        })?;
         Ok(written)
     });
     let Written { size_bytes, kept_ms } = received.inspect_err(|_| {
@@ -110,16 +112,56 @@ async fn receive(
     mut pieces: Answers<admin::CreateBackupResponse>,
     to: &mut dyn Write,
     path: &Path,
+    mut check: Option<StreamCheck>,
 ) -> Result<Written, Error> {
     let fail = |source| Error::file("write", path, source);
     let mut written = Written::default();
     while let Some(piece) = pieces.message().await.map_err(refused)? {
         to.write_all(&piece.chunk).map_err(fail)?;
+        if let Some(check) = &mut check {
+            check.pipe.write_all(&piece.chunk).map_err(fail)?;
+        }
         written.size_bytes += piece.chunk.len() as u64;
         written.kept_ms = piece.kept_ms;
     }
+
     to.flush().map_err(fail)?;
+    check.map_or(Ok(()), StreamCheck::finish)?;
     Ok(written)
+}
+
+/// Verifies a backup while it is written, because stdout cannot be read back.
+struct StreamCheck {
+    pipe: PipeWriter,
+    is_complete: JoinHandle<bool>,
+}
+
+impl StreamCheck {
+    fn start() -> std::io::Result<Self> {
+        let (mut rest, pipe) = std::io::pipe()?;
+        let file = File::from(OwnedFd::from(rest.try_clone()?));
+
+        let is_complete = std::thread::spawn(move || {
+            let verified =
+                BackupFile::read(file, Path::new(STDOUT)).and_then(|mut one| one.verify());
+
+            // The writer must not block after an early failure.
+            let _ = std::io::copy(&mut rest, &mut std::io::sink());
+            verified.is_ok()
+        });
+        Ok(Self { pipe, is_complete })
+    }
+
+    fn finish(self) -> Result<(), Error> {
+        drop(self.pipe);
+        if self.is_complete.join().unwrap_or(false) {
+            return Ok(());
+        }
+        Err(Error::Found(
+            "the backup is incomplete, because the node has stopped; run the command again"
+                .to_owned(),
+        ))
+    }
 }
 
 async fn list(target: &Target, output: Output) -> Result<(), Error> {

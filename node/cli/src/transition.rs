@@ -69,7 +69,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         last = update;
         bar.set_message(match last.left_objects {
             0 => format!("{} object(s) queued", last.objects),
-            left => format!("{left} of {} object(s) remaining", last.objects),
+            left => format!("{left} of {} object(s) remaining", last.objects + last.there_objects),
         });
         bar.tick();
     }

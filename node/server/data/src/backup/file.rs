@@ -53,6 +53,11 @@ pub struct BackupFile {
 impl BackupFile {
     pub fn open(path: &Path) -> Result<Self, Error> {
         let file = File::open(path).map_err(|source| Error::file("open", path, source))?;
+        Self::read(file, path)
+    }
+
+    /// `file` may be a pipe. `path` names it in errors.
+    pub fn read(file: File, path: &Path) -> Result<Self, Error> {
         let mut file = BufReader::new(file);
         let mut line = String::new();
         let read = (&mut file).take(HEADER_BYTES_MAX).read_line(&mut line);

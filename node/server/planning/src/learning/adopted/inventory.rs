@@ -224,14 +224,18 @@ async fn newest_reports(
             page.into_iter().filter(|file| file.key.rsplit('/').next() == Some(MANIFEST));
         found.extend(manifests.map(|file| (file.modified, file.key)));
         found.sort_unstable_by(|one, other| other.cmp(one));
+
+        // Newer manifests of other configurations must not hide the one that the plans have used.
+        let present = found.iter().position(|(_, key)| folder_of(client, key) == present_folder);
+        if let Some(place) = present.filter(|place| *place >= MANIFESTS_MAX) {
+            found.swap(MANIFESTS_MAX - 1, place);
+        }
         found.truncate(MANIFESTS_MAX);
     }
 
     let mut reports: Vec<Report> = Vec::new();
     for (modified, key) in found {
-        // S3 delivers to CONFIGURATION/DATE/manifest.json.
-        let configuration = key.rsplitn(3, '/').nth(2).map(|path| format!("{path}/"));
-        let folder = format!("{}/{}", client.origin().name, configuration.unwrap_or_default());
+        let folder = folder_of(client, &key);
 
         // An old report matters only if the plans have used its configuration.
         let is_old = store.listed_s(&modified) + AGE_DAYS_MAX * DAY_S < store.now_s();
@@ -265,6 +269,12 @@ async fn newest_reports(
     }
 
     Ok(reports)
+}
+
+/// S3 delivers to CONFIGURATION/DATE/manifest.json.
+fn folder_of(client: &OriginClient, manifest: &str) -> String {
+    let configuration = manifest.rsplitn(3, '/').nth(2).map(|path| format!("{path}/"));
+    format!("{}/{}", client.origin().name, configuration.unwrap_or_default())
 }
 
 fn is_refused(error: &OriginError) -> bool {
