@@ -69,9 +69,6 @@ pub enum Command {
         /// The disk's directory on the node that receives the command. It is only read.
         #[arg(long, value_name = "DIRECTORY")]
         from: PathBuf,
-        /// List the blobs that the metadata does not know, even if no restore is recorded.
-        #[arg(long)]
-        list_unknown: bool,
     },
     /// List or extract the blobs of a pack file, offline.
     Unpack(unpack::Args),
@@ -104,8 +101,8 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Losses { name, check_all } => {
             losses::list(args.target.connect().await?, output, &name, check_all).await
         }
-        Command::Recover { name, from, list_unknown } => {
-            recover::run(args.target.connect().await?, output, &name, &from, list_unknown).await
+        Command::Recover { name, from } => {
+            recover::run(args.target.connect().await?, output, &name, &from).await
         }
     }
 }

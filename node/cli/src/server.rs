@@ -35,7 +35,7 @@ pub struct Args {
     /// `vaultaire cluster restore` can run in it.
     #[arg(long)]
     maintenance: bool,
-    /// After a recovery, take over these cloud backends, which the metadata lacks. The former cluster stops if it still runs.
+    /// After a recovery, take over these cloud backends, which the metadata lacks, or these disks, which were declared lost. A former cluster that still uses such a cloud backend stops.
     #[arg(long, env = "VAULTAIRE_TAKE_OVER", value_name = "NAMES", value_delimiter = ',')]
     take_over: Vec<String>,
     /// End when the process that started this one does, however it ends.

@@ -75,13 +75,14 @@ def returned_source(case):
 
 
 def returned_after_restore(case):
-    """A lost disk holds the only copy of an object that is later than the backup."""
+    """A lost disk holds the only copies of an object that was written after the backup, and of one that moved."""
     site = Site(case)
     only_hot = pathlib.Path(site.node.config).read_text()
     site.configure(COLD)
+    site.write("moved")
     site.here.cli("backup", "create", *site.backup)
-    site.write("later")
-    site.move("later", "cold")
+    site.write("later", ServerSideEncryption="AES256")
+    site.move("", "cold")
 
     site.lose_catalog()
     for path in site.hot_files():
@@ -91,14 +92,15 @@ def returned_after_restore(case):
     lost = lose_cold(site, only_hot, 0)
     eventually(lambda: len(site.here.cli("backend", "list")["backends"]) == 1, "the removal of the lost disk")
 
-    # The operator has accepted the metadata as it is, without having seen the disk.
-    site.here.cli("catalog", "reconcile", "--discard", 0)
-    ended = site.here.attempt("backend", "recover", lost, "--from", site.folder / "cold-1")
-    (unknown,) = json.loads(ended.stdout)["unknown"]
-    equal((ended.returncode, unknown["key"]), (1, "later"), "the exit code and the unknown blob")
+    site.here.refuses(
+        "backend", "recover", lost, "--from", site.folder / "cold-1", saying=["keep the disk", "--take-over"]
+    )
 
-    folder, _, name = unknown["backend_key"].rpartition("/")
-    same((site.folder / "cold-1/blobs" / folder / f"@{name}").read_bytes(), site.contents["later"], "its file")
+    site.node.program = ["env", "VAULTAIRE_TAKE_OVER=cold", *site.node.program]
+    site.configure(COLD)
+    site.here.cli("catalog", "reconcile")
+    equal(site.here.cli("catalog", "salvage", f"s3://{BUCKET}/")["objects"], 1, "the salvaged objects")
+    site.check_identical()
 
 
 def returned_archive(case):

@@ -9,6 +9,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_data::backends::existing;
 use vaultaire_data::backends::missing::MissingBackends;
+use vaultaire_data::recovery::returned_disk;
 use vaultaire_data::region_clients;
 use vaultaire_identity::users::keys;
 use vaultaire_proto::catalog::queries;
@@ -184,6 +185,10 @@ async fn open_backend(
         // means a lost disk.
         expect: if row.settled { ExpectedIdentity::Ours } else { ExpectedIdentity::FreshOrOurs },
     };
+
+    if taken_over.contains(&named.name) {
+        returned_disk::take_over(proposer, support, named, &opening, &rows).await?;
+    }
 
     let outcome = opened.absent.open(named, opening, &opened.registry).await;
     if matches!(outcome, Err(Error::Storage(StorageError::IdentityMismatch { .. }))) {

@@ -273,7 +273,6 @@ impl NodeParts<'_> {
         Arc::new(LostDiskContext {
             data: self.data.clone(),
             throttle: Arc::clone(self.repair_limit),
-            keys: Arc::clone(&self.planner.objects.keys),
             stop: self.stop.clone(),
         })
     }

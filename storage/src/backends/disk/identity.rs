@@ -67,8 +67,8 @@ fn is_fresh(identity: &Identity, path: &Path) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// Writes a temporary file and renames it. A crash leaves a fresh folder or a complete identity.
-fn write(identity: &Identity, path: &Path) -> io::Result<()> {
+/// Writes a temporary file and renames it. A crash leaves the former state or a complete identity.
+pub fn write(identity: &Identity, path: &Path) -> io::Result<()> {
     let aside = path.join(FILE_BEING_WRITTEN);
     let mut file = File::create(&aside)?;
     file.write_all(identity.to_text().as_bytes())?;

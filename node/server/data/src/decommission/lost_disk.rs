@@ -1,7 +1,6 @@
 //! Answers `backend recover`: opens the directory of a lost disk, and passes each blob that the
-//! metadata still has on that disk to `repair::lost_copies`. `unknown_blobs` names the other ones.
-
-mod unknown_blobs;
+//! metadata still has on that disk to `repair::lost_copies`.
+//! Blobs that the metadata does not know need `recovery::returned_disk`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,15 +13,15 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, BlobState};
-use vaultaire_proto::{BackendId, Consistency, GroupId};
-use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_proto::{BackendId, BlobKey, Consistency, GroupId};
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::{names, streams};
 use vaultaire_runtime::{admin, handlers};
-use vaultaire_storage::backend::BackendKind;
+use vaultaire_storage::backend::{Backend, BackendKind, LIST_PAGE_MAX};
 use vaultaire_storage::backends::disk::Disk;
-use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
+use vaultaire_storage::backends::disk::pack::UNINDEXED;
+use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity, FIRST_GENERATION};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
 
@@ -47,7 +46,6 @@ pub struct LostDiskContext {
     pub data: DataContext,
     /// The limit of repair.
     pub throttle: Arc<Throttle>,
-    pub keys: Arc<KeyRing>,
     pub stop: CancellationToken,
 }
 
@@ -80,7 +78,11 @@ async fn recover(
             recover_shard(&copies, shard, row.id, &answers).await?;
         }
 
-        unknown_blobs::report(&shared, &*disk.get(row.id)?, request.list_unknown, &answers).await
+        if may_hold_unknown(&shared, &*disk.get(row.id)?).await? {
+            let last = admin::RecoveredBlob { may_hold_unknown: true, ..Default::default() };
+            let _ = answers.send(Ok(last)).await;
+        }
+        Ok(())
     }))
 }
 
@@ -167,7 +169,7 @@ async fn recover_shard(
                 Recovery::Failed(why) => why,
             };
             let blob = loss(proposer, row).await?;
-            Ok(Some(admin::RecoveredBlob { blob, problem, unknown_key: String::new() }))
+            Ok(Some(admin::RecoveredBlob { blob, problem, may_hold_unknown: false }))
         });
 
         let mut outcomes = stream::iter(recoveries.collect::<Vec<_>>()).buffered(COPIES_IN_FLIGHT);
@@ -181,4 +183,34 @@ async fn recover_shard(
         }
     }
     Ok(())
+}
+
+/// Whether a restore or a recovery may have removed the rows of blobs on the disk.
+async fn may_hold_unknown(ctx: &LostDiskContext, disk: &dyn Backend) -> Result<bool, Error> {
+    let catalog = ctx.data.proposer.catalog();
+    let cluster = catalog.cluster();
+    if queries::cluster_status(catalog, FRESH).await?.unknown_since.is_some() {
+        return Ok(true);
+    }
+    if cluster.generation <= FIRST_GENERATION {
+        return Ok(false);
+    }
+
+    let prefix = format!("w/{}/", cluster.cluster);
+    if !disk.list(&format!("{UNINDEXED}{prefix}"), None, 1).await?.is_empty() {
+        return Ok(true);
+    }
+
+    let mut after = None;
+    loop {
+        let page = disk.list(&prefix, after.as_ref(), LIST_PAGE_MAX).await?;
+        let mut keys =
+            page.iter().filter_map(|blob| BlobKey::from_backend_key(&blob.key, cluster.cluster));
+        if keys.any(|key| key.generation < cluster.generation) {
+            return Ok(true);
+        }
+
+        let Some(last) = page.last() else { return Ok(false) };
+        after = Some(last.key.clone());
+    }
 }

@@ -88,6 +88,11 @@ pub async fn check(
          what was acknowledged since. Nothing is deleted until you run `vaultaire catalog \
          reconcile`, which lists the unreferenced data"
     );
+    keep_unknown(proposer, support).await
+}
+
+/// Pauses deletions until an operator has decided about the blobs that no row knows.
+pub async fn keep_unknown(proposer: &Proposer, support: &CommandLevelCheck) -> Result<(), Error> {
     support.ensure(&Operation::KeepUnknown).await?;
     proposer.commit_accepted("deletions", GroupId::CONTROL, Operation::KeepUnknown).await?;
     close_all_epochs(proposer).await
