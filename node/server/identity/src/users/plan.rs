@@ -68,10 +68,12 @@ pub enum Step {
 impl Plan {
     pub fn new(file: &Rights, here: &Rights) -> Result<Self, Error> {
         let mut plan = Self::default();
-        let exported = file;
-        let (file, here) = plan.deletions(file.clone(), here.clone());
-        plan.merge(file.clone(), here.clone())?;
-        plan.withhold_excess(&file, &here, &namesakes(exported, &file, &here));
+        let (rest, staying) = plan.deletions(file.clone(), here.clone());
+        plan.unblocked_accounts(file, here);
+        plan.merge(rest.clone(), staying.clone())?;
+
+        let namesakes = plan.namesakes(file, &rest, &staying);
+        plan.withhold_excess(&rest, &staying, &namesakes);
         Ok(plan)
     }
 
@@ -128,6 +130,32 @@ impl Plan {
         }
         self.keys(&file, here);
         Ok(())
+    }
+
+    /// The names by which the export's bucket policies mean a deleted or skipped user, and that another
+    /// person has here, or could get. `rest` is the export without those users.
+    fn namesakes<'a>(
+        &self,
+        file: &'a Rights,
+        rest: &Rights,
+        here: &'a Rights,
+    ) -> BTreeSet<&'a str> {
+        let deleted_in = |rights: &'a Rights| {
+            let deleted = rights.history.users.iter().filter(|(_, times)| times.deleted_ms > 0);
+            deleted.map(|(name, _)| name)
+        };
+        let is_reserved = |name: &str| {
+            let is_deleted = times(&here.history.users, name).deleted_ms > 0
+                || self.deleted_users().any(|deleted| deleted == name);
+            is_deleted && !here.users.contains_key(name)
+        };
+        let is_named = |name: &str| {
+            file.buckets.iter().any(|(bucket, rules)| names_user(&rules.policy, bucket, name))
+        };
+
+        let candidates = file.users.keys().chain(deleted_in(file)).chain(deleted_in(here));
+        let absent = candidates.filter(|name| !rest.users.contains_key(*name)).map(String::as_str);
+        absent.filter(|name| !is_reserved(name) && is_named(name)).collect()
     }
 
     fn deleted_users(&self) -> impl Iterator<Item = &str> {
@@ -395,22 +423,6 @@ impl Plan {
             needs_action: true,
         });
     }
-}
-
-/// The users here whose names stand for other people in the export's bucket policies: for users who were
-/// deleted, or who are left out. `rest` lacks both.
-fn namesakes<'a>(exported: &Rights, rest: &Rights, here: &'a Rights) -> BTreeSet<&'a str> {
-    let is_namesake = |user: &&str| {
-        let was_deleted = |rights: &Rights| times(&rights.history.users, user).deleted_ms > 0;
-        let is_other_person =
-            exported.users.contains_key(*user) || was_deleted(exported) || was_deleted(here);
-        let mut buckets = exported.buckets.iter();
-
-        !rest.users.contains_key(*user)
-            && is_other_person
-            && buckets.any(|(name, bucket)| names_user(&bucket.policy, name, user))
-    };
-    here.users.keys().map(String::as_str).filter(is_namesake).collect()
 }
 
 /// Clients that have such a key would act as somebody else here, or be locked out.

@@ -55,6 +55,26 @@ impl Plan {
         }
     }
 
+    /// Reports each deleted account of the file that could still get a new user here. Its record needs a
+    /// name, which may belong to another person.
+    pub(super) fn unblocked_accounts(&mut self, file: &Rights, here: &Rights) {
+        for (name, account) in file.history.blocked_accounts() {
+            let is_recorded = self.steps.iter().any(|(_, step)| {
+                matches!(step, Step::User { rights, .. } if rights.sso.as_ref() == Some(account))
+            });
+            let is_blocked = here.history.blocked_accounts().any(|(_, blocked)| blocked == account);
+            if is_recorded || is_blocked || holder(here, account).is_some() {
+                continue;
+            }
+
+            let Account { issuer, subject } = account;
+            let why = format!(
+                "the account {subject:?} of {issuer} can still sign in here. To block it, create a user with an unused name, assign the account with `vaultaire user link`, and delete that user"
+            );
+            self.require_action(format!("SSO account of the deleted user {name}"), &why);
+        }
+    }
+
     /// Disables the users whose accounts are disabled in the file under another name.
     pub(super) fn disabled_accounts(&mut self, file: &mut Rights, here: &Rights) {
         let disabled = file.users.iter().filter(|(_, user)| user.is_disabled);
@@ -90,10 +110,8 @@ impl Plan {
             }
 
             let deleted_ms = times(&here.history.users, local_name).deleted_ms;
-            let mut records = file.history.users.iter();
-            let has_seen_deletion = records.any(|(other, there)| {
-                there.deleted_ms == deleted_ms || other == local_name && there.deleted_ms > 0
-            });
+            let has_seen_deletion =
+                file.history.users.values().any(|there| there.deleted_ms == deleted_ms);
 
             let subject = format!("user {name}");
             if deleted_ms > times(&file.history.users, &name).created_ms {

@@ -736,6 +736,34 @@ fn a_first_sign_in_elsewhere_does_not_bring_back_a_deleted_account() {
     assert!(plan.steps.is_empty(), "{plan:?}");
     assert_eq!(needing_action(&plan), ["user ann"]);
 
+    file.history.users.get_mut("ann").unwrap().deleted_ms = 3;
+    assert!(order(&file, &here).is_empty(), "that is the deletion of another user");
+
     file.history.users.get_mut("ann").unwrap().deleted_ms = here.history.users["ann"].deleted_ms;
     assert_eq!(order(&file, &here), ["user ann"], "an operator has linked the account again");
+}
+
+#[test]
+fn a_bucket_policy_grants_nothing_to_a_deleted_name_that_stays_free_here() {
+    let mut file = without_ann();
+    file.history.deleted_accounts.insert("ann".into(), account());
+    file.buckets = with_bucket("bob", &json!({ "AWS": "arn:aws:iam::1:user/ann" })).buckets;
+    let mut here = with_bucket("bob", &Value::Null);
+    assert!(order(&file, &here).contains(&"policy of bucket photos".to_owned()));
+
+    // Her account belongs to a later user here, so her deletion is not recorded.
+    here.users = with_sso_user("anna", 30).users;
+    here.history = with_sso_user("anna", 30).history;
+    assert!(needing_action(&Plan::new(&file, &here).unwrap()).contains(&"policy of bucket photos"));
+}
+
+#[test]
+fn a_deleted_account_that_cannot_be_blocked_needs_action() {
+    let mut file = without_ann();
+    file.history.deleted_accounts.insert("ann".into(), account());
+    let mut here = with_sso_user("ann", 30);
+    here.users.insert("ann".into(), UserRights::default());
+
+    let plan = Plan::new(&file, &here).unwrap();
+    assert_eq!(needing_action(&plan), ["SSO account of the deleted user ann"]);
 }

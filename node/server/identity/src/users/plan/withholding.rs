@@ -15,6 +15,8 @@ use super::statements::{Statement, Statements};
 use super::{Plan, Step, times};
 use crate::users::export::Rights;
 
+const NAMESAKE: &str = "a bucket policy of the export means a deleted or skipped user by this name. Remove the name from that policy in the source cluster, and export again";
+
 struct Check<'a> {
     before: Policies<'a>,
     after: Policies<'a>,
@@ -151,7 +153,7 @@ impl<'a> Check<'a> {
         };
 
         let shares_ids = file.shares_ids_with(here);
-        for user in after.users.keys() {
+        for user in after.users.keys().map(String::as_str).chain(namesakes.iter().copied()) {
             let is_exported = file.users.contains_key(user);
             let id_condition =
                 exported.permissions(user).id_condition().filter(|_| is_exported && !shares_ids);
@@ -159,7 +161,10 @@ impl<'a> Check<'a> {
             if lost_deny.is_some() && here.users.get(user).is_some_and(|own| !own.is_disabled) {
                 check.without_deny.push(user);
             }
-            if let Some(reason) = lost_deny.or_else(|| check.excess_allow(user, &exported)) {
+            if let Some(mut reason) = lost_deny.or_else(|| check.excess_allow(user, &exported)) {
+                if namesakes.contains(user) {
+                    NAMESAKE.clone_into(&mut reason);
+                }
                 check.at_risk.insert(user, reason);
             }
         }
