@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use async_trait::async_trait;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use vaultaire_proto::catalog::WAIT_MAX;
@@ -22,6 +23,9 @@ use crate::error::map::unexpected;
 use crate::limits;
 use crate::request_id;
 
+/// How many used epochs one upload skips.
+const SKIPPED_MAX: usize = 16;
+
 /// The write epochs of this process.
 #[derive(Debug)]
 pub struct Epochs {
@@ -32,6 +36,14 @@ pub struct Epochs {
     shards: Mutex<BTreeMap<GroupId, ShardEpochs>>,
     /// Unset on a gateway.
     own_log: OnceLock<Box<dyn OwnLog>>,
+    former_use: OnceLock<Box<dyn FormerUse>>,
+}
+
+/// An epoch's ID is a log position, which the log reaches a second time after a rollback.
+#[async_trait]
+pub trait FormerUse: Send + Sync + std::fmt::Debug {
+    /// Whether a backend already has blobs in the epoch of this key.
+    async fn is_used(&self, key: &BlobKey) -> bool;
 }
 
 /// The replicas on the node itself.
@@ -95,6 +107,7 @@ impl Epochs {
             incarnation,
             shards: Mutex::default(),
             own_log: OnceLock::new(),
+            former_use: OnceLock::new(),
         })
     }
 
@@ -102,6 +115,11 @@ impl Epochs {
     /// a crash it would take its shorter log for one that was put back.
     pub fn stay_within(&self, log: impl OwnLog + 'static) {
         self.own_log.get_or_init(|| Box::new(log));
+    }
+
+    /// Keeps new blobs out of the epochs that were used before a rollback.
+    pub fn avoid(&self, former_use: impl FormerUse + 'static) {
+        self.former_use.get_or_init(|| Box::new(former_use));
     }
 
     /// Allocates a fresh key in the shard's open epoch, and opens an epoch if there is none.
@@ -130,14 +148,29 @@ impl Epochs {
     }
 
     async fn allocate_anew(&self, shard: GroupId) -> Result<KeyLease, Error> {
-        let open = Arc::new(self.open(shard).await?);
-        let lease = self.lease(shard, &open);
+        let (open, lease) = self.open_unused(shard).await?;
         let mut shards = self.shards.lock();
         let entry = shards.entry(shard).or_default();
         if let Some(full) = entry.open.replace(open) {
             entry.retired.push(full);
         }
         Ok(lease)
+    }
+
+    async fn open_unused(&self, shard: GroupId) -> Result<(Arc<WriteEpoch>, KeyLease), Error> {
+        for _ in 0..SKIPPED_MAX {
+            let open = Arc::new(self.open(shard).await?);
+            let lease = self.lease(shard, &open);
+            let Some(former_use) = self.former_use.get() else { return Ok((open, lease)) };
+            if !former_use.is_used(&lease.key).await {
+                return Ok((open, lease));
+            }
+
+            tracing::info!(%shard, epoch = %open.epoch, "a write epoch was used before a rollback, and is skipped");
+            self.shards.lock().entry(shard).or_default().retired.push(Arc::clone(&open));
+            self.close(|retired| std::ptr::eq(retired, &*open)).await;
+        }
+        Err(Rejection::EpochClosed.into())
     }
 
     /// Returns `None` if no epoch is open, or if it is full or old. A node that was stopped for

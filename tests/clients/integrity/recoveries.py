@@ -118,6 +118,35 @@ def replaced_backends(case):
     site.check_identical()
 
 
+def reused_epochs(case):
+    """After a rollback, the log reaches the positions of forgotten write epochs again while clients write."""
+    site = Site(case)
+    snapshot = site.folder / "snapshot"
+    site.write("early")
+    site.here.stop()
+    shutil.copytree(site.here.data_dir, snapshot, symlinks=True)
+
+    for life in range(4):
+        site.here.start()
+        for number in range(6):
+            site.write(f"later-{life}-{number}")
+        site.here.stop()
+    shutil.rmtree(site.here.data_dir)
+    snapshot.rename(site.here.data_dir)
+
+    for life in range(4):
+        site.here.start()
+        for number in range(6):
+            site.write(f"new-{life}-{number}")
+        listed = site.here.cli("catalog", "salvage", f"s3://{BUCKET}/", "--dry-run")
+        equal(listed["objects"], 24, "the objects to salvage")
+        site.here.stop()
+
+    site.here.start()
+    site.here.cli("catalog", "salvage", f"s3://{BUCKET}/")
+    site.check_identical()
+
+
 def corrupt_known_copies(case):
     """The backup knows copies that are corrupt by now. Their intact duplicates must survive `--let-go`."""
     site = Site(case)

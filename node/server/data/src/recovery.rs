@@ -7,6 +7,7 @@
 pub mod former_cluster;
 pub mod put_back;
 pub mod returned_disk;
+pub mod used_epochs;
 pub mod relink;
 pub mod replay;
 pub mod restored;

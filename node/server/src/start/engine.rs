@@ -35,6 +35,7 @@ use vaultaire_data::backends::sync::BackendSync;
 use vaultaire_data::backends::trials::Trials;
 use vaultaire_data::backends::write_to::WriteTo;
 use vaultaire_data::data::brake::Brake;
+use vaultaire_data::recovery::used_epochs::UsedEpochs;
 use vaultaire_data::recovery::{generations, put_back, survivor};
 use vaultaire_keys::encryption;
 use vaultaire_proto::command::InitCluster;
@@ -198,6 +199,10 @@ impl Engine {
         let epochs =
             Epochs::new(proposer.shared_catalog(), Arc::clone(&clock) as _, node, incarnation);
         epochs.stay_within(put_back::AppliedEntries::of(&groups));
+        epochs.avoid(UsedEpochs {
+            catalog: proposer.shared_catalog(),
+            registry: Arc::clone(&backends.registry),
+        });
         // Weak, because the epochs already hold the groups through the catalog.
         let writes = Arc::downgrade(&epochs);
         groups.count_writes_with(Box::new(move || {

@@ -16,6 +16,7 @@ use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_cluster::raft::group::Groups;
 use vaultaire_cluster::runtime::clock::NodeClock;
 use vaultaire_data::data::brake::Brake;
+use vaultaire_data::recovery::used_epochs::UsedEpochs;
 use vaultaire_proto::row::ClusterRow;
 use vaultaire_proto::{Answer, ClusterId, Consistency, GroupId, Query};
 use vaultaire_router::epochs::Epochs;
@@ -73,6 +74,10 @@ pub async fn start(
     stopwatch.lap("backends and initial metadata");
     let epochs =
         Epochs::new(proposer.shared_catalog(), Arc::clone(&clock) as _, local.node, incarnation);
+    epochs.avoid(UsedEpochs {
+        catalog: proposer.shared_catalog(),
+        registry: Arc::clone(&backends.registry),
+    });
     let brake = Arc::new(Brake::new(&settings.garbage, proposer.catalog().cluster().shards));
     Ok(Engine {
         groups,

@@ -120,9 +120,10 @@ pub async fn explain_mismatch(
 
         let lost = full_backend(row);
         return Err(Error::Unmet(format!(
-            "[backends.{}] holds the disk {lost}, which was declared lost. Do not erase it: mount \
+            "[backends.{0}] holds the disk {lost}, which was declared lost. Do not erase it: mount \
              it at another path, put an empty directory at this one, and start the node. Then run \
-             `vaultaire backend recover {lost} --from DIRECTORY`",
+             `vaultaire backend recover {lost} --from DIRECTORY`. To use the disk as a new \
+             backend after that, start once with `--take-over {0}`",
             named.name
         )));
     }

@@ -82,6 +82,7 @@ pub async fn ensure_allowed(
 
             match blobs {
                 0 if row.state == BackendState::Draining => {
+                    ensure_reconciled(ctx, &name).await?;
                     ensure_dispensable(ctx, row, &name).await
                 }
                 0 => Ok(()),
@@ -143,6 +144,17 @@ async fn ensure_room_for_copies(
             )));
         }
     }
+}
+
+/// A drain moves only the blobs that the metadata knows, and `reconcile` cannot see a removed backend.
+async fn ensure_reconciled(ctx: &DecommissionContext, name: &str) -> Result<(), Error> {
+    if queries::cluster_status(ctx.proposer.catalog(), FRESH).await?.unknown_since.is_none() {
+        return Ok(());
+    }
+    Err(Error::Unmet(format!(
+        "backend {name} may hold objects that the metadata does not know: keep it in the configuration \
+         until you have completed `vaultaire catalog reconcile`"
+    )))
 }
 
 /// Checks that nothing needs the garbage of a backend that has no live blobs.

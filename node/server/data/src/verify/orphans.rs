@@ -116,6 +116,13 @@ impl Verifier {
         }
         let is_open = view.epoch.as_ref().is_some_and(|row| row.state == EpochState::Open);
         let awaits_sweep = awaits_sweep(view.epoch.as_ref()) || is_lost && (unswept || adopts);
+
+        // An open epoch may have the ID of one from before a rollback, whose blobs are older than that.
+        let mut rolled_back = None;
+        if is_open && unswept && self.keeps_unknown {
+            rolled_back = queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since;
+        }
+
         for (key, size_bytes) in blobs {
             let listed = UnknownBlob {
                 location: Location { backend: backend.id(), key },
@@ -135,8 +142,14 @@ impl Verifier {
                 if self.reunion.as_mut().is_some_and(|reunion| reunion.finds(&unknown)) {
                     continue;
                 }
-                if is_reported {
-                    let examined = self.examine(&unknown).await?;
+                if !is_reported && rolled_back.is_none() {
+                    self.summary.unswept += 1;
+                    continue;
+                }
+
+                let examined = self.examine(&unknown).await?;
+                let is_former = examined.written.zip(rolled_back).is_some_and(|(at, end)| at < end);
+                if is_reported || is_former {
                     self.report_unless_duplicate(unknown, examined).await?;
                 } else {
                     self.summary.unswept += 1;
