@@ -69,7 +69,7 @@ impl Plan {
 
             let Account { issuer, subject } = account;
             let why = format!(
-                "the account {subject:?} of {issuer} can still sign in here. To block it, create a user with an unused name, assign the account with `vaultaire user link`, and delete that user"
+                "the account {subject:?} of {issuer} can still sign in here. To block it, create a user with an unused name, assign the account with `vaultaire user link`, and delete that user. That deletion also reaches the clusters that import it, so check that none has given the account to a new user"
             );
             self.require_action(format!("SSO account of the deleted user {name}"), &why);
         }
@@ -110,8 +110,11 @@ impl Plan {
             }
 
             let deleted_ms = times(&here.history.users, local_name).deleted_ms;
+
+            // A name keeps only the time of its last deletion.
+            let is_last = here.history.deleted_accounts.get(local_name) == Some(account);
             let has_seen_deletion =
-                file.history.users.values().any(|there| there.deleted_ms == deleted_ms);
+                is_last && file.history.users.values().any(|there| there.deleted_ms == deleted_ms);
 
             let subject = format!("user {name}");
             if deleted_ms > times(&file.history.users, &name).created_ms {

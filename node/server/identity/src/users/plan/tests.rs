@@ -741,6 +741,10 @@ fn a_first_sign_in_elsewhere_does_not_bring_back_a_deleted_account() {
 
     file.history.users.get_mut("ann").unwrap().deleted_ms = here.history.users["ann"].deleted_ms;
     assert_eq!(order(&file, &here), ["user ann"], "an operator has linked the account again");
+
+    here.history.deleted_accounts.clear();
+    here.history.earlier_accounts.push(("ann".into(), account()));
+    assert!(order(&file, &here).is_empty(), "the time is that of a later holder of the name");
 }
 
 #[test]
@@ -766,4 +770,21 @@ fn a_deleted_account_that_cannot_be_blocked_needs_action() {
 
     let plan = Plan::new(&file, &here).unwrap();
     assert_eq!(needing_action(&plan), ["SSO account of the deleted user ann"]);
+}
+
+#[test]
+fn a_free_name_of_a_skipped_user_gets_no_exemption_from_a_deny() {
+    let exempting = |names: &[&str]| {
+        let deny = json!({ "Statement": {
+            "Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*",
+            "Condition": { "StringNotEquals": { "aws:username": names } },
+        }});
+        let bucket = BucketRights { policy: deny.to_string(), ..BucketRights::default() };
+        [("photos".to_owned(), bucket)].into()
+    };
+    let file = Rights { buckets: exempting(&["bob", "anna"]), ..with_sso_user("anna", 5) };
+    let mut here = Rights { buckets: exempting(&["bob"]), ..without_ann() };
+    here.history.deleted_accounts.insert("ann".into(), account());
+
+    assert!(needing_action(&Plan::new(&file, &here).unwrap()).contains(&"policy of bucket photos"));
 }

@@ -26,8 +26,6 @@ struct Check<'a> {
     at_risk: BTreeMap<&'a str, String>,
     /// Those of them who are enabled here, and lose a Deny of the export.
     without_deny: Vec<&'a str>,
-    /// The export permits nothing to these users, although it has their names.
-    namesakes: &'a BTreeSet<&'a str>,
 }
 
 /// A step that would give something to users at risk.
@@ -138,7 +136,7 @@ impl<'a> Check<'a> {
         file: &'a Rights,
         here: &'a Rights,
         after: &'a Rights,
-        namesakes: &'a BTreeSet<&'a str>,
+        namesakes: &BTreeSet<&'a str>,
     ) -> Self {
         let buckets = differing_buckets(file, here);
         let all_buckets: Vec<&str> = here.buckets.keys().map(String::as_str).collect();
@@ -149,7 +147,6 @@ impl<'a> Check<'a> {
             after_in_full: Policies::new(after, &all_buckets),
             at_risk: BTreeMap::new(),
             without_deny: Vec::new(),
-            namesakes,
         };
 
         let shares_ids = file.shares_ids_with(here);
@@ -161,10 +158,12 @@ impl<'a> Check<'a> {
             if lost_deny.is_some() && here.users.get(user).is_some_and(|own| !own.is_disabled) {
                 check.without_deny.push(user);
             }
-            if let Some(mut reason) = lost_deny.or_else(|| check.excess_allow(user, &exported)) {
-                if namesakes.contains(user) {
-                    NAMESAKE.clone_into(&mut reason);
-                }
+
+            // A namesake may have no permissions yet, and still gain an exemption from a Deny.
+            let namesake = namesakes.contains(user).then(|| NAMESAKE.to_owned());
+            if let Some(reason) =
+                lost_deny.or(namesake).or_else(|| check.excess_allow(user, &exported))
+            {
                 check.at_risk.insert(user, reason);
             }
         }
@@ -181,11 +180,8 @@ impl<'a> Check<'a> {
         let is_disabled =
             |rights: &Rights| rights.users.get(user).is_some_and(|own| own.is_disabled);
         let is_enabled_here_only = is_disabled(exported.rights) && !is_disabled(self.after.rights);
-        let there = if is_enabled_here_only || self.namesakes.contains(user) {
-            Permissions::default()
-        } else {
-            exported.permissions(user)
-        };
+        let there =
+            if is_enabled_here_only { Permissions::default() } else { exported.permissions(user) };
 
         let before = self.before.permissions(user);
         let excess = self.after.permissions(user).excess_allow([&there, &before]);
