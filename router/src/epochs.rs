@@ -39,7 +39,7 @@ pub struct Epochs {
     former_use: OnceLock<Box<dyn FormerUse>>,
 }
 
-/// An epoch's ID is a log position, which the log reaches a second time after a rollback.
+/// Below command level 22, an epoch's ID is a log position, which the log reaches again after a rollback.
 #[async_trait]
 pub trait FormerUse: Send + Sync + std::fmt::Debug {
     /// Whether a backend already has blobs in the epoch of this key.

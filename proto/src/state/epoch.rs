@@ -11,8 +11,11 @@ use crate::response::Response;
 use crate::row::{BlobRow, BlobState, Epoch, EpochState, Sweep};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
-use crate::state::rows;
+use crate::state::{move_source, rows};
 use crate::tables::Reader;
+
+/// A millisecond counts as much as a log entry.
+const IDS_PER_MS: u64 = 1024;
 
 /// Whether blobs of this epoch may be referenced for the first time. An epoch without a row counts
 /// as closed.
@@ -38,7 +41,7 @@ pub(crate) fn open(context: &mut Context<'_>, node: NodeId, incarnation: u64) ->
         return Err(Rejection::EpochClosed);
     }
     // An epoch that was forgotten and adopted may have the id of a position that the log reaches again.
-    let mut id = EpochId(context.position_number());
+    let mut id = next_id(context);
     while epochs.iter().any(|epoch| epoch.id == id) {
         id = EpochId(id.0.saturating_add(1));
     }
@@ -58,6 +61,15 @@ pub(crate) fn open(context: &mut Context<'_>, node: NodeId, incarnation: u64) ->
     };
     rows::put(context.tables, key::epoch_of(&row), &row);
     Ok(Response::EpochOpened { epoch: row.id, generation: context.generation })
+}
+
+/// After a rollback, the log reaches its positions again, but the time does not. An epoch with the ID of a
+/// forgotten one would sweep that epoch's objects.
+fn next_id(context: &Context<'_>) -> EpochId {
+    // Sources are tracked from level 22 on, when all replicas compute this alike.
+    let is_timed = move_source::is_tracked(context.tables);
+    let time = if is_timed { context.now.0.saturating_mul(IDS_PER_MS) } else { 0 };
+    EpochId(context.position_number().saturating_add(time))
 }
 
 /// Closes an epoch for ever. A repeat succeeds.

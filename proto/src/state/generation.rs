@@ -169,6 +169,17 @@ mod tests {
     }
 
     #[test]
+    fn the_same_position_at_a_later_time_opens_another_epoch() {
+        let [before, after_rollback] = [0, 1].map(|later_ms| {
+            let mut shard = Shard::new(Versioning::Off);
+            shard.done(Operation::TrackMoveSources);
+            shard.now = shard.now.plus_ms(later_ms);
+            shard.apply(Operation::OpenEpoch { node: NodeId(9), incarnation: 1 })
+        });
+        assert_ne!(before, after_rollback);
+    }
+
+    #[test]
     fn an_epoch_that_was_forgotten_is_never_opened_again() {
         let (mut shard, node) = (Shard::new(Versioning::Off), NodeId(9));
         let open =

@@ -58,7 +58,8 @@ fn summary(backend: &admin::Backend, to: admin::BackendChange, options: ChangeOp
     match to {
         admin::BackendChange::Drain if backend.live_blobs == 0 => format!(
             "backend {name} is empty: delete its section from the configuration, then run \
-             `vaultaire backend remove {name}`"
+             `vaultaire backend remove {name}`. After a recovery, complete `vaultaire catalog \
+             reconcile` first"
         ),
         admin::BackendChange::Drain => format!(
             "backend {name} is draining: {holds} are being moved to other backends; \
