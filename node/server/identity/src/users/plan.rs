@@ -165,21 +165,29 @@ impl Plan {
         })
     }
 
-    /// A bucket whose policy will still name a deleted user. The file's policies refer to its own users.
+    /// A bucket whose policy will still name a deleted user. The file's policies refer to its own users,
+    /// but only if its cluster knows of the deletion: otherwise it may have copied the name from here.
     fn inherited_bucket<'a>(&self, user: &str, file: &Rights, here: &'a Rights) -> Option<&'a str> {
-        let is_replaced = |bucket: &str| {
-            self.steps
-                .iter()
-                .any(|(_, step)| matches!(step, Step::BucketPolicy { name, .. } if name == bucket))
+        let knows_deletion = times(&file.history.users, user).deleted_ms
+            >= times(&here.history.users, user).deleted_ms;
+        let replacement = |bucket: &str| {
+            self.steps.iter().find_map(|(_, step)| match step {
+                Step::BucketPolicy { name, policy, .. } if name == bucket => Some(policy),
+                _ => None,
+            })
         };
+
         here.buckets.iter().find_map(|(bucket, found)| {
             let is_in_file = file
                 .buckets
                 .get(bucket)
                 .is_some_and(|wanted| wanted.owner == found.owner && wanted.policy == found.policy);
-            let is_inherited =
-                !is_in_file && names_user(&found.policy, bucket, user) && !is_replaced(bucket);
-            is_inherited.then_some(bucket.as_str())
+            let replacement = replacement(bucket);
+            let is_of_file = knows_deletion && (is_in_file || replacement.is_some());
+
+            let keeps_name = names_user(&found.policy, bucket, user)
+                && replacement.is_none_or(|policy| names_user(policy, bucket, user));
+            (keeps_name && !is_of_file).then_some(bucket.as_str())
         })
     }
 

@@ -132,7 +132,7 @@ impl Plan {
     }
 }
 
-fn holder(rights: &Rights, account: &Account) -> Option<String> {
+pub(super) fn holder(rights: &Rights, account: &Account) -> Option<String> {
     let found = rights.users.iter().find(|(_, user)| user.sso.as_ref() == Some(account));
     found.map(|(name, _)| name.clone())
 }

@@ -3,6 +3,7 @@
 
 use vaultaire_runtime::admin::import_users_response::Outcome;
 
+use super::accounts::holder;
 use super::{Plan, Step, times};
 use crate::users::export::{Account, Rights, Times, UserRights, is_local};
 
@@ -120,6 +121,12 @@ impl Plan {
             return;
         }
 
+        // A recorded deletion would pass for proof that an operator has linked the account again.
+        if sso.as_ref().is_some_and(|account| self.awaits_decision(account, here)) {
+            let why = "its SSO account belongs to another user here: decide about that user, and import again";
+            return self.disable_instead(user, there.deleted_ms, why, file, here);
+        }
+
         self.delete_or_disable(user, there.deleted_ms, file, here);
         if is_same && has_other_account && sso.is_some() && !here.users.contains_key(user) {
             self.record_deletion(user, sso, there, here);
@@ -141,13 +148,31 @@ impl Plan {
             return;
         }
 
-        if here.users.get(user).is_some_and(|found| !found.is_disabled) {
-            let step = Step::UserStatus { name, is_disabled: true, at_ms };
-            self.change(format!("status of {subject}"), Outcome::Replaced, "disabled", step);
-        }
         let why = "it owns buckets here: run `vaultaire bucket transfer`, and import again";
-        self.tell(format!("deletion of {subject}"), Outcome::LeftOut, why);
+        self.disable_instead(user, at_ms, why, file, here);
+    }
+
+    fn disable_instead(
+        &mut self,
+        user: &str,
+        at_ms: u64,
+        why: &str,
+        file: &mut Rights,
+        here: &Rights,
+    ) {
+        if here.users.get(user).is_some_and(|found| !found.is_disabled) {
+            let step = Step::UserStatus { name: user.to_owned(), is_disabled: true, at_ms };
+            self.change(format!("status of user {user}"), Outcome::Replaced, "disabled", step);
+        }
+        self.tell(format!("deletion of user {user}"), Outcome::LeftOut, why);
         remove_user(file, user);
+    }
+
+    /// Whether the user who has this account was spared, and an operator must still decide about it.
+    fn awaits_decision(&self, account: &Account, here: &Rights) -> bool {
+        let Some(name) = holder(here, account) else { return false };
+        let subject = format!("deletion of user {name}");
+        self.differences.iter().any(|line| line.needs_action && line.subject == subject)
     }
 
     /// Keeps a user who may be the deleted one. An operator must decide, by setting its status.

@@ -788,3 +788,38 @@ fn a_free_name_of_a_skipped_user_gets_no_exemption_from_a_deny() {
 
     assert!(needing_action(&Plan::new(&file, &here).unwrap()).contains(&"policy of bucket photos"));
 }
+
+#[test]
+fn a_new_deny_that_exempts_a_namesake_needs_action_in_both_directions() {
+    let deny = json!({ "Statement": {
+        "Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*",
+        "Condition": { "StringNotEquals": { "aws:username": "ann" } },
+    }});
+    let mut home = Rights { buckets: with_bucket("bob", &Value::Null).buckets, ..without_ann() };
+    let mut away = with_bucket("bob", &Value::Null);
+    home.buckets.get_mut("photos").unwrap().policy = deny.to_string();
+    away.users.insert("ann".into(), UserRights::default());
+    away.history.users.insert("ann".into(), Times { created_ms: 30, ..Times::default() });
+    assert!(needing_action(&Plan::new(&home, &away).unwrap()).contains(&"policy of bucket photos"));
+
+    away.buckets = home.buckets.clone();
+    assert_eq!(needing_action(&Plan::new(&away, &home).unwrap()), ["user ann"]);
+}
+
+#[test]
+fn a_deletion_is_not_recorded_while_its_account_awaits_a_decision() {
+    let created = Times { created_ms: 5, ..Times::default() };
+    let mut file = without_ann();
+    file.history.users.insert("ann".into(), Times { deleted_ms: 20, ..created });
+    file.history.deleted_accounts.insert("ann".into(), account());
+    let mut here = with_sso_user("anna", 30);
+    here.users.insert("ann".into(), UserRights::default());
+    here.history.users.insert("ann".into(), created);
+
+    let plan = Plan::new(&file, &here).unwrap();
+    assert_eq!(needing_action(&plan), ["deletion of user anna"]);
+    assert!(
+        matches!(plan.steps[..], [(_, Step::UserStatus { is_disabled: true, .. })]),
+        "{plan:?}"
+    );
+}

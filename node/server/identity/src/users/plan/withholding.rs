@@ -14,6 +14,7 @@ use super::permissions::{Permissions, Policies, after_steps};
 use super::statements::{Statement, Statements};
 use super::{Plan, Step, times};
 use crate::users::export::Rights;
+use crate::users::lifecycle::names_user;
 
 const NAMESAKE: &str = "a bucket policy of the export means a deleted or skipped user by this name. Remove the name from that policy in the source cluster, and export again";
 
@@ -26,6 +27,8 @@ struct Check<'a> {
     at_risk: BTreeMap<&'a str, String>,
     /// Those of them who are enabled here, and lose a Deny of the export.
     without_deny: Vec<&'a str>,
+    /// Those of them whom the export's bucket policies name, but do not mean.
+    namesakes: BTreeSet<&'a str>,
 }
 
 /// A step that would give something to users at risk.
@@ -147,6 +150,7 @@ impl<'a> Check<'a> {
             after_in_full: Policies::new(after, &all_buckets),
             at_risk: BTreeMap::new(),
             without_deny: Vec::new(),
+            namesakes: namesakes.clone(),
         };
 
         let shares_ids = file.shares_ids_with(here);
@@ -281,9 +285,16 @@ impl<'a> Check<'a> {
     }
 
     fn reduce_bucket_policy(&self, bucket: &str, at_ms: u64) -> Option<Reduction<'a>> {
+        let old_text = &self.before.rights.buckets.get(bucket)?.policy;
+        let new_text = &self.after.rights.buckets.get(bucket)?.policy;
         let mut reduction = self.withhold_from(|user| {
+            // An exemption from a new Deny is no gain, but it is meant for somebody else.
+            let is_mistaken = self.namesakes.contains(user)
+                && new_text != old_text
+                && names_user(new_text, bucket, user);
+
             let old = self.before.permissions_in(bucket, user);
-            !self.after.permissions_in(bucket, user).is_within(&old)
+            is_mistaken || !self.after.permissions_in(bucket, user).is_within(&old)
         })?;
 
         let policy = with_revocations(self.before.of_bucket(bucket), self.after.of_bucket(bucket));
