@@ -111,8 +111,9 @@ impl Epochs {
         })
     }
 
-    /// Keeps keys from telling of entries that this node lacks. The others commit without it, and after
-    /// a crash it would take its shorter log for one that was put back.
+    /// Makes keys record the last entry that this node has applied, so that the keys of parts and moves also
+    /// reveal a rollback. A later entry would not do: the others commit without this node, and after a
+    /// crash it would take its shorter log for one that was rolled back.
     pub fn stay_within(&self, log: impl OwnLog + 'static) {
         self.own_log.get_or_init(|| Box::new(log));
     }
@@ -191,8 +192,8 @@ impl Epochs {
         open.in_flight.fetch_add(1, Ordering::AcqRel);
         let count = open.next.fetch_add(1, Ordering::Relaxed);
         let acknowledged = open.acknowledged.load(Ordering::Relaxed);
-        let applied = self.own_log.get().map_or(acknowledged, |log| log.applied(shard));
-        let seq = BlobKey::number(count, acknowledged.min(applied));
+        let index = self.own_log.get().map_or(acknowledged, |log| log.applied(shard));
+        let seq = BlobKey::number(count, index);
         let key = BlobKey {
             generation: open.generation,
             shard,

@@ -5,7 +5,9 @@ mod reconcile;
 mod salvage;
 
 use clap::Subcommand;
+use serde_json::json;
 use vaultaire_cluster::error::Error;
+use vaultaire_runtime::admin;
 
 use crate::client::NodeArgs;
 use crate::output::Output;
@@ -29,11 +31,19 @@ pub enum Command {
     /// ACLs are not recovered. The exit code is 1 if the newest content of a key was not recovered.
     #[command(alias = "take-back")]
     Salvage(salvage::Args),
+    /// Pause deletions after a rollback to a snapshot, until you have reconciled.
+    DeclareRollback,
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
     match args.command {
         Command::Reconcile(options) => reconcile::run(&args.target, options, output).await,
         Command::Salvage(options) => salvage::run(&args.target, options, output).await,
+        Command::DeclareRollback => {
+            args.target.connect().await?.call(admin::DeclareRollbackRequest {}).await?;
+            output.print(&json!({ "deletions_paused": true }), || {
+                "garbage collection is paused: run `vaultaire catalog reconcile`".to_owned()
+            })
+        }
     }
 }

@@ -135,6 +135,10 @@ async fn keys_tell_of_no_entry_that_their_node_lacks() {
     assert_eq!(told().await, 39);
     epochs.stay_within(Behind);
     assert_eq!(told().await, 32);
+
+    let (_, _, idle) = world(None);
+    idle.stay_within(Behind);
+    assert_eq!(idle.allocate(SHARD).await.unwrap().key.acknowledged(), 32, "without any PUT");
 }
 
 #[tokio::test]

@@ -147,6 +147,32 @@ def reused_epochs(case):
     site.check_identical()
 
 
+def declared_rollback(case):
+    """No note on a disk shows the rollback, and an object has moved since the snapshot."""
+    site = Site(case)
+    snapshot = site.folder / "snapshot"
+    site.configure(COLD)
+    site.write("moved")
+    site.here.stop()
+    shutil.copytree(site.here.data_dir, snapshot, symlinks=True)
+
+    site.here.start()
+    site.move("moved", "cold")
+    site.lose_catalog()
+    snapshot.rename(site.here.data_dir)
+    for path in site.hot_files():
+        path.unlink()
+    for notes in site.folder.glob("*-1/blobs/*"):
+        if notes.name != "w":
+            shutil.rmtree(notes)
+
+    site.here.start()
+    site.here.refuses("catalog", "reconcile", saying=["declare-rollback"])
+    site.here.cli("catalog", "declare-rollback")
+    site.here.cli("catalog", "reconcile")
+    site.check_identical()
+
+
 def corrupt_known_copies(case):
     """The backup knows copies that are corrupt by now. Their intact duplicates must survive `--let-go`."""
     site = Site(case)

@@ -56,6 +56,17 @@ pub struct RecoveryContext {
 handlers! {
     context: RecoveryContext;
     LetUnknownGoRequest => let_unknown_go, |_| Effect::on("deletions");
+    DeclareRollbackRequest => declare_rollback, |_| Effect::on("deletions");
+}
+
+/// A node cannot always detect a rollback, because the disks with its evidence may be rolled back too.
+async fn declare_rollback(
+    ctx: &RecoveryContext,
+    _request: admin::DeclareRollbackRequest,
+) -> Result<admin::DeclareRollbackResponse, Error> {
+    ctx.control.ensure_groups()?;
+    put_back::keep_unknown(&ctx.proposer, &ctx.control.command_levels).await?;
+    Ok(admin::DeclareRollbackResponse {})
 }
 
 /// Lets deletions begin after a recovery, once sweeps can find all that no row knows.

@@ -37,6 +37,10 @@ const UNREAD: Obstacle =
     Obstacle::Undecided("it may be a missing copy, and only --read-clouds can tell");
 const UNPROVED: Obstacle =
     Obstacle::Undecided("it resembles a missing copy, but its bytes do not prove that");
+const NOT_PAUSED: Obstacle = Obstacle::Undecided(
+    "it is a missing copy, but can be relinked only while deletions wait; after a rollback to a snapshot, run `vaultaire catalog declare-rollback`",
+);
+
 const REFUSED: Obstacle = Obstacle::Undecided(
     "it is a missing copy, but can be relinked only after a recovery and on an active backend",
 );
@@ -296,7 +300,7 @@ impl Verifier {
 
         // Unless deletions wait, a sweep may be deleting the bytes.
         if queries::cluster_status(catalog, FRESH).await?.unknown_since.is_none() {
-            return Ok(Verdict::Unexamined(REFUSED));
+            return Ok(Verdict::Unexamined(NOT_PAUSED));
         }
 
         let found = Blob { copies: vec![unknown.location], ..blob.clone() };
