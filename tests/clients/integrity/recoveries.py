@@ -167,7 +167,7 @@ def declared_rollback(case):
             shutil.rmtree(notes)
 
     site.here.start()
-    site.here.refuses("catalog", "reconcile", saying=["declare-rollback"])
+    check("declare-rollback" in json.dumps(site.here.cli("catalog", "reconcile")), "reconcile gives no advice")
     site.here.cli("catalog", "declare-rollback")
     site.here.cli("catalog", "reconcile")
     site.check_identical()

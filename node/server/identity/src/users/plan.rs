@@ -168,8 +168,9 @@ impl Plan {
     /// A bucket whose policy will still name a deleted user. The file's policies refer to its own users,
     /// but only if its cluster knows of the deletion: otherwise it may have copied the name from here.
     fn inherited_bucket<'a>(&self, user: &str, file: &Rights, here: &'a Rights) -> Option<&'a str> {
-        let knows_deletion = times(&file.history.users, user).deleted_ms
-            >= times(&here.history.users, user).deleted_ms;
+        let deleted_ms = times(&here.history.users, user).deleted_ms;
+        let knows_deletion =
+            deleted_ms == 0 || deleted_ms == times(&file.history.users, user).deleted_ms;
         let replacement = |bucket: &str| {
             self.steps.iter().find_map(|(_, step)| match step {
                 Step::BucketPolicy { name, policy, .. } if name == bucket => Some(policy),

@@ -12,6 +12,9 @@ pub(super) const DELETED_HERE: &str = "it was deleted here; --restore-deleted re
 pub(super) const USER_DELETED_HERE: &str =
     "it was deleted here, and the deletion of a user is permanent";
 
+const OWNS_BUCKETS: &str =
+    "it owns buckets here: run `vaultaire bucket transfer`, and import again";
+
 const HAS_MEMBERS: &str = "it still has members here. Remove them with `vaultaire user groups` and import again, or set its policy with `vaultaire group policy` to keep the group";
 
 impl Plan {
@@ -148,8 +151,7 @@ impl Plan {
             return;
         }
 
-        let why = "it owns buckets here: run `vaultaire bucket transfer`, and import again";
-        self.disable_instead(user, at_ms, why, file, here);
+        self.disable_instead(user, at_ms, OWNS_BUCKETS, file, here);
     }
 
     fn disable_instead(
@@ -168,11 +170,12 @@ impl Plan {
         remove_user(file, user);
     }
 
-    /// Whether the user who has this account was spared, and an operator must still decide about it.
+    /// Whether the user who has this account was not deleted, and an operator must still act.
     fn awaits_decision(&self, account: &Account, here: &Rights) -> bool {
         let Some(name) = holder(here, account) else { return false };
         let subject = format!("deletion of user {name}");
-        self.differences.iter().any(|line| line.needs_action && line.subject == subject)
+        let mut lines = self.differences.iter().filter(|line| line.subject == subject);
+        lines.any(|line| line.needs_action || line.note == OWNS_BUCKETS)
     }
 
     /// Keeps a user who may be the deleted one. An operator must decide, by setting its status.

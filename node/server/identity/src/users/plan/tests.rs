@@ -800,9 +800,11 @@ fn a_new_deny_that_exempts_a_namesake_needs_action_in_both_directions() {
     home.buckets.get_mut("photos").unwrap().policy = deny.to_string();
     away.users.insert("ann".into(), UserRights::default());
     away.history.users.insert("ann".into(), Times { created_ms: 30, ..Times::default() });
-    assert!(needing_action(&Plan::new(&home, &away).unwrap()).contains(&"policy of bucket photos"));
+    let plan = Plan::new(&home, &away).unwrap();
+    assert!(plan.steps.is_empty() && needing_action(&plan).contains(&"policy of bucket photos"));
 
     away.buckets = home.buckets.clone();
+    away.history.users.get_mut("ann").unwrap().deleted_ms = 25;
     assert_eq!(needing_action(&Plan::new(&away, &home).unwrap()), ["user ann"]);
 }
 

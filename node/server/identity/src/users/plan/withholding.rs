@@ -16,7 +16,7 @@ use super::{Plan, Step, times};
 use crate::users::export::Rights;
 use crate::users::lifecycle::names_user;
 
-const NAMESAKE: &str = "a bucket policy of the export means a deleted or skipped user by this name. Remove the name from that policy in the source cluster, and export again";
+const NAMESAKE: &str = "a bucket policy of the export means a deleted or skipped user by this name, so none of that policy applies. Remove the name from that policy in the source cluster, and export again";
 
 struct Check<'a> {
     before: Policies<'a>,
@@ -287,14 +287,20 @@ impl<'a> Check<'a> {
     fn reduce_bucket_policy(&self, bucket: &str, at_ms: u64) -> Option<Reduction<'a>> {
         let old_text = &self.before.rights.buckets.get(bucket)?.policy;
         let new_text = &self.after.rights.buckets.get(bucket)?.policy;
-        let mut reduction = self.withhold_from(|user| {
-            // An exemption from a new Deny is no gain, but it is meant for somebody else.
-            let is_mistaken = self.namesakes.contains(user)
-                && new_text != old_text
-                && names_user(new_text, bucket, user);
 
+        // Even its revocations are withheld: a Deny could exempt the namesake, and pass on from here.
+        let is_mistaken = |user: &str| {
+            self.namesakes.contains(user)
+                && new_text != old_text
+                && names_user(new_text, bucket, user)
+        };
+        if let Some(whole) = self.withhold_from(is_mistaken) {
+            return Some(whole);
+        }
+
+        let mut reduction = self.withhold_from(|user| {
             let old = self.before.permissions_in(bucket, user);
-            is_mistaken || !self.after.permissions_in(bucket, user).is_within(&old)
+            !self.after.permissions_in(bucket, user).is_within(&old)
         })?;
 
         let policy = with_revocations(self.before.of_bucket(bucket), self.after.of_bucket(bucket));
