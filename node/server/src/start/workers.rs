@@ -148,7 +148,7 @@ pub fn spawn_all(
         };
         "garbage", collector::PAUSE, Collector::new(rate).with_read_limit(Arc::clone(&live.repair))
             => |collector, node| collector.step(&node.data);
-        "sweep", sweep::pause(&settings.garbage), Sweeper::new(rate)
+        "sweep", sweep::pause(&settings.garbage), Sweeper::of_starting_node(rate)
             => |sweeper, node| sweeper.step(&node.data);
         "repair", repair::PAUSE, Repairer::new(Arc::clone(&live.repair)).with_regions(Arc::clone(&parts.regions), Arc::clone(&planner.objects.keys)).with_origins(parts.custodian.clone())
             => |repairer, node| repairer.step(&node.data);

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_proto::catalog::queries;
@@ -53,15 +54,32 @@ pub struct Sweeper {
     throttle: Throttle,
     /// Backends that did not answer in this step. They are skipped for the remaining epochs.
     unresponsive: BTreeSet<BackendId>,
+    /// When the node began to serve. None: sweeps do not wait for that.
+    started: Option<Instant>,
 }
 
 impl Sweeper {
     /// All backends together share the rate limit.
     pub fn new(deletes_per_second: u32) -> Self {
-        Self { throttle: Throttle::new(deletes_per_second.into()), unresponsive: BTreeSet::new() }
+        Self {
+            throttle: Throttle::new(deletes_per_second.into()),
+            unresponsive: BTreeSet::new(),
+            started: None,
+        }
+    }
+
+    /// Waits for one upload grace first, in which an operator can declare a rollback. An epoch's own grace
+    /// is not enough: a node closes its epochs at the time of its log, which may be days behind.
+    pub fn of_starting_node(deletes_per_second: u32) -> Self {
+        Self { started: Some(Instant::now()), ..Self::new(deletes_per_second) }
     }
 
     pub async fn step(&mut self, context: &DataContext) {
+        let grace = Duration::from_millis(context.garbage.upload_grace_ms);
+        if self.started.is_some_and(|started| started.elapsed() < grace) {
+            return;
+        }
+
         self.unresponsive.clear();
         for shard in context.proposer.shards().filter(|shard| (context.leads)(*shard)) {
             if let Err(error) = self.sweep_shard(context, shard).await {

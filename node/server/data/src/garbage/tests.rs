@@ -193,6 +193,22 @@ async fn a_sweep_takes_only_what_nothing_refers_to_and_only_after_the_grace() {
     assert!(world.holds(live).await && world.holds(draining).await, "garbage goes by its row");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_starting_node_waits_for_the_grace_even_if_the_time_has_jumped() {
+    let world = TestCluster::new(quick()).await;
+    let orphan = world.upload(b"orphan").await.copies[0];
+    world.close_epoch().await;
+    world.clock.advance_ms(100_000);
+
+    let mut sweeper = Sweeper::of_starting_node(RATE);
+    sweeper.step(&world.context).await;
+    assert!(world.holds(orphan).await, "an operator may still declare a rollback");
+
+    tokio::time::advance(Duration::from_secs(1)).await;
+    sweeper.step(&world.context).await;
+    assert!(!world.holds(orphan).await);
+}
+
 #[tokio::test]
 async fn late_bytes_are_found_by_a_later_sweep_and_then_the_epoch_goes() {
     let world = TestCluster::new(GcSettings { resweep_ms: vec![5000], ..quick() }).await;
