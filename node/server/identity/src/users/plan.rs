@@ -70,10 +70,10 @@ impl Plan {
         let mut plan = Self::default();
         let (rest, staying) = plan.deletions(file.clone(), here.clone());
         plan.unblocked_accounts(file, here);
-        plan.merge(rest.clone(), staying.clone())?;
 
         let namesakes = plan.namesakes(file, &rest, &staying);
-        plan.withhold_excess(&rest, &staying, &namesakes);
+        plan.merge(rest.clone(), staying.clone(), &namesakes)?;
+        plan.withhold_excess(&rest, &staying);
         Ok(plan)
     }
 
@@ -89,7 +89,12 @@ impl Plan {
     }
 
     /// Plans each entry by itself, whatever the entries permit together.
-    fn merge(&mut self, mut file: Rights, mut here: Rights) -> Result<(), Error> {
+    fn merge(
+        &mut self,
+        mut file: Rights,
+        mut here: Rights,
+        namesakes: &BTreeSet<&str>,
+    ) -> Result<(), Error> {
         let deleted: BTreeSet<String> = self.deleted_users().map(str::to_owned).collect();
         self.reconcile_grants(&mut file, &mut here);
         let here = &here;
@@ -113,7 +118,7 @@ impl Plan {
             self.tell(format!("user {name}"), Outcome::OnlyHere, "");
         }
         for (name, wanted) in &file.buckets {
-            self.bucket(name, wanted, &file, here);
+            self.bucket(name, wanted, &file, here, namesakes);
         }
 
         // A name is reused only after the bucket policies that named its last holder are replaced.
@@ -309,7 +314,14 @@ impl Plan {
         Ok(())
     }
 
-    fn bucket(&mut self, bucket: &str, wanted: &BucketRights, file: &Rights, here: &Rights) {
+    fn bucket(
+        &mut self,
+        bucket: &str,
+        wanted: &BucketRights,
+        file: &Rights,
+        here: &Rights,
+        namesakes: &BTreeSet<&str>,
+    ) {
         let Some(found) = here.buckets.get(bucket) else {
             let has_quota = wanted.quota != Limits::default();
             if has_quota || !wanted.policy.is_empty() || !wanted.cors.is_empty() {
@@ -324,7 +336,8 @@ impl Plan {
         }
 
         let name = || bucket.to_owned();
-        self.bucket_policy(bucket, (wanted, file), (found, here));
+        let namesake = namesakes.iter().find(|user| names_user(&wanted.policy, bucket, user));
+        self.bucket_policy(bucket, (wanted, file), (found, here), namesake.copied());
         if let Some(outcome) = compare(&wanted.cors, &found.cors) {
             let rules = wanted.cors.iter().cloned().map(CorsRule::from).collect();
             let step = Step::BucketCors { name: name(), rules };

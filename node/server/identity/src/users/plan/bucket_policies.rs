@@ -15,11 +15,13 @@ const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of thi
 const WITHOUT_TIMES: &str = ". The export does not show when its policy was set, so set the same policy in both clusters, with users named by ARN";
 
 impl Plan {
+    /// `namesake`: a name in the exported policy that stands for another person here.
     pub(super) fn bucket_policy(
         &mut self,
         bucket: &str,
         (source, file): (&BucketRights, &Rights),
         (found, here): (&BucketRights, &Rights),
+        namesake: Option<&str>,
     ) {
         let wanted = &source.policy;
         let exported = &file.history;
@@ -64,6 +66,12 @@ impl Plan {
             (BUCKET_DELETED_HERE.to_owned(), revokes)
         } else if let Some(why) = unfit(bucket, source, found) {
             (why, revokes)
+        } else if let Some(name) = namesake {
+            // Even a Deny could exempt the wrong person.
+            let why = format!(
+                "it means a deleted or skipped user by the name {name}, which another user has here or could get: remove the name from the policy in the source cluster, and export again"
+            );
+            (why, true)
         } else if found.has_acls && loses_deny {
             (LIMITS_ACLS.to_owned(), true)
         } else {

@@ -825,3 +825,22 @@ fn a_deletion_is_not_recorded_while_its_account_awaits_a_decision() {
         "{plan:?}"
     );
 }
+
+#[test]
+fn a_policy_that_is_skipped_for_a_namesake_withholds_what_its_deny_would_limit() {
+    let deny = json!({ "Statement": {
+        "Effect": "Deny", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/secret",
+        "Principal": { "AWS": ["arn:aws:iam::1:user/ann", "arn:aws:iam::1:user/carl"] },
+    }});
+    let mut here = with_bucket("bob", &Value::Null);
+    let mut file = Rights { buckets: here.buckets.clone(), ..without_ann() };
+    file.buckets.get_mut("photos").unwrap().policy = deny.to_string();
+    file.users.insert("carl".into(), UserRights { policy: READ.into(), ..UserRights::default() });
+    here.users.insert("ann".into(), UserRights::default());
+    here.history.users.insert("ann".into(), Times { created_ms: 30, ..Times::default() });
+
+    let plan = Plan::new(&file, &here).unwrap();
+    let needed = needing_action(&plan);
+    assert!(needed.contains(&"policy of bucket photos"), "{plan:?}");
+    assert!(needed.contains(&"policy of user carl"), "{plan:?}");
+}

@@ -14,9 +14,6 @@ use super::permissions::{Permissions, Policies, after_steps};
 use super::statements::{Statement, Statements};
 use super::{Plan, Step, times};
 use crate::users::export::Rights;
-use crate::users::lifecycle::names_user;
-
-const NAMESAKE: &str = "a bucket policy of the export means a deleted or skipped user by this name, so none of that policy applies. Remove the name from that policy in the source cluster, and export again";
 
 struct Check<'a> {
     before: Policies<'a>,
@@ -27,8 +24,6 @@ struct Check<'a> {
     at_risk: BTreeMap<&'a str, String>,
     /// Those of them who are enabled here, and lose a Deny of the export.
     without_deny: Vec<&'a str>,
-    /// Those of them whom the export's bucket policies name, but do not mean.
-    namesakes: BTreeSet<&'a str>,
 }
 
 /// A step that would give something to users at risk.
@@ -40,14 +35,9 @@ struct Reduction<'a> {
 
 impl Plan {
     /// `file` and `here` lack the users that either cluster has deleted.
-    pub(super) fn withhold_excess(
-        &mut self,
-        file: &Rights,
-        here: &Rights,
-        namesakes: &BTreeSet<&str>,
-    ) {
+    pub(super) fn withhold_excess(&mut self, file: &Rights, here: &Rights) {
         let after = after_steps(here, &self.steps);
-        let check = Check::new(file, here, &after, namesakes);
+        let check = Check::new(file, here, &after);
         let new_keys: BTreeMap<String, String> = self
             .steps
             .iter()
@@ -135,12 +125,7 @@ impl Plan {
 }
 
 impl<'a> Check<'a> {
-    fn new(
-        file: &'a Rights,
-        here: &'a Rights,
-        after: &'a Rights,
-        namesakes: &BTreeSet<&'a str>,
-    ) -> Self {
+    fn new(file: &'a Rights, here: &'a Rights, after: &'a Rights) -> Self {
         let buckets = differing_buckets(file, here);
         let all_buckets: Vec<&str> = here.buckets.keys().map(String::as_str).collect();
         let exported = Policies::new(file, &buckets);
@@ -150,11 +135,10 @@ impl<'a> Check<'a> {
             after_in_full: Policies::new(after, &all_buckets),
             at_risk: BTreeMap::new(),
             without_deny: Vec::new(),
-            namesakes: namesakes.clone(),
         };
 
         let shares_ids = file.shares_ids_with(here);
-        for user in after.users.keys().map(String::as_str).chain(namesakes.iter().copied()) {
+        for user in after.users.keys() {
             let is_exported = file.users.contains_key(user);
             let id_condition =
                 exported.permissions(user).id_condition().filter(|_| is_exported && !shares_ids);
@@ -162,12 +146,7 @@ impl<'a> Check<'a> {
             if lost_deny.is_some() && here.users.get(user).is_some_and(|own| !own.is_disabled) {
                 check.without_deny.push(user);
             }
-
-            // A namesake may have no permissions yet, and still gain an exemption from a Deny.
-            let namesake = namesakes.contains(user).then(|| NAMESAKE.to_owned());
-            if let Some(reason) =
-                lost_deny.or(namesake).or_else(|| check.excess_allow(user, &exported))
-            {
+            if let Some(reason) = lost_deny.or_else(|| check.excess_allow(user, &exported)) {
                 check.at_risk.insert(user, reason);
             }
         }
@@ -285,19 +264,6 @@ impl<'a> Check<'a> {
     }
 
     fn reduce_bucket_policy(&self, bucket: &str, at_ms: u64) -> Option<Reduction<'a>> {
-        let old_text = &self.before.rights.buckets.get(bucket)?.policy;
-        let new_text = &self.after.rights.buckets.get(bucket)?.policy;
-
-        // Even its revocations are withheld: a Deny could exempt the namesake, and pass on from here.
-        let is_mistaken = |user: &str| {
-            self.namesakes.contains(user)
-                && new_text != old_text
-                && names_user(new_text, bucket, user)
-        };
-        if let Some(whole) = self.withhold_from(is_mistaken) {
-            return Some(whole);
-        }
-
         let mut reduction = self.withhold_from(|user| {
             let old = self.before.permissions_in(bucket, user);
             !self.after.permissions_in(bucket, user).is_within(&old)
