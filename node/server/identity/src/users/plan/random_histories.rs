@@ -193,7 +193,7 @@ fn an_import_allows_no_request_that_both_clusters_refuse() {
         assert!(after.is_subset(&by_either), "seed {seed}: {:?}", after.difference(&by_either));
 
         let mut unchecked = Plan::default();
-        unchecked.merge(file.clone(), here.clone()).unwrap();
+        unchecked.merge(file.clone(), here.clone(), &BTreeSet::new()).unwrap();
         let merged = allowed(&after_steps(&here, &unchecked.steps));
         unsafe_merges += u64::from(!merged.is_subset(&by_either));
 
