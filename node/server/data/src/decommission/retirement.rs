@@ -82,8 +82,8 @@ pub async fn ensure_allowed(
 
             match blobs {
                 0 if row.state == BackendState::Draining => {
-                    ensure_reconciled(ctx, &name).await?;
-                    ensure_dispensable(ctx, row, &name).await
+                    ensure_dispensable(ctx, row, &name).await?;
+                    ensure_reconciled(ctx, &name).await
                 }
                 0 => Ok(()),
                 _ if row.state == BackendState::Lost => refuse(format!(
