@@ -127,12 +127,17 @@ pub async fn lose(visit: &Visit<'_>) -> Outcome {
         count += u64::from(loss.remote.is_empty());
         first.extend((loss.remote.is_empty() && first.len() < SHOWN_MAX).then_some(loss));
     }
+    let none = if unchecked == 0 {
+        "All data on this backend has a copy elsewhere."
+    } else {
+        "No data on this backend is known to lack a copy elsewhere."
+    };
     let losses = html! {
         @if count > 0 { p.problem { "Data without another copy: " (counted(count, "blob")) "." } }
         @if unchecked > 0 {
             p { "The other copies of " (counted(unchecked, "blob")) " were not read. If the disk becomes readable again, run " code { "vaultaire backend recover" } " before you erase it." }
         }
-        (table(&["Object without another copy", "Size"], "No data on this backend is known to lack a copy elsewhere.", html! {
+        (table(&["Object without another copy", "Size"], none, html! {
             @for loss in &first { tr { th { bdi { (loss.bucket) "/" (loss.object_key) } small { (loss.doubt) } } td { (size(loss.size_bytes)) } } }
         }))
     };

@@ -10,6 +10,9 @@ use crate::users::export::{Rights, UserRights};
 /// No user has this id. It stands for that of a user who does not exist in a cluster yet.
 const NO_USER_ID: u64 = 0;
 
+pub const ADD_DENY_HERE: &str =
+    "Add it to the bucket's policy here, naming users by ARN, and import again";
+
 /// The parsed policies of one cluster.
 pub struct Policies<'a> {
     pub rights: &'a Rights,
@@ -117,9 +120,7 @@ impl Permissions<'_> {
     pub fn lost_deny(&self, exported: &Self) -> Option<String> {
         let lost = exported.denies_missing_in(self).next()?;
         let advice = match lost.source {
-            Source::Bucket(_) => {
-                "Add it to the bucket's policy here, naming users by ARN, and import again"
-            }
+            Source::Bucket(_) => ADD_DENY_HERE,
             Source::User | Source::Group(_) => {
                 "Add the Deny or the group membership here, or remove the Deny there and export again. --restore-deleted would apply it too, but also restores every key that was deleted here"
             }

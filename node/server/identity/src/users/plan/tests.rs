@@ -843,4 +843,5 @@ fn a_policy_that_is_skipped_for_a_namesake_withholds_what_its_deny_would_limit()
     let needed = needing_action(&plan);
     assert!(needed.contains(&"policy of bucket photos"), "{plan:?}");
     assert!(needed.contains(&"policy of user carl"), "{plan:?}");
+    assert!(plan.differences.iter().all(|line| !line.note.contains("Add it to")), "{plan:?}");
 }
