@@ -73,8 +73,7 @@ impl Plan {
 
         let namesakes = plan.namesakes(file, &rest, &staying);
         plan.merge(rest.clone(), staying.clone(), &namesakes)?;
-        plan.withhold_excess(&rest, &staying);
-        plan.prefer_fixing_the_source();
+        plan.withhold_excess(&rest, &staying, &namesakes);
         Ok(plan)
     }
 

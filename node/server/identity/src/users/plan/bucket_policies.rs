@@ -6,7 +6,7 @@ use vaultaire_runtime::admin::import_users_response::Outcome;
 
 use super::deletions::{DELETED_HERE, supersedes};
 use super::grants::revokes;
-use super::permissions::ADD_DENY_HERE;
+use super::permissions::FIX_SOURCE;
 use super::statements::Statements;
 use super::{Plan, Step, asks_for_number, compare, times};
 use crate::users::export::{BucketRights, History, Rights, Times};
@@ -15,18 +15,7 @@ const BUCKET_DELETED_HERE: &str = "the bucket was deleted and created again here
 const LIMITS_ACLS: &str = "it would remove a Deny that may limit the ACLs of this cluster";
 const WITHOUT_TIMES: &str = ". The export does not show when its policy was set, so set the same policy in both clusters, with users named by ARN";
 
-const FIX_SOURCE: &str = "Do not copy the policy here: remove the names of deleted and skipped users from it in the source cluster, and export again";
-
 impl Plan {
-    /// Copying a Deny by hand would bring in the name for which its policy was skipped.
-    pub(super) fn prefer_fixing_the_source(&mut self) {
-        if self.differences.iter().any(|line| line.note.ends_with(FIX_SOURCE)) {
-            for line in &mut self.differences {
-                line.note = line.note.replace(ADD_DENY_HERE, FIX_SOURCE);
-            }
-        }
-    }
-
     /// `namesake`: a name in the exported policy that stands for another person here.
     pub(super) fn bucket_policy(
         &mut self,
@@ -75,7 +64,7 @@ impl Plan {
         // Even a Deny could exempt the wrong person.
         if let Some(name) = namesake {
             let why = format!(
-                "it means a deleted or skipped user by the name {name}, which another user has here or could get, so none of it applies. {FIX_SOURCE}"
+                "it means a deleted or skipped user by the name {name}, which another user has here or could get, so none of it applies, nor do its revocations. {FIX_SOURCE}"
             );
             return self.require_action(subject, &why);
         }

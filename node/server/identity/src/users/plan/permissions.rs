@@ -10,8 +10,7 @@ use crate::users::export::{Rights, UserRights};
 /// No user has this id. It stands for that of a user who does not exist in a cluster yet.
 const NO_USER_ID: u64 = 0;
 
-pub const ADD_DENY_HERE: &str =
-    "Add it to the bucket's policy here, naming users by ARN, and import again";
+pub const FIX_SOURCE: &str = "Do not copy the policy here: remove the names of deleted and skipped users from it in the source cluster, and export again";
 
 /// The parsed policies of one cluster.
 pub struct Policies<'a> {
@@ -117,10 +116,14 @@ impl Permissions<'_> {
     }
 
     /// Describes a Deny of the export that these permissions lack, with the next step.
-    pub fn lost_deny(&self, exported: &Self) -> Option<String> {
+    /// `mistaken` are the buckets whose exported policies name a namesake: a copy could exempt it.
+    pub fn lost_deny(&self, exported: &Self, mistaken: &[&str]) -> Option<String> {
         let lost = exported.denies_missing_in(self).next()?;
         let advice = match lost.source {
-            Source::Bucket(_) => ADD_DENY_HERE,
+            Source::Bucket(bucket) if mistaken.contains(&bucket) => FIX_SOURCE,
+            Source::Bucket(_) => {
+                "Add it to the bucket's policy here, naming users by ARN, and import again"
+            }
             Source::User | Source::Group(_) => {
                 "Add the Deny or the group membership here, or remove the Deny there and export again. --restore-deleted would apply it too, but also restores every key that was deleted here"
             }

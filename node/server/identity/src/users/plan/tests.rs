@@ -843,5 +843,12 @@ fn a_policy_that_is_skipped_for_a_namesake_withholds_what_its_deny_would_limit()
     let needed = needing_action(&plan);
     assert!(needed.contains(&"policy of bucket photos"), "{plan:?}");
     assert!(needed.contains(&"policy of user carl"), "{plan:?}");
-    assert!(plan.differences.iter().all(|line| !line.note.contains("Add it to")), "{plan:?}");
+
+    // Whatever the reason for skipping the policy, nobody is told to copy it.
+    let mut of_other_owner = here.clone();
+    of_other_owner.buckets.get_mut("photos").unwrap().owner = "eve".into();
+    for plan in [plan, Plan::new(&file, &of_other_owner).unwrap()] {
+        let advice = &plan.differences.last().unwrap().note;
+        assert!(advice.contains("Do not copy") && !advice.contains("Add it to"), "{plan:?}");
+    }
 }

@@ -14,6 +14,7 @@ use super::permissions::{Permissions, Policies, after_steps};
 use super::statements::{Statement, Statements};
 use super::{Plan, Step, times};
 use crate::users::export::Rights;
+use crate::users::lifecycle::names_user;
 
 struct Check<'a> {
     before: Policies<'a>,
@@ -35,9 +36,19 @@ struct Reduction<'a> {
 
 impl Plan {
     /// `file` and `here` lack the users that either cluster has deleted.
-    pub(super) fn withhold_excess(&mut self, file: &Rights, here: &Rights) {
+    pub(super) fn withhold_excess(
+        &mut self,
+        file: &Rights,
+        here: &Rights,
+        namesakes: &BTreeSet<&str>,
+    ) {
+        let mistaken = file.buckets.iter().filter(|(bucket, rules)| {
+            namesakes.iter().any(|user| names_user(&rules.policy, bucket, user))
+        });
+        let mistaken: Vec<&str> = mistaken.map(|(bucket, _)| bucket.as_str()).collect();
+
         let after = after_steps(here, &self.steps);
-        let check = Check::new(file, here, &after);
+        let check = Check::new(file, here, &after, &mistaken);
         let new_keys: BTreeMap<String, String> = self
             .steps
             .iter()
@@ -125,7 +136,7 @@ impl Plan {
 }
 
 impl<'a> Check<'a> {
-    fn new(file: &'a Rights, here: &'a Rights, after: &'a Rights) -> Self {
+    fn new(file: &'a Rights, here: &'a Rights, after: &'a Rights, mistaken: &[&str]) -> Self {
         let buckets = differing_buckets(file, here);
         let all_buckets: Vec<&str> = here.buckets.keys().map(String::as_str).collect();
         let exported = Policies::new(file, &buckets);
@@ -142,7 +153,7 @@ impl<'a> Check<'a> {
             let is_exported = file.users.contains_key(user);
             let id_condition =
                 exported.permissions(user).id_condition().filter(|_| is_exported && !shares_ids);
-            let lost_deny = id_condition.or_else(|| check.lost_deny(user, &exported));
+            let lost_deny = id_condition.or_else(|| check.lost_deny(user, &exported, mistaken));
             if lost_deny.is_some() && here.users.get(user).is_some_and(|own| !own.is_disabled) {
                 check.without_deny.push(user);
             }
@@ -153,9 +164,9 @@ impl<'a> Check<'a> {
         check
     }
 
-    fn lost_deny(&self, user: &str, exported: &Policies<'_>) -> Option<String> {
+    fn lost_deny(&self, user: &str, exported: &Policies<'_>, mistaken: &[&str]) -> Option<String> {
         exported.rights.users.get(user)?;
-        self.after.permissions(user).lost_deny(&exported.permissions(user))
+        self.after.permissions(user).lost_deny(&exported.permissions(user), mistaken)
     }
 
     fn excess_allow(&self, user: &str, exported: &Policies<'_>) -> Option<String> {
