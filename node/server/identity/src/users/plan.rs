@@ -330,14 +330,16 @@ impl Plan {
             }
             return;
         };
+
+        let namesake =
+            namesakes.iter().find(|user| names_user(&wanted.policy, bucket, user)).copied();
         if found.owner != wanted.owner {
             let exported = (wanted, &file.history);
-            return self.bucket_of_other_owner(bucket, exported, (found, &here.history));
+            return self.bucket_of_other_owner(bucket, exported, (found, &here.history), namesake);
         }
 
         let name = || bucket.to_owned();
-        let namesake = namesakes.iter().find(|user| names_user(&wanted.policy, bucket, user));
-        self.bucket_policy(bucket, (wanted, file), (found, here), namesake.copied());
+        self.bucket_policy(bucket, (wanted, file), (found, here), namesake);
         if let Some(outcome) = compare(&wanted.cors, &found.cors) {
             let rules = wanted.cors.iter().cloned().map(CorsRule::from).collect();
             let step = Step::BucketCors { name: name(), rules };

@@ -94,6 +94,7 @@ impl Plan {
         bucket: &str,
         (wanted, exported): (&BucketRights, &History),
         (found, own): (&BucketRights, &History),
+        namesake: Option<&str>,
     ) {
         let subject = format!("rules of bucket {bucket}");
         let why = format!(
@@ -109,10 +110,12 @@ impl Plan {
             !exported.is_recorded || there.changed_ms == 0 || there.changed_ms >= local.changed_ms
         };
 
-        if may_be_later && revokes(&found.policy, &wanted.policy) {
-            self.skip_revocations(subject, &why, there);
-        } else {
+        if !(may_be_later && revokes(&found.policy, &wanted.policy)) {
             self.tell(subject, Outcome::LeftOut, &why);
+        } else if namesake.is_some() {
+            self.require_action(subject, &format!("{why}. {FIX_SOURCE}"));
+        } else {
+            self.skip_revocations(subject, &why, there);
         }
     }
 

@@ -848,7 +848,8 @@ fn a_policy_that_is_skipped_for_a_namesake_withholds_what_its_deny_would_limit()
     let mut of_other_owner = here.clone();
     of_other_owner.buckets.get_mut("photos").unwrap().owner = "eve".into();
     for plan in [plan, Plan::new(&file, &of_other_owner).unwrap()] {
-        let advice = &plan.differences.last().unwrap().note;
-        assert!(advice.contains("Do not copy") && !advice.contains("Add it to"), "{plan:?}");
+        let notes: String = plan.differences.iter().map(|line| line.note.as_str()).collect();
+        assert!(notes.contains("Do not copy"), "{notes}");
+        assert!(!notes.contains("Add it to") && !notes.contains("set the policy here"), "{notes}");
     }
 }
