@@ -10,7 +10,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 /// Every file, named from the include root, which is this crate's folder.
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     "vaultaire/v1/blob.proto",
     "vaultaire/v1/command.proto",
     "vaultaire/v1/custody.proto",
@@ -24,6 +24,7 @@ const FILES: [&str; 14] = [
     "vaultaire/v1/replication.proto",
     "vaultaire/v1/response.proto",
     "vaultaire/v1/row.proto",
+    "vaultaire/v1/site.proto",
     "vaultaire/v1/types.proto",
 ];
 

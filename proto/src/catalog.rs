@@ -31,6 +31,8 @@ use crate::row::{
     Garbage, NodeRow, RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering, Tier, Tiering,
     Transition, TransitionTotals, Upload, UploadPart, User,
 };
+use crate::site::change::SiteQuery;
+use crate::site::membership::SiteView;
 use crate::time::TimeMs;
 
 /// How long a request waits for the cluster to have a leader and answer. Most elections are over
@@ -134,6 +136,8 @@ pub enum Query {
     Revision(Entity),
     /// When identities were changed or deleted.
     ChangeRecords { after: Option<Entity>, limit: usize },
+    /// The entries of site replication.
+    Sites(SiteQuery),
     /// SSO accounts with their users.
     SsoBindings { after: Option<SsoAccount>, limit: usize },
     /// Every group of users.
@@ -404,6 +408,7 @@ pub enum Answer {
     Taken(Vec<Taken>),
     Revision(u64),
     ChangeRecords(Vec<ChangeRecord>),
+    Sites(SiteView),
     SsoBindings(Vec<SsoBinding>),
     Roles(Vec<Role>),
     Inventories(Vec<Inventory>),
@@ -444,6 +449,7 @@ impl Query {
             | Self::DeletedUser(_)
             | Self::Revision(_)
             | Self::ChangeRecords { .. }
+            | Self::Sites(_)
             | Self::SsoBindings { .. }
             | Self::UserGroups
             | Self::KeyRing

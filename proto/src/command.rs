@@ -41,6 +41,7 @@ use crate::row::share::Share;
 use crate::row::{
     AccessKey, BackendState, CopyPolicy, CorsRule, PublicAccessBlock, Settings, Tier, Versioning,
 };
+use crate::site::change::SiteChange;
 use crate::time::TimeMs;
 
 /// The most commands in one log entry.
@@ -146,6 +147,8 @@ pub enum Operation {
     /// Changes what users may do.
     ChangeUserRules(UserRulesChange),
     ChangeIdentity(ChangeIdentity),
+    /// Joins and removes sites, and merges their entries.
+    ChangeSites(SiteChange),
     /// Records when access keys were last used.
     NoteKeyUses {
         uses: Vec<(String, TimeMs)>,

@@ -19,6 +19,7 @@ mod query;
 mod regions;
 mod response;
 mod row;
+mod sites;
 
 use prost::Message;
 

@@ -21,6 +21,7 @@ pub mod region;
 pub mod response;
 pub mod row;
 pub mod settle;
+pub mod site;
 pub mod state;
 pub mod steps;
 pub mod tables;

@@ -13,6 +13,9 @@ use crate::time::TimeMs;
 
 /// What the names of the users begin with that other regions sign as.
 pub const USER_PREFIX: &str = "remote@";
+/// All that another region may do here. `apply` stores it, so it never changes.
+pub const REMOTE_POLICY: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Resource": "arn:aws:s3:::*/*",
+ "Action": ["s3:ReplicateObject", "s3:ReplicateDelete", "s3:ReplicateTags", "s3:GetObjectVersionForReplication"]}]}"#;
 /// The parameter of the query that tells such a request from all of S3's. Its value is the SHA-256 of the
 /// message, so that the signature covers that.
 pub const PARAMETER: &str = "replica";
@@ -33,6 +36,10 @@ pub struct RegionCall {
 pub enum RegionRequest {
     /// Who are you?
     Greet,
+    /// An encrypted `site::call::SiteCall`.
+    Site {
+        sealed: Vec<u8>,
+    },
     /// Could this bucket take replicas, in these classes, and locked ones?
     Inspect {
         to: FarBucket,
@@ -97,6 +104,10 @@ pub enum RegionAnswer {
         had_versions: bool,
         /// One for each class that `Inspect` has named.
         prices: Vec<TierPrice>,
+    },
+    /// An encrypted `site::call::SiteAnswer`.
+    Site {
+        sealed: Vec<u8>,
     },
     /// One for each offered version.
     Verdicts {

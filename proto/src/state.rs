@@ -53,6 +53,7 @@ pub mod revision;
 pub mod rows;
 pub mod shard;
 pub mod share;
+pub mod site;
 pub mod snapshot;
 pub mod sso;
 pub mod tier;
@@ -114,6 +115,7 @@ pub fn apply(
         settings: rows::get(tables, &key::settings()).unwrap_or_default(),
         cause: None,
         origin_time: None,
+        touched: std::collections::BTreeSet::new(),
         position,
         tables,
     };
@@ -131,7 +133,9 @@ pub fn apply(
     if !command.operation.profile().scope.includes(group, cluster.shards) {
         return Response::Rejected(Rejection::Malformed);
     }
-    dedupe::once(&mut context, command, execute)
+    let response = dedupe::once(&mut context, command, execute);
+    site::capture_touched(&mut context);
+    response
 }
 
 /// The founding data of the cluster, which every group has a copy of.
@@ -199,6 +203,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::DeleteAccessKey { access_key } => access_key::delete(context, access_key),
         Operation::ChangeUserRules(change) => user_rules::change(context, change),
         Operation::ChangeIdentity(request) => identity::change(context, request),
+        Operation::ChangeSites(change) => site::change(context, change),
         Operation::NoteKeyUses { uses } => Ok(access_key::note_uses(context, uses)),
         Operation::IfRevision { entity, revision, operation } => {
             if revision::of(context.tables, entity) != *revision {

@@ -13,6 +13,7 @@ use crate::functions::Functions;
 use crate::limits;
 use crate::ops::sts::IdentityProviders;
 use crate::regions::Regions;
+use crate::sites::Sites;
 use crate::reports::Webhooks;
 use crate::targets::BackendSelector;
 
@@ -62,6 +63,8 @@ pub struct Settings {
     pub accesses: Option<Arc<dyn AccessLog>>,
     /// None: no other region can be reached.
     pub regions: Option<Arc<dyn Regions>>,
+    /// None: calls of other sites are refused.
+    pub sites: Option<Arc<dyn Sites>>,
     /// With `Some("s3.example.com")`, `bucket.s3.example.com` names a bucket. Path style always
     /// works.
     pub base_domain: Option<String>,
@@ -85,6 +88,7 @@ impl Settings {
             targets,
             accesses: None,
             regions: None,
+            sites: None,
             base_domain: None,
             website_domain: None,
             providers: None,

@@ -57,6 +57,7 @@ pub mod quota;
 pub mod range;
 pub mod reader;
 pub mod regions;
+pub mod sites;
 pub mod salvage;
 pub mod reply;
 pub mod reports;

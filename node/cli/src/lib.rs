@@ -46,6 +46,7 @@ pub mod recover;
 pub mod reload;
 pub mod provider;
 pub mod remote;
+pub mod site;
 pub mod replicate;
 pub mod replication;
 pub mod restore;
@@ -155,6 +156,8 @@ enum Command {
     Inventory(inventory::Args),
     /// Export object metadata, changes and costs to PostgreSQL.
     Postgres(postgres::Args),
+    /// Replicate buckets, users and policies between sites.
+    Site(site::Args),
     /// Manage remote clusters and S3 services as replication targets.
     Remote(remote::Args),
     /// Monitor and verify replication, and switch over between regions.
@@ -272,6 +275,7 @@ fn dispatch(cli: Cli) -> Result<(), Error> {
         Command::Webhook(args) => run_command(webhook::run(args, output)),
         Command::Inventory(args) => run_command(inventory::run(args, output)),
         Command::Postgres(args) => run_command(postgres::run(args, output)),
+        Command::Site(args) => run_command(site::run(args, output)),
         Command::Remote(args) => run_command(remote::run(args, output)),
         Command::Replication(args) => run_command(replication::run(args, output)),
         Command::Backend(args) => run_command(backend::run(args, output)),

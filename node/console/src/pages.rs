@@ -26,6 +26,7 @@ pub mod documents;
 pub mod lifecycle;
 pub mod notifications;
 pub mod replication;
+pub mod sites;
 
 // Users.
 pub mod people;

@@ -30,6 +30,8 @@ use crate::row::{
     RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering, Tier, Tiering, Transition,
     TransitionTotals, Upload, UploadPart, User,
 };
+use crate::site::change::SiteQuery;
+use crate::site::membership::SiteView;
 use crate::time::TimeMs;
 
 pub const PAGE: usize = 1000;
@@ -107,6 +109,7 @@ typed_queries! {
         = Query::ChangeRecords { after, limit };
     sso_bindings(after: Option<SsoAccount>, limit: usize) -> SsoBindings(Vec<SsoBinding>)
         = Query::SsoBindings { after, limit };
+    sites(query: SiteQuery) -> Sites(SiteView) = Query::Sites(query);
     user_groups() -> UserGroups(Vec<UserGroup>) = Query::UserGroups;
     /// The keys that objects are encrypted with, and the newest one that was exported, or 0.
     key_ring() -> KeyRing { keys: Vec<RingKey>, exported: u32 } = Query::KeyRing;

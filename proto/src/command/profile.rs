@@ -27,6 +27,7 @@ use crate::row::replication::{Remote, ReplicationRule};
 use crate::row::role::Role;
 use crate::row::share::ShareStanding;
 use crate::row::{AccessKey, CorsRule, NodeRole};
+use crate::site::change::SiteChange;
 
 /// The encoded size of a part in a list of parts, or of a blob in a list of blobs.
 const LISTED_PART_BYTES: usize = 64;
@@ -116,6 +117,8 @@ impl Operation {
             Self::CreateAccessKey { .. }   => row(1, Control, Remembered),
             Self::DeleteAccessKey { .. }   => row(1, Control, Remembered),
             Self::ChangeIdentity(request)  => profile_of_identity(&request.change),
+            Self::ChangeSites(change)      => row(22, Control, repeat_of_sites(change))
+                .with_bytes(change.variable_bytes()),
             Self::NoteKeyUses { uses }     => row(22, Control, Harmless)
                 .with_bytes(uses.iter().map(|(key, _)| key.len() + LISTED_PART_BYTES).sum()),
             Self::IfRevision { operation, .. } => {
@@ -367,6 +370,18 @@ impl<'a> CommandProfile<'a> {
         let level = if endpoint.is_default() { self.level } else { self.level.max(22) };
         Self { level, variable_bytes: self.variable_bytes + endpoint.text_bytes(), ..self }
     }
+}
+
+/// The worker's commands converge when repeated. A late repeat of an operator's must not undo a newer one.
+fn repeat_of_sites(change: &SiteChange) -> RepeatRule<'static> {
+    let is_of_worker = matches!(
+        change,
+        SiteChange::Merge { .. }
+            | SiteChange::Retry { .. }
+            | SiteChange::Publish { .. }
+            | SiteChange::NoteProgress { .. }
+    );
+    if is_of_worker { Harmless } else { Remembered }
 }
 
 /// A repeated request for a key or a link has a new random secret, so only its id identifies it.

@@ -34,7 +34,7 @@ choice!(
         PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
         Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy, PutRemote, NoteMarks,
         PutReplica, BeginReplica, ReplicasSent, PutNamedKey, NoteChange, PutShare, PutInventory,
-        PackBlobs, RelinkCopy, ChangeIdentity,
+        PackBlobs, RelinkCopy, ChangeIdentity, ChangeSites,
     ],
     records {
         ChangeBucket { bucket, change },

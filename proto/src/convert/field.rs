@@ -28,6 +28,8 @@ use crate::row::origin::AdoptionMode;
 use crate::row::rules::ObjectOwnership;
 use crate::row::share::ShareStanding;
 use crate::row::{BackendState, BucketPhase, NodePhase, NodeRole, Settings, Spread, Versioning};
+use crate::site::entry::SubjectKind;
+use crate::site::membership::JoinPhase;
 use crate::time::TimeMs;
 use crate::wire::v1 as wire;
 
@@ -262,6 +264,8 @@ plain_enum! {
         or Unspecified;
     LifecycleState { Absent, Unchecked, Held, Active };
     RestoreSpeed { Bulk, Standard, Expedited } or Unspecified;
+    SubjectKind { Member, Group, User, Key, Role, Bucket } or Unspecified;
+    JoinPhase { Receiving, Publishing, Joined } or Unspecified;
     NodeRole { Voter, Learner, Gateway };
     NodePhase { Member, Joining, Changing, Leaving, Removed };
     ReplicationStatus { Unasked, Completed, Pending, Failed, Replica, Local };

@@ -28,7 +28,7 @@ choice!(
         Cluster, Backends, Nodes, ClusterStatus, Tiers, Tierings, KeyRing, UserGroups, Webhooks,
         Remotes, MarkNotes,
     ],
-    messages [List, ListVersions, ListUploads, Revision],
+    messages [List, ListVersions, ListUploads, Revision, Sites],
     values {
         Bucket in Bucket { name },
         BucketById in BucketById { bucket },
@@ -132,6 +132,7 @@ choice!(
         NamedKeys in OfNamedKeys { rows },
         Revision in OfRevision { revision },
         ChangeRecords in OfChangeRecords { rows },
+        Sites in OfSites { view },
         SsoBindings in OfSsoBindings { rows },
         MoveSources in OfMoveSources { rows },
     },

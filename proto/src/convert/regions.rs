@@ -95,6 +95,7 @@ choice!(
     messages [Note],
     records {
         Inspect { to, storage_classes, needs_lock },
+        Site { sealed },
         Offer { to, replicas },
         Put { to, replica },
         Begin { to, replica },
@@ -110,6 +111,7 @@ choice!(
     RegionAnswer => AnswerOneof in region_answer, "answer of a region",
     units [Done],
     records {
+        Site { sealed },
         Verdicts { verdicts },
         Begun { parts },
         Noted { cluster, receipt, is_mending, buckets, taken },

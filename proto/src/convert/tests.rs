@@ -120,6 +120,8 @@ codecs! {
     completed: CompletedUpload,
     queries: Query,
     answers: Answer,
+    site_calls: crate::site::call::SiteCall,
+    site_answers: crate::site::call::SiteAnswer,
     region_calls: RegionCall,
     region_answers: RegionAnswer,
 }

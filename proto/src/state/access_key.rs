@@ -8,7 +8,7 @@ use crate::row::identity::Entity;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{role, rows, user};
+use crate::state::{role, rows, site, user};
 use crate::tables::{Reader, scan};
 use crate::time::TimeMs;
 
@@ -76,6 +76,7 @@ pub(crate) fn revoke_sessions(context: &mut Context<'_>, id: &str) {
     rows::update(context.tables, key::access_key(id), |row: &mut AccessKey| {
         row.sessions_revoked = position;
     });
+    site::touch_entity(context, &Entity::Key(id.to_owned()));
 }
 
 /// Revokes a long-term or temporary key: no later request can use it.

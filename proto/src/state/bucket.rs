@@ -19,7 +19,7 @@ use crate::row::{Bucket, BucketExtras, BucketPhase, CopyPolicy, User, Versioning
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{cluster_status, generation, inventory, named_key, origin, rows, user_rules};
+use crate::state::{cluster_status, generation, inventory, named_key, origin, rows, site, user_rules};
 use crate::tables::{Reader, scan};
 
 /// The bucket that has this name now.
@@ -197,7 +197,7 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
 }
 
 /// Gives a bucket to another user, together with the former owner's grants in its ACL.
-fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId) -> Outcome {
+pub(super) fn transfer(context: &mut Context<'_>, mut row: Bucket, owner: UserId) -> Outcome {
     rows::get::<User>(context.tables, &key::user(owner)).ok_or(Rejection::NoSuchUser)?;
 
     let name = row.name.as_str();
@@ -263,6 +263,7 @@ pub(super) fn change_extras(
 ) -> BucketExtras {
     let mut extras = extras(context.tables, id);
     change(&mut extras);
+    site::touch_bucket(context, id);
     let row_key = key::bucket_extras(id);
     if extras == BucketExtras::default() {
         context.tables.delete(&row_key);
@@ -424,5 +425,6 @@ pub(super) fn put_changed(context: &mut Context<'_>, row: Bucket) -> Response {
 fn put_unsettled(context: &mut Context<'_>, row: Bucket) -> Response {
     context.tables.put(key::bucket_unsettled(row.id), Vec::new());
     rows::put(context.tables, key::bucket(row.id), &row);
+    site::touch_bucket(context, row.id);
     Response::Bucket(row)
 }

@@ -1,10 +1,13 @@
 //! What the code of every command works with.
 
+use std::collections::BTreeSet;
+
 use crate::id::order::Writer;
 use crate::id::{ClusterId, GroupId, VersionId};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::Settings;
+use crate::site::entry::Subject;
 use crate::state::events::Cause;
 use crate::state::generation;
 use crate::tables::Tables;
@@ -39,6 +42,8 @@ pub(crate) struct Context<'a> {
     pub cause: Option<Cause>,
     /// When an imported change was made in its own region.
     pub origin_time: Option<TimeMs>,
+    /// The subjects of site replication that the command has changed so far.
+    pub touched: BTreeSet<Subject>,
     pub(super) position: LogPosition,
 }
 

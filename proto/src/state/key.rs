@@ -12,6 +12,7 @@ use crate::row::Epoch;
 use crate::row::identity::Entity;
 use crate::row::link::{Lane, UnsentPlace};
 use crate::row::move_source::MoveSource;
+use crate::site::entry::Subject;
 use crate::time::TimeMs;
 
 /// The first byte of every row key. A discriminant is never reused. `0x00` belongs to the tables
@@ -64,6 +65,14 @@ pub enum Prefix {
     Remote = 0x37,
     /// (sender, its shard) -> how far it has got with what it sends here.
     MarkNote = 0x38,
+    /// This cluster's place among the sites, one row.
+    SiteMembership = 0x60,
+    /// (kind, name) -> what the sites share of a subject.
+    SiteEntry = 0x61,
+    /// Sequence number -> the row key of the entry that last changed then.
+    SiteChange = 0x62,
+    /// (kind, name) -> the row key of an entry that has a problem or a conflict.
+    SiteAttention = 0x63,
 
     // Index shards.
     /// (bucket, key) -> current object. A key whose newest version is a delete marker has no row,
@@ -338,6 +347,23 @@ pub fn change_record(entity: &Entity) -> Vec<u8> {
         Entity::Sharing => of(8, &[]),
         Entity::BucketPolicy(name) => of(9, name.as_bytes()),
     }
+}
+
+pub fn site_entry(subject: &Subject) -> Vec<u8> {
+    joined(Prefix::SiteEntry, &[&[subject.kind as u8], subject.name.as_bytes()])
+}
+
+pub fn site_attention(subject: &Subject) -> Vec<u8> {
+    joined(Prefix::SiteAttention, &[&[subject.kind as u8], subject.name.as_bytes()])
+}
+
+pub fn site_change(sequence: u64) -> Vec<u8> {
+    joined(Prefix::SiteChange, &[&sequence.to_be_bytes()])
+}
+
+/// A row of a table whose keys are names.
+pub fn by_name(prefix: Prefix, name: &str) -> Vec<u8> {
+    joined(prefix, &[name.as_bytes()])
 }
 
 pub fn named_keys(name: &str) -> Vec<u8> {

@@ -46,6 +46,7 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::ChangeRecords { after, limit } => {
             Answer::ChangeRecords(revision::page(reader, after.as_ref(), *limit))
         }
+        Query::Sites(query) => Answer::Sites(super::site::query::answer(reader, query)),
         Query::SsoBindings { after, limit } => {
             Answer::SsoBindings(sso::page(reader, after.as_ref(), *limit))
         }

@@ -7,7 +7,7 @@ use crate::row::role::Role;
 use crate::row::rules::UserGroup;
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
-use crate::state::{bucket, cluster_status, rows, user, user_rules};
+use crate::state::{bucket, cluster_status, rows, site, user, user_rules};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -61,6 +61,8 @@ pub(crate) fn note(context: &mut Context<'_>, entity: Entity, event: Event) {
     if !is_enabled(context.tables) {
         return;
     }
+
+    site::touch_entity(context, &entity);
 
     let is_grant = matches!(
         entity,

@@ -15,7 +15,7 @@ use crate::row::{AccessKey, User};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{access_key, rows, user, user_rules};
+use crate::state::{access_key, rows, site, user, user_rules};
 use crate::tables::{Reader, prefix_end, scan};
 
 /// How many sessions one user or role has at most.
@@ -102,6 +102,7 @@ pub(crate) fn forget_account(context: &mut Context<'_>, account: &SsoAccount) {
 pub(crate) fn revoke_sessions(context: &mut Context<'_>, user: UserId) -> Outcome {
     let sessions_revoked = context.position_number();
     user_rules::put(context, user, |former| UserRules { sessions_revoked, ..former })?;
+    site::touch_user(context, user);
     Ok(Response::Done)
 }
 

@@ -12,7 +12,7 @@ use crate::row::{AccessKey, User};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{quota, role, rows, user};
+use crate::state::{quota, role, rows, site, user};
 use crate::tables::Reader;
 
 pub fn of(reader: &(impl Reader + ?Sized), user: UserId) -> UserRules {
@@ -61,6 +61,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
         UserRulesChange::UserQuota { user, quota } => {
             put(context, *user, |former| UserRules { quota: *quota, ..former })?;
             quota::mark_buckets(context, *user);
+            site::touch_user(context, *user);
         }
         UserRulesChange::PutGroup { name, .. } if name.is_empty() => {
             return Err(Rejection::Malformed);

@@ -33,6 +33,7 @@ use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
 use crate::reply::Reply;
+use crate::sites;
 
 pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> {
     let user = rules::user_name(ctx, call.identity.signer()?).await?;
@@ -57,6 +58,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             let prices = destination.inspect(&storage_classes, needs_lock).await?;
             notes::greet(ctx, sender, Some(&destination.bucket), prices).await?
         }
+        RegionRequest::Site { sealed } => sites::answer(ctx, call, &sealed).await?,
         RegionRequest::Offer { to, replicas } => {
             versions::offer(&open(to).await?, replicas).await?
         }

@@ -89,6 +89,11 @@ fn send_options(request: &RegionRequest) -> SendOptions {
         RegionRequest::List { .. } => ("List", Idempotent),
         RegionRequest::Fetch { .. } => ("Fetch", Idempotent),
         RegionRequest::Note(_) => ("Note", NotIdempotent),
+        // A revocation must not wait for a backoff, so the worker alone repeats this.
+        RegionRequest::Site { .. } => {
+            let buffered_bytes_max = Some(MESSAGE_BYTES_MAX);
+            return SendOptions { buffered_bytes_max, ..SendOptions::once("Site") };
+        }
         RegionRequest::Offer { .. } => ("Offer", NotIdempotent),
         RegionRequest::Put { .. } => ("Put", NotIdempotent),
         RegionRequest::Begin { .. } => ("Begin", NotIdempotent),

@@ -294,6 +294,7 @@ impl Region for ForeignStore {
                 })
             }
             RegionRequest::Offer { .. }
+            | RegionRequest::Site { .. }
             | RegionRequest::Put { .. }
             | RegionRequest::Begin { .. }
             | RegionRequest::PutPart { .. }

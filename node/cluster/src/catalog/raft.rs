@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
+use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::catalog::{ListPage, QueryScope, WAIT_MAX};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::ClusterRow;
@@ -202,6 +203,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::KeyRing
         | Query::Outboxes { .. }
         | Query::Remotes
+        | Query::Sites(SiteQuery::Members | SiteQuery::Entry { .. })
         | Query::Roles { name: Some(_) }
         | Query::Shares { id: Some(_), .. }
         | Query::NamedKeys { name: Some(_) }
@@ -219,6 +221,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Users { .. }
         | Query::DeletedUser(_)
         | Query::ChangeRecords { .. }
+        | Query::Sites(_)
         | Query::SsoBindings { .. }
         | Query::UserGroups
         | Query::Webhooks

@@ -114,6 +114,14 @@ impl Sealer {
         Ok(Self::new(path.to_owned(), bytes))
     }
 
+    /// Encrypts the messages of site replication, under a generated secret that both sites know.
+    pub fn between_sites(secret: &Secret) -> Self {
+        let salted = format!("site replication/{}", secret.expose());
+        let digest = ring::digest::digest(&ring::digest::SHA256, salted.as_bytes());
+        let key = digest.as_ref().try_into().expect("a SHA-256 digest has the key's length");
+        Self::new(PathBuf::new(), key)
+    }
+
     /// Reads the key file; the first start creates it.
     pub fn open_or_create(path: &Path) -> Result<Self, Error> {
         if !path.exists() {
@@ -219,7 +227,8 @@ impl Sealer {
         String::from_utf8(self.decrypt(&format!("ticket/{purpose}"), sealed)?).ok()
     }
 
-    fn encrypt(&self, subject: &str, plain: &[u8]) -> Vec<u8> {
+    /// Encrypts any bytes for a subject. Under another subject they do not decrypt.
+    pub fn encrypt(&self, subject: &str, plain: &[u8]) -> Vec<u8> {
         // 96 random bits per secret: far below 2^32 secrets a key, so no nonce repeats in practice.
         let nonce: [u8; NONCE_LEN] = rand::rng().random();
         let mut sealed = plain.to_vec();
@@ -243,7 +252,7 @@ impl Sealer {
         })
     }
 
-    fn decrypt(&self, subject: &str, sealed: &[u8]) -> Option<Vec<u8>> {
+    pub fn decrypt(&self, subject: &str, sealed: &[u8]) -> Option<Vec<u8>> {
         let rest = sealed.strip_prefix(&[SCHEME_AES_256_GCM])?;
         let (nonce, body) = rest.split_at_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;

@@ -7,7 +7,7 @@ use vaultaire_runtime::admin;
 
 use crate::html::parts::{button, form, input, link, prose, select_name, table};
 use crate::html::words::{bare, counted, duration, size, time};
-use crate::pages::storage;
+use crate::pages::{sites, storage};
 use crate::problem::Outcome;
 use crate::visit::Visit;
 
@@ -16,6 +16,7 @@ const HERE: &str = "/storage/regions";
 pub async fn show(visit: &Visit<'_>) -> Outcome {
     let remotes = visit.ask(admin::ListRemotesRequest {}).await?.remotes;
     let status = visit.ask(admin::GetReplicationStatusRequest::default()).await?;
+    let site_status = visit.ask(admin::GetSiteStatusRequest {}).await?;
     let buckets: BTreeSet<_> = status.links.iter().map(|sent| bare(&sent.bucket)).collect();
 
     visit.page("Replication", "vaultaire remote list\nvaultaire replication status", html! {
@@ -27,6 +28,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
             }
         }))
         div data-refresh="5" {
+            (sites::section(&site_status))
             h2 { "Outgoing replication" }
             (table(&["Bucket", "Backlog", "Recovery point", ""], "No bucket is replicated. Create a replication rule in a bucket's settings, or run `vaultaire bucket replicate`.", html! { @for sent in &status.links { (row(visit, sent)) } }))
             h2 { "Incoming replication" }

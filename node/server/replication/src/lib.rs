@@ -1,3 +1,4 @@
-//! Replication between regions: remotes, rules, and the sending of versions.
+//! Replication between regions: remotes, rules, the sending of versions, and site replication.
 
 pub mod regions;
+pub mod sites;

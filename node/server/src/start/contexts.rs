@@ -47,8 +47,8 @@ use vaultaire_notifications::webhooks::WebhooksContext;
 use vaultaire_planning::learning;
 use vaultaire_planning::learning::PlanningContext;
 use vaultaire_planning::learning::planner::Planner;
-use vaultaire_replication::regions;
 use vaultaire_replication::regions::ReplicationContext;
+use vaultaire_replication::{regions, sites};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::local::LocalClient;
 use vaultaire_router::service::S3Service;
@@ -95,6 +95,7 @@ pub(super) struct Contexts {
     pub members: Arc<MembersContext>,
     pub recovery: Arc<RecoveryContext>,
     pub analytics: Arc<AnalyticsContext>,
+    pub replication: Arc<ReplicationContext>,
 }
 
 impl NodeParts<'_> {
@@ -163,6 +164,10 @@ impl NodeParts<'_> {
             regions::remotes::routes(&replication),
             regions::rules::routes(&replication),
             regions::status::routes(&replication),
+            sites::join::routes(&replication),
+            sites::manage::routes(&replication),
+            sites::status::routes(&replication),
+            sites::token::routes(&replication),
             learning::routes(&planning),
             learning::log_files::routes(&planning),
             learning::adopted::routes(&planning),
@@ -193,7 +198,7 @@ impl NodeParts<'_> {
             analytics: Arc::clone(&analytics),
             decommission,
         };
-        Contexts { api, console, members, recovery, analytics }
+        Contexts { api, console, members, recovery, analytics, replication }
     }
 
     fn backends(&self) -> Arc<BackendsContext> {

@@ -30,6 +30,7 @@ use vaultaire_notifications::webhooks::greeter::Greeter;
 use vaultaire_planning::learning::planner::Planner;
 use vaultaire_proto::catalog::WAIT_MAX;
 use vaultaire_replication::regions::homecoming::Homecoming;
+use vaultaire_replication::sites::service::SiteService;
 use vaultaire_router::encryption::ring::KeyRing;
 use vaultaire_router::epochs::Epochs;
 use vaultaire_router::local::LocalClient;
@@ -273,6 +274,7 @@ impl Node {
             Arc::new(RegionClients::over_s3(Arc::clone(&catalog), Arc::clone(&engine.sealer)));
         let homecoming = Arc::new(Homecoming::new(Arc::clone(&catalog), Arc::clone(&regions)));
         self.ready.watch_regions(Arc::clone(&homecoming));
+        let sites = Arc::new(SiteService::default());
         let greeter =
             Greeter { proposer: engine.proposer.clone(), sealer: Arc::clone(&engine.sealer) };
         let service = S3Service::new(ServiceDeps {
@@ -290,6 +292,7 @@ impl Node {
                 webhooks: Some(Arc::new(greeter)),
                 functions: Some(Arc::clone(&planner.functions) as _),
                 defaults: Arc::clone(&self.live.defaults),
+                sites: Some(Arc::clone(&sites) as _),
                 accesses: notes.clone().map(|notes| notes as _),
                 regions: Some(homecoming),
                 ..vaultaire_router::config::Settings::new(Arc::clone(&engine.watch.targets))
@@ -327,6 +330,7 @@ impl Node {
             stop: &self.stop_rest,
         }
         .assemble();
+        sites.attach(&contexts.replication);
         self.ready.watch_voters(MaintenanceCheck::new(&contexts.members));
         let console = (ports.console)(service.clone(), contexts.console, settings.console.clone());
         let _ = http_state.console.set(console.pages);
@@ -353,6 +357,7 @@ impl Node {
             ready: Arc::clone(&self.ready),
             comparer,
             regions,
+            replication: contexts.replication,
             reader,
             custodian,
             data_dir: self.data_dir.path().to_owned(),

@@ -43,7 +43,8 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::PACKS_LEVEL;
 use vaultaire_proto::{Consistency, GroupId};
 use vaultaire_replication::regions::sender::ReplicaSender;
-use vaultaire_replication::regions::{self, homecoming};
+use vaultaire_replication::regions::{self, ReplicationContext, homecoming};
+use vaultaire_replication::sites::{self, worker::SiteWorker};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::local::LocalClient;
 use vaultaire_router::reader::ObjectReader;
@@ -69,6 +70,7 @@ pub struct WorkerParts {
     pub ready: Arc<NodeReadiness>,
     pub comparer: Arc<Comparer>,
     pub regions: Arc<RegionClients>,
+    pub replication: Arc<ReplicationContext>,
     pub reader: ObjectReader,
     pub custodian: Custodian,
     pub data_dir: PathBuf,
@@ -167,6 +169,8 @@ pub fn spawn_all(
             => |restorer, node| restorer.step(&node.data);
         "replication", regions::sender::PAUSE, ReplicaSender::new(Arc::clone(&parts.regions), parts.reader.clone()).limited(Arc::clone(&live.replication))
             => |sender, node| sender.step(&node.context);
+        "sites", sites::worker::PAUSE, SiteWorker::new(Arc::clone(&parts.replication))
+            => |worker, node| worker.step(&node.context);
         "homecoming", homecoming::PAUSE, () => |(), node| node.ready.come_home();
 
         "inventories", export_schedule::PAUSE, NightShift { ctx: Arc::clone(&parts.analytics), leads: Arc::clone(&context.leads), tidied_day: 0 }

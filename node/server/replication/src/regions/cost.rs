@@ -75,6 +75,19 @@ pub async fn estimate(
     }
 }
 
+/// What it costs to send so many bytes of a bucket to a remote. None: the price book does not say.
+pub async fn egress(
+    ctx: &ReplicationContext,
+    bucket: &Bucket,
+    remote: &str,
+    size_bytes: u64,
+) -> Result<Option<u64>, Error> {
+    let Ok(book) = here(ctx, bucket).await?.book else { return Ok(None) };
+    let price = [remote].into_iter().chain(DESTINATIONS).find_map(|to| terms::egress(&book, to));
+    let amount = price.and_then(|price| book.rounded(book.for_bytes(price, size_bytes)));
+    Ok(amount.and_then(|amount| u64::try_from(amount.0).ok()))
+}
+
 /// The prices of this region.
 #[derive(Debug)]
 struct Here {

@@ -8,7 +8,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::UserRulesChange;
-use vaultaire_proto::region::{RegionAnswer, RegionRequest, USER_PREFIX};
+use vaultaire_proto::region::{REMOTE_POLICY, RegionAnswer, RegionRequest, USER_PREFIX};
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::{Consistency, Operation};
 use vaultaire_runtime::accounts::{create_key, ensure_user};
@@ -20,11 +20,8 @@ use vaultaire_storage::region::RegionError;
 use crate::regions;
 use crate::regions::ReplicationContext;
 
-const REMOTES_MAX: usize = 8;
+pub(crate) const REMOTES_MAX: usize = 8;
 const NAME_LEN_MAX: usize = 32;
-/// All that another region may do here.
-const POLICY: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Resource": "arn:aws:s3:::*/*",
- "Action": ["s3:ReplicateObject", "s3:ReplicateDelete", "s3:ReplicateTags", "s3:GetObjectVersionForReplication"]}]}"#;
 
 handlers! {
     context: ReplicationContext;
@@ -36,7 +33,7 @@ handlers! {
 }
 
 /// A name is a part of ARNs and of a user's name.
-fn check_name(name: &str) -> Result<(), Error> {
+pub(crate) fn check_name(name: &str) -> Result<(), Error> {
     match is_plain(name, NAME_LEN_MAX) {
         true => Ok(()),
         false => Err(Error::Usage(format!(
@@ -58,7 +55,7 @@ async fn create_token(
     let catalog = ctx.proposer.catalog();
     let (rules, _) = queries::user_rules(catalog, Consistency::Linearizable, user.id).await?;
     if rules.policy.is_empty() && rules.groups.is_empty() {
-        let change = UserRulesChange::UserPolicy { user: user.id, policy: POLICY.to_owned() };
+        let change = UserRulesChange::UserPolicy { user: user.id, policy: REMOTE_POLICY.to_owned() };
         ctx.control.propose(&user.name, Operation::ChangeUserRules(change)).await?;
     }
     let authority = match &ctx.ca_file {
@@ -77,7 +74,7 @@ async fn create_token(
     })
 }
 
-fn checked_url(text: &str, allow_http: bool) -> Result<String, Error> {
+pub(crate) fn checked_url(text: &str, allow_http: bool) -> Result<String, Error> {
     let is_bare = |url: &Url| {
         ["http", "https"].contains(&url.scheme())
             && (url.path(), url.query(), url.username(), url.password()) == ("/", None, "", None)

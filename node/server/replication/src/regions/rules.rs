@@ -13,6 +13,7 @@ use vaultaire_proto::region::{RegionAnswer, RegionRequest};
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::replication::{Replication, ReplicationRule};
 use vaultaire_proto::row::{Bucket, Versioning};
+use vaultaire_proto::site::membership::RULE_PREFIX;
 use vaultaire_proto::{BucketName, Catalog, Consistency, GroupId, LinkId, Operation, TimeMs};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
@@ -28,7 +29,7 @@ use crate::regions::{ReplicationContext, cost, status};
 
 const FRESH: Consistency = Consistency::Linearizable;
 /// Every note names all links to its remote.
-const LINKS_MAX: usize = 1000;
+pub(crate) const LINKS_MAX: usize = 1000;
 
 handlers! {
     context: ReplicationContext;
@@ -216,6 +217,9 @@ fn with_rule(
     }
     for rule in all.rules.iter_mut().filter(|rule| rule.link() == link) {
         let admin::ReplicateBucketRequest { prefix, tier, deletions, .. } = request.clone();
+        if rule.id.starts_with(RULE_PREFIX) && (prefix.is_some() || deletions == Some(false)) {
+            return Err(of_site(rule));
+        }
         if !rule.xml.is_empty() && (prefix.is_some() || tier.is_some() || deletions.is_some()) {
             return Err(Error::Unmet(format!(
                 "rule {:?} was set over S3; change it there, or remove it with --stop first",
@@ -229,6 +233,14 @@ fn with_rule(
         rule.restores_archives |= request.with_archives;
     }
     Ok(all)
+}
+
+fn of_site(rule: &ReplicationRule) -> Error {
+    let bucket = &rule.destination;
+    Error::Unmet(format!(
+        "site replication sends all of bucket {bucket} to {}; first run `vaultaire site bucket {bucket} --exclude`",
+        rule.remote
+    ))
 }
 
 async fn stop(
@@ -249,6 +261,9 @@ async fn stop(
             "bucket {} does not replicate there; `vaultaire replication status` tells where it does",
             bucket.name
         )));
+    }
+    if stopped.iter().all(|rule| rule.id.starts_with(RULE_PREFIX)) {
+        return Err(of_site(&stopped[0]));
     }
     let links = status::links(ctx, Some(bucket.id)).await?.0;
     let stopped = links.iter().filter(|link| is_meant(&link.remote, &link.destination));

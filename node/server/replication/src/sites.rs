@@ -1,0 +1,19 @@
+//! Site replication on a node. `vaultaire_proto::site` has the entries that sites share, and `apply`
+//! decides all that happens to them.
+//!
+//! Operators create a `token`, `join` with it, and manage sites and buckets in `manage`. The `worker` on
+//! the control group's leader runs a `puller` for each other site, whose `service` answers. Sites only
+//! pull, so a backup that is restored for a test never changes the production sites.
+
+pub mod token;
+pub mod join;
+mod conflicts;
+mod survey;
+pub mod manage;
+pub mod status;
+
+pub mod worker;
+mod puller;
+pub mod service;
+mod client;
+mod entries;

@@ -1,0 +1,129 @@
+//! Calls another site, through the request that regions have for each other.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
+use vaultaire_cluster::error::Error;
+use vaultaire_data::region_clients;
+use vaultaire_proto::command::level::COMMAND_LEVEL;
+use vaultaire_proto::convert::Stored;
+use vaultaire_proto::region::{RegionAnswer, RegionRequest};
+use vaultaire_proto::row::replication::Remote;
+use vaultaire_proto::site::call::{SiteAnswer, SiteCall, SiteRequest};
+use vaultaire_proto::site::membership::{KEY_PREFIX, SiteMember};
+use vaultaire_router::error::code::Code;
+use vaultaire_storage::region::{Region, RegionError};
+
+use crate::regions::ReplicationContext;
+use crate::sites::entries::{Roster, STALE};
+
+/// What messages are encrypted for, so that a call cannot pass for an answer.
+pub const CALL: &str = "site call";
+pub const ANSWER: &str = "site answer";
+
+#[derive(Debug)]
+pub struct SiteClient {
+    region: Arc<dyn Region>,
+    sealer: Sealer,
+}
+
+/// The texts follow the name of the site.
+#[derive(Debug)]
+pub enum SiteError {
+    UnknownKey,
+    Other(String),
+}
+
+impl std::fmt::Display for SiteError {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(match self {
+            Self::UnknownKey => "does not know this site's key: either it was created again, or it has removed this site",
+            Self::Other(text) => text,
+        })
+    }
+}
+
+impl From<RegionError> for SiteError {
+    fn from(error: RegionError) -> Self {
+        match error {
+            RegionError::Refused { code, .. } if code == Code::InvalidAccessKeyId.name() => Self::UnknownKey,
+            RegionError::OlderRelease => {
+                Self::Other("does not support site replication: upgrade all its nodes".to_owned())
+            }
+            other => Self::Other(other.to_string().trim_end_matches('.').to_owned()),
+        }
+    }
+}
+
+impl SiteError {
+    /// It does not quote the answer, which may contain secrets.
+    pub fn unexpected() -> Self {
+        Self::Other("gave an answer that this release does not understand".to_owned())
+    }
+}
+
+impl SiteClient {
+    /// `address` supplies all but the credentials.
+    pub fn new(ctx: &ReplicationContext, address: Remote, credentials: &Credentials) -> Result<Self, Error> {
+        let region = ctx.regions.connect(&signed(ctx, address, credentials))?;
+        Ok(Self { region, sealer: Sealer::between_sites(&credentials.secret_key) })
+    }
+
+    /// A client that signs as this site.
+    pub async fn of_peer(ctx: &ReplicationContext, roster: &Roster, peer: &SiteMember) -> Result<Self, Error> {
+        let remotes = region_clients::all(ctx.proposer.catalog(), STALE).await?;
+        Self::new(ctx, route_to(peer, &remotes), &own_credentials(ctx, roster)?)
+    }
+
+    pub async fn ask(&self, request: SiteRequest, patience: Duration) -> Result<SiteAnswer, SiteError> {
+        let call = SiteCall { level: COMMAND_LEVEL, request };
+        let request = RegionRequest::Site { sealed: self.sealer.encrypt(CALL, &call.encode()) };
+        let late = |_| RegionError::Unreachable(format!("it has not answered within {} s", patience.as_secs()));
+        let answer = timeout(patience, self.region.ask(request, None)).await.map_err(late)??;
+
+        let RegionAnswer::Site { sealed } = answer else { return Err(SiteError::unexpected()) };
+        let message = self.sealer.decrypt(ANSWER, &sealed).ok_or_else(SiteError::unexpected)?;
+        match SiteAnswer::decode(&message).map_err(|_| SiteError::unexpected())? {
+            SiteAnswer::Refused { reason } => Err(SiteError::Other(reason)),
+            answer => Ok(answer),
+        }
+    }
+
+    pub fn region(&self) -> &dyn Region {
+        &*self.region
+    }
+}
+
+/// The address that a site has published.
+pub fn address_of(member: &SiteMember) -> Remote {
+    let SiteMember { name, url, authority, .. } = member.clone();
+    Remote { name, url, authority, ..Remote::default() }
+}
+
+/// The way to a site. A remote that an operator has set for it overrides its published address.
+pub fn route_to(member: &SiteMember, remotes: &[Remote]) -> Remote {
+    let is_override = |remote: &&Remote| remote.name == member.name && is_of_operator(remote);
+    let Some(remote) = remotes.iter().find(is_override) else { return address_of(member) };
+
+    let Remote { name, url, authority, endpoint, .. } = remote.clone();
+    Remote { name, url, authority, endpoint, ..Remote::default() }
+}
+
+pub fn is_of_operator(remote: &Remote) -> bool {
+    !remote.access_key.starts_with(KEY_PREFIX)
+}
+
+pub fn signed(ctx: &ReplicationContext, address: Remote, credentials: &Credentials) -> Remote {
+    let sealed_secret = ctx.sealer.seal_remote_secret(&address.name, &credentials.secret_key);
+    Remote { access_key: credentials.access_key.clone(), sealed_secret, ..address }
+}
+
+pub fn own_credentials(ctx: &ReplicationContext, roster: &Roster) -> Result<Credentials, Error> {
+    let own = roster.entries.iter().find(|entry| entry.subject.name == roster.membership.name);
+    let sealed = own.and_then(|entry| entry.secret()).unwrap_or_default().bytes;
+    let access_key = roster.membership.access_key.clone();
+    let secret_key = ctx.sealer.unseal(&access_key, &sealed)?;
+    Ok(Credentials { access_key, secret_key })
+}

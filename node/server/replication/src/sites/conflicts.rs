@@ -1,0 +1,251 @@
+//! Compares a joining cluster with the sites. A join never chooses between two different things of one
+//! name, and never revives a key or user that either side has deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
+use vaultaire_proto::row::identity::SsoAccount;
+use vaultaire_proto::site::call::BucketSurvey;
+use vaultaire_proto::site::entry::{SiteEntry, Subject, SubjectKind};
+use vaultaire_proto::site::field::{self, SiteReference};
+use vaultaire_proto::site::membership::{INVITATION_USER, SiteMember};
+use vaultaire_runtime::admin;
+use vaultaire_runtime::config::settings::is_well_known;
+
+use crate::regions::rules::LINKS_MAX;
+
+/// Entries with plain secrets.
+pub type Entries = BTreeMap<Subject, SiteEntry>;
+
+pub struct Comparison<'a> {
+    pub request: &'a admin::JoinSitesRequest,
+    pub own: &'a SiteMember,
+    pub sites: &'a [SiteMember],
+    /// The subjects of the joining cluster, and the entries of the sites.
+    pub here: &'a Entries,
+    pub there: &'a Entries,
+    pub deleted_here: &'a [Subject],
+    pub buckets_here: &'a [BucketSurvey],
+    /// In the order of `sites`.
+    pub buckets_there: &'a [Vec<BucketSurvey>],
+}
+
+impl Comparison<'_> {
+    /// Adds conflicts, counts, transfers and notes to the plan.
+    pub fn describe(&self, plan: &mut admin::JoinSitesResponse) {
+        let here = self.shared(self.here);
+        let there = self.shared(self.there);
+        let is_counted = |entry: &&&SiteEntry| !is_internal(entry);
+        let count = |side: &BTreeMap<&Subject, &SiteEntry>| side.values().filter(is_counted).count() as u64;
+        let common = here.values().filter(is_counted).filter(|one| there.contains_key(&one.subject));
+        plan.merged = common.count() as u64;
+        plan.sent = count(&here) - plan.merged;
+        plan.received = count(&there) - plan.merged;
+
+        let same_users = self.users_with_common_keys();
+        for entry in here.values() {
+            let conflict = match self.there.get(&entry.subject) {
+                Some(other) if other.exists() => self.collision(entry, other, &same_users),
+                Some(_) => deleted_there(entry),
+                None => None,
+            };
+            plan.conflicts.extend(conflict);
+        }
+        for subject in self.deleted_here.iter().filter(|subject| !here.contains_key(subject)) {
+            match subject.kind {
+                _ if !there.contains_key(subject) => {}
+                SubjectKind::Key => plan.conflicts.push(format!(
+                    "{subject} was deleted here, but exists at the other sites; delete it there"
+                )),
+                _ => plan.notes.push(format!("{subject} was deleted here, and the join creates the user of the other sites")),
+            }
+        }
+
+        let all: BTreeMap<_, _> = here.iter().chain(&there).map(|(subject, entry)| (*subject, *entry)).collect();
+        plan.conflicts.extend(all.values().filter_map(|entry| self.unusable(entry)));
+        plan.conflicts.extend(account_conflicts(here.values().chain(there.values()).copied(), self.there));
+        plan.conflicts.extend(self.exclusion_conflicts());
+        let narrowed = here.values().filter(|entry| entry.is_narrowed());
+        plan.notes.extend(narrowed.map(|entry| narrowed_note(&entry.subject)));
+
+        let buckets = all.keys().filter(|subject| subject.kind == SubjectKind::Bucket).count();
+        if buckets * self.sites.len() > LINKS_MAX {
+            plan.conflicts.push(format!(
+                "{buckets} buckets at {} other site(s) exceed the limit of {LINKS_MAX} destination buckets; exclude some",
+                self.sites.len()
+            ));
+        }
+        self.describe_transfers(plan);
+    }
+
+    /// The subjects of one side that will replicate.
+    fn shared<'a>(&self, side: &'a Entries) -> BTreeMap<&'a Subject, &'a SiteEntry> {
+        let is_shared = |subject: &Subject| match subject.kind {
+            SubjectKind::Member => false,
+            SubjectKind::Bucket => !self.is_excluded(&subject.name),
+            SubjectKind::Group | SubjectKind::User | SubjectKind::Key | SubjectKind::Role => true,
+        };
+        side.iter().filter(|(subject, entry)| entry.exists() && is_shared(subject)).collect()
+    }
+
+    fn is_excluded(&self, bucket: &str) -> bool {
+        self.request.excluded_buckets.iter().any(|name| name == bucket)
+            || self.there.get(&SubjectKind::Bucket.named(bucket)).is_some_and(SiteEntry::is_excluded)
+    }
+
+    fn collision(&self, here: &SiteEntry, there: &SiteEntry, same_users: &BTreeSet<String>) -> Option<String> {
+        let subject = &here.subject;
+        let name = &subject.name;
+        let own_fields = here.fields();
+        let other_fields = there.fields();
+        let differences = own_fields.differences(&other_fields).join(", ");
+
+        if !differences.is_empty() {
+            let alternative = match subject.kind {
+                SubjectKind::Bucket => format!("pass --exclude {name}"),
+                _ => "delete one".to_owned(),
+            };
+            return Some(format!("{subject} exists on both sides and differs in: {differences}; make them equal, or {alternative}"));
+        }
+
+        match subject.kind {
+            SubjectKind::User => {
+                let is_same = same_users.contains(name)
+                    || here.is_set(field::ACCOUNT)
+                    || is_internal(here)
+                    || self.request.merged_users.contains(name);
+                (!is_same).then(|| format!(
+                    "{subject} exists on both sides without a common access key; if it is the same user, pass --merge-user {name}, otherwise delete one"
+                ))
+            }
+            SubjectKind::Bucket => self.bucket_collision(name),
+            SubjectKind::Member | SubjectKind::Group | SubjectKind::Key | SubjectKind::Role => None,
+        }
+    }
+
+    /// Whoever has a key of a user on both sides is that user on both sides.
+    fn users_with_common_keys(&self) -> BTreeSet<String> {
+        let is_common = |key: &&SiteEntry| {
+            self.there.get(&key.subject).is_some_and(|other| other.secret() == key.secret())
+        };
+        let keys = self.here.values().filter(|entry| entry.subject.kind == SubjectKind::Key);
+        keys.filter(is_common).map(owner_of).collect()
+    }
+
+    fn bucket_collision(&self, name: &str) -> Option<String> {
+        let here = self.buckets_here.iter().find(|bucket| bucket.name == name)?;
+        let there: Vec<_> = self.buckets_there.iter().flatten().filter(|bucket| bucket.name == name).collect();
+        let is_linked = here.is_linked || there.iter().any(|bucket| bucket.is_linked);
+        let has_data = |bucket: &BucketSurvey| bucket.objects > 0 || bucket.size_bytes > 0;
+
+        if here.has_unordered_versions && there.iter().any(|bucket| bucket.has_unordered_versions) {
+            return Some(format!(
+                "bucket {name} has versions from before replication on both sides, and their order is unknown; copy the objects of one into the other with `aws s3 sync` and empty it, or pass --exclude {name}"
+            ));
+        }
+        let would_mix = has_data(here) && there.iter().copied().any(has_data) && !is_linked;
+        (would_mix && self.request.merged_buckets.iter().all(|merged| merged != name)).then(|| format!(
+            "bucket {name} has objects on both sides; pass --merge-bucket {name} to combine them, or --exclude {name}"
+        ))
+    }
+
+    fn unusable(&self, entry: &SiteEntry) -> Option<String> {
+        let subject = &entry.subject;
+        let is_site = self.sites.iter().chain([self.own]).any(|site| site.name == subject.name);
+        if subject.kind == SubjectKind::Role && is_site {
+            return Some(format!("{subject} has the name of a site; choose another name for one of them"));
+        }
+
+        let secret = entry.secret().filter(|_| subject.kind == SubjectKind::Key)?;
+        let secret_key = Secret::new(String::from_utf8_lossy(&secret.bytes));
+        is_well_known(&Credentials { access_key: subject.name.clone(), secret_key })
+            .then(|| format!("{subject} is a well-known default, which must not spread to other sites; delete it"))
+    }
+
+    /// An exclusion holds at all sites, so a joining site must not end replication between the others.
+    fn exclusion_conflicts(&self) -> Vec<String> {
+        let is_replicating = |name: &&String| {
+            let entry = self.there.get(&SubjectKind::Bucket.named(name));
+            self.sites.len() > 1 && entry.is_some_and(SiteEntry::exists)
+        };
+        let conflict = |name: &String| format!(
+            "bucket {name} replicates between the other sites; to end that, run `vaultaire site bucket {name} --exclude` at one of them"
+        );
+        self.request.excluded_buckets.iter().filter(is_replicating).map(conflict).collect()
+    }
+
+    fn describe_transfers(&self, plan: &mut admin::JoinSitesResponse) {
+        let mut unversioned = BTreeSet::new();
+        for (site, buckets) in self.sites.iter().zip(self.buckets_there) {
+            let outgoing = self.buckets_here.iter().map(|bucket| (bucket, self.own, site));
+            let incoming = buckets.iter().map(|bucket| (bucket, site, self.own));
+            for (bucket, from, to) in outgoing.chain(incoming) {
+                if self.is_excluded(&bucket.name) {
+                    continue;
+                }
+                if !bucket.is_versioned {
+                    unversioned.insert(bucket.name.as_str());
+                }
+                if bucket.objects > 0 || bucket.size_bytes > 0 {
+                    plan.transfers.push(admin::SiteTransfer {
+                        bucket: bucket.name.clone(),
+                        from: from.name.clone(),
+                        to: to.name.clone(),
+                        objects: bucket.objects,
+                        size_bytes: bucket.size_bytes,
+                        egress_nano_usd: bucket.egress_nano_usd,
+                    });
+                }
+            }
+        }
+
+        let note = |name| format!("the join enables versioning on bucket {name}, so overwritten and deleted objects use storage until a lifecycle rule expires them");
+        plan.notes.extend(unversioned.into_iter().map(note));
+    }
+}
+
+pub fn narrowed_note(subject: &Subject) -> String {
+    format!("{subject} has a policy with a condition on a user ID; IDs differ between sites, so the policy is stricter at the others. Use aws:username instead")
+}
+
+fn owner_of(entry: &SiteEntry) -> String {
+    entry.fields().decoded::<SiteReference>(field::OWNER).unwrap_or_default().name
+}
+
+/// Site tokens and their user.
+fn is_internal(entry: &SiteEntry) -> bool {
+    entry.subject.name == INVITATION_USER || owner_of(entry) == INVITATION_USER
+}
+
+fn deleted_there(entry: &SiteEntry) -> Option<String> {
+    let subject = &entry.subject;
+    [SubjectKind::User, SubjectKind::Key].contains(&subject.kind)
+        .then(|| format!("{subject} was deleted at the other sites, but exists here; delete it here"))
+}
+
+/// An SSO account has one user, and stays blocked after the deletion of that user.
+fn account_conflicts<'a>(existing: impl Iterator<Item = &'a SiteEntry>, there: &Entries) -> Vec<String> {
+    let mut holders: BTreeMap<Vec<u8>, &Subject> = BTreeMap::new();
+    let mut conflicts = Vec::new();
+    for entry in existing {
+        let Some(account) = entry.fields().decoded::<SsoAccount>(field::ACCOUNT) else { continue };
+        let other = holders.insert(entry.value(field::ACCOUNT), &entry.subject);
+        if let Some(other) = other.filter(|other| **other != entry.subject) {
+            conflicts.push(format!(
+                "the SSO account {:?} of {} belongs to {other} and to {}; delete or unlink one of them",
+                account.subject, account.issuer, entry.subject
+            ));
+        }
+    }
+
+    for deleted in there.values().filter(|entry| !entry.exists()) {
+        let holder = holders.get(&deleted.value(field::ACCOUNT));
+        if let Some(holder) = holder.filter(|holder| !there.contains_key(holder)) {
+            conflicts.push(format!(
+                "{holder} has the SSO account of {}, who was deleted at the other sites; delete or unlink the user here",
+                deleted.subject
+            ));
+        }
+    }
+    conflicts
+}

@@ -1,0 +1,223 @@
+//! Joins this cluster to the sites of a token.
+//!
+//! The plan reads every site and changes none. The site of the token then admits this cluster as a
+//! pending site, which has no effect on any bucket or identity. One local command commits the join, and
+//! the others learn of it as of any other change.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use tokio::time::{Instant, sleep};
+use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
+use vaultaire_cluster::error::Error;
+use vaultaire_data::region_clients;
+use vaultaire_proto::Operation;
+use vaultaire_proto::row::replication::Remote;
+use vaultaire_proto::site::call::{BucketSurvey, SiteAnswer, SiteRequest};
+use vaultaire_proto::site::change::SiteChange;
+use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::membership::{JoinPhase, SiteMember};
+use vaultaire_runtime::grpc::handler::Effect;
+use vaultaire_runtime::{admin, handlers};
+
+use crate::regions::{ReplicationContext, remotes};
+use crate::sites::client::{self, SiteClient, SiteError};
+use crate::sites::conflicts::{Comparison, Entries};
+use crate::sites::entries::{self, ENTRIES_MAX, FRESH, Roster};
+use crate::sites::{status, survey, token};
+
+const ANSWER_MAX: Duration = Duration::from_secs(60);
+
+/// A new token takes a moment to reach all sites.
+const TOKEN_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// How long the call waits for the first exchange, which continues without it.
+const EXCHANGE_WAIT_MAX: Duration = Duration::from_secs(20);
+const WAIT_PAUSE: Duration = Duration::from_millis(200);
+
+handlers! {
+    context: ReplicationContext;
+    JoinSitesRequest => join, |request| Effect::on("site replication").unless(request.validate_only);
+}
+
+async fn join(ctx: &ReplicationContext, request: admin::JoinSitesRequest) -> Result<admin::JoinSitesResponse, Error> {
+    token::ensure_supported(ctx).await?;
+    token::check_bucket_names(&request.excluded_buckets)?;
+    if let Some(roster) = Roster::read(ctx, FRESH).await? {
+        return Err(Error::Unmet(format!(
+            "this cluster is already site {}; run `vaultaire site leave` before it joins other sites",
+            roster.membership.name
+        )));
+    }
+
+    let (own, credentials) = token::new_member(ctx, request.address.clone().unwrap_or_default())?;
+    let admin::SiteToken { url, authority, access_key, secret_key } = request.token.clone().unwrap_or_default();
+    let token = Credentials { access_key, secret_key: Secret::new(secret_key) };
+    let address = Remote { url: remotes::checked_url(&url, false)?, authority, ..Remote::default() };
+    let sponsor = Sponsor { client: SiteClient::new(ctx, address, &token)?, url };
+
+    let there = sponsor.describe().await?;
+    let mut plan = plan(ctx, &request, &own, &token, &there).await?;
+    if request.validate_only || !plan.conflicts.is_empty() {
+        return Ok(plan);
+    }
+
+    let admitted = sponsor.admit(&own, &credentials).await?;
+    let is_needed = |entry: &SiteEntry| match entry.subject.kind {
+        SubjectKind::Member => entry.subject.name != own.name,
+        SubjectKind::Bucket => request.excluded_buckets.contains(&entry.subject.name),
+        SubjectKind::Group | SubjectKind::User | SubjectKind::Key | SubjectKind::Role => false,
+    };
+    let known = there.into_values().filter(is_needed).chain(admitted);
+    let begin = SiteChange::Begin {
+        known: known.map(|entry| entries::sealed(&ctx.sealer, entry)).collect::<Result<_, _>>()?,
+        sealed_secret: ctx.sealer.seal(&credentials.access_key, &credentials.secret_key),
+        member: own,
+        excluded: request.excluded_buckets,
+    };
+    ctx.control.propose("site replication", Operation::ChangeSites(begin)).await?;
+
+    plan.has_joined = true;
+    plan.is_synchronized = wait_for_exchange(ctx).await;
+    Ok(plan)
+}
+
+/// The site that has made the token.
+struct Sponsor {
+    client: SiteClient,
+    url: String,
+}
+
+impl Sponsor {
+    async fn describe(&self) -> Result<Entries, Error> {
+        let mut all = Entries::new();
+        while all.len() < ENTRIES_MAX {
+            let after = all.keys().next_back().cloned();
+            let page = self.entries(SiteRequest::Describe { after }).await?;
+            let count = all.len();
+            all.extend(page.into_iter().map(|entry| (entry.subject.clone(), entry)));
+            if all.len() == count {
+                return Ok(all);
+            }
+        }
+        Err(entries::too_many())
+    }
+
+    async fn admit(&self, own: &SiteMember, credentials: &Credentials) -> Result<Vec<SiteEntry>, Error> {
+        let secret_key = credentials.secret_key.expose().to_owned();
+        self.entries(SiteRequest::Admit { member: own.clone(), secret_key }).await
+    }
+
+    async fn entries(&self, request: SiteRequest) -> Result<Vec<SiteEntry>, Error> {
+        let failed = |error| not_joined(&format!("the site at {}", self.url), error);
+        match self.client.ask(request, ANSWER_MAX).await.map_err(failed)? {
+            SiteAnswer::Entries { entries, .. } => Ok(entries),
+            _ => Err(failed(SiteError::unexpected())),
+        }
+    }
+}
+
+fn not_joined(site: &str, error: SiteError) -> Error {
+    Error::Unmet(match error {
+        SiteError::UnknownKey => format!(
+            "nothing was joined: {site} does not accept the token, which may have expired or been revoked; create another with `vaultaire site token`, and check `vaultaire site status` there"
+        ),
+        SiteError::Other(why) => format!("nothing was joined: {site} {why}"),
+    })
+}
+
+async fn plan(
+    ctx: &ReplicationContext,
+    request: &admin::JoinSitesRequest,
+    own: &SiteMember,
+    token: &Credentials,
+    there: &Entries,
+) -> Result<admin::JoinSitesResponse, Error> {
+    let members = there.values().filter_map(SiteEntry::member);
+    let sites: Vec<SiteMember> = members.filter(|site| !site.is_pending).collect();
+    let names = sites.iter().map(|site| site.name.clone()).collect();
+    let mut plan = admin::JoinSitesResponse { sites: names, ..Default::default() };
+
+    if let Some(site) = sites.iter().find(|site| site.name == own.name || site.cluster == own.cluster) {
+        let name = &site.name;
+        let why = if site.cluster == own.cluster { "is this cluster, or a copy of it" } else { "exists already" };
+        plan.conflicts.push(format!(
+            "site {name} {why}; if this cluster replaces it, first run `vaultaire site remove {name} --force` at another site"
+        ));
+        return Ok(plan);
+    }
+
+    let mut buckets_there = Vec::new();
+    for (conflicts, buckets) in try_join_all(sites.iter().map(|site| check(ctx, site, own, token))).await? {
+        plan.conflicts.extend(conflicts);
+        buckets_there.push(buckets);
+    }
+    plan.conflicts.extend(survey::remote_conflicts(ctx, &sites).await?);
+
+    let mut here = Entries::new();
+    for entry in entries::read_all(ctx, None, entries::inventory).await? {
+        here.insert(entry.subject.clone(), entries::opened(&ctx.sealer, entry)?);
+    }
+    let deleted_here = entries::deleted(ctx).await?;
+    let buckets_here = survey::buckets(ctx, &sites).await?;
+
+    let comparison = Comparison {
+        request,
+        own,
+        sites: &sites,
+        here: &here,
+        there,
+        deleted_here: &deleted_here,
+        buckets_here: &buckets_here,
+        buckets_there: &buckets_there,
+    };
+    comparison.describe(&mut plan);
+    Ok(plan)
+}
+
+/// Asks one site whether this cluster could join. Returns its conflicts and its buckets.
+async fn check(
+    ctx: &ReplicationContext,
+    site: &SiteMember,
+    own: &SiteMember,
+    token: &Credentials,
+) -> Result<(Vec<String>, Vec<BucketSurvey>), Error> {
+    let remotes = region_clients::all(ctx.proposer.catalog(), FRESH).await?;
+    let route = client::route_to(site, &remotes);
+    let subject = format!("site {} at {}", site.name, route.url);
+    let client = SiteClient::new(ctx, route, token)?;
+
+    let deadline = Instant::now() + TOKEN_WAIT_MAX;
+    let error = loop {
+        match client.ask(SiteRequest::Check { member: own.clone() }, ANSWER_MAX).await {
+            Ok(SiteAnswer::Checked { cluster, conflicts, buckets }) if cluster == site.cluster => {
+                let located = conflicts.iter().map(|conflict| format!("at site {}: {conflict}", site.name));
+                return Ok((located.collect(), buckets));
+            }
+            Ok(_) => break SiteError::Other("answers as another site".to_owned()),
+            Err(SiteError::UnknownKey) if Instant::now() < deadline => sleep(WAIT_PAUSE).await,
+            Err(error) => break error,
+        }
+    };
+    Err(not_joined(&subject, error))
+}
+
+/// Whether this site has all entries, and every other site has those of this one.
+async fn wait_for_exchange(ctx: &ReplicationContext) -> bool {
+    let is_done = async || -> Result<bool, Error> {
+        let roster = Roster::require(ctx).await?;
+        let lags = status::outgoing(ctx, &roster).await?;
+        let is_sent = lags.iter().all(|lag| lag.pending_changes == 0);
+        Ok(roster.membership.phase == JoinPhase::Joined && is_sent)
+    };
+
+    let deadline = Instant::now() + EXCHANGE_WAIT_MAX;
+    while Instant::now() < deadline {
+        // The join is committed, so an error here must not report it as failed.
+        if is_done().await.unwrap_or(false) {
+            return true;
+        }
+        sleep(WAIT_PAUSE).await;
+    }
+    false
+}

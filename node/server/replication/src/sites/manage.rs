@@ -1,0 +1,131 @@
+//! Removes sites, and sets the options of buckets.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::{Instant, sleep};
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::Operation;
+use vaultaire_proto::site::call::{SiteDirection, SiteRequest};
+use vaultaire_proto::site::change::SiteChange;
+use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::field;
+use vaultaire_proto::site::membership::SiteMember;
+use vaultaire_runtime::grpc::handler::Effect;
+use vaultaire_runtime::{admin, handlers};
+
+use crate::regions::ReplicationContext;
+use crate::sites::client::SiteClient;
+use crate::sites::entries::{self, FRESH, Roster};
+use crate::sites::{status, token};
+
+const ANSWER_MAX: Duration = Duration::from_secs(6);
+
+/// How long a removal waits for changes that are on their way.
+const DRAIN_MAX: Duration = Duration::from_secs(5);
+const DRAIN_PAUSE: Duration = Duration::from_millis(200);
+
+handlers! {
+    context: ReplicationContext;
+    RemoveSiteRequest => remove, |request| Effect::on(format!("site {}", request.name).trim_end());
+    SetSiteBucketRequest => set_bucket, |request| Effect::on(&request.bucket);
+}
+
+async fn remove(ctx: &ReplicationContext, request: admin::RemoveSiteRequest) -> Result<admin::RemoveSiteResponse, Error> {
+    ctx.control.ensure_groups()?;
+    let roster = Roster::require(ctx).await?;
+    let is_own = request.name.is_empty() || request.name == roster.membership.name;
+    let name = if is_own { roster.membership.name.clone() } else { request.name };
+    let Some(site) = roster.members().find(|member| member.name == name) else {
+        let names: Vec<String> = roster.members().map(|member| member.name).collect();
+        return Err(Error::Usage(format!("no site is named `{name}`; there are: {}", names.join(", "))));
+    };
+
+    let is_forced = request.force || site.is_pending;
+    if !is_forced {
+        drain(ctx, &site).await?;
+    }
+
+    // The other side is told first, since afterwards neither accepts the other's key.
+    let told: Vec<SiteMember> = if is_own { roster.peers().collect() } else { vec![site] };
+    let answers = join_all(told.iter().map(|site| tell(ctx, &roster, site, &name))).await;
+    let is_acknowledged = told.iter().all(|site| is_own && site.is_pending) || answers.iter().any(Result::is_ok);
+    if let Some(Err(error)) = answers.into_iter().next().filter(|_| !is_acknowledged && !is_forced) {
+        return Err(not_removed(&error.to_string()));
+    }
+
+    // The removal may have come back from a site that was told.
+    let is_member = |roster: Roster| roster.members().any(|member| member.name == name);
+    if Roster::read(ctx, FRESH).await?.is_some_and(is_member) {
+        propose(ctx, SiteChange::Remove { name: name.clone() }).await?;
+    }
+    entries::settle_buckets(ctx).await?;
+    Ok(admin::RemoveSiteResponse { name, is_acknowledged })
+}
+
+fn not_removed(why: &str) -> Error {
+    Error::Unmet(format!("nothing was changed: {why}; pass --force to abandon what it has not sent"))
+}
+
+/// Waits until a site has sent all its changes and versions.
+async fn drain(ctx: &ReplicationContext, site: &SiteMember) -> Result<(), Error> {
+    let has_backlog = |one: &SiteDirection| {
+        one.pending_changes + one.pending_versions + one.blocked_versions + one.copying_buckets > 0
+    };
+
+    let deadline = Instant::now() + DRAIN_MAX;
+    loop {
+        let report = status::report_of(ctx, &Roster::require(ctx).await?, site).await?;
+        let (directions, _) = report.map_err(|error| not_removed(&format!("site {} {error}", site.name)))?;
+        let Some(behind) = directions.into_iter().find(has_backlog) else { return Ok(()) };
+        if Instant::now() >= deadline {
+            return Err(not_removed(&format!(
+                "site {} has not sent everything to {}, as `vaultaire site status` shows",
+                site.name, behind.to
+            )));
+        }
+        sleep(DRAIN_PAUSE).await;
+    }
+}
+
+async fn tell(ctx: &ReplicationContext, roster: &Roster, site: &SiteMember, removed: &str) -> Result<(), Error> {
+    let client = SiteClient::of_peer(ctx, roster, site).await?;
+    let answer = client.ask(SiteRequest::Remove { name: removed.to_owned() }, ANSWER_MAX).await;
+    answer.map(drop).map_err(|error| Error::Unmet(format!("site {} {error}", site.name)))
+}
+
+async fn set_bucket(ctx: &ReplicationContext, request: admin::SetSiteBucketRequest) -> Result<admin::SetSiteBucketResponse, Error> {
+    Roster::require(ctx).await?;
+    let bucket = request.bucket;
+    token::check_bucket_names(std::slice::from_ref(&bucket))?;
+    let subject = SubjectKind::Bucket.named(&bucket);
+
+    match request.is_excluded {
+        Some(true) => propose(ctx, SiteChange::Exclude { bucket: bucket.clone() }).await?,
+        Some(false) => propose(ctx, SiteChange::Include { bucket: bucket.clone() }).await?,
+        None => {}
+    }
+
+    let options = [
+        (field::SHARES_EXPIRATION, request.replicates_expiration),
+        (field::SHARES_RETENTION, request.replicates_retention),
+    ];
+    for (field, is_on) in options {
+        let Some(is_on) = is_on else { continue };
+        if !entries::find(ctx, FRESH, subject.clone()).await?.is_some_and(|entry| entry.exists()) {
+            return Err(Error::Unmet(format!(
+                "bucket {bucket} does not replicate between sites: it is excluded, adopted or missing"
+            )));
+        }
+        propose(ctx, SiteChange::SetOption { bucket: bucket.clone(), field: field.to_owned(), is_on }).await?;
+    }
+
+    entries::settle_buckets(ctx).await?;
+    let entry = entries::find(ctx, FRESH, subject.clone()).await?;
+    let options = status::options_of(&entry.unwrap_or_else(|| SiteEntry::new(subject)));
+    Ok(admin::SetSiteBucketResponse { bucket: Some(options) })
+}
+
+async fn propose(ctx: &ReplicationContext, change: SiteChange) -> Result<(), Error> {
+    ctx.control.propose("site replication", Operation::ChangeSites(change)).await
+}

@@ -1,0 +1,120 @@
+//! Reads the changes of one other site, and merges them.
+//!
+//! The position in that site's sequence is stored after the merges, so a crash or a restore here only
+//! repeats some. The other site may have been rolled back while it was unreachable. After every
+//! interruption an *audit* therefore reads all entries again, whenever no new change is waiting.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
+use vaultaire_proto::site::change::SiteChange;
+use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::membership::{JoinPhase, SiteMember, SiteMembership};
+
+use crate::regions::ReplicationContext;
+use crate::sites::client::{SiteClient, SiteError};
+use crate::sites::entries::{self, STALE};
+
+const ANSWER_MAX: Duration = Duration::from_secs(15);
+
+/// It does not grow, since it delays revocations after a partition has healed.
+const RETRY_PAUSE: Duration = Duration::from_millis(400);
+
+#[derive(Debug)]
+pub struct Puller {
+    ctx: Arc<ReplicationContext>,
+    client: SiteClient,
+    peer: SiteMember,
+    pulled: u64,
+    /// The position of an audit in progress.
+    audited: Option<u64>,
+    is_receiving: bool,
+}
+
+/// What a pull has brought.
+struct Progress {
+    until: u64,
+    has_more: bool,
+}
+
+impl Puller {
+    pub fn new(ctx: Arc<ReplicationContext>, client: SiteClient, peer: SiteMember, membership: &SiteMembership) -> Self {
+        let pulled = membership.progress(&peer.access_key).pulled;
+        let is_receiving = membership.phase == JoinPhase::Receiving;
+        Self { ctx, client, peer, pulled, audited: (pulled > 0).then_some(0), is_receiving }
+    }
+
+    pub async fn run(mut self) {
+        let mut is_failing = false;
+        loop {
+            match self.round().await {
+                Ok(()) if is_failing => {
+                    is_failing = false;
+                    tracing::info!(site = self.peer.name, "changes of the site are being received");
+                }
+                Ok(()) => {}
+                Err(error) => {
+                    if !is_failing && !self.peer.is_pending {
+                        tracing::warn!(site = self.peer.name, %error, "changes of the site could not be received; will retry");
+                    }
+                    is_failing = true;
+                    self.audited = (self.pulled > 0).then_some(0);
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn round(&mut self) -> Result<(), Error> {
+        let waits = self.audited.is_none() && !self.is_receiving;
+        let progress = self.pull(SiteRequest::Pull { after: self.pulled, is_audit: false, waits }).await?;
+        if progress.until != self.pulled {
+            let access_key = self.peer.access_key.clone();
+            let note = SiteChange::NoteProgress { access_key, pulled: Some(progress.until), acknowledged: None };
+            entries::commit(&self.ctx, note).await?;
+            self.pulled = progress.until;
+        }
+        if progress.has_more {
+            return Ok(());
+        }
+
+        if self.is_receiving {
+            entries::commit(&self.ctx, SiteChange::Advance { phase: JoinPhase::Publishing }).await?;
+            self.is_receiving = false;
+        }
+        if let Some(after) = self.audited {
+            let progress = self.pull(SiteRequest::Pull { after, is_audit: true, waits: false }).await?;
+            self.audited = progress.has_more.then_some(progress.until);
+        }
+        Ok(())
+    }
+
+    async fn pull(&self, request: SiteRequest) -> Result<Progress, Error> {
+        let failed = |error: SiteError| Error::Unmet(format!("site {} {error}", self.peer.name));
+        let answer = self.client.ask(request, ANSWER_MAX).await.map_err(failed)?;
+        let SiteAnswer::Entries { mut entries, until, has_more } = answer else {
+            return Err(failed(SiteError::unexpected()));
+        };
+
+        // Sites come last: a bucket that a joining site has excluded must not get a rule for it.
+        entries.sort_by_key(|entry| (entry.subject.kind == SubjectKind::Member, entry.subject.kind));
+        for of_kind in entries.chunk_by(|one, next| one.subject.kind == next.subject.kind) {
+            try_join_all(of_kind.iter().map(|entry| self.merge(entry))).await?;
+        }
+        Ok(Progress { until, has_more })
+    }
+
+    async fn merge(&self, entry: &SiteEntry) -> Result<(), Error> {
+        let entry = entries::sealed(&self.ctx.sealer, entry.clone())?;
+        let known = entries::find(&self.ctx, STALE, entry.subject.clone()).await?;
+        if known.is_some_and(|mut known| !known.merge(&entry)) {
+            return Ok(());
+        }
+
+        tracing::debug!(site = self.peer.name, subject = %entry.subject, "merging an entry");
+        entries::commit(&self.ctx, SiteChange::Merge { entry }).await
+    }
+}

@@ -1,0 +1,190 @@
+//! The status of all sites. Each site reports what it has still to send, and its own conflicts.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use vaultaire_cluster::error::Error;
+use vaultaire_data::region_clients;
+use vaultaire_proto::site::call::{SiteAnswer, SiteDirection, SiteRequest};
+use vaultaire_proto::site::change::SiteQuery;
+use vaultaire_proto::site::entry::{SEQUENCES_PER_MS, SiteEntry, SubjectKind};
+use vaultaire_proto::site::field;
+use vaultaire_proto::site::membership::{JoinPhase, SiteMember};
+use vaultaire_runtime::admin::ExistingVersions;
+use vaultaire_runtime::grpc::handler::reads;
+use vaultaire_runtime::{admin, handlers};
+
+use crate::regions::{self, ReplicationContext};
+use crate::sites::client::{SiteClient, SiteError};
+use crate::sites::conflicts::narrowed_note;
+use crate::sites::entries::{self, FRESH, Roster, STALE};
+
+const ANSWER_MAX: Duration = Duration::from_secs(4);
+const COUNTED_MAX: usize = 1000;
+const NOTES_MAX: usize = 100;
+
+handlers! {
+    context: ReplicationContext;
+    GetSiteStatusRequest => status, reads;
+}
+
+/// The directions from one site, and its notes.
+type Report = (Vec<SiteDirection>, Vec<String>);
+
+async fn status(ctx: &ReplicationContext, _: admin::GetSiteStatusRequest) -> Result<admin::GetSiteStatusResponse, Error> {
+    let mut answer = admin::GetSiteStatusResponse::default();
+    let Some(roster) = Roster::read(ctx, FRESH).await? else { return Ok(answer) };
+    answer.name.clone_from(&roster.membership.name);
+
+    let members: Vec<SiteMember> = roster.members().collect();
+    let reports = join_all(members.iter().map(|member| report_of(ctx, &roster, member))).await;
+    for (SiteMember { name, url, is_pending, .. }, report) in members.into_iter().zip(reports) {
+        let mut site = admin::Site { name, url, is_pending, ..Default::default() };
+        match report? {
+            Ok((directions, notes)) => {
+                answer.directions.extend(directions.into_iter().map(|one| shown(&site.name, one)));
+                site.notes = notes;
+            }
+            Err(_) if is_pending => {
+                site.problem = format!(
+                    "has not completed its join: repeat `vaultaire site join` there, or run `vaultaire site remove {}`",
+                    site.name
+                );
+            }
+            Err(error) => site.problem = error.to_string(),
+        }
+        answer.sites.push(site);
+    }
+
+    let buckets = entries::read_all(ctx, Some(SubjectKind::Bucket.named("")), entries::stored).await?;
+    let has_options = |bucket: &admin::SiteBucket| {
+        bucket.is_excluded || bucket.replicates_expiration || bucket.replicates_retention
+    };
+    answer.buckets = buckets.iter().map(options_of).filter(has_options).collect();
+    Ok(answer)
+}
+
+/// The outer error is this site's, the inner one that of the other site.
+pub(super) async fn report_of(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    site: &SiteMember,
+) -> Result<Result<Report, SiteError>, Error> {
+    if site.name == roster.membership.name {
+        return Ok(Ok((outgoing(ctx, roster).await?, notes(ctx, roster).await?)));
+    }
+
+    let client = SiteClient::of_peer(ctx, roster, site).await?;
+    Ok(client.ask(SiteRequest::Status, ANSWER_MAX).await.and_then(|answer| match answer {
+        SiteAnswer::Status { directions, notes } => Ok((directions, notes)),
+        _ => Err(SiteError::unexpected()),
+    }))
+}
+
+/// What this site has still to send to each other site.
+pub(super) async fn outgoing(ctx: &ReplicationContext, roster: &Roster) -> Result<Vec<SiteDirection>, Error> {
+    let links = regions::status::links(ctx, None).await?.0;
+    let remotes = region_clients::all(ctx.proposer.catalog(), STALE).await?;
+
+    let mut directions = Vec::new();
+    for peer in roster.peers().filter(|peer| !peer.is_pending) {
+        let pending = unacknowledged(ctx, roster, &peer, COUNTED_MAX).await?;
+        let mut direction = SiteDirection {
+            pending_changes: pending.len() as u64,
+            change_lag_ms: lag_ms(ctx, &pending),
+            to: peer.name,
+            ..SiteDirection::default()
+        };
+
+        if remotes.iter().all(|remote| remote.name != direction.to) {
+            "the site has no remote yet, so no object is sent; a role must not have its name".clone_into(&mut direction.note);
+        }
+        for link in links.iter().filter(|link| link.remote == direction.to) {
+            let is_copying = [ExistingVersions::Copying, ExistingVersions::Refilling].contains(&link.existing());
+            direction.pending_versions += link.waiting;
+            direction.version_lag_ms = direction.version_lag_ms.max(link.lag_ms);
+            direction.blocked_versions += link.parked + link.held;
+            direction.copying_buckets += u64::from(is_copying);
+            if direction.note.is_empty() && !link.note.is_empty() {
+                direction.note = format!("bucket {}: {}", link.bucket, link.note);
+            }
+        }
+        directions.push(direction);
+    }
+    Ok(directions)
+}
+
+/// For each other site, the age of the oldest change of an identity or setting that it lacks.
+pub(super) async fn change_lags(ctx: &ReplicationContext, roster: &Roster) -> Result<Vec<(String, u64)>, Error> {
+    let mut lags = Vec::new();
+    for peer in roster.peers().filter(|peer| !peer.is_pending) {
+        let oldest = unacknowledged(ctx, roster, &peer, 1).await?;
+        lags.push((peer.name, lag_ms(ctx, &oldest)));
+    }
+    Ok(lags)
+}
+
+async fn unacknowledged(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    peer: &SiteMember,
+    limit: usize,
+) -> Result<Vec<SiteEntry>, Error> {
+    let after = roster.membership.progress(&peer.access_key).acknowledged;
+    if after == roster.membership.sequence {
+        return Ok(Vec::new());
+    }
+    Ok(entries::view(ctx, STALE, SiteQuery::Changes { after, limit }).await?.entries)
+}
+
+fn lag_ms(ctx: &ReplicationContext, pending: &[SiteEntry]) -> u64 {
+    let now = ctx.proposer.clock().now();
+    pending.first().map_or(0, |oldest| now.0.saturating_sub(oldest.local.sequence / SEQUENCES_PER_MS))
+}
+
+pub(super) async fn notes(ctx: &ReplicationContext, roster: &Roster) -> Result<Vec<String>, Error> {
+    let mut notes = Vec::new();
+    if roster.membership.phase != JoinPhase::Joined {
+        notes.push("the first exchange of identities and settings is in progress".to_owned());
+    }
+
+    let view = entries::view(ctx, STALE, SiteQuery::Attention { limit: NOTES_MAX }).await?;
+    notes.extend(view.entries.iter().map(note_of));
+    Ok(notes)
+}
+
+fn note_of(entry: &SiteEntry) -> String {
+    let subject = &entry.subject;
+    if !entry.local.problem.is_empty() {
+        return format!("{subject}: {}", entry.local.problem);
+    }
+
+    let conflicts = entry.conflicts().join(", ");
+    if conflicts.is_empty() {
+        return narrowed_note(subject);
+    }
+    format!("{subject} was changed at several sites concurrently ({conflicts}); review the result, and set the intended value at any site")
+}
+
+pub(super) fn options_of(entry: &SiteEntry) -> admin::SiteBucket {
+    admin::SiteBucket {
+        name: entry.subject.name.clone(),
+        is_excluded: entry.is_excluded(),
+        replicates_expiration: entry.is_set(field::SHARES_EXPIRATION),
+        replicates_retention: entry.is_set(field::SHARES_RETENTION),
+    }
+}
+
+fn shown(from: &str, direction: SiteDirection) -> admin::SiteLag {
+    admin::SiteLag {
+        from: from.to_owned(),
+        to: direction.to,
+        pending_changes: direction.pending_changes,
+        change_lag_ms: direction.change_lag_ms,
+        pending_versions: direction.pending_versions,
+        version_lag_ms: direction.version_lag_ms,
+        blocked_versions: direction.blocked_versions,
+        copying_buckets: direction.copying_buckets,
+        note: direction.note,
+    }
+}

@@ -1,0 +1,103 @@
+//! Converts the rows, the command and the calls of site replication.
+
+use super::shape::{Choice, ConversionError, Field, Wire};
+use crate::site::call::{BucketSurvey, SiteAnswer, SiteCall, SiteDirection, SiteRequest};
+use crate::site::change::{SiteChange, SiteQuery};
+use crate::site::entry::{
+    FieldDigest, LocalState, Register, SiteEntry, Stamp, StampedValue, Subject,
+};
+use crate::site::field::{SiteReference, SiteSecret};
+use crate::site::membership::{PeerProgress, SiteMember, SiteMembership, SiteView};
+use crate::wire::v1 as wire;
+use crate::wire::v1::site_answer::{self, Answer as AnswerOneof};
+use crate::wire::v1::site_call::{self, Request as RequestOneof};
+use crate::wire::v1::site_change::{self, Change as ChangeOneof};
+use crate::wire::v1::site_query::{self, Query as QueryOneof};
+
+record!(Subject, "subject of an entry", { kind, name });
+record!(Stamp, "stamp", { sequence, writer });
+record!(StampedValue, "stamped value", { stamp, value });
+record!(Register, "register", { field, seen, values });
+record!(FieldDigest, "digest of a field", { field, digest });
+record!(
+    LocalState, "local state of an entry", { sequence, epoch, digests, is_kept, problem },
+    absent Some(Self::default())
+);
+record!(SiteEntry, "site entry", { subject, epoch, registers, local });
+record!(SiteSecret, "secret of an entry", { purpose, bytes });
+record!(SiteReference, "reference to a user", { name, epoch });
+
+record!(SiteMember, "site", { name, cluster, url, authority, access_key, is_pending });
+record!(PeerProgress, "progress of a site", { access_key, pulled, acknowledged });
+record!(
+    SiteMembership, "site membership", { name, access_key, phase, sequence, peers },
+    renamed { joined_at: joined_at_ms }
+);
+record!(SiteView, "view of sites", { membership, entries });
+
+choice!(
+    SiteChange => ChangeOneof in site_change, "change of sites",
+    records {
+        Begin { member, sealed_secret, known, excluded },
+        Admit { member, sealed_secret },
+        Remove { name },
+        Connect { remote },
+        Advance { phase },
+        Publish { subjects },
+        Merge { entry },
+        Retry { subject },
+        NoteProgress { access_key, pulled, acknowledged },
+        Exclude { bucket },
+        Include { bucket },
+        SetOption { bucket, field, is_on },
+    },
+);
+wrapped!(SiteChange in wire::SiteChange, change);
+choice!(
+    SiteQuery => QueryOneof in site_query, "query about sites",
+    units [Members],
+    records {
+        Entry { subject },
+        Changes { after, limit },
+        Entries { after, limit },
+        Attention { limit },
+        Inventory { after, limit },
+    },
+);
+wrapped!(SiteQuery in wire::SiteQuery, query);
+
+record!(SiteCall, "call of a site", { level, request });
+choice!(
+    SiteRequest => RequestOneof in site_call, "request of a site",
+    units [Status],
+    records {
+        Describe { after },
+        Check { member },
+        Admit { member, secret_key },
+        Pull { after, is_audit, waits },
+        Remove { name },
+    },
+);
+embedded!(SiteRequest);
+choice!(
+    SiteAnswer => AnswerOneof in site_answer, "answer of a site",
+    units [Done],
+    records {
+        Refused { reason },
+        Entries { entries, until, has_more },
+        Checked { cluster, conflicts, buckets },
+        Status { directions, notes },
+    },
+);
+wrapped!(SiteAnswer in wire::SiteAnswer, answer);
+record!(
+    BucketSurvey, "survey of a bucket",
+    { name, objects, size_bytes, egress_nano_usd, is_versioned, has_unordered_versions, is_linked }
+);
+record!(
+    SiteDirection, "direction between sites",
+    {
+        to, pending_changes, change_lag_ms, pending_versions, version_lag_ms, blocked_versions,
+        copying_buckets, note,
+    }
+);

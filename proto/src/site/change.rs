@@ -1,0 +1,74 @@
+//! The command and the queries of site replication, in the control group.
+
+use crate::row::replication::Remote;
+use crate::site::entry::{SiteEntry, Subject};
+use crate::site::membership::{JoinPhase, SiteMember};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SiteChange {
+    /// Makes this cluster a site. It is the commit point of a join. `known` has the entries of all
+    /// sites and of the excluded buckets, and is empty for the first site.
+    Begin { member: SiteMember, sealed_secret: Vec<u8>, known: Vec<SiteEntry>, excluded: Vec<String> },
+    /// Reserves a name for a joining site, and accepts its key.
+    Admit { member: SiteMember, sealed_secret: Vec<u8> },
+    /// Removes a site. With its own name, this cluster leaves.
+    Remove { name: String },
+    /// Stores the remote of a site, and gives every shared bucket a rule for it.
+    Connect { remote: Remote },
+    Advance { phase: JoinPhase },
+    /// Creates entries for subjects from before the join.
+    Publish { subjects: Vec<Subject> },
+    /// Merges another site's entry. A command has only one, since it can create only one ID.
+    Merge { entry: SiteEntry },
+    /// Tries again to put an entry into effect.
+    Retry { subject: Subject },
+    NoteProgress { access_key: String, pulled: Option<u64>, acknowledged: Option<u64> },
+    /// From now on, every site keeps the bucket of this name to itself.
+    Exclude { bucket: String },
+    Include { bucket: String },
+    /// Sets `field::SHARES_EXPIRATION` or `field::SHARES_RETENTION`.
+    SetOption { bucket: String, field: String, is_on: bool },
+}
+
+/// A page ends early if it grows large, so only an empty page is the last.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SiteQuery {
+    /// The entries of all sites, including removed ones.
+    Members,
+    Entry { subject: Subject },
+    /// Entries in the order of their last change here.
+    Changes { after: u64, limit: usize },
+    /// Entries in the order of their subjects.
+    Entries { after: Option<Subject>, limit: usize },
+    /// The entries that need attention.
+    Attention { limit: usize },
+    /// The entries that this cluster's subjects would get, whether it is a site or not.
+    Inventory { after: Option<Subject>, limit: usize },
+}
+
+impl SiteChange {
+    /// The size of its long parts.
+    pub fn variable_bytes(&self) -> usize {
+        match self {
+            Self::Begin { member, known, .. } => {
+                member.authority.len() + known.iter().map(value_bytes).sum::<usize>()
+            }
+            Self::Admit { member, .. } => member.authority.len(),
+            Self::Connect { remote } => remote.authority.len(),
+            Self::Publish { subjects } => subjects.iter().map(|subject| subject.name.len()).sum(),
+            Self::Merge { entry } => value_bytes(entry),
+            Self::Remove { .. }
+            | Self::Advance { .. }
+            | Self::Retry { .. }
+            | Self::NoteProgress { .. }
+            | Self::Exclude { .. }
+            | Self::Include { .. }
+            | Self::SetOption { .. } => 0,
+        }
+    }
+}
+
+pub(crate) fn value_bytes(entry: &SiteEntry) -> usize {
+    let values = entry.registers.iter().flat_map(|register| &register.values);
+    values.map(|one| one.value.len()).sum()
+}

@@ -1,0 +1,270 @@
+//! The entry of a shared subject, and how two copies of an entry merge.
+//!
+//! An entry's *epoch* counts creations and deletions, and the higher epoch replaces the whole entry.
+//! A deletion therefore wins over every concurrent change. Within an epoch, each field is a multi-value
+//! register: a write replaces the values that its site had seen, and concurrent values are all kept.
+//! `field::resolve` derives the effective value from them. No clock decides what a write has seen.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::site::field::{self, Fields};
+
+/// A sequence number is at least the time of its change in milliseconds, times this. A site that was
+/// rolled back therefore does not issue a number again.
+pub const SEQUENCES_PER_MS: u64 = 1024;
+
+/// A subject refers only to subjects of earlier kinds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum SubjectKind {
+    Member = 1,
+    Group = 2,
+    User = 3,
+    Key = 4,
+    Role = 5,
+    Bucket = 6,
+}
+
+/// Subjects go by name, since IDs differ between sites.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Subject {
+    pub kind: SubjectKind,
+    pub name: String,
+}
+
+/// Identifies one write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stamp {
+    pub sequence: u64,
+    pub writer: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StampedValue {
+    pub stamp: Stamp,
+    /// Empty: the field's default.
+    pub value: Vec<u8>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Register {
+    pub field: String,
+    /// The latest known write of each writer, ordered by writer.
+    pub seen: Vec<Stamp>,
+    /// The writes that no other has replaced, ordered by stamp.
+    pub values: Vec<StampedValue>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SiteEntry {
+    pub subject: Subject,
+    /// Odd: the subject exists.
+    pub epoch: u64,
+    /// Ordered by field.
+    pub registers: Vec<Register>,
+    pub local: LocalState,
+}
+
+/// The part of an entry that never leaves its site.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LocalState {
+    /// The position of the entry among this site's changes.
+    pub sequence: u64,
+    /// The epoch that this site's user, key, group, role or bucket belongs to. 0: there is none.
+    pub epoch: u64,
+    /// The local fields when they were last read. A field that differs has been changed here.
+    pub digests: Vec<FieldDigest>,
+    /// The bucket was deleted at another site, and the one attempt to delete it here has been made.
+    pub is_kept: bool,
+    /// Why the entry is not fully in effect here. The worker retries while this is not empty.
+    pub problem: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FieldDigest {
+    pub field: String,
+    pub digest: [u8; 16],
+}
+
+impl SubjectKind {
+    pub fn named(self, name: &str) -> Subject {
+        Subject { kind: self, name: name.to_owned() }
+    }
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = match self.kind {
+            SubjectKind::Member => "site",
+            SubjectKind::Group => "group",
+            SubjectKind::User => "user",
+            SubjectKind::Key => "access key",
+            SubjectKind::Role => "role",
+            SubjectKind::Bucket => "bucket",
+        };
+        write!(formatter, "{kind} {}", self.name)
+    }
+}
+
+impl Register {
+    pub fn has_seen(&self, stamp: Stamp) -> bool {
+        self.seen.iter().any(|seen| seen.writer == stamp.writer && seen.sequence >= stamp.sequence)
+    }
+
+    /// Whether concurrent writes have left different values.
+    pub fn has_conflict(&self) -> bool {
+        let mut values = self.values.iter().map(|one| field::comparable(&self.field, &one.value));
+        let first = values.next();
+        !field::is_event(&self.field) && values.any(|other| Some(other) != first)
+    }
+
+    fn see(&mut self, stamp: Stamp) {
+        if !self.has_seen(stamp) {
+            self.seen.retain(|seen| seen.writer != stamp.writer);
+            self.seen.push(stamp);
+            self.seen.sort_by_key(|seen| seen.writer);
+        }
+    }
+
+    fn has_value(&self, stamp: Stamp) -> bool {
+        self.values.iter().any(|one| one.stamp == stamp)
+    }
+
+    fn merge(&mut self, other: &Self) {
+        let unseen = other.values.iter().filter(|one| !self.has_seen(one.stamp));
+        let unseen: Vec<StampedValue> = unseen.cloned().collect();
+
+        self.values.retain(|one| other.has_value(one.stamp) || !other.has_seen(one.stamp));
+        self.values.extend(unseen);
+        self.values.sort_by_key(|one| one.stamp);
+        for stamp in &other.seen {
+            self.see(*stamp);
+        }
+    }
+}
+
+impl SiteEntry {
+    /// The entry of a subject that has never existed.
+    pub fn new(subject: Subject) -> Self {
+        Self { subject, epoch: 0, registers: Vec::new(), local: LocalState::default() }
+    }
+
+    pub fn exists(&self) -> bool {
+        self.epoch % 2 == 1
+    }
+
+    /// Whether every site treats the bucket of this name as its own.
+    pub fn is_excluded(&self) -> bool {
+        !self.exists() && self.is_set(field::EXCLUDED)
+    }
+
+    pub fn register(&self, field: &str) -> Option<&Register> {
+        self.registers.iter().find(|register| register.field == field)
+    }
+
+    /// The effective value of a field.
+    pub fn value(&self, field: &str) -> Vec<u8> {
+        self.register(field).map(field::resolve).unwrap_or_default()
+    }
+
+    pub fn is_set(&self, field: &str) -> bool {
+        !self.value(field).is_empty()
+    }
+
+    /// The effective values of all fields.
+    pub fn fields(&self) -> Fields {
+        let resolved = |register: &Register| (register.field.clone(), field::resolve(register));
+        Fields(self.registers.iter().map(resolved).collect::<BTreeMap<_, _>>())
+    }
+
+    pub fn has_conflict(&self, field: &str) -> bool {
+        self.register(field).is_some_and(Register::has_conflict)
+    }
+
+    /// The fields that have concurrent, different values.
+    pub fn conflicts(&self) -> Vec<&str> {
+        let conflicting = self.registers.iter().filter(|register| register.has_conflict());
+        conflicting.map(|register| register.field.as_str()).collect()
+    }
+
+    /// Whether an operator should know about the entry.
+    pub fn needs_attention(&self) -> bool {
+        let is_notable = self.exists() && (!self.conflicts().is_empty() || self.is_narrowed());
+        is_notable || !self.local.problem.is_empty()
+    }
+
+    /// Whether a policy of the subject is stricter at other sites than where it was set.
+    pub fn is_narrowed(&self) -> bool {
+        let mut policies = [field::POLICY, field::LIMITS].into_iter().map(|name| self.value(name));
+        policies.any(|text| String::from_utf8_lossy(&text).contains(super::policy::NARROWED_ID))
+    }
+
+    /// Replaces all values of a field.
+    pub fn write(&mut self, field: &str, stamp: Stamp, value: Vec<u8>) {
+        self.register_mut(field).values.clear();
+        self.write_concurrently(field, stamp, value);
+    }
+
+    /// Adds a value that was chosen without knowledge of the others.
+    pub fn write_concurrently(&mut self, field: &str, stamp: Stamp, value: Vec<u8>) {
+        let register = self.register_mut(field);
+
+        // After a rollback, this site can have received a later write of its own.
+        let own = register.seen.iter().find(|seen| seen.writer == stamp.writer);
+        let after_own = own.map_or(0, |seen| seen.sequence.saturating_add(1));
+        let stamp = Stamp { sequence: stamp.sequence.max(after_own), ..stamp };
+
+        register.see(stamp);
+        register.values.push(StampedValue { stamp, value });
+        register.values.sort_by_key(|one| one.stamp);
+    }
+
+    /// Begins the next epoch in which the subject does not exist.
+    pub fn delete(&mut self) {
+        self.epoch = (self.epoch | 1).saturating_add(1);
+        // The SSO account of a deleted user stays blocked.
+        self.registers.retain(|register| register.field == field::ACCOUNT);
+    }
+
+    /// Begins the next epoch in which the subject exists.
+    pub fn create(&mut self) {
+        self.epoch = self.epoch.saturating_add(1) | 1;
+        self.registers.clear();
+    }
+
+    /// Merges another site's copy. Returns whether this one has changed.
+    pub fn merge(&mut self, other: &Self) -> bool {
+        if other.epoch < self.epoch {
+            return false;
+        }
+        if other.epoch > self.epoch {
+            self.epoch = other.epoch;
+            self.registers.clone_from(&other.registers);
+            return true;
+        }
+
+        let before = self.registers.clone();
+        for register in &other.registers {
+            self.register_mut(&register.field).merge(register);
+        }
+        self.registers != before
+    }
+
+    /// Whether the other copy has a write of this field that is new here.
+    pub fn lacks_write(&self, other: &Self, field: &str) -> bool {
+        let is_seen = |stamp| self.register(field).is_some_and(|own| own.has_seen(stamp));
+        let mut writes = other.register(field).into_iter().flat_map(|register| &register.values);
+        self.epoch == other.epoch && writes.any(|one| !is_seen(one.stamp))
+    }
+
+    fn register_mut(&mut self, field: &str) -> &mut Register {
+        let found = self.registers.binary_search_by(|register| register.field.as_str().cmp(field));
+        let index = found.unwrap_or_else(|index| {
+            let register = Register { field: field.to_owned(), ..Register::default() };
+            self.registers.insert(index, register);
+            index
+        });
+        &mut self.registers[index]
+    }
+}

@@ -1,0 +1,215 @@
+//! The fields of entries: their names, their encoding, and which of several concurrent values counts.
+//!
+//! Sites run different releases, so the name and the encoding of a field never change. A site stores
+//! and forwards the fields that it does not know.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::convert::Stored;
+use crate::row::rules::{BucketRules, ObjectOwnership};
+use crate::row::share::ShareSettings;
+use crate::row::{BucketExtras, PublicAccessBlock};
+use crate::site::entry::Register;
+use crate::site::policy;
+
+pub const MEMBER: &str = "member";
+/// A [`SiteSecret`].
+pub const SECRET: &str = "secret";
+pub const POLICY: &str = "policy";
+pub const DISABLED: &str = "disabled";
+pub const RESTRICTED: &str = "restricted";
+pub const ACCOUNT: &str = "SSO account";
+pub const QUOTA: &str = "quota";
+/// A [`SiteReference`] to the user of a key or bucket.
+pub const OWNER: &str = "owner";
+/// The expiry, the policy and the description of a key.
+pub const LIMITS: &str = "limits";
+pub const PROVIDER: &str = "identity provider";
+pub const DURATION: &str = "session duration";
+pub const PUBLIC_ACCESS: &str = "public access block";
+pub const OWNERSHIP: &str = "object ownership";
+pub const HAS_ACL: &str = "ACL";
+pub const CORS: &str = "CORS";
+pub const TAGS: &str = "tags";
+pub const WEBSITE: &str = "website";
+pub const ENCRYPTION: &str = "encryption";
+pub const ENCRYPTION_RULE: &str = "encryption key";
+pub const COMPRESSION: &str = "compression";
+pub const SHARING: &str = "share settings";
+pub const LOCK: &str = "Object Lock";
+pub const EXPIRATION: &str = "expiration rules";
+pub const RETENTION: &str = "default retention";
+
+// Options of a bucket's entry, which have no counterpart in the bucket.
+pub const EXCLUDED: &str = "excluded";
+pub const SHARES_EXPIRATION: &str = "expiration option";
+pub const SHARES_RETENTION: &str = "retention option";
+
+// Events. Their values mean nothing at another site: each new write is one occurrence.
+pub const SESSIONS_REVOKED: &str = "sessions revoked";
+pub const STATUS_CHANGED: &str = "status changed";
+
+// Sets have one field for each element, so that changes of different elements do not conflict. The
+// value is the epoch of the group or user that the rest of the field's name refers to.
+pub const GROUP_PREFIX: &str = "group/";
+pub const TRUST_PREFIX: &str = "trust/";
+pub const GRANT_PREFIX: &str = "grant/";
+
+/// The value of a flag that is set.
+const SET: &[u8] = &[1];
+
+/// The values of a subject's fields. An absent field is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Fields(pub BTreeMap<String, Vec<u8>>);
+
+/// A secret. In the tables, `secrets.key` has sealed it for `purpose`. Between sites, only the
+/// message around it is encrypted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SiteSecret {
+    pub purpose: String,
+    pub bytes: Vec<u8>,
+}
+
+/// A user, and not a later one with the same name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SiteReference {
+    pub name: String,
+    pub epoch: u64,
+}
+
+impl Fields {
+    pub fn get(&self, field: &str) -> &[u8] {
+        self.0.get(field).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn is_set(&self, field: &str) -> bool {
+        !self.get(field).is_empty()
+    }
+
+    pub fn text(&self, field: &str) -> String {
+        String::from_utf8_lossy(self.get(field)).into_owned()
+    }
+
+    pub fn decoded<T: Stored>(&self, field: &str) -> Option<T> {
+        T::decode(self.get(field)).ok()
+    }
+
+    /// The elements of a set, each with its epoch.
+    pub fn elements<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, u64)> {
+        self.0.iter().filter_map(move |(field, value)| {
+            Some((field.strip_prefix(prefix)?, to_number(value)?))
+        })
+    }
+
+    pub fn set(&mut self, field: &str, value: Vec<u8>) {
+        self.0.insert(field.to_owned(), value);
+    }
+
+    pub fn set_flag(&mut self, field: &str, is_set: bool) {
+        self.set(field, flag(is_set));
+    }
+
+    pub fn set_number(&mut self, field: &str, number: u64) {
+        self.set(field, number.to_be_bytes().to_vec());
+    }
+
+    /// Stores a row. The default is the empty value.
+    pub fn set_row<T: Stored + Default + PartialEq>(&mut self, field: &str, row: &T) {
+        self.set(field, encoded(row));
+    }
+
+    pub fn agrees(&self, other: &Self, field: &str) -> bool {
+        comparable(field, self.get(field)) == comparable(field, other.get(field))
+    }
+
+    /// The settings in which two copies of a subject differ. Events and options are not settings.
+    pub fn differences<'a>(&'a self, other: &'a Self) -> Vec<&'a str> {
+        let all: BTreeSet<&str> = self.0.keys().chain(other.0.keys()).map(String::as_str).collect();
+        let settings = all.into_iter().filter(|field| !is_event(field) && !is_optional(field));
+        settings.filter(|field| !self.agrees(other, field)).collect()
+    }
+}
+
+pub fn flag(is_set: bool) -> Vec<u8> {
+    if is_set { SET.to_vec() } else { Vec::new() }
+}
+
+pub fn to_number(value: &[u8]) -> Option<u64> {
+    value.try_into().ok().map(u64::from_be_bytes)
+}
+
+pub fn is_event(field: &str) -> bool {
+    [SESSIONS_REVOKED, STATUS_CHANGED].contains(&field)
+}
+
+/// Whether the field is an option of a bucket's entry, or replicates only with such an option.
+pub fn is_optional(field: &str) -> bool {
+    [EXCLUDED, SHARES_EXPIRATION, SHARES_RETENTION, EXPIRATION, RETENTION].contains(&field)
+}
+
+fn is_element(field: &str) -> bool {
+    [GROUP_PREFIX, TRUST_PREFIX, GRANT_PREFIX].iter().any(|prefix| field.starts_with(prefix))
+}
+
+/// A value without epochs, which a joining site does not know yet.
+pub fn comparable(field: &str, value: &[u8]) -> Vec<u8> {
+    if is_element(field) {
+        return flag(!value.is_empty());
+    }
+    if field == OWNER {
+        return SiteReference::decode(value).unwrap_or_default().name.into_bytes();
+    }
+    value.to_vec()
+}
+
+/// The effective value of a register. Of concurrent values that control access or destroy data, the
+/// result permits no more than any of them. Of other values, the one with the latest stamp counts.
+pub fn resolve(register: &Register) -> Vec<u8> {
+    let values: Vec<&[u8]> = register.values.iter().map(|one| one.value.as_slice()).collect();
+    let latest = values.last().copied().unwrap_or_default();
+    let least = values.iter().copied().min().unwrap_or_default();
+    let greatest = values.iter().copied().max().unwrap_or_default();
+    if least == greatest {
+        return latest.to_vec();
+    }
+
+    match register.field.as_str() {
+        POLICY => policy::intersection(&values).into_bytes(),
+        PUBLIC_ACCESS => strictest_block(&values),
+        SHARING => strictest_sharing(&values),
+        OWNERSHIP => {
+            let ownership = Some(ObjectOwnership::BucketOwnerEnforced);
+            encoded(&BucketRules { ownership, ..BucketRules::default() })
+        }
+        ACCOUNT | PROVIDER | EXPIRATION => Vec::new(),
+        DISABLED | RESTRICTED | LOCK | ENCRYPTION | EXCLUDED | HAS_ACL => greatest.to_vec(),
+        DURATION | SHARES_EXPIRATION | SHARES_RETENTION => least.to_vec(),
+        WEBSITE | RETENTION if least.is_empty() => Vec::new(),
+        field if is_element(field) && least.is_empty() => Vec::new(),
+        field if is_element(field) => greatest.to_vec(),
+        _ => latest.to_vec(),
+    }
+}
+
+fn encoded<T: Stored + Default + PartialEq>(row: &T) -> Vec<u8> {
+    if *row == T::default() { Vec::new() } else { row.encode() }
+}
+
+fn strictest_block(values: &[&[u8]]) -> Vec<u8> {
+    let blocks = values.iter().map(|value| {
+        BucketExtras::decode(value).unwrap_or_default().public_access.unwrap_or_default()
+    });
+    let public_access = blocks.reduce(|one, other| PublicAccessBlock {
+        block_acls: one.block_acls || other.block_acls,
+        ignore_acls: one.ignore_acls || other.ignore_acls,
+        block_policies: one.block_policies || other.block_policies,
+        restrict_buckets: one.restrict_buckets || other.restrict_buckets,
+        is_removed: one.is_removed && other.is_removed,
+    });
+    encoded(&BucketExtras { public_access, ..BucketExtras::default() })
+}
+
+fn strictest_sharing(values: &[&[u8]]) -> Vec<u8> {
+    let settings = values.iter().map(|value| ShareSettings::decode(value).unwrap_or_default());
+    encoded(&settings.fold(ShareSettings::default(), ShareSettings::combined))
+}

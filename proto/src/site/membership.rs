@@ -1,0 +1,96 @@
+//! The sites that replicate with each other, and this cluster's place among them.
+
+use crate::convert::Stored;
+use crate::id::ClusterId;
+use crate::region;
+use crate::row::role;
+use crate::site::entry::{SiteEntry, SubjectKind};
+use crate::site::field::{self, SiteSecret};
+use crate::time::TimeMs;
+
+/// The keys of this user are site tokens. No remote can have the name, since it contains `+`.
+pub const INVITATION_USER: &str = "remote@+site-token";
+
+/// The start of the access key of a site. No generated key contains the letter I.
+pub const KEY_PREFIX: &str = "VTSITE";
+
+/// The start of the IDs of the replication rules that site replication maintains.
+pub const RULE_PREFIX: &str = "vaultaire-site:";
+
+/// A site, as all sites know it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SiteMember {
+    pub name: String,
+    pub cluster: ClusterId,
+    pub url: String,
+    /// Certificates that are trusted for it, as PEM. Empty: those of the system.
+    pub authority: String,
+    /// The key with which it signs at all other sites. No other key may read or change identities.
+    pub access_key: String,
+    /// It was admitted, but has not committed its join. No bucket replicates to it.
+    pub is_pending: bool,
+}
+
+/// This cluster's own row. Without it, the cluster is not a site.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SiteMembership {
+    pub name: String,
+    pub access_key: String,
+    pub joined_at: TimeMs,
+    pub phase: JoinPhase,
+    /// The sequence number of the latest change of an entry.
+    pub sequence: u64,
+    pub peers: Vec<PeerProgress>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum JoinPhase {
+    /// It reads the entries of another site, from which it learns the epochs of common subjects.
+    Receiving,
+    /// It creates entries for the subjects that only it has.
+    Publishing,
+    Joined,
+}
+
+/// How far this site and another have read each other's changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PeerProgress {
+    /// That of the other site. A site that joins again has a new one, and so starts from 0.
+    pub access_key: String,
+    /// In the other site's sequence.
+    pub pulled: u64,
+    /// In this site's sequence.
+    pub acknowledged: u64,
+}
+
+/// The answer to every query about sites.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SiteView {
+    pub membership: Option<SiteMembership>,
+    pub entries: Vec<SiteEntry>,
+}
+
+impl SiteMembership {
+    pub fn progress(&self, access_key: &str) -> PeerProgress {
+        let found = self.peers.iter().find(|peer| peer.access_key == access_key);
+        found.cloned().unwrap_or_default()
+    }
+}
+
+impl SiteEntry {
+    /// The site that this entry describes, unless it was removed.
+    pub fn member(&self) -> Option<SiteMember> {
+        let is_member = self.subject.kind == SubjectKind::Member && self.exists();
+        SiteMember::decode(&self.value(field::MEMBER)).ok().filter(|_| is_member)
+    }
+
+    pub fn secret(&self) -> Option<SiteSecret> {
+        SiteSecret::decode(&self.value(field::SECRET)).ok()
+    }
+}
+
+/// Whether each site has its own user of this name: another region signs as it, or a role acts as it.
+pub fn is_local_user(name: &str) -> bool {
+    let is_remote = name.starts_with(region::USER_PREFIX) && name != INVITATION_USER;
+    is_remote || role::of_user(name).is_some()
+}

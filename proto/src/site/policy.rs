@@ -1,0 +1,218 @@
+//! Policy documents between sites: the form that means the same at every site, and the merge of
+//! concurrent versions. Neither result permits more than its input.
+
+use serde_json::{Map, Value, json};
+
+use crate::policy::NO_RIGHTS;
+use crate::row::role;
+
+/// The `Id` of a document that lost a condition, or a statement with one, in [`portable`].
+pub const NARROWED_ID: &str = "NarrowedForOtherSites";
+
+const VERSION: &str = "2012-10-17";
+
+/// The condition keys whose values are IDs of users.
+const ID_KEYS: [&str; 3] = ["aws:userid", "aws:principalaccount", "s3:resourceaccount"];
+
+type Statement = Map<String, Value>;
+
+/// A document with every Deny of the versions, and each Allow that all of them have. Empty: no
+/// statement remains.
+pub fn intersection(versions: &[&[u8]]) -> String {
+    let mut documents: Vec<Vec<Statement>> = versions.iter().map(|text| statements(text)).collect();
+    for statement in documents.iter_mut().flatten() {
+        statement.remove("Sid");
+    }
+
+    let mut kept: Vec<Statement> = Vec::new();
+    for statement in documents.iter().flatten() {
+        let is_common = documents.iter().all(|document| document.contains(statement));
+        if (is_deny(statement) || is_common) && !kept.contains(statement) {
+            kept.push(statement.clone());
+        }
+    }
+
+    if kept.is_empty() {
+        return String::new();
+    }
+    json!({ "Version": VERSION, "Statement": kept }).to_string()
+}
+
+/// A policy of a group, role or key. An empty one would be refused, or would limit nothing.
+pub fn or_no_rights(policy: String) -> String {
+    if policy.is_empty() { NO_RIGHTS.to_owned() } else { policy }
+}
+
+/// A document without IDs of users, which belong to other users at other sites. Principals get their
+/// names. A condition on an ID cannot be translated: its Allow is dropped, and its Deny always applies.
+pub fn portable(text: &str, name_of: &dyn Fn(u64) -> Option<String>) -> String {
+    let original = statements(text.as_bytes());
+    let mut is_narrowed = false;
+    let mut kept = Vec::new();
+    for mut statement in original.iter().cloned() {
+        let had_condition = remove_id_conditions(&mut statement);
+        is_narrowed |= had_condition;
+        if (is_deny(&statement) || !had_condition) && name_principals(&mut statement, name_of) {
+            kept.push(statement);
+        }
+    }
+
+    if kept == original {
+        return text.to_owned();
+    }
+    if kept.is_empty() {
+        return String::new();
+    }
+
+    let mut document: Statement = serde_json::from_str(text).unwrap_or_default();
+    document.insert("Statement".to_owned(), json!(kept));
+    if is_narrowed {
+        document.insert("Id".to_owned(), json!(NARROWED_ID));
+    }
+    Value::Object(document).to_string()
+}
+
+fn statements(text: &[u8]) -> Vec<Statement> {
+    let document: Value = serde_json::from_slice(text).unwrap_or_default();
+    let all = document.get("Statement").map(elements).unwrap_or_default();
+    all.iter().filter_map(Value::as_object).cloned().collect()
+}
+
+/// Policies allow one value wherever they allow a list.
+fn elements(value: &Value) -> Vec<Value> {
+    value.as_array().cloned().unwrap_or_else(|| vec![value.clone()])
+}
+
+fn is_deny(statement: &Statement) -> bool {
+    statement.get("Effect").is_some_and(|effect| effect == "Deny")
+}
+
+/// Returns whether there was one. A comparison with a variable means the same at every site.
+fn remove_id_conditions(statement: &mut Statement) -> bool {
+    let Some(Value::Object(operators)) = statement.get_mut("Condition") else { return false };
+    let is_id = |value: &Value| {
+        let text = value.to_string();
+        !text.contains("${") && text.contains(|letter: char| letter.is_ascii_digit())
+    };
+
+    let mut has_removed = false;
+    for keys in operators.values_mut().filter_map(Value::as_object_mut) {
+        keys.retain(|key, values| {
+            let compares_id = ID_KEYS.contains(&key.to_ascii_lowercase().as_str())
+                && elements(values).iter().any(is_id);
+            has_removed |= compares_id;
+            !compares_id
+        });
+    }
+
+    if has_removed {
+        operators.retain(|_, keys| keys.as_object().is_some_and(|keys| !keys.is_empty()));
+        if operators.is_empty() {
+            statement.remove("Condition");
+        }
+    }
+    has_removed
+}
+
+/// Replaces IDs by names. Returns whether the statement still applies to anybody.
+fn name_principals(statement: &mut Statement, name_of: &dyn Fn(u64) -> Option<String>) -> bool {
+    let element = if statement.contains_key("NotPrincipal") { "NotPrincipal" } else { "Principal" };
+    let Some(Value::Object(kinds)) = statement.get_mut(element) else { return true };
+
+    let users = ["AWS", "CanonicalUser"].into_iter().filter_map(|kind| kinds.get(kind));
+    let users: Vec<Value> = users.flat_map(elements).collect();
+    if users.iter().all(|user| id_of(user).is_none()) {
+        return true;
+    }
+
+    let named = users.into_iter().filter_map(|user| match id_of(&user) {
+        Some(id) => name_of(id).map(|name| json!(arn_of(&name))),
+        None => Some(user),
+    });
+    let named: Vec<Value> = named.collect();
+    kinds.remove("CanonicalUser");
+    kinds.remove("AWS");
+    if !named.is_empty() {
+        kinds.insert("AWS".to_owned(), Value::Array(named));
+    }
+    if !kinds.is_empty() {
+        return true;
+    }
+
+    // All of its users were deleted, so a NotPrincipal exempts nobody.
+    statement.remove(element);
+    statement.insert("Principal".to_owned(), json!("*"));
+    element == "NotPrincipal"
+}
+
+fn id_of(principal: &Value) -> Option<u64> {
+    let text = principal.as_str()?;
+    let account = text.strip_suffix(":root").and_then(|start| start.rsplit(':').next());
+    account.unwrap_or(text).parse().ok()
+}
+
+fn arn_of(user: &str) -> String {
+    match role::of_user(user) {
+        Some(role) => format!("arn:aws:iam:::role/{role}"),
+        None => format!("arn:aws:iam:::user/{user}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::policy::Policy;
+
+    fn statement(effect: &str, action: &str, principal: Value) -> Value {
+        json!({
+            "Effect": effect, "Action": action, "Principal": principal,
+            "Resource": "arn:aws:s3:::photos/*",
+        })
+    }
+
+    fn document(statements: &[&Value]) -> String {
+        json!({ "Version": VERSION, "Statement": statements }).to_string()
+    }
+
+    fn ann(id: u64) -> Option<String> {
+        (id == 7).then(|| "ann".to_owned())
+    }
+
+    #[test]
+    fn concurrent_policies_keep_common_allows_and_all_denies() {
+        let read = statement("Allow", "s3:GetObject", json!("*"));
+        let write = statement("Allow", "s3:PutObject", json!("*"));
+        let deny = statement("Deny", "s3:DeleteObject", json!("*"));
+        let wider = document(&[&read, &write]);
+        let stricter = document(&[&read, &deny]);
+
+        assert_eq!(intersection(&[wider.as_bytes(), stricter.as_bytes()]), stricter);
+        assert_eq!(intersection(&[wider.as_bytes(), b""]), "");
+        assert_eq!(intersection(&[b"", stricter.as_bytes()]), document(&[&deny]));
+    }
+
+    #[test]
+    fn principals_get_names_and_unknown_ids_match_nobody() {
+        let known = statement("Allow", "s3:GetObject", json!({ "AWS": "arn:aws:iam::000000000007:root" }));
+        let unknown = statement("Allow", "s3:PutObject", json!({ "CanonicalUser": "8" }));
+
+        let text = portable(&document(&[&known, &unknown]), &ann);
+        let policy = Policy::parse(&text, "photos").unwrap();
+        assert_eq!(policy.users().collect::<Vec<_>>(), ["ann"]);
+        assert_eq!(statements(text.as_bytes()).len(), 1);
+        assert_eq!(portable(&text, &ann), text);
+    }
+
+    #[test]
+    fn a_condition_on_an_id_only_narrows() {
+        let mut allow = statement("Allow", "s3:GetObject", json!("*"));
+        let always = statement("Deny", "s3:PutObject", json!("*"));
+        let mut deny = always.clone();
+        allow["Condition"] = json!({ "StringEquals": { "aws:userid": "7" } });
+        deny["Condition"] = json!({ "StringNotEquals": { "aws:userid": ["7"] } });
+
+        let text = portable(&document(&[&allow, &deny]), &ann);
+        assert_eq!(json!(statements(text.as_bytes())), json!([always]));
+        assert!(text.contains(NARROWED_ID) && Policy::parse(&text, "photos").is_ok());
+    }
+}

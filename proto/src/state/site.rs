@@ -1,0 +1,113 @@
+//! Site replication in the control group. `crate::site` describes the entries.
+//!
+//! Code that changes a shared subject calls [`touch`]. At the end of the command, `capture` compares
+//! each touched subject with its entry, so no change is committed without its entry. `merge` takes the
+//! entries of other sites, and `identities`, `buckets` and `members` put them into effect.
+
+mod store;
+mod export;
+mod capture;
+mod merge;
+mod identities;
+mod buckets;
+mod rules;
+mod members;
+pub mod query;
+
+use crate::id::{BucketId, UserId};
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::identity::Entity;
+use crate::row::{Bucket, User, role};
+use crate::site::change::SiteChange;
+use crate::site::entry::{Subject, SubjectKind};
+use crate::site::membership::SiteMembership;
+use crate::state::context::{Context, Outcome};
+use crate::state::{key, revision, rows};
+
+/// Capturing a bucket can change its rules, which touches it once more.
+const CAPTURE_ROUNDS: usize = 3;
+
+pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome {
+    let membership = store::membership(context.tables).ok_or(Rejection::NoSuchRemote);
+    match change {
+        SiteChange::Begin { .. } if membership.is_ok() => return Err(Rejection::AlreadyExists),
+        SiteChange::Begin { .. } if !revision::is_enabled(context.tables) => {
+            return Err(Rejection::Malformed);
+        }
+        SiteChange::Begin { member, sealed_secret, known, excluded } => {
+            members::begin(context, member, sealed_secret, known);
+            for bucket in excluded {
+                buckets::exclude(context, bucket);
+            }
+        }
+        _ if membership.is_err() => return Err(Rejection::NoSuchRemote),
+        SiteChange::Admit { member, sealed_secret } => {
+            members::admit(context, member, sealed_secret)?;
+        }
+        SiteChange::Remove { name } => members::remove(context, name)?,
+        SiteChange::Connect { remote } => members::connect(context, remote)?,
+        SiteChange::Advance { phase } => {
+            let row = membership?;
+            store::put_membership(context, &SiteMembership { phase: row.phase.max(*phase), ..row });
+        }
+        SiteChange::Publish { subjects } => context.touched.extend(subjects.iter().cloned()),
+        SiteChange::Merge { entry } => merge::merge(context, entry),
+        SiteChange::Retry { subject } => merge::retry(context, subject),
+        SiteChange::NoteProgress { access_key, pulled, acknowledged } => {
+            members::note_progress(context, membership?, access_key, *pulled, *acknowledged);
+        }
+        SiteChange::Exclude { bucket } => buckets::exclude(context, bucket),
+        SiteChange::Include { bucket } => buckets::include(context, bucket),
+        SiteChange::SetOption { bucket, field, is_on } => {
+            buckets::set_option(context, bucket, field, *is_on)?;
+        }
+    }
+    Ok(Response::Done)
+}
+
+/// Updates the entries of all subjects that the command has changed.
+pub(crate) fn capture_touched(context: &mut Context<'_>) {
+    for _ in 0..CAPTURE_ROUNDS {
+        for subject in std::mem::take(&mut context.touched) {
+            capture::capture(context, &subject);
+        }
+    }
+}
+
+fn touch(context: &mut Context<'_>, subject: Subject) {
+    if store::is_member(context.tables) {
+        context.touched.insert(subject);
+    }
+}
+
+pub(crate) fn touch_entity(context: &mut Context<'_>, entity: &Entity) {
+    let subject = match entity {
+        Entity::User(name) | Entity::UserPolicy(name) | Entity::UserGroups(name) => of_user(name),
+        Entity::Group(name) => SubjectKind::Group.named(name),
+        Entity::Role(name) => SubjectKind::Role.named(name),
+        Entity::Key(id) => SubjectKind::Key.named(id),
+        // The rows of a bucket report their own changes.
+        Entity::Bucket(_) | Entity::BucketPolicy(_) | Entity::Sharing => return,
+    };
+    touch(context, subject);
+}
+
+pub(crate) fn touch_user(context: &mut Context<'_>, id: UserId) {
+    if let Some(user) = rows::get::<User>(context.tables, &key::user(id)) {
+        touch(context, of_user(&user.name));
+    }
+}
+
+pub(crate) fn touch_bucket(context: &mut Context<'_>, id: BucketId) {
+    if let Some(bucket) = rows::get::<Bucket>(context.tables, &key::bucket(id)) {
+        touch(context, SubjectKind::Bucket.named(bucket.name.as_str()));
+    }
+}
+
+fn of_user(name: &str) -> Subject {
+    match role::of_user(name) {
+        Some(role) => SubjectKind::Role.named(role),
+        None => SubjectKind::User.named(name),
+    }
+}

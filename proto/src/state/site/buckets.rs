@@ -1,0 +1,257 @@
+//! Puts the entries of buckets into effect, and sets their options. No entry destroys data: a bucket
+//! that another site has deleted is deleted here only if all shards find it empty.
+
+use crate::command::NewBucket;
+use crate::name::BucketName;
+use crate::object::guards::{Acl, Grant, Grantee};
+use crate::rejection::Rejection;
+use crate::row::identity::Entity;
+use crate::row::lifecycle::{LifecycleRule, LifecycleState};
+use crate::row::rules::{BucketRules, ObjectLock};
+use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
+use crate::site::entry::{SiteEntry, SubjectKind};
+use crate::site::field::{self, Fields, SiteReference};
+use crate::state::context::Context;
+use crate::state::revision::{self, Event};
+use crate::state::site::merge::{self, Effect, Problem};
+use crate::state::site::{capture, export, identities, store};
+use crate::state::{bucket, named_key, user};
+use crate::tables::Reader;
+
+pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
+    if entry.is_excluded() {
+        capture::detach(entry);
+        return Ok(());
+    }
+
+    let name = entry.subject.name.clone();
+    let existing = export::find_bucket(context.tables, &name);
+    match &existing {
+        None => capture::detach(entry),
+        Some(row) if row.phase == BucketPhase::Deleting => {
+            return Err(Problem("is being deleted".to_owned()));
+        }
+        Some(_) if entry.local.epoch == 0 && entry.exists() => {
+            return Err(Problem("has the name of an adopted bucket here; detach that, or exclude the name".to_owned()));
+        }
+        Some(row) if entry.local.epoch != 0 && entry.local.epoch != entry.epoch => {
+            return Err(delete_if_empty(context, entry, row.clone()));
+        }
+        Some(_) => {}
+    }
+    if !entry.exists() {
+        return Ok(());
+    }
+    if entry.has_conflict(field::OWNER) {
+        return Err(Problem(format!(
+            "has different owners at different sites, and does not replicate; run `vaultaire site bucket {name} --exclude`, or transfer it to one owner"
+        )));
+    }
+
+    let wanted = entry.fields();
+    let row = match existing {
+        Some(row) => row,
+        None => create(context, &name, &wanted)?,
+    };
+    entry.local.epoch = entry.epoch;
+
+    // A new policy must hold even if the new owner has not arrived.
+    let transferred = transfer(context, row, &wanted);
+    update(context, entry, &wanted).and(transferred)
+}
+
+/// There is one attempt, since each blocks writes briefly, and a later success would be a surprise.
+fn delete_if_empty(context: &mut Context<'_>, entry: &mut SiteEntry, row: Bucket) -> Problem {
+    let name = row.name.clone();
+    if !entry.local.is_kept {
+        entry.local.is_kept = true;
+        bucket::begin_deletion(context, row);
+    }
+    Problem(format!(
+        "was deleted at another site, but is not empty here, and no longer replicates; empty and delete it, or run `vaultaire site bucket {name} --include` here"
+    ))
+}
+
+fn owner(reader: &dyn Reader, wanted: &Fields) -> Result<crate::id::UserId, Problem> {
+    let SiteReference { name, epoch } = wanted.decoded(field::OWNER).unwrap_or_default();
+    let deleted = || Problem(format!("belongs to the deleted user {name}; transfer it to another user"));
+    Ok(identities::find_user(reader, &name, epoch)?.ok_or_else(deleted)?.id)
+}
+
+fn create(context: &mut Context<'_>, name: &str, wanted: &Fields) -> Result<Bucket, Problem> {
+    let name = BucketName::parse_stored(name).map_err(|invalid| Problem(invalid.to_string()))?;
+    let region = crate::state::cluster(context.tables).map(|row| row.region).unwrap_or_default();
+    let new = NewBucket::plain(name, owner(context.tables, wanted)?, region);
+    Ok(bucket::add(context, &new)?)
+}
+
+fn transfer(context: &mut Context<'_>, row: Bucket, wanted: &Fields) -> Effect {
+    let reference: SiteReference = wanted.decoded(field::OWNER).unwrap_or_default();
+    if user::get(context.tables, row.owner)?.name != reference.name {
+        let owner = owner(context.tables, wanted)?;
+        bucket::transfer(context, row, owner)?;
+    }
+    Ok(())
+}
+
+/// Writes all settings as one generation of the bucket.
+fn update(context: &mut Context<'_>, entry: &SiteEntry, wanted: &Fields) -> Effect {
+    let former = export::find_bucket(context.tables, &entry.subject.name);
+    let former = former.ok_or(Rejection::NoSuchBucket)?;
+    let former_extras = bucket::extras(context.tables, former.id);
+    let local = export::fields(context.tables, entry).unwrap_or_default();
+
+    let mut row = former.clone();
+    let mut extras = former_extras.clone();
+    set_plain_settings(wanted, &mut row.rules, &mut extras);
+    if !local.agrees(wanted, field::POLICY) {
+        extras.policy = wanted.text(field::POLICY);
+        row.has_policy = !extras.policy.is_empty();
+        let event = if row.has_policy { Event::Changed } else { Event::Deleted };
+        revision::note(context, Entity::BucketPolicy(entry.subject.name.clone()), event);
+    }
+    if wanted.is_set(field::SHARES_EXPIRATION) && !local.agrees(wanted, field::EXPIRATION) {
+        let shared = extras_in(wanted, field::EXPIRATION).lifecycle;
+        extras.lifecycle = with_local_transitions(shared, &extras.lifecycle);
+        let has_rules = !extras.lifecycle.is_empty();
+        row.rules.lifecycle = if has_rules { LifecycleState::Unchecked } else { LifecycleState::Absent };
+    }
+    if row.rules.lock.is_some() {
+        row.versioning = Versioning::Enabled;
+    }
+    let encrypted = set_encryption(context.tables, wanted, &mut extras);
+    let granted = set_acl(context.tables, wanted, &mut extras);
+
+    if row != former || extras != former_extras {
+        bucket::change_extras(context, row.id, |stored| *stored = extras);
+        bucket::put_changed(context, row);
+    }
+    encrypted.and(granted)
+}
+
+fn extras_in(fields: &Fields, name: &str) -> BucketExtras {
+    fields.decoded(name).unwrap_or_default()
+}
+
+fn rules_in(fields: &Fields, name: &str) -> BucketRules {
+    fields.decoded(name).unwrap_or_default()
+}
+
+fn set_plain_settings(wanted: &Fields, rules: &mut BucketRules, extras: &mut BucketExtras) {
+    extras.cors = extras_in(wanted, field::CORS).cors;
+    extras.tags = extras_in(wanted, field::TAGS).tags;
+    extras.website = extras_in(wanted, field::WEBSITE).website;
+    extras.public_access = extras_in(wanted, field::PUBLIC_ACCESS).public_access;
+    extras.sharing = wanted.decoded(field::SHARING).unwrap_or_default();
+    extras.quota = wanted.decoded(field::QUOTA).unwrap_or_default();
+
+    rules.has_quota |= wanted.is_set(field::QUOTA);
+    rules.ownership = rules_in(wanted, field::OWNERSHIP).ownership;
+    rules.encrypts = wanted.is_set(field::ENCRYPTION);
+    rules.compresses = wanted.is_set(field::COMPRESSION);
+
+    // Object Lock can never be disabled.
+    if wanted.is_set(field::LOCK) {
+        let lock = rules.lock.get_or_insert(ObjectLock::default());
+        if wanted.is_set(field::SHARES_RETENTION) {
+            *lock = rules_in(wanted, field::RETENTION).lock.unwrap_or_default();
+        }
+    }
+}
+
+/// Named keys are local. Until this site has the key, the bucket keeps its former default key.
+fn set_encryption(reader: &dyn Reader, wanted: &Fields, extras: &mut BucketExtras) -> Effect {
+    let rule = extras_in(wanted, field::ENCRYPTION_RULE).encryption;
+    let named = rule.key_id.as_deref().filter(|id| !id.is_empty());
+    if let Some(missing) = named.filter(|id| !named_key::exists(reader, id)) {
+        return Err(Problem(format!("encrypts with the key {missing}; create a key of that name here")));
+    }
+
+    extras.encryption = rule;
+    Ok(())
+}
+
+fn set_acl(reader: &dyn Reader, wanted: &Fields, extras: &mut BucketExtras) -> Effect {
+    let current = extras.acl.take().map(|acl| acl.grants).unwrap_or_default();
+    let mut effect = Ok(());
+    let mut grants = Vec::new();
+    for (element, epoch) in wanted.elements(field::GRANT_PREFIX) {
+        let (permission, name) = element.split_once('/').unwrap_or_default();
+        let permission = export::PERMISSIONS.iter().find(|(_, text)| *text == permission);
+        let grantee = match name {
+            export::EVERYONE => Ok(Some(Grantee::Everyone)),
+            export::SIGNERS => Ok(Some(Grantee::Signers)),
+            _ => identities::find_user(reader, name, epoch)
+                .map(|user| user.map(|user| Grantee::User(user.id))),
+        };
+        match (grantee, permission) {
+            (Ok(Some(grantee)), Some(&(permission, _))) => grants.push(Grant { grantee, permission }),
+            (Ok(_), _) => {}
+            (Err(problem), _) => effect = Err(problem),
+        }
+    }
+
+    grants.sort_by_key(|grant| current.iter().position(|one| one == grant).unwrap_or(usize::MAX));
+    extras.acl = wanted.is_set(field::HAS_ACL).then_some(Acl { grants });
+    effect
+}
+
+/// The shared expiration rules, together with this site's transitions.
+fn with_local_transitions(mut rules: Vec<LifecycleRule>, local: &[LifecycleRule]) -> Vec<LifecycleRule> {
+    for own in local.iter().filter(|rule| rule.all_transitions().next().is_some()) {
+        if rules.iter().all(|rule| rule.id != own.id) {
+            let LifecycleRule { id, is_enabled, filter, .. } = own.clone();
+            rules.push(LifecycleRule { id, is_enabled, filter, ..LifecycleRule::default() });
+        }
+        for rule in rules.iter_mut().filter(|rule| rule.id == own.id) {
+            rule.transitions.clone_from(&own.transitions);
+            rule.noncurrent_transitions.clone_from(&own.noncurrent_transitions);
+            rule.archives_small = own.archives_small;
+        }
+    }
+    rules
+}
+
+/// An exclusion begins an epoch, so it wins over concurrent changes as a deletion does.
+pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
+    let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
+    if !entry.is_excluded() {
+        entry.delete();
+        entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
+        merge::put_into_effect(context, entry);
+    }
+}
+
+/// Shares an excluded bucket again, or one that was kept after its deletion at another site.
+pub(super) fn include(context: &mut Context<'_>, name: &str) {
+    let Some(mut entry) = store::get(context.tables, &SubjectKind::Bucket.named(name)) else {
+        return;
+    };
+    if entry.is_excluded() {
+        entry.delete();
+    } else if !entry.local.is_kept {
+        return;
+    }
+
+    capture::detach(&mut entry);
+    merge::put_into_effect(context, entry);
+}
+
+/// Turning an option on makes this site's setting that of all sites.
+pub(super) fn set_option(context: &mut Context<'_>, name: &str, option: &str, is_on: bool) -> Result<(), Rejection> {
+    let setting = match option {
+        field::SHARES_EXPIRATION => field::EXPIRATION,
+        field::SHARES_RETENTION => field::RETENTION,
+        _ => return Err(Rejection::Malformed),
+    };
+    let entry = store::get(context.tables, &SubjectKind::Bucket.named(name));
+    let entry = entry.filter(|entry| entry.exists() && entry.local.epoch == entry.epoch);
+    let mut entry = entry.ok_or(Rejection::NoSuchBucket)?;
+
+    let stamp = store::stamp(context);
+    entry.write(option, stamp, field::flag(is_on));
+    let local = export::fields(context.tables, &entry).unwrap_or_default();
+    entry.write(setting, stamp, local.get(setting).to_vec());
+    merge::put_into_effect(context, entry);
+    Ok(())
+}

@@ -1,0 +1,152 @@
+//! Turns local changes of a subject into writes to its entry.
+
+use std::collections::BTreeSet;
+
+use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
+
+use crate::row::identity::Entity;
+use crate::site::entry::{FieldDigest, SiteEntry, Stamp, Subject, SubjectKind};
+use crate::site::field::{self, Fields};
+use crate::site::membership::{KEY_PREFIX, is_local_user};
+use crate::state::context::Context;
+use crate::state::revision;
+use crate::state::site::{export, rules, store};
+use crate::tables::Reader;
+
+pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
+    let known = store::get(context.tables, subject);
+    // A joining site does not know yet whether the others have the subject, and in which epoch.
+    let must_wait = known.is_none() && store::is_receiving(context.tables);
+    if must_wait || subject.kind == SubjectKind::Member || !store::is_member(context.tables) {
+        return;
+    }
+
+    let mut entry = known.unwrap_or_else(|| SiteEntry::new(subject.clone()));
+    observe(context, &mut entry);
+    if subject.kind == SubjectKind::Bucket {
+        rules::maintain(context, &entry);
+    }
+    store::put(context, entry);
+}
+
+/// Compares the local subject with what the entry last saw of it.
+pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
+    if entry.is_excluded() {
+        return;
+    }
+
+    let Some(fields) = export::fields(context.tables, entry) else {
+        let is_deleted_now = entry.exists() && entry.local.epoch == entry.epoch;
+        if is_deleted_now || entry.epoch == 0 && was_deleted(context.tables, &entry.subject) {
+            entry.delete();
+        }
+        detach(entry);
+        return;
+    };
+
+    if entry.local.epoch == 0 {
+        record_creation(context, entry, &fields);
+    } else if entry.local.epoch == entry.epoch {
+        record_changes(store::stamp(context), entry, &fields);
+    }
+    entry.local.digests = digests(&fields);
+}
+
+/// Records that no local subject belongs to the entry.
+pub(super) fn detach(entry: &mut SiteEntry) {
+    entry.local.epoch = 0;
+    entry.local.is_kept = false;
+    entry.local.digests.clear();
+}
+
+/// Whether this cluster has revoked a user or key that has no entry.
+pub(super) fn was_deleted(reader: &dyn Reader, Subject { kind, name }: &Subject) -> bool {
+    let entity = match kind {
+        SubjectKind::User if !is_local_user(name) => Entity::User(name.clone()),
+        SubjectKind::Key if !name.starts_with(KEY_PREFIX) => Entity::Key(name.clone()),
+        SubjectKind::User
+        | SubjectKind::Key
+        | SubjectKind::Member
+        | SubjectKind::Group
+        | SubjectKind::Role
+        | SubjectKind::Bucket => return false,
+    };
+    let is_deleted = revision::record(reader, &entity).is_some_and(|row| row.deleted.is_some());
+    is_deleted && revision::of(reader, &entity) == 0
+}
+
+pub(super) fn digests(fields: &Fields) -> Vec<FieldDigest> {
+    let set = fields.0.iter().filter(|(_, value)| !value.is_empty());
+    let digest = |(name, value): (&String, &Vec<u8>)| FieldDigest {
+        field: name.clone(),
+        digest: xxh3_128(&field::comparable(name, value)).to_be_bytes(),
+    };
+    set.map(digest).collect()
+}
+
+/// The subject is new here. If another site has it too, neither version replaces the other.
+fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields) {
+    // With a writer of its own, a creation never replaces one that this site forgot in a rollback.
+    let stamp = store::stamp(context);
+    let writer = xxh3_64_with_seed(&stamp.sequence.to_be_bytes(), stamp.writer);
+    let stamp = Stamp { writer, ..stamp };
+
+    if !entry.exists() {
+        entry.create();
+        // Defaults are written too, so that they conflict with the values of a concurrent creation.
+        for (name, value) in fields.0.iter().filter(|(name, _)| !field::is_event(name)) {
+            entry.write(name, stamp, value.clone());
+        }
+        entry.local.epoch = entry.epoch;
+        return;
+    }
+
+    if store::is_receiving(context.tables) {
+        keep_local_secret(entry, fields);
+    }
+    let shared = entry.fields();
+    for name in fields.differences(&shared) {
+        if entry.register(name).is_none() {
+            entry.write(name, stamp, Vec::new());
+        }
+        entry.write_concurrently(name, stamp, fields.get(name).to_vec());
+    }
+    entry.local.epoch = entry.epoch;
+}
+
+/// The join has checked that both sides have the same secret. Sessions end if its sealed form changes.
+fn keep_local_secret(entry: &mut SiteEntry, fields: &Fields) {
+    let secrets = entry.registers.iter_mut().filter(|register| register.field == field::SECRET);
+    for one in secrets.flat_map(|register| &mut register.values) {
+        one.value = fields.get(field::SECRET).to_vec();
+    }
+}
+
+fn record_changes(stamp: Stamp, entry: &mut SiteEntry, fields: &Fields) {
+    let current = digests(fields);
+    let former = &entry.local.digests;
+    let added = current.iter().filter(|one| !former.contains(one));
+    let removed = former.iter().filter(|one| !current.contains(one));
+    let mut changed: BTreeSet<String> = added.chain(removed).map(|one| one.field.clone()).collect();
+    if changed.is_empty() {
+        return;
+    }
+
+    // A conflict can also have restricted or disabled the subject. The change confirms that state,
+    // except that only a transfer decides between the owners of a bucket.
+    let shared = entry.fields();
+    if entry.local.problem.is_empty() && !entry.conflicts().is_empty() {
+        changed.extend(entry.conflicts().into_iter().map(str::to_owned));
+        changed.retain(|name| !field::is_optional(name) || fields.0.contains_key(name));
+        if !fields.agrees(&shared, field::DISABLED) {
+            changed.insert(field::DISABLED.to_owned());
+        }
+    }
+    if !fields.agrees(&shared, field::RESTRICTED) {
+        changed.insert(field::RESTRICTED.to_owned());
+    }
+
+    for name in changed {
+        entry.write(&name, stamp, fields.get(&name).to_vec());
+    }
+}

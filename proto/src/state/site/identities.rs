@@ -1,0 +1,328 @@
+//! Puts the entries of groups, users, keys and roles into effect, through the code of local changes.
+
+use crate::command::changes::UserRulesChange;
+use crate::id::UserId;
+use crate::row::identity::{Entity, SsoAccount};
+use crate::row::role::{Role, TrustedTokens};
+use crate::row::rules::UserRules;
+use crate::row::{AccessKey, User};
+use crate::site::entry::{SiteEntry, Subject, SubjectKind};
+use crate::site::field::{self, Fields, SiteReference, SiteSecret};
+use crate::site::membership::is_local_user;
+use crate::site::policy::or_no_rights;
+use crate::state::context::Context;
+use crate::state::key::{self, Prefix};
+use crate::state::revision::{self, Event};
+use crate::state::site::merge::{Effect, Problem};
+use crate::state::site::store::{self, Referent};
+use crate::state::site::{capture, export};
+use crate::state::{access_key, bucket, role, rows, sso, user, user_rules};
+use crate::tables::Reader;
+
+/// The elements of a set that can be in effect here.
+struct Elements {
+    names: Vec<String>,
+    /// The first that refers to a subject which has not arrived.
+    awaited: Option<Subject>,
+}
+
+/// Whether the local subject belongs to an earlier epoch, and so was deleted at another site.
+fn is_outdated(entry: &SiteEntry) -> bool {
+    entry.local.epoch != 0 && entry.local.epoch != entry.epoch
+}
+
+pub(super) fn awaiting(subject: &Subject) -> Problem {
+    Problem(format!("waits for {subject}"))
+}
+
+pub(super) fn apply_group(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
+    let name = entry.subject.name.clone();
+    if is_outdated(entry) {
+        delete_group(context, &name)?;
+        capture::detach(entry);
+    }
+    if !entry.exists() {
+        return Ok(());
+    }
+
+    let policy = or_no_rights(entry.fields().text(field::POLICY));
+    let local = export::fields(context.tables, entry);
+    if local.is_none_or(|local| local.text(field::POLICY) != policy) {
+        user_rules::change(context, &UserRulesChange::PutGroup { name, policy })?;
+    }
+    entry.local.epoch = entry.epoch;
+    Ok(())
+}
+
+/// Its members were added concurrently with the deletion. They stay restricted.
+fn delete_group(context: &mut Context<'_>, name: &str) -> Effect {
+    for user in rows::all::<User>(context.tables, &key::all(Prefix::User)) {
+        let mut groups = user_rules::of(context.tables, user.id).groups;
+        if groups.iter().any(|group| group == name) {
+            groups.retain(|group| group != name);
+            user_rules::set_grants(context, user.id, |former| UserRules { groups, ..former })?;
+        }
+    }
+
+    user_rules::change(context, &UserRulesChange::DeleteGroup { name: name.to_owned() })?;
+    Ok(())
+}
+
+pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
+    let name = entry.subject.name.clone();
+    if is_local_user(&name) {
+        return Ok(());
+    }
+    if is_outdated(entry) {
+        delete_user(context, &name)?;
+        capture::detach(entry);
+    }
+
+    let wanted = entry.fields();
+    if !entry.exists() {
+        return record_deleted_user(context, &name, wanted.decoded(field::ACCOUNT));
+    }
+
+    let existing = user::by_name(context.tables, &name);
+    let current = existing.as_ref().map(|user| user_rules::of(context.tables, user.id).groups);
+    let groups = elements(context.tables, &wanted, SubjectKind::Group, &current.unwrap_or_default());
+    let id = match (existing, &groups.awaited) {
+        (Some(user), _) => user.id,
+        // The group may deny something.
+        (None, Some(group)) => return Err(awaiting(group)),
+        (None, None) => user::add(context, &name).id,
+    };
+    entry.local.epoch = entry.epoch;
+
+    update_user(context, entry, id, groups.names)?;
+    let account: Option<SsoAccount> = wanted.decoded(field::ACCOUNT);
+    let local = export::fields(context.tables, entry).unwrap_or_default();
+    if !local.agrees(&wanted, field::ACCOUNT) {
+        // The former account loses access even if the new one cannot be linked yet.
+        sso::link(context, id, None)?;
+        sso::link(context, id, account.as_ref())?;
+    }
+    groups.awaited.map_or(Ok(()), |group| Err(awaiting(&group)))
+}
+
+fn update_user(context: &mut Context<'_>, entry: &SiteEntry, id: UserId, groups: Vec<String>) -> Effect {
+    let wanted = entry.fields();
+    let local = export::fields(context.tables, entry).unwrap_or_default();
+    let rules = user_rules::of(context.tables, id);
+
+    let keeps_policy = local.agrees(&wanted, field::POLICY);
+    let policy = if keeps_policy { rules.policy } else { wanted.text(field::POLICY) };
+    if !keeps_policy || groups != rules.groups {
+        user_rules::set_grants(context, id, |former| UserRules { policy, groups, ..former })?;
+    }
+
+    let is_restricted = wanted.is_set(field::RESTRICTED) || entry.has_conflict(field::POLICY);
+    if user_rules::of(context.tables, id).is_restricted != is_restricted {
+        user_rules::set_restricted(context, id, is_restricted)?;
+    }
+
+    // Different SSO accounts mean that two people have received the same name.
+    let is_disabled = wanted.is_set(field::DISABLED) || entry.has_conflict(field::ACCOUNT);
+    if rules.is_disabled != is_disabled {
+        user::set_status(context, id, is_disabled)?;
+    }
+
+    if !local.agrees(&wanted, field::QUOTA) {
+        let quota = wanted.decoded(field::QUOTA).unwrap_or_default();
+        user_rules::change(context, &UserRulesChange::UserQuota { user: id, quota })?;
+    }
+    Ok(())
+}
+
+/// A user who owns buckets here loses all access, and is deleted once the buckets are gone.
+fn delete_user(context: &mut Context<'_>, name: &str) -> Effect {
+    let Some(User { id, .. }) = user::by_name(context.tables, name) else { return Ok(()) };
+    let Some(owned) = bucket::of_owner(context.tables, id).into_iter().next() else {
+        user::delete(context, id)?;
+        return Ok(());
+    };
+
+    if !user_rules::of(context.tables, id).is_disabled {
+        user::set_status(context, id, true)?;
+    }
+    for row in access_key::of_user(context.tables, id) {
+        access_key::delete(context, &row.access_key)?;
+    }
+    Err(Problem(format!(
+        "was deleted at another site, and is disabled here because it owns bucket {}; transfer or delete the bucket",
+        owned.name
+    )))
+}
+
+/// Reserves the name and blocks the SSO account of a deleted user that this site never had.
+fn record_deleted_user(context: &mut Context<'_>, name: &str, account: Option<SsoAccount>) -> Effect {
+    let is_unbound = |account: &SsoAccount| {
+        context.tables.get(&key::account(&account.issuer, &account.subject)).is_none()
+    };
+    let account = account.filter(is_unbound);
+    let is_reserved = revision::record(context.tables, &Entity::User(name.to_owned())).is_some();
+    if is_reserved && account.is_none() {
+        return Ok(());
+    }
+
+    let user = user::add(context, name);
+    if let Some(account) = &account {
+        sso::bind(context, account, &user);
+    }
+    user::delete(context, user.id)?;
+    Ok(())
+}
+
+pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
+    let id = entry.subject.name.clone();
+    let wanted = entry.fields();
+    let owner: SiteReference = wanted.decoded(field::OWNER).unwrap_or_default();
+    let owner_subject = SubjectKind::User.named(&owner.name);
+    let referent = store::referent(context.tables, &owner_subject, owner.epoch);
+
+    // A key that was created concurrently with the deletion of its user is deleted too.
+    if entry.exists() && referent == Referent::Deleted {
+        entry.delete();
+    }
+    if is_outdated(entry) {
+        access_key::delete(context, &id)?;
+        capture::detach(entry);
+    }
+    if !entry.exists() {
+        return Ok(());
+    }
+
+    let existing = access_key::get(context.tables, &id).ok();
+    if existing.is_some() && entry.local.epoch == 0 {
+        return Err(Problem("has the ID of a replication key of this site".to_owned()));
+    }
+
+    let is_ambiguous = entry.has_conflict(field::OWNER) || entry.has_conflict(field::LIMITS);
+    let is_inactive = wanted.is_set(field::DISABLED) || is_ambiguous;
+    if existing.as_ref().is_some_and(|row| row.is_inactive != is_inactive) {
+        access_key::set_status(context, &id, is_inactive)?;
+    }
+
+    let user = user::by_name(context.tables, &owner.name).filter(|_| referent == Referent::Present);
+    let user = user.ok_or_else(|| awaiting(&owner_subject))?;
+    let local = export::fields(context.tables, entry).unwrap_or_default();
+    let parts = [field::OWNER, field::LIMITS, field::SECRET];
+    if !parts.iter().all(|part| local.agrees(&wanted, part)) {
+        let row = AccessKey {
+            access_key: id.clone(),
+            user: user.id,
+            sealed_secret: entry.secret().unwrap_or_default().bytes,
+            created: context.now,
+            is_inactive,
+            ..wanted.decoded(field::LIMITS).unwrap_or_default()
+        };
+        rows::put(context.tables, key::access_key(&id), &row);
+        revision::note(context, Entity::Key(id), Event::Created);
+    }
+    entry.local.epoch = entry.epoch;
+    Ok(())
+}
+
+pub(super) fn apply_role(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
+    let name = entry.subject.name.clone();
+    if is_outdated(entry) {
+        role::delete(context, &name)?;
+        capture::detach(entry);
+    }
+    if !entry.exists() {
+        return Ok(());
+    }
+
+    let wanted = entry.fields();
+    let local = export::fields(context.tables, entry).unwrap_or_default();
+    let existing: Role = rows::get(context.tables, &key::role(&name)).unwrap_or_default();
+    let trusted = elements(context.tables, &wanted, SubjectKind::User, &existing.trusted_users);
+    if !local.differences(&wanted).is_empty() {
+        let policy = if local.agrees(&wanted, field::POLICY) {
+            user_rules::of(context.tables, existing.user).policy
+        } else {
+            wanted.text(field::POLICY)
+        };
+        let duration_s = field::to_number(wanted.get(field::DURATION)).unwrap_or_default();
+        let role = Role {
+            name,
+            user: existing.user,
+            trusted_users: trusted.names,
+            trusted_tokens: trusted_tokens(&wanted),
+            duration_max_s: u32::try_from(duration_s).unwrap_or_default(),
+        };
+        role::put(context, &role, &or_no_rights(policy))?;
+    }
+
+    entry.local.epoch = entry.epoch;
+    trusted.awaited.map_or(Ok(()), |user| Err(awaiting(&user)))
+}
+
+/// A bearer token is only ever sent to the provider that it was set for.
+fn trusted_tokens(fields: &Fields) -> Option<TrustedTokens> {
+    let tokens: TrustedTokens = fields.decoded(field::PROVIDER)?;
+    let secret = fields.decoded::<SiteSecret>(field::SECRET);
+    let secret = secret.filter(|secret| secret.purpose == export::token_purpose(&tokens.issuer));
+    Some(TrustedTokens { sealed_token: secret.unwrap_or_default().bytes, ..tokens })
+}
+
+/// Repeats a revocation of temporary credentials. With `changes_status`, the user was disabled at the
+/// other site, though it may be enabled again by now.
+pub(super) fn revoke_sessions(context: &mut Context<'_>, subject: &Subject, changes_status: bool) {
+    let name = subject.name.as_str();
+    let user = match subject.kind {
+        SubjectKind::Key => return access_key::revoke_sessions(context, name),
+        SubjectKind::User => user::by_name(context.tables, name).map(|user| user.id),
+        SubjectKind::Role => rows::get(context.tables, &key::role(name)).map(|row: Role| row.user),
+        SubjectKind::Member | SubjectKind::Group | SubjectKind::Bucket => None,
+    };
+    let Some(user) = user else { return };
+
+    // Both fail only for a user that does not exist.
+    let _ = if changes_status {
+        user::set_status(context, user, true)
+    } else {
+        role::revoke_sessions(context, user)
+    };
+}
+
+/// Finds the local user that a field refers to. None: it was deleted.
+pub(super) fn find_user(reader: &dyn Reader, name: &str, epoch: u64) -> Result<Option<User>, Problem> {
+    let subject = SubjectKind::User.named(name);
+    let found = user::by_name(reader, name);
+    if is_local_user(name) {
+        return found.map(Some).ok_or_else(|| awaiting(&subject));
+    }
+
+    match store::referent(reader, &subject, epoch) {
+        Referent::Present => Ok(found),
+        Referent::Awaited => Err(awaiting(&subject)),
+        Referent::Deleted => Ok(None),
+    }
+}
+
+/// The groups of a user, or the users that a role trusts. Those of `current` keep their order, and
+/// stay in effect while their entries are awaited.
+fn elements(reader: &dyn Reader, fields: &Fields, kind: SubjectKind, current: &[String]) -> Elements {
+    let prefix = if kind == SubjectKind::Group { field::GROUP_PREFIX } else { field::TRUST_PREFIX };
+    let mut found = Elements { names: Vec::new(), awaited: None };
+    for (name, epoch) in fields.elements(prefix) {
+        let subject = kind.named(name);
+        let is_local = kind == SubjectKind::User && is_local_user(name);
+        let is_in_effect = match store::referent(reader, &subject, epoch) {
+            _ if is_local => user::by_name(reader, name).is_some(),
+            Referent::Present => true,
+            Referent::Deleted => false,
+            Referent::Awaited => {
+                found.awaited.get_or_insert(subject);
+                current.iter().any(|one| one == name)
+            }
+        };
+        if is_in_effect {
+            found.names.push(name.to_owned());
+        }
+    }
+
+    found.names.sort_by_key(|name| current.iter().position(|one| one == name).unwrap_or(usize::MAX));
+    found
+}

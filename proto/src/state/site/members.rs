@@ -1,0 +1,203 @@
+//! Sites join and leave. Every other site has a user `remote@NAME` with the site's key, and a remote.
+
+use crate::convert::Stored;
+use crate::region::{REMOTE_POLICY, USER_PREFIX};
+use crate::rejection::Rejection;
+use crate::row::AccessKey;
+use crate::row::identity::Entity;
+use crate::row::replication::Remote;
+use crate::row::rules::UserRules;
+use crate::site::entry::{LocalState, SiteEntry, SubjectKind};
+use crate::site::field::{self, SiteSecret};
+use crate::site::membership::{
+    INVITATION_USER, JoinPhase, KEY_PREFIX, PeerProgress, SiteMember, SiteMembership,
+};
+use crate::state::context::Context;
+use crate::state::site::merge::Effect;
+use crate::state::site::{rules, store};
+use crate::state::{access_key, key, remote, rows, user, user_rules};
+
+pub(super) fn begin(context: &mut Context<'_>, member: &SiteMember, sealed_secret: &[u8], known: &[SiteEntry]) {
+    delete_tokens(context);
+    let membership = SiteMembership {
+        name: member.name.clone(),
+        access_key: member.access_key.clone(),
+        joined_at: context.now,
+        phase: if known.is_empty() { JoinPhase::Publishing } else { JoinPhase::Receiving },
+        sequence: 0,
+        peers: Vec::new(),
+    };
+    store::put_membership(context, &membership);
+
+    // Each can need a new user, and a command can create only one. The worker retries them.
+    for entry in known {
+        let local = LocalState { problem: "is not set up yet".to_owned(), ..LocalState::default() };
+        store::put(context, SiteEntry { local, ..entry.clone() });
+    }
+
+    let mut own = store::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
+    if !own.exists() {
+        own.create();
+    }
+    own.local.problem.clear();
+    describe(context, &mut own, member, sealed_secret);
+    store::put(context, own);
+}
+
+/// The name of a site that was admitted but has not joined can be taken again.
+pub(super) fn admit(context: &mut Context<'_>, member: &SiteMember, sealed_secret: &[u8]) -> Result<(), Rejection> {
+    let mut entry = store::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
+    if entry.member().is_some_and(|holder| !holder.is_pending) {
+        return Err(Rejection::AlreadyExists);
+    }
+
+    entry.create();
+    describe(context, &mut entry, &SiteMember { is_pending: true, ..member.clone() }, sealed_secret);
+    put_into_effect(context, entry);
+    Ok(())
+}
+
+fn describe(context: &Context<'_>, entry: &mut SiteEntry, member: &SiteMember, sealed_secret: &[u8]) {
+    let stamp = store::stamp(context);
+    let secret = SiteSecret { purpose: member.access_key.clone(), bytes: sealed_secret.to_vec() };
+    entry.write(field::MEMBER, stamp, member.encode());
+    entry.write(field::SECRET, stamp, secret.encode());
+}
+
+pub(super) fn remove(context: &mut Context<'_>, name: &str) -> Result<(), Rejection> {
+    let entry = store::get(context.tables, &SubjectKind::Member.named(name));
+    let mut entry = entry.filter(SiteEntry::exists).ok_or(Rejection::NoSuchRemote)?;
+    entry.delete();
+    put_into_effect(context, entry);
+    Ok(())
+}
+
+/// A remote that an operator has set keeps its address and its token.
+pub(super) fn connect(context: &mut Context<'_>, new: &Remote) -> Result<(), Rejection> {
+    if store::peers(context.tables).iter().all(|peer| peer.name != new.name) {
+        return Err(Rejection::NoSuchRemote);
+    }
+
+    let former: Option<Remote> = rows::get(context.tables, &key::remote(&new.name));
+    if former.is_none_or(|former| former.access_key.starts_with(KEY_PREFIX)) {
+        remote::put(context, new)?;
+    }
+    rules::maintain_all(context);
+    Ok(())
+}
+
+pub(super) fn note_progress(
+    context: &mut Context<'_>,
+    mut membership: SiteMembership,
+    access_key: &str,
+    pulled: Option<u64>,
+    acknowledged: Option<u64>,
+) {
+    let former = membership.progress(access_key);
+    membership.peers.retain(|peer| peer.access_key != access_key);
+    membership.peers.push(PeerProgress {
+        access_key: access_key.to_owned(),
+        pulled: pulled.unwrap_or(former.pulled),
+        acknowledged: acknowledged.unwrap_or(former.acknowledged),
+    });
+
+    let members = store::peers(context.tables);
+    membership.peers.retain(|peer| members.iter().any(|one| one.access_key == peer.access_key));
+    store::put_membership(context, &membership);
+}
+
+pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
+    let Some(membership) = store::membership(context.tables) else { return };
+    let name = entry.subject.name.clone();
+    let member = entry.member();
+    if name == membership.name {
+        if member.is_some_and(|own| own.access_key == membership.access_key) {
+            return store::put(context, entry);
+        }
+        return leave(context);
+    }
+
+    let kept_key = member.as_ref().map_or("", |member| member.access_key.as_str());
+    delete_keys(context, &name, kept_key);
+    let effect = member.as_ref().map_or(Ok(()), |member| accept_key(context, member, &entry));
+    entry.local.problem = effect.err().map(|problem| problem.0).unwrap_or_default();
+    store::put(context, entry);
+
+    rules::maintain_all(context);
+    if member.is_none() {
+        delete_remote(context, &name);
+    }
+}
+
+fn accept_key(context: &mut Context<'_>, member: &SiteMember, entry: &SiteEntry) -> Effect {
+    if context.tables.get(&key::access_key(&member.access_key)).is_some() {
+        return Ok(());
+    }
+
+    let name = format!("{USER_PREFIX}{}", member.name);
+    let user = user::by_name(context.tables, &name).unwrap_or_else(|| user::add(context, &name));
+    // An operator may have narrowed the policy.
+    if !user_rules::of(context.tables, user.id).has_policies() {
+        let policy = REMOTE_POLICY.to_owned();
+        user_rules::set_grants(context, user.id, |former| UserRules { policy, ..former })?;
+    }
+
+    let row = AccessKey {
+        access_key: member.access_key.clone(),
+        user: user.id,
+        sealed_secret: entry.secret().unwrap_or_default().bytes,
+        description: "site replication".to_owned(),
+        ..AccessKey::default()
+    };
+    access_key::create(context, row)?;
+    Ok(())
+}
+
+/// All buckets, objects and identities stay.
+fn leave(context: &mut Context<'_>) {
+    let peers = store::peers(context.tables);
+    for mut entry in store::of_kind(context.tables, SubjectKind::Member) {
+        entry.delete();
+        store::put(context, entry);
+    }
+    rules::maintain_all(context);
+    store::delete_all(context);
+
+    for peer in peers {
+        delete_keys(context, &peer.name, "");
+        delete_remote(context, &peer.name);
+    }
+    delete_tokens(context);
+}
+
+/// Deletes the site keys of a remote's user. Its remote tokens stay.
+fn delete_keys(context: &mut Context<'_>, site: &str, kept: &str) {
+    let Some(user) = user::by_name(context.tables, &format!("{USER_PREFIX}{site}")) else { return };
+    for row in access_key::of_user(context.tables, user.id) {
+        if row.access_key.starts_with(KEY_PREFIX) && row.access_key != kept {
+            erase_key(context, row.access_key);
+        }
+    }
+}
+
+/// A token must not admit a site to a later set of sites.
+fn delete_tokens(context: &mut Context<'_>) {
+    let Some(user) = user::by_name(context.tables, INVITATION_USER) else { return };
+    for row in access_key::of_user(context.tables, user.id) {
+        erase_key(context, row.access_key);
+    }
+}
+
+/// No tombstone remains, since a later join would take it for a revocation.
+fn erase_key(context: &mut Context<'_>, id: String) {
+    context.tables.delete(&key::access_key(&id));
+    context.tables.delete(&key::change_record(&Entity::Key(id)));
+}
+
+fn delete_remote(context: &mut Context<'_>, name: &str) {
+    let row: Option<Remote> = rows::get(context.tables, &key::remote(name));
+    if row.is_some_and(|row| row.access_key.starts_with(KEY_PREFIX)) {
+        // It stays while other rules name it, and their status then reports its refused key.
+        let _ = remote::delete(context, name);
+    }
+}

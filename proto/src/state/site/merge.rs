@@ -1,0 +1,86 @@
+//! Merges the entry of another site, and puts the result into effect.
+
+use crate::site::entry::{SiteEntry, Subject, SubjectKind};
+use crate::site::field;
+use crate::state::context::Context;
+use crate::state::site::{buckets, capture, export, identities, members, store};
+
+/// Why an entry is not fully in effect. The text follows the name of the subject.
+pub(super) struct Problem(pub String);
+
+pub(super) type Effect = Result<(), Problem>;
+
+impl From<crate::rejection::Rejection> for Problem {
+    fn from(rejection: crate::rejection::Rejection) -> Self {
+        Self(rejection.to_string())
+    }
+}
+
+pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
+    let subject = &incoming.subject;
+    let mut entry = store::get_or_new(context.tables, subject);
+    let is_new = entry.epoch == 0;
+    let is_in_effect = entry.exists() && entry.local.epoch == entry.epoch;
+    let revokes_sessions = is_in_effect && entry.lacks_write(incoming, field::SESSIONS_REVOKED);
+    let changes_status = entry.lacks_write(incoming, field::STATUS_CHANGED);
+    if !entry.merge(incoming) {
+        return;
+    }
+
+    if is_new {
+        keep_revocations(context, &mut entry);
+    }
+    if revokes_sessions {
+        identities::revoke_sessions(context, subject, changes_status);
+    }
+    put_into_effect(context, entry);
+}
+
+pub(super) fn retry(context: &mut Context<'_>, subject: &Subject) {
+    if let Some(entry) = store::get(context.tables, subject) {
+        put_into_effect(context, entry);
+    }
+}
+
+/// A user or key can be deleted on one side while a join is in progress. The deletion wins.
+fn keep_revocations(context: &Context<'_>, entry: &mut SiteEntry) {
+    let kind = entry.subject.kind;
+    if entry.exists() {
+        let is_receiving = store::is_receiving(context.tables);
+        let is_revoked = kind == SubjectKind::Key && capture::was_deleted(context.tables, &entry.subject);
+        if is_receiving && is_revoked {
+            entry.delete();
+        }
+    } else if [SubjectKind::User, SubjectKind::Key].contains(&kind)
+        && export::fields(context.tables, entry).is_some()
+    {
+        entry.local.epoch = entry.epoch.saturating_sub(1);
+    }
+}
+
+/// Makes the local subject agree with the entry, and stores the entry.
+pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
+    let kind = entry.subject.kind;
+    if kind == SubjectKind::Member {
+        return members::put_into_effect(context, entry);
+    }
+    if entry.local.epoch == 0 {
+        capture::observe(context, &mut entry);
+    }
+
+    let effect = match kind {
+        SubjectKind::Member => Ok(()),
+        SubjectKind::Group => identities::apply_group(context, &mut entry),
+        SubjectKind::User => identities::apply_user(context, &mut entry),
+        SubjectKind::Key => identities::apply_key(context, &mut entry),
+        SubjectKind::Role => identities::apply_role(context, &mut entry),
+        SubjectKind::Bucket => buckets::apply(context, &mut entry),
+    };
+    entry.local.problem = effect.err().map(|problem| problem.0).unwrap_or_default();
+
+    // What has just been written is no local change.
+    let fields = export::fields(context.tables, &entry).filter(|_| entry.local.epoch > 0);
+    entry.local.digests = fields.as_ref().map(capture::digests).unwrap_or_default();
+    context.touched.insert(entry.subject.clone());
+    store::put(context, entry);
+}

@@ -1,0 +1,75 @@
+//! The replication rules that send a shared bucket's versions to the other sites. They are checked
+//! after every change of the bucket, so the shards never see a configuration without them.
+
+use crate::row::lifecycle::LifecycleFilter;
+use crate::row::replication::{Replication, ReplicationRule};
+use crate::row::{Bucket, BucketPhase, Versioning};
+use crate::site::entry::{SiteEntry, SubjectKind};
+use crate::site::field;
+use crate::site::membership::RULE_PREFIX;
+use crate::state::context::Context;
+use crate::state::site::{export, store};
+use crate::state::{bucket, key};
+
+pub(super) fn maintain(context: &mut Context<'_>, entry: &SiteEntry) {
+    let Some(row) = export::find_bucket(context.tables, &entry.subject.name) else { return };
+    let is_shared =
+        entry.exists() && entry.local.epoch == entry.epoch && !entry.has_conflict(field::OWNER);
+
+    let mut peers = if is_shared { store::peers(context.tables) } else { Vec::new() };
+    peers.retain(|peer| !peer.is_pending && context.tables.get(&key::remote(&peer.name)).is_some());
+    let current = bucket::extras(context.tables, row.id).replication.rules;
+    let wanted = peers.into_iter().map(|peer| rule(peer.name, &row, &current)).collect();
+    replace(context, row, wanted);
+}
+
+pub(super) fn maintain_all(context: &mut Context<'_>) {
+    for entry in store::of_kind(context.tables, SubjectKind::Bucket) {
+        maintain(context, &entry);
+    }
+}
+
+/// Site rules come last and have the lowest priority, so other rules for the same destination still
+/// decide the tier and the delete markers of the objects that they select.
+fn replace(context: &mut Context<'_>, mut row: Bucket, wanted: Vec<ReplicationRule>) {
+    let former = bucket::extras(context.tables, row.id).replication;
+    let Replication { mut role, mut rules } = former.clone();
+    rules.retain(|rule| !rule.id.starts_with(RULE_PREFIX));
+    if let Some(first) = wanted.first() {
+        row.versioning = Versioning::Enabled;
+        row.rules.has_replication = true;
+        if rules.is_empty() {
+            role = format!("arn:aws:iam::000000000000:role/{}", first.remote);
+        }
+    }
+    rules.extend(wanted);
+
+    // A bucket that is being deleted is touched again when the shards have answered.
+    if rules == former.rules || row.phase != BucketPhase::Open {
+        return;
+    }
+    let new = if rules.is_empty() { Replication::default() } else { Replication { role, rules } };
+    bucket::change_extras(context, row.id, |extras| extras.replication = new);
+    bucket::put_changed(context, row);
+}
+
+/// An operator can choose the tier of the replicas, and have archived versions restored.
+fn rule(remote: String, bucket: &Bucket, current: &[ReplicationRule]) -> ReplicationRule {
+    let id = format!("{RULE_PREFIX}{remote}");
+    let former = current.iter().find(|rule| rule.id == id && rule.xml.is_empty());
+    ReplicationRule {
+        id,
+        is_enabled: true,
+        priority: 0,
+        filter: LifecycleFilter::default(),
+        remote,
+        destination: bucket.name.clone(),
+        storage_class: former.map(|rule| rule.storage_class.clone()).unwrap_or_default(),
+        sends_markers: true,
+        sends_existing: true,
+        restores_archives: former.is_some_and(|rule| rule.restores_archives),
+        sends_replica_changes: true,
+        xml: String::new(),
+        key_id: String::new(),
+    }
+}

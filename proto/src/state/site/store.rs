@@ -1,0 +1,108 @@
+//! The rows of site replication: the membership, the entries, and their two indexes.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::site::entry::{SEQUENCES_PER_MS, SiteEntry, Stamp, Subject, SubjectKind};
+use crate::site::membership::{JoinPhase, SiteMember, SiteMembership};
+use crate::state::context::Context;
+use crate::state::key::{self, Prefix};
+use crate::state::rows;
+use crate::tables::{Reader, scan};
+
+/// Whether a reference to a group or user can be used here.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Referent {
+    Present,
+    /// Its entry has not arrived, or is not in effect yet.
+    Awaited,
+    Deleted,
+}
+
+pub(super) fn is_member(reader: &dyn Reader) -> bool {
+    reader.get(&key::all(Prefix::SiteMembership)).is_some()
+}
+
+pub(super) fn membership(reader: &dyn Reader) -> Option<SiteMembership> {
+    rows::get(reader, &key::all(Prefix::SiteMembership))
+}
+
+pub(super) fn is_receiving(reader: &dyn Reader) -> bool {
+    membership(reader).is_some_and(|row| row.phase == JoinPhase::Receiving)
+}
+
+pub(super) fn put_membership(context: &mut Context<'_>, row: &SiteMembership) {
+    rows::put(context.tables, key::all(Prefix::SiteMembership), row);
+}
+
+pub(super) fn get(reader: &dyn Reader, subject: &Subject) -> Option<SiteEntry> {
+    rows::get(reader, &key::site_entry(subject))
+}
+
+pub(super) fn get_or_new(reader: &dyn Reader, subject: &Subject) -> SiteEntry {
+    get(reader, subject).unwrap_or_else(|| SiteEntry::new(subject.clone()))
+}
+
+pub(super) fn of_kind(reader: &dyn Reader, kind: SubjectKind) -> Vec<SiteEntry> {
+    rows::all(reader, &key::site_entry(&kind.named("")))
+}
+
+/// The other sites, including pending ones.
+pub(super) fn peers(reader: &dyn Reader) -> Vec<SiteMember> {
+    let own = membership(reader).map(|row| row.name).unwrap_or_default();
+    let entries = of_kind(reader, SubjectKind::Member);
+    entries.iter().filter_map(SiteEntry::member).filter(|member| member.name != own).collect()
+}
+
+pub(super) fn referent(reader: &dyn Reader, subject: &Subject, epoch: u64) -> Referent {
+    match get(reader, subject) {
+        Some(entry) if entry.epoch > epoch => Referent::Deleted,
+        Some(entry) if entry.local.epoch == epoch => Referent::Present,
+        Some(_) | None => Referent::Awaited,
+    }
+}
+
+/// The stamp for a local write. A restore or a new join changes the writer, so that the write is
+/// concurrent with all that this site has forgotten.
+pub(super) fn stamp(context: &Context<'_>) -> Stamp {
+    let row = membership(context.tables);
+    let access_key = row.as_ref().map_or("", |row| row.access_key.as_str());
+    let writer = xxh3_64(&[access_key.as_bytes(), &context.generation.to_be_bytes()].concat());
+
+    let next = row.as_ref().map_or(0, |row| row.sequence).saturating_add(1);
+    Stamp { sequence: next.max(context.now.0.saturating_mul(SEQUENCES_PER_MS)), writer }
+}
+
+/// Stores an entry. If its shared part has changed, the other sites will pull it.
+pub(super) fn put(context: &mut Context<'_>, mut entry: SiteEntry) {
+    let Some(membership) = membership(context.tables) else { return };
+    let former = get_or_new(context.tables, &entry.subject);
+    let row_key = key::site_entry(&entry.subject);
+
+    entry.local.sequence = former.local.sequence;
+    if entry == former {
+        return;
+    }
+    if entry.epoch != former.epoch || entry.registers != former.registers {
+        let sequence = stamp(context).sequence;
+        entry.local.sequence = sequence;
+        context.tables.delete(&key::site_change(former.local.sequence));
+        context.tables.put(key::site_change(sequence), row_key.clone());
+        put_membership(context, &SiteMembership { sequence, ..membership });
+    }
+
+    if entry.needs_attention() {
+        context.tables.put(key::site_attention(&entry.subject), row_key.clone());
+    } else {
+        context.tables.delete(&key::site_attention(&entry.subject));
+    }
+    rows::put(context.tables, row_key, &entry);
+}
+
+pub(super) fn delete_all(context: &mut Context<'_>) {
+    for prefix in [Prefix::SiteMembership, Prefix::SiteEntry, Prefix::SiteChange, Prefix::SiteAttention] {
+        let row_keys: Vec<_> = scan(context.tables, &key::all(prefix)).map(|row| row.0).collect();
+        for row_key in row_keys {
+            context.tables.delete(&row_key);
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! Passes the calls of site replication to the node, which alone can decrypt them.
+
+use std::fmt::Debug;
+
+use async_trait::async_trait;
+use vaultaire_proto::region::RegionAnswer;
+
+use crate::call::{Call, Context};
+use crate::error::Error;
+use crate::error::code::Code;
+
+#[async_trait]
+pub trait Sites: Send + Sync + Debug {
+    /// Answers a call that was signed with this key. It decides what the key may ask for.
+    async fn answer(&self, access_key: &str, sealed: &[u8]) -> Result<Vec<u8>, Error>;
+}
+
+pub async fn answer(ctx: &Context, call: &Call, sealed: &[u8]) -> Result<RegionAnswer, Error> {
+    let sites = ctx.settings.sites.as_ref().ok_or_else(|| Error::new(Code::NotImplemented))?;
+    let sealed = sites.answer(&call.identity.access_key, sealed).await?;
+    Ok(RegionAnswer::Site { sealed })
+}
