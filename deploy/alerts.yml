@@ -113,6 +113,13 @@ groups:
         annotations:
           summary: "Webhook {{ $labels.webhook }} has {{ $value }} undelivered events"
           action: "`vaultaire webhook list` shows when deliveries began to fail, and the nodes' logs show why. For a database, use `vaultaire postgres list`."
+      - alert: VaultaireSiteLags
+        expr: max by (cluster, job, namespace, service, site) (vaultaire_site_lag_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Site {{ $labels.site }} lacks changes of identities or bucket settings from {{ $value | humanizeDuration }} ago"
+          action: "`vaultaire site status` shows the cause. Until it is fixed, revoked keys and permissions still work at that site."
       - alert: VaultaireReplicationLags
         expr: max by (cluster, job, namespace, service, bucket, remote) (vaultaire_replication_lag_seconds) > 300
         for: 5m

@@ -13,8 +13,8 @@ use crate::functions::Functions;
 use crate::limits;
 use crate::ops::sts::IdentityProviders;
 use crate::regions::Regions;
-use crate::sites::Sites;
 use crate::reports::Webhooks;
+use crate::sites::Sites;
 use crate::targets::BackendSelector;
 
 /// What applies to buckets whose owners have not said it, and the proxies in front.

@@ -121,6 +121,7 @@ REPORTED = {
     'vaultaire_s3_requests_total{status="500"}': ("0+1", "0"),
     'vaultaire_s3_requests_total{status="200"}': ("0", "0+1000"),
     'vaultaire_events_waiting{webhook="audit"}': ("2000", "0"),
+    'vaultaire_site_lag_seconds{site="us"}': ("600", "0"),
     'vaultaire_replication_lag_seconds{bucket="photos",remote="us"}': ("600", "2"),
     'vaultaire_replication_failed{bucket="photos",remote="us"}': ("0", "0"),
     'vaultaire_replication_held{bucket="photos",remote="us"}': ("1", "0"),

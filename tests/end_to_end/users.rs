@@ -142,11 +142,11 @@ async fn users_have_the_same_rights_after_an_import() {
     let cors = away.client().get_bucket_cors().bucket("dev").send().await.expect("CORS rules");
     assert_eq!(cors.cors_rules()[0].allowed_origins(), ["https://example.com"]);
 
-    // Only what has changed since is changed, and a revoked key is revoked here too.
+    // Only what has changed since is changed, and --prune revokes a revoked key here too.
     on(&home, &["access-key", "delete", "ANN"]).done();
     on(&home, &["user", "quota", "ann", "--objects", "8"]).done();
     file(folder, "users", export().stdout);
-    let told = import(&[]).done().stdout;
+    let told = import(&["--prune"]).done().stdout;
     let says = |words: [&str; 2]| told.lines().any(|line| words.iter().all(|w| line.contains(w)));
     assert!(says(["deleted", "access key ANN"]), "{told}");
     assert!(says(["replaced", "8 objects; was 7 objects"]), "{told}");

@@ -148,7 +148,11 @@ async fn set_bucket(client: &Client, args: BucketArgs, output: Output) -> Result
     output.print(&status::bucket_json(&bucket), || status::bucket_line(&bucket))
 }
 
-async fn remove(client: &Client, request: admin::RemoveSiteRequest, output: Output) -> Result<(), Error> {
+async fn remove(
+    client: &Client,
+    request: admin::RemoveSiteRequest,
+    output: Output,
+) -> Result<(), Error> {
     let is_own = request.name.is_empty();
     let admin::RemoveSiteResponse { name, is_acknowledged } = client.call(request).await?;
 

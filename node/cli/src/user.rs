@@ -44,7 +44,7 @@ pub enum UserCommand {
     Export(transfer::ExportArgs),
     /// Import a user export, and list the entries that exist only in this cluster.
     ///
-    /// The import is idempotent, and deletes only entries that the export records as deleted.
+    /// The import is idempotent, and deletes nothing without --prune.
     /// Bucket settings are applied if the bucket exists here with an owner of the same name.
     /// Exits with 1 if permissions were withheld, or if a deleted user may still be active.
     Import(transfer::ImportArgs),

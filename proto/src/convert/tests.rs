@@ -17,6 +17,7 @@ mod refusals;
 mod regions;
 mod roles;
 mod samples;
+mod sites;
 
 use std::fmt::Debug;
 

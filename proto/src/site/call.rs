@@ -16,25 +16,51 @@ pub struct SiteCall {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SiteRequest {
     /// A page of all entries.
-    Describe { after: Option<Subject> },
+    Describe {
+        after: Option<Subject>,
+    },
     /// Could this site join? Changes nothing.
-    Check { member: SiteMember },
-    Admit { member: SiteMember, secret_key: String },
+    Check {
+        member: SiteMember,
+    },
+    Admit {
+        member: SiteMember,
+        secret_key: String,
+    },
     /// A page of the entries that have changed. Unless it is an audit, which reads everything again,
     /// the caller acknowledges all changes up to `after`. `waits`: an empty page is delayed briefly.
-    Pull { after: u64, is_audit: bool, waits: bool },
+    Pull {
+        after: u64,
+        is_audit: bool,
+        waits: bool,
+    },
     Status,
-    Remove { name: String },
+    Remove {
+        name: String,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SiteAnswer {
     Done,
-    Refused { reason: String },
+    Refused {
+        reason: String,
+    },
     /// After a pull, the next one continues from `until`.
-    Entries { entries: Vec<SiteEntry>, until: u64, has_more: bool },
-    Checked { cluster: ClusterId, conflicts: Vec<String>, buckets: Vec<BucketSurvey> },
-    Status { directions: Vec<SiteDirection>, notes: Vec<String> },
+    Entries {
+        entries: Vec<SiteEntry>,
+        until: u64,
+        has_more: bool,
+    },
+    Checked {
+        cluster: ClusterId,
+        conflicts: Vec<String>,
+        buckets: Vec<BucketSurvey>,
+    },
+    Status {
+        directions: Vec<SiteDirection>,
+        notes: Vec<String>,
+    },
 }
 
 /// What a join would mean for a bucket at one site.

@@ -8,26 +8,58 @@ use crate::site::membership::{JoinPhase, SiteMember};
 pub enum SiteChange {
     /// Makes this cluster a site. It is the commit point of a join. `known` has the entries of all
     /// sites and of the excluded buckets, and is empty for the first site.
-    Begin { member: SiteMember, sealed_secret: Vec<u8>, known: Vec<SiteEntry>, excluded: Vec<String> },
+    Begin {
+        member: SiteMember,
+        sealed_secret: Vec<u8>,
+        known: Vec<SiteEntry>,
+        excluded: Vec<String>,
+    },
     /// Reserves a name for a joining site, and accepts its key.
-    Admit { member: SiteMember, sealed_secret: Vec<u8> },
+    Admit {
+        member: SiteMember,
+        sealed_secret: Vec<u8>,
+    },
     /// Removes a site. With its own name, this cluster leaves.
-    Remove { name: String },
+    Remove {
+        name: String,
+    },
     /// Stores the remote of a site, and gives every shared bucket a rule for it.
-    Connect { remote: Remote },
-    Advance { phase: JoinPhase },
+    Connect {
+        remote: Remote,
+    },
+    Advance {
+        phase: JoinPhase,
+    },
     /// Creates entries for subjects from before the join.
-    Publish { subjects: Vec<Subject> },
+    Publish {
+        subjects: Vec<Subject>,
+    },
     /// Merges another site's entry. A command has only one, since it can create only one ID.
-    Merge { entry: SiteEntry },
+    Merge {
+        entry: SiteEntry,
+    },
     /// Tries again to put an entry into effect.
-    Retry { subject: Subject },
-    NoteProgress { access_key: String, pulled: Option<u64>, acknowledged: Option<u64> },
+    Retry {
+        subject: Subject,
+    },
+    NoteProgress {
+        access_key: String,
+        pulled: Option<u64>,
+        acknowledged: Option<u64>,
+    },
     /// From now on, every site keeps the bucket of this name to itself.
-    Exclude { bucket: String },
-    Include { bucket: String },
+    Exclude {
+        bucket: String,
+    },
+    Include {
+        bucket: String,
+    },
     /// Sets `field::SHARES_EXPIRATION` or `field::SHARES_RETENTION`.
-    SetOption { bucket: String, field: String, is_on: bool },
+    SetOption {
+        bucket: String,
+        field: String,
+        is_on: bool,
+    },
 }
 
 /// A page ends early if it grows large, so only an empty page is the last.
@@ -35,15 +67,28 @@ pub enum SiteChange {
 pub enum SiteQuery {
     /// The entries of all sites, including removed ones.
     Members,
-    Entry { subject: Subject },
+    Entry {
+        subject: Subject,
+    },
     /// Entries in the order of their last change here.
-    Changes { after: u64, limit: usize },
+    Changes {
+        after: u64,
+        limit: usize,
+    },
     /// Entries in the order of their subjects.
-    Entries { after: Option<Subject>, limit: usize },
+    Entries {
+        after: Option<Subject>,
+        limit: usize,
+    },
     /// The entries that need attention.
-    Attention { limit: usize },
+    Attention {
+        limit: usize,
+    },
     /// The entries that this cluster's subjects would get, whether it is a site or not.
-    Inventory { after: Option<Subject>, limit: usize },
+    Inventory {
+        after: Option<Subject>,
+        limit: usize,
+    },
 }
 
 impl SiteChange {

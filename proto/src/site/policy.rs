@@ -193,7 +193,8 @@ mod tests {
 
     #[test]
     fn principals_get_names_and_unknown_ids_match_nobody() {
-        let known = statement("Allow", "s3:GetObject", json!({ "AWS": "arn:aws:iam::000000000007:root" }));
+        let known =
+            statement("Allow", "s3:GetObject", json!({ "AWS": "arn:aws:iam::000000000007:root" }));
         let unknown = statement("Allow", "s3:PutObject", json!({ "CanonicalUser": "8" }));
 
         let text = portable(&document(&[&known, &unknown]), &ann);

@@ -19,7 +19,9 @@ use crate::row::{Bucket, BucketExtras, BucketPhase, CopyPolicy, User, Versioning
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{cluster_status, generation, inventory, named_key, origin, rows, site, user_rules};
+use crate::state::{
+    cluster_status, generation, inventory, named_key, origin, rows, site, user_rules,
+};
 use crate::tables::{Reader, scan};
 
 /// The bucket that has this name now.

@@ -25,6 +25,7 @@ mod locks;
 mod model;
 mod identity;
 mod inventory;
+mod sites;
 mod move_sources;
 mod moved;
 mod packs;

@@ -246,7 +246,7 @@ async fn an_import_carries_offboarding_and_an_older_one_does_not_undo_it() {
     home.json("user delete bob");
     home.json(&format!("key deactivate {}", text(&keys[2], "access_key")));
     home.json("user policy dan --delete");
-    let report = away.import(&home.export(), "").done().json();
+    let report = away.import(&home.export(), "--prune").done().json();
     assert!(subjects(&report, "deleted").contains(&"user bob".to_owned()), "{report}");
 
     away.import(&older, "").done();

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use prost::Message;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use vaultaire_cluster::error::Error;
 use vaultaire_runtime::admin;
@@ -17,6 +17,14 @@ use crate::remote::read_text;
 /// Tells a site token from other secrets, and says how the rest is read.
 const TOKEN_PREFIX: &str = "vaultaire-site-1.";
 
+#[derive(Deserialize, Serialize)]
+struct Token {
+    url: String,
+    authority: String,
+    access_key: String,
+    secret_key: String,
+}
+
 pub async fn token(client: &Client, args: TokenArgs, output: Output) -> Result<(), Error> {
     let name = args.name.unwrap_or_default();
     let url = args.url.unwrap_or_default();
@@ -27,8 +35,10 @@ pub async fn token(client: &Client, args: TokenArgs, output: Output) -> Result<(
     };
     let answer = client.call(request).await?;
 
-    let token = answer.token.unwrap_or_default();
-    let text = format!("{TOKEN_PREFIX}{}", BASE64.encode(token.encode_to_vec()));
+    let admin::SiteToken { url, authority, access_key, secret_key } =
+        answer.token.unwrap_or_default();
+    let token = Token { url, authority, access_key, secret_key };
+    let text = format!("{TOKEN_PREFIX}{}", BASE64.encode(json!(token).to_string()));
     let value = json!({ "token": text, "access_key": token.access_key, "expires_at_ms": answer.expires_at_ms });
     output.print(&value, || text.clone())
 }
@@ -53,7 +63,9 @@ pub async fn join(client: &Client, args: JoinArgs, output: Output) -> Result<(),
     output.print(&to_json(&plan, args.dry_run), || in_words(&plan, &args.name))?;
     match plan.conflicts.len() {
         0 => Ok(()),
-        count => Err(Error::Unmet(format!("nothing was joined: resolve the {count} conflict(s), and repeat the command"))),
+        count => Err(Error::Unmet(format!(
+            "nothing was joined: resolve the {count} conflict(s), and repeat the command"
+        ))),
     }
 }
 
@@ -67,8 +79,9 @@ fn parse_token(text: &str) -> Option<admin::SiteToken> {
     let (_, rest) = text.split_once(TOKEN_PREFIX)?;
     let encoded: String = rest.split('"').next()?.split_whitespace().collect();
 
-    let token = admin::SiteToken::decode(BASE64.decode(encoded).ok()?.as_slice()).ok()?;
-    Some(token).filter(|token| !token.secret_key.is_empty())
+    let Token { url, authority, access_key, secret_key } =
+        serde_json::from_slice(&BASE64.decode(encoded).ok()?).ok()?;
+    Some(admin::SiteToken { url, authority, access_key, secret_key })
 }
 
 /// None: a price is unknown.
@@ -115,7 +128,9 @@ fn in_words(plan: &admin::JoinSitesResponse, name: &str) -> String {
 
     let sites = plan.sites.join(", ");
     if plan.is_synchronized {
-        lines.push(format!("{name} has joined {sites}; `vaultaire site status` shows the progress of the objects"));
+        lines.push(format!(
+            "{name} has joined {sites}; `vaultaire site status` shows the progress of the objects"
+        ));
     } else if plan.has_joined {
         lines.push(format!("{name} has joined {sites}, but the first exchange is not complete; see `vaultaire site status`"));
     } else if plan.conflicts.is_empty() {
@@ -126,20 +141,35 @@ fn in_words(plan: &admin::JoinSitesResponse, name: &str) -> String {
 
 fn transfers(plan: &admin::JoinSitesResponse) -> [String; 2] {
     let price = |amount: Option<u64>| {
-        amount.and_then(|amount| i64::try_from(amount).ok()).map_or("unknown".to_owned(), output::dollars)
+        amount
+            .and_then(|amount| i64::try_from(amount).ok())
+            .map_or("unknown".to_owned(), output::dollars)
     };
     let row = |one: &admin::SiteTransfer| {
-        let admin::SiteTransfer { bucket, from, to, objects, size_bytes, egress_nano_usd } = one.clone();
-        vec![bucket, from, to, objects.to_string(), output::bytes(size_bytes), price(egress_nano_usd)]
+        let admin::SiteTransfer { bucket, from, to, objects, size_bytes, egress_nano_usd } =
+            one.clone();
+        vec![
+            bucket,
+            from,
+            to,
+            objects.to_string(),
+            output::bytes(size_bytes),
+            price(egress_nano_usd),
+        ]
     };
 
     let size = output::bytes(plan.transfers.iter().map(|one| one.size_bytes).sum());
     let cost = match total_egress(plan) {
         Some(amount) => format!("for {} of egress", price(Some(amount))),
-        None => "at an unknown cost: the sender's price book needs an `[[egress]]` price".to_owned(),
+        None => {
+            "at an unknown cost: the sender's price book needs an `[[egress]]` price".to_owned()
+        }
     };
     [
-        table(&["BUCKET", "FROM", "TO", "OBJECTS", "SIZE", "EGRESS"], plan.transfers.iter().map(row)),
+        table(
+            &["BUCKET", "FROM", "TO", "OBJECTS", "SIZE", "EGRESS"],
+            plan.transfers.iter().map(row),
+        ),
         format!("the first copy sends at most {size}, {cost}"),
     ]
 }

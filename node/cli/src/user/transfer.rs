@@ -38,6 +38,9 @@ pub struct ImportArgs {
     /// Deleted users are never restored.
     #[arg(long)]
     restore_deleted: bool,
+    /// Delete the users, keys, groups, policies and memberships that the export records as deleted.
+    #[arg(long)]
+    prune: bool,
 }
 
 pub async fn export(client: &Client, args: &ExportArgs, output: Output) -> Result<(), Error> {
@@ -60,11 +63,16 @@ pub async fn export(client: &Client, args: &ExportArgs, output: Output) -> Resul
 }
 
 pub async fn import(client: &Client, args: &ImportArgs, output: Output) -> Result<(), Error> {
+    if args.prune {
+        client.refuse_older_release().await?;
+    }
+
     let request = admin::ImportUsersRequest {
         file: read(&args.file)?,
         passphrase: read_secret(&args.passphrase_file)?.expose().to_owned(),
         validate_only: args.dry_run,
         restore_deleted: args.restore_deleted,
+        prune: args.prune,
     };
     let answer = client.call(request).await?;
     let to_json = |one: &Difference| {

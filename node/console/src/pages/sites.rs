@@ -9,7 +9,9 @@ use crate::html::words::{counted, duration};
 /// Empty unless this cluster is a site.
 pub fn section(status: &admin::GetSiteStatusResponse) -> Markup {
     let joined = || status.sites.iter().filter(|site| !site.is_pending);
-    let lag = |from: &str, to: &str| status.directions.iter().find(|lag| lag.from == from && lag.to == to);
+    let lag = |from: &str, to: &str| {
+        status.directions.iter().find(|lag| lag.from == from && lag.to == to)
+    };
 
     html! {
         @if !status.name.is_empty() {

@@ -44,6 +44,11 @@ struct BucketLabel {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct SiteLabel {
+    site: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct LinkLabel {
     bucket: String,
     remote: String,
@@ -169,6 +174,8 @@ metrics! {
         "Object bytes that this node sent to the remote";
     replication_crossed: Family<BucketLabel, Counter> = "replication_crossed",
         "Write conflicts: replicas ordered below a local version because both regions wrote the key";
+    site_lag: Family<SiteLabel, Gauge<f64, AtomicU64>> = "site_lag_seconds",
+        "The age of the oldest change of an identity or bucket setting that the site lacks, reported by the control group leader";
     full_quotas: Number = "quotas_nearly_used",
         "Quotas that are at least 80 percent used, reported by the control group leader";
     owned_held: Number = "owned_buckets_held",
@@ -325,6 +332,15 @@ impl Metrics {
     /// Counts the bytes that a bucket sends to a remote.
     pub fn replicated_bytes(&self, bucket: String, remote: String) -> Counter {
         self.replication_sent.get_or_create(&LinkLabel { bucket, remote }).clone()
+    }
+
+    /// Replaces the lags of all other sites, given in milliseconds.
+    pub fn site_lags(&self, lags: Vec<(String, u64)>) {
+        self.site_lag.clear();
+        for (site, lag_ms) in lags {
+            let seconds = Duration::from_millis(lag_ms).as_secs_f64();
+            self.site_lag.get_or_create(&SiteLabel { site }).set(seconds);
+        }
     }
 
     pub fn replicas_crossed(&self, bucket: &str, count: u64) {

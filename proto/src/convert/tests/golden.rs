@@ -72,6 +72,7 @@ fn stored_bytes_never_change() {
     shard_rows(&mut golden);
     upload_rows(&mut golden);
     super::regions::check(&mut golden);
+    super::sites::check(&mut golden);
     super::roles::check(&mut golden);
     super::people::check(&mut golden);
     super::identity::check(&mut golden);

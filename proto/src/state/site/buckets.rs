@@ -32,7 +32,10 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
             return Err(Problem("is being deleted".to_owned()));
         }
         Some(_) if entry.local.epoch == 0 && entry.exists() => {
-            return Err(Problem("has the name of an adopted bucket here; detach that, or exclude the name".to_owned()));
+            return Err(Problem(
+                "has the name of an adopted bucket here; detach that, or exclude the name"
+                    .to_owned(),
+            ));
         }
         Some(row) if entry.local.epoch != 0 && entry.local.epoch != entry.epoch => {
             return Err(delete_if_empty(context, entry, row.clone()));
@@ -74,7 +77,8 @@ fn delete_if_empty(context: &mut Context<'_>, entry: &mut SiteEntry, row: Bucket
 
 fn owner(reader: &dyn Reader, wanted: &Fields) -> Result<crate::id::UserId, Problem> {
     let SiteReference { name, epoch } = wanted.decoded(field::OWNER).unwrap_or_default();
-    let deleted = || Problem(format!("belongs to the deleted user {name}; transfer it to another user"));
+    let deleted =
+        || Problem(format!("belongs to the deleted user {name}; transfer it to another user"));
     Ok(identities::find_user(reader, &name, epoch)?.ok_or_else(deleted)?.id)
 }
 
@@ -114,7 +118,8 @@ fn update(context: &mut Context<'_>, entry: &SiteEntry, wanted: &Fields) -> Effe
         let shared = extras_in(wanted, field::EXPIRATION).lifecycle;
         extras.lifecycle = with_local_transitions(shared, &extras.lifecycle);
         let has_rules = !extras.lifecycle.is_empty();
-        row.rules.lifecycle = if has_rules { LifecycleState::Unchecked } else { LifecycleState::Absent };
+        row.rules.lifecycle =
+            if has_rules { LifecycleState::Unchecked } else { LifecycleState::Absent };
     }
     if row.rules.lock.is_some() {
         row.versioning = Versioning::Enabled;
@@ -164,7 +169,9 @@ fn set_encryption(reader: &dyn Reader, wanted: &Fields, extras: &mut BucketExtra
     let rule = extras_in(wanted, field::ENCRYPTION_RULE).encryption;
     let named = rule.key_id.as_deref().filter(|id| !id.is_empty());
     if let Some(missing) = named.filter(|id| !named_key::exists(reader, id)) {
-        return Err(Problem(format!("encrypts with the key {missing}; create a key of that name here")));
+        return Err(Problem(format!(
+            "encrypts with the key {missing}; create a key of that name here"
+        )));
     }
 
     extras.encryption = rule;
@@ -185,7 +192,9 @@ fn set_acl(reader: &dyn Reader, wanted: &Fields, extras: &mut BucketExtras) -> E
                 .map(|user| user.map(|user| Grantee::User(user.id))),
         };
         match (grantee, permission) {
-            (Ok(Some(grantee)), Some(&(permission, _))) => grants.push(Grant { grantee, permission }),
+            (Ok(Some(grantee)), Some(&(permission, _))) => {
+                grants.push(Grant { grantee, permission })
+            }
             (Ok(_), _) => {}
             (Err(problem), _) => effect = Err(problem),
         }
@@ -197,7 +206,10 @@ fn set_acl(reader: &dyn Reader, wanted: &Fields, extras: &mut BucketExtras) -> E
 }
 
 /// The shared expiration rules, together with this site's transitions.
-fn with_local_transitions(mut rules: Vec<LifecycleRule>, local: &[LifecycleRule]) -> Vec<LifecycleRule> {
+fn with_local_transitions(
+    mut rules: Vec<LifecycleRule>,
+    local: &[LifecycleRule],
+) -> Vec<LifecycleRule> {
     for own in local.iter().filter(|rule| rule.all_transitions().next().is_some()) {
         if rules.iter().all(|rule| rule.id != own.id) {
             let LifecycleRule { id, is_enabled, filter, .. } = own.clone();
@@ -238,7 +250,12 @@ pub(super) fn include(context: &mut Context<'_>, name: &str) {
 }
 
 /// Turning an option on makes this site's setting that of all sites.
-pub(super) fn set_option(context: &mut Context<'_>, name: &str, option: &str, is_on: bool) -> Result<(), Rejection> {
+pub(super) fn set_option(
+    context: &mut Context<'_>,
+    name: &str,
+    option: &str,
+    is_on: bool,
+) -> Result<(), Rejection> {
     let setting = match option {
         field::SHARES_EXPIRATION => field::EXPIRATION,
         field::SHARES_RETENTION => field::RETENTION,

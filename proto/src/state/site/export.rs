@@ -125,7 +125,8 @@ pub(super) fn token_purpose(issuer: &str) -> String {
 
 /// An adopted bucket has no versions to replicate.
 fn of_bucket(reader: &dyn Reader, entry: &SiteEntry) -> Option<Fields> {
-    let row = find_bucket(reader, &entry.subject.name).filter(|row| row.rules.adoption.is_none())?;
+    let row =
+        find_bucket(reader, &entry.subject.name).filter(|row| row.rules.adoption.is_none())?;
     let extras = bucket::extras(reader, row.id);
     let no_extras = BucketExtras::default;
     let no_rules = BucketRules::default();
@@ -150,7 +151,8 @@ fn of_bucket(reader: &dyn Reader, entry: &SiteEntry) -> Option<Fields> {
         fields.set_row(field::RETENTION, &BucketRules { lock, ..no_rules });
     }
 
-    let BucketExtras { cors, tags, public_access, quota, encryption, website, sharing, .. } = extras;
+    let BucketExtras { cors, tags, public_access, quota, encryption, website, sharing, .. } =
+        extras;
     fields.set_row(field::CORS, &BucketExtras { cors, ..no_extras() });
     fields.set_row(field::TAGS, &BucketExtras { tags, ..no_extras() });
     fields.set_row(field::PUBLIC_ACCESS, &BucketExtras { public_access, ..no_extras() });

@@ -85,7 +85,8 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
 
     let existing = user::by_name(context.tables, &name);
     let current = existing.as_ref().map(|user| user_rules::of(context.tables, user.id).groups);
-    let groups = elements(context.tables, &wanted, SubjectKind::Group, &current.unwrap_or_default());
+    let groups =
+        elements(context.tables, &wanted, SubjectKind::Group, &current.unwrap_or_default());
     let id = match (existing, &groups.awaited) {
         (Some(user), _) => user.id,
         // The group may deny something.
@@ -105,7 +106,12 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     groups.awaited.map_or(Ok(()), |group| Err(awaiting(&group)))
 }
 
-fn update_user(context: &mut Context<'_>, entry: &SiteEntry, id: UserId, groups: Vec<String>) -> Effect {
+fn update_user(
+    context: &mut Context<'_>,
+    entry: &SiteEntry,
+    id: UserId,
+    groups: Vec<String>,
+) -> Effect {
     let wanted = entry.fields();
     let local = export::fields(context.tables, entry).unwrap_or_default();
     let rules = user_rules::of(context.tables, id);
@@ -155,7 +161,11 @@ fn delete_user(context: &mut Context<'_>, name: &str) -> Effect {
 }
 
 /// Reserves the name and blocks the SSO account of a deleted user that this site never had.
-fn record_deleted_user(context: &mut Context<'_>, name: &str, account: Option<SsoAccount>) -> Effect {
+fn record_deleted_user(
+    context: &mut Context<'_>,
+    name: &str,
+    account: Option<SsoAccount>,
+) -> Effect {
     let is_unbound = |account: &SsoAccount| {
         context.tables.get(&key::account(&account.issuer, &account.subject)).is_none()
     };
@@ -287,7 +297,11 @@ pub(super) fn revoke_sessions(context: &mut Context<'_>, subject: &Subject, chan
 }
 
 /// Finds the local user that a field refers to. None: it was deleted.
-pub(super) fn find_user(reader: &dyn Reader, name: &str, epoch: u64) -> Result<Option<User>, Problem> {
+pub(super) fn find_user(
+    reader: &dyn Reader,
+    name: &str,
+    epoch: u64,
+) -> Result<Option<User>, Problem> {
     let subject = SubjectKind::User.named(name);
     let found = user::by_name(reader, name);
     if is_local_user(name) {
@@ -303,7 +317,12 @@ pub(super) fn find_user(reader: &dyn Reader, name: &str, epoch: u64) -> Result<O
 
 /// The groups of a user, or the users that a role trusts. Those of `current` keep their order, and
 /// stay in effect while their entries are awaited.
-fn elements(reader: &dyn Reader, fields: &Fields, kind: SubjectKind, current: &[String]) -> Elements {
+fn elements(
+    reader: &dyn Reader,
+    fields: &Fields,
+    kind: SubjectKind,
+    current: &[String],
+) -> Elements {
     let prefix = if kind == SubjectKind::Group { field::GROUP_PREFIX } else { field::TRUST_PREFIX };
     let mut found = Elements { names: Vec::new(), awaited: None };
     for (name, epoch) in fields.elements(prefix) {
@@ -323,6 +342,8 @@ fn elements(reader: &dyn Reader, fields: &Fields, kind: SubjectKind, current: &[
         }
     }
 
-    found.names.sort_by_key(|name| current.iter().position(|one| one == name).unwrap_or(usize::MAX));
+    found
+        .names
+        .sort_by_key(|name| current.iter().position(|one| one == name).unwrap_or(usize::MAX));
     found
 }

@@ -17,7 +17,12 @@ use crate::state::site::merge::Effect;
 use crate::state::site::{rules, store};
 use crate::state::{access_key, key, remote, rows, user, user_rules};
 
-pub(super) fn begin(context: &mut Context<'_>, member: &SiteMember, sealed_secret: &[u8], known: &[SiteEntry]) {
+pub(super) fn begin(
+    context: &mut Context<'_>,
+    member: &SiteMember,
+    sealed_secret: &[u8],
+    known: &[SiteEntry],
+) {
     delete_tokens(context);
     let membership = SiteMembership {
         name: member.name.clone(),
@@ -45,19 +50,33 @@ pub(super) fn begin(context: &mut Context<'_>, member: &SiteMember, sealed_secre
 }
 
 /// The name of a site that was admitted but has not joined can be taken again.
-pub(super) fn admit(context: &mut Context<'_>, member: &SiteMember, sealed_secret: &[u8]) -> Result<(), Rejection> {
+pub(super) fn admit(
+    context: &mut Context<'_>,
+    member: &SiteMember,
+    sealed_secret: &[u8],
+) -> Result<(), Rejection> {
     let mut entry = store::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
     if entry.member().is_some_and(|holder| !holder.is_pending) {
         return Err(Rejection::AlreadyExists);
     }
 
     entry.create();
-    describe(context, &mut entry, &SiteMember { is_pending: true, ..member.clone() }, sealed_secret);
+    describe(
+        context,
+        &mut entry,
+        &SiteMember { is_pending: true, ..member.clone() },
+        sealed_secret,
+    );
     put_into_effect(context, entry);
     Ok(())
 }
 
-fn describe(context: &Context<'_>, entry: &mut SiteEntry, member: &SiteMember, sealed_secret: &[u8]) {
+fn describe(
+    context: &Context<'_>,
+    entry: &mut SiteEntry,
+    member: &SiteMember,
+    sealed_secret: &[u8],
+) {
     let stamp = store::stamp(context);
     let secret = SiteSecret { purpose: member.access_key.clone(), bytes: sealed_secret.to_vec() };
     entry.write(field::MEMBER, stamp, member.encode());

@@ -47,7 +47,8 @@ fn keep_revocations(context: &Context<'_>, entry: &mut SiteEntry) {
     let kind = entry.subject.kind;
     if entry.exists() {
         let is_receiving = store::is_receiving(context.tables);
-        let is_revoked = kind == SubjectKind::Key && capture::was_deleted(context.tables, &entry.subject);
+        let is_revoked =
+            kind == SubjectKind::Key && capture::was_deleted(context.tables, &entry.subject);
         if is_receiving && is_revoked {
             entry.delete();
         }

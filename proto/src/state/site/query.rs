@@ -55,7 +55,10 @@ fn page(entries: impl Iterator<Item = SiteEntry>, limit: usize) -> Vec<SiteEntry
     entries.take(limit).take_while(has_room).collect()
 }
 
-fn local_subjects<'a>(reader: &'a dyn Reader, after: Option<&'a Subject>) -> impl Iterator<Item = Subject> {
+fn local_subjects<'a>(
+    reader: &'a dyn Reader,
+    after: Option<&'a Subject>,
+) -> impl Iterator<Item = Subject> {
     let tables = NAMED_TABLES.into_iter();
     let tables = tables.filter(move |(kind, _)| after.is_none_or(|after| after.kind <= *kind));
     tables.flat_map(move |(kind, prefix)| {

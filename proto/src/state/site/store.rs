@@ -99,7 +99,9 @@ pub(super) fn put(context: &mut Context<'_>, mut entry: SiteEntry) {
 }
 
 pub(super) fn delete_all(context: &mut Context<'_>) {
-    for prefix in [Prefix::SiteMembership, Prefix::SiteEntry, Prefix::SiteChange, Prefix::SiteAttention] {
+    for prefix in
+        [Prefix::SiteMembership, Prefix::SiteEntry, Prefix::SiteChange, Prefix::SiteAttention]
+    {
         let row_keys: Vec<_> = scan(context.tables, &key::all(prefix)).map(|row| row.0).collect();
         for row_key in row_keys {
             context.tables.delete(&row_key);

@@ -39,10 +39,15 @@ async fn import(
     }
 
     let here = Rights::of(ctx).await?;
-    let (Plan { steps, differences }, grant_time) = if request.restore_deleted {
-        (Plan::restoring(&wanted, here)?, GrantTime::Now)
+    let grant_time = if request.restore_deleted { GrantTime::Now } else { GrantTime::OfFile };
+    let planner = |file: &Rights| match grant_time {
+        GrantTime::Now => Plan::restoring(file, here.clone()),
+        GrantTime::OfFile => Plan::new(file, &here),
+    };
+    let Plan { steps, differences } = if request.prune {
+        planner(&wanted)?
     } else {
-        (Plan::new(&wanted, &here)?, GrantTime::OfFile)
+        Plan::without_removals(&wanted, &here, planner)?
     };
     if !request.validate_only {
         for (done, (subject, step)) in steps.into_iter().enumerate() {

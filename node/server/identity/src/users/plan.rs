@@ -7,6 +7,7 @@ mod accounts;
 mod bucket_policies;
 mod grants;
 mod withholding;
+mod pruning;
 mod permissions;
 mod statements;
 #[cfg(test)]

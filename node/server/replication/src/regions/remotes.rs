@@ -55,7 +55,8 @@ async fn create_token(
     let catalog = ctx.proposer.catalog();
     let (rules, _) = queries::user_rules(catalog, Consistency::Linearizable, user.id).await?;
     if rules.policy.is_empty() && rules.groups.is_empty() {
-        let change = UserRulesChange::UserPolicy { user: user.id, policy: REMOTE_POLICY.to_owned() };
+        let change =
+            UserRulesChange::UserPolicy { user: user.id, policy: REMOTE_POLICY.to_owned() };
         ctx.control.propose(&user.name, Operation::ChangeUserRules(change)).await?;
     }
     let authority = match &ctx.ca_file {

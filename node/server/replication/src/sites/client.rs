@@ -48,7 +48,9 @@ impl std::fmt::Display for SiteError {
 impl From<RegionError> for SiteError {
     fn from(error: RegionError) -> Self {
         match error {
-            RegionError::Refused { code, .. } if code == Code::InvalidAccessKeyId.name() => Self::UnknownKey,
+            RegionError::Refused { code, .. } if code == Code::InvalidAccessKeyId.name() => {
+                Self::UnknownKey
+            }
             RegionError::OlderRelease => {
                 Self::Other("does not support site replication: upgrade all its nodes".to_owned())
             }
@@ -66,21 +68,35 @@ impl SiteError {
 
 impl SiteClient {
     /// `address` supplies all but the credentials.
-    pub fn new(ctx: &ReplicationContext, address: Remote, credentials: &Credentials) -> Result<Self, Error> {
+    pub fn new(
+        ctx: &ReplicationContext,
+        address: Remote,
+        credentials: &Credentials,
+    ) -> Result<Self, Error> {
         let region = ctx.regions.connect(&signed(ctx, address, credentials))?;
         Ok(Self { region, sealer: Sealer::between_sites(&credentials.secret_key) })
     }
 
     /// A client that signs as this site.
-    pub async fn of_peer(ctx: &ReplicationContext, roster: &Roster, peer: &SiteMember) -> Result<Self, Error> {
+    pub async fn of_peer(
+        ctx: &ReplicationContext,
+        roster: &Roster,
+        peer: &SiteMember,
+    ) -> Result<Self, Error> {
         let remotes = region_clients::all(ctx.proposer.catalog(), STALE).await?;
         Self::new(ctx, route_to(peer, &remotes), &own_credentials(ctx, roster)?)
     }
 
-    pub async fn ask(&self, request: SiteRequest, patience: Duration) -> Result<SiteAnswer, SiteError> {
+    pub async fn ask(
+        &self,
+        request: SiteRequest,
+        patience: Duration,
+    ) -> Result<SiteAnswer, SiteError> {
         let call = SiteCall { level: COMMAND_LEVEL, request };
         let request = RegionRequest::Site { sealed: self.sealer.encrypt(CALL, &call.encode()) };
-        let late = |_| RegionError::Unreachable(format!("it has not answered within {} s", patience.as_secs()));
+        let late = |_| {
+            RegionError::Unreachable(format!("it has not answered within {} s", patience.as_secs()))
+        };
         let answer = timeout(patience, self.region.ask(request, None)).await.map_err(late)??;
 
         let RegionAnswer::Site { sealed } = answer else { return Err(SiteError::unexpected()) };

@@ -36,8 +36,10 @@ impl Comparison<'_> {
         let here = self.shared(self.here);
         let there = self.shared(self.there);
         let is_counted = |entry: &&&SiteEntry| !is_internal(entry);
-        let count = |side: &BTreeMap<&Subject, &SiteEntry>| side.values().filter(is_counted).count() as u64;
-        let common = here.values().filter(is_counted).filter(|one| there.contains_key(&one.subject));
+        let count =
+            |side: &BTreeMap<&Subject, &SiteEntry>| side.values().filter(is_counted).count() as u64;
+        let common =
+            here.values().filter(is_counted).filter(|one| there.contains_key(&one.subject));
         plan.merged = common.count() as u64;
         plan.sent = count(&here) - plan.merged;
         plan.received = count(&there) - plan.merged;
@@ -57,13 +59,17 @@ impl Comparison<'_> {
                 SubjectKind::Key => plan.conflicts.push(format!(
                     "{subject} was deleted here, but exists at the other sites; delete it there"
                 )),
-                _ => plan.notes.push(format!("{subject} was deleted here, and the join creates the user of the other sites")),
+                _ => plan.notes.push(format!(
+                    "{subject} was deleted here, and the join creates the user of the other sites"
+                )),
             }
         }
 
-        let all: BTreeMap<_, _> = here.iter().chain(&there).map(|(subject, entry)| (*subject, *entry)).collect();
+        let all: BTreeMap<_, _> =
+            here.iter().chain(&there).map(|(subject, entry)| (*subject, *entry)).collect();
         plan.conflicts.extend(all.values().filter_map(|entry| self.unusable(entry)));
-        plan.conflicts.extend(account_conflicts(here.values().chain(there.values()).copied(), self.there));
+        plan.conflicts
+            .extend(account_conflicts(here.values().chain(there.values()).copied(), self.there));
         plan.conflicts.extend(self.exclusion_conflicts());
         let narrowed = here.values().filter(|entry| entry.is_narrowed());
         plan.notes.extend(narrowed.map(|entry| narrowed_note(&entry.subject)));
@@ -90,10 +96,18 @@ impl Comparison<'_> {
 
     fn is_excluded(&self, bucket: &str) -> bool {
         self.request.excluded_buckets.iter().any(|name| name == bucket)
-            || self.there.get(&SubjectKind::Bucket.named(bucket)).is_some_and(SiteEntry::is_excluded)
+            || self
+                .there
+                .get(&SubjectKind::Bucket.named(bucket))
+                .is_some_and(SiteEntry::is_excluded)
     }
 
-    fn collision(&self, here: &SiteEntry, there: &SiteEntry, same_users: &BTreeSet<String>) -> Option<String> {
+    fn collision(
+        &self,
+        here: &SiteEntry,
+        there: &SiteEntry,
+        same_users: &BTreeSet<String>,
+    ) -> Option<String> {
         let subject = &here.subject;
         let name = &subject.name;
         let own_fields = here.fields();
@@ -105,7 +119,9 @@ impl Comparison<'_> {
                 SubjectKind::Bucket => format!("pass --exclude {name}"),
                 _ => "delete one".to_owned(),
             };
-            return Some(format!("{subject} exists on both sides and differs in: {differences}; make them equal, or {alternative}"));
+            return Some(format!(
+                "{subject} exists on both sides and differs in: {differences}; make them equal, or {alternative}"
+            ));
         }
 
         match subject.kind {
@@ -134,7 +150,8 @@ impl Comparison<'_> {
 
     fn bucket_collision(&self, name: &str) -> Option<String> {
         let here = self.buckets_here.iter().find(|bucket| bucket.name == name)?;
-        let there: Vec<_> = self.buckets_there.iter().flatten().filter(|bucket| bucket.name == name).collect();
+        let there: Vec<_> =
+            self.buckets_there.iter().flatten().filter(|bucket| bucket.name == name).collect();
         let is_linked = here.is_linked || there.iter().any(|bucket| bucket.is_linked);
         let has_data = |bucket: &BucketSurvey| bucket.objects > 0 || bucket.size_bytes > 0;
 
@@ -153,13 +170,18 @@ impl Comparison<'_> {
         let subject = &entry.subject;
         let is_site = self.sites.iter().chain([self.own]).any(|site| site.name == subject.name);
         if subject.kind == SubjectKind::Role && is_site {
-            return Some(format!("{subject} has the name of a site; choose another name for one of them"));
+            return Some(format!(
+                "{subject} has the name of a site; choose another name for one of them"
+            ));
         }
 
         let secret = entry.secret().filter(|_| subject.kind == SubjectKind::Key)?;
         let secret_key = Secret::new(String::from_utf8_lossy(&secret.bytes));
-        is_well_known(&Credentials { access_key: subject.name.clone(), secret_key })
-            .then(|| format!("{subject} is a well-known default, which must not spread to other sites; delete it"))
+        is_well_known(&Credentials { access_key: subject.name.clone(), secret_key }).then(|| {
+            format!(
+                "{subject} is a well-known default, which must not spread to other sites; delete it"
+            )
+        })
     }
 
     /// An exclusion holds at all sites, so a joining site must not end replication between the others.
@@ -168,9 +190,11 @@ impl Comparison<'_> {
             let entry = self.there.get(&SubjectKind::Bucket.named(name));
             self.sites.len() > 1 && entry.is_some_and(SiteEntry::exists)
         };
-        let conflict = |name: &String| format!(
-            "bucket {name} replicates between the other sites; to end that, run `vaultaire site bucket {name} --exclude` at one of them"
-        );
+        let conflict = |name: &String| {
+            format!(
+                "bucket {name} replicates between the other sites; to end that, run `vaultaire site bucket {name} --exclude` at one of them"
+            )
+        };
         self.request.excluded_buckets.iter().filter(is_replicating).map(conflict).collect()
     }
 
@@ -199,13 +223,19 @@ impl Comparison<'_> {
             }
         }
 
-        let note = |name| format!("the join enables versioning on bucket {name}, so overwritten and deleted objects use storage until a lifecycle rule expires them");
+        let note = |name| {
+            format!(
+                "the join enables versioning on bucket {name}, so overwritten and deleted objects use storage until a lifecycle rule expires them"
+            )
+        };
         plan.notes.extend(unversioned.into_iter().map(note));
     }
 }
 
 pub fn narrowed_note(subject: &Subject) -> String {
-    format!("{subject} has a policy with a condition on a user ID; IDs differ between sites, so the policy is stricter at the others. Use aws:username instead")
+    format!(
+        "{subject} has a policy with a condition on a user ID; IDs differ between sites, so the policy is stricter at the others. Use aws:username instead"
+    )
 }
 
 fn owner_of(entry: &SiteEntry) -> String {
@@ -219,12 +249,16 @@ fn is_internal(entry: &SiteEntry) -> bool {
 
 fn deleted_there(entry: &SiteEntry) -> Option<String> {
     let subject = &entry.subject;
-    [SubjectKind::User, SubjectKind::Key].contains(&subject.kind)
-        .then(|| format!("{subject} was deleted at the other sites, but exists here; delete it here"))
+    [SubjectKind::User, SubjectKind::Key].contains(&subject.kind).then(|| {
+        format!("{subject} was deleted at the other sites, but exists here; delete it here")
+    })
 }
 
 /// An SSO account has one user, and stays blocked after the deletion of that user.
-fn account_conflicts<'a>(existing: impl Iterator<Item = &'a SiteEntry>, there: &Entries) -> Vec<String> {
+fn account_conflicts<'a>(
+    existing: impl Iterator<Item = &'a SiteEntry>,
+    there: &Entries,
+) -> Vec<String> {
     let mut holders: BTreeMap<Vec<u8>, &Subject> = BTreeMap::new();
     let mut conflicts = Vec::new();
     for entry in existing {

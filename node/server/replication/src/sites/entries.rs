@@ -35,7 +35,10 @@ pub struct Roster {
 
 impl Roster {
     /// None: this cluster is not a site.
-    pub async fn read(ctx: &ReplicationContext, consistency: Consistency) -> Result<Option<Self>, Error> {
+    pub async fn read(
+        ctx: &ReplicationContext,
+        consistency: Consistency,
+    ) -> Result<Option<Self>, Error> {
         if queries::cluster_status(ctx.proposer.catalog(), consistency).await?.kinds < SITES_LEVEL {
             return Ok(None);
         }
@@ -60,11 +63,19 @@ impl Roster {
     }
 }
 
-pub async fn view(ctx: &ReplicationContext, consistency: Consistency, query: SiteQuery) -> Result<SiteView, Error> {
+pub async fn view(
+    ctx: &ReplicationContext,
+    consistency: Consistency,
+    query: SiteQuery,
+) -> Result<SiteView, Error> {
     Ok(queries::sites(ctx.proposer.catalog(), consistency, query).await?)
 }
 
-pub async fn find(ctx: &ReplicationContext, consistency: Consistency, subject: Subject) -> Result<Option<SiteEntry>, Error> {
+pub async fn find(
+    ctx: &ReplicationContext,
+    consistency: Consistency,
+    subject: Subject,
+) -> Result<Option<SiteEntry>, Error> {
     Ok(view(ctx, consistency, SiteQuery::Entry { subject }).await?.entries.pop())
 }
 
@@ -148,7 +159,8 @@ pub async fn settle_buckets(ctx: &ReplicationContext) -> Result<(), Error> {
 
 /// The entry as another site receives it: with plain secrets, and without its local state.
 pub fn opened(sealer: &Sealer, entry: SiteEntry) -> Result<SiteEntry, Error> {
-    let unreadable = Error::Sealed { subject: entry.subject.to_string(), path: sealer.path().to_owned() };
+    let unreadable =
+        Error::Sealed { subject: entry.subject.to_string(), path: sealer.path().to_owned() };
     convert(entry, |secret| sealer.decrypt(&secret.purpose, &secret.bytes)).ok_or(unreadable)
 }
 
@@ -158,7 +170,10 @@ pub fn sealed(sealer: &Sealer, entry: SiteEntry) -> Result<SiteEntry, Error> {
     convert(entry, |secret| Some(sealer.encrypt(&secret.purpose, &secret.bytes))).ok_or(malformed)
 }
 
-fn convert(mut entry: SiteEntry, conversion: impl Fn(&SiteSecret) -> Option<Vec<u8>>) -> Option<SiteEntry> {
+fn convert(
+    mut entry: SiteEntry,
+    conversion: impl Fn(&SiteSecret) -> Option<Vec<u8>>,
+) -> Option<SiteEntry> {
     let registers = entry.registers.iter_mut().filter(|register| register.field == field::SECRET);
     for one in registers.flat_map(|register| &mut register.values) {
         if !one.value.is_empty() {

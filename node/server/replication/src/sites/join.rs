@@ -40,7 +40,10 @@ handlers! {
     JoinSitesRequest => join, |request| Effect::on("site replication").unless(request.validate_only);
 }
 
-async fn join(ctx: &ReplicationContext, request: admin::JoinSitesRequest) -> Result<admin::JoinSitesResponse, Error> {
+async fn join(
+    ctx: &ReplicationContext,
+    request: admin::JoinSitesRequest,
+) -> Result<admin::JoinSitesResponse, Error> {
     token::ensure_supported(ctx).await?;
     token::check_bucket_names(&request.excluded_buckets)?;
     if let Some(roster) = Roster::read(ctx, FRESH).await? {
@@ -51,9 +54,11 @@ async fn join(ctx: &ReplicationContext, request: admin::JoinSitesRequest) -> Res
     }
 
     let (own, credentials) = token::new_member(ctx, request.address.clone().unwrap_or_default())?;
-    let admin::SiteToken { url, authority, access_key, secret_key } = request.token.clone().unwrap_or_default();
+    let admin::SiteToken { url, authority, access_key, secret_key } =
+        request.token.clone().unwrap_or_default();
     let token = Credentials { access_key, secret_key: Secret::new(secret_key) };
-    let address = Remote { url: remotes::checked_url(&url, false)?, authority, ..Remote::default() };
+    let address =
+        Remote { url: remotes::checked_url(&url, false)?, authority, ..Remote::default() };
     let sponsor = Sponsor { client: SiteClient::new(ctx, address, &token)?, url };
 
     let there = sponsor.describe().await?;
@@ -103,7 +108,11 @@ impl Sponsor {
         Err(entries::too_many())
     }
 
-    async fn admit(&self, own: &SiteMember, credentials: &Credentials) -> Result<Vec<SiteEntry>, Error> {
+    async fn admit(
+        &self,
+        own: &SiteMember,
+        credentials: &Credentials,
+    ) -> Result<Vec<SiteEntry>, Error> {
         let secret_key = credentials.secret_key.expose().to_owned();
         self.entries(SiteRequest::Admit { member: own.clone(), secret_key }).await
     }
@@ -138,9 +147,15 @@ async fn plan(
     let names = sites.iter().map(|site| site.name.clone()).collect();
     let mut plan = admin::JoinSitesResponse { sites: names, ..Default::default() };
 
-    if let Some(site) = sites.iter().find(|site| site.name == own.name || site.cluster == own.cluster) {
+    if let Some(site) =
+        sites.iter().find(|site| site.name == own.name || site.cluster == own.cluster)
+    {
         let name = &site.name;
-        let why = if site.cluster == own.cluster { "is this cluster, or a copy of it" } else { "exists already" };
+        let why = if site.cluster == own.cluster {
+            "is this cluster, or a copy of it"
+        } else {
+            "exists already"
+        };
         plan.conflicts.push(format!(
             "site {name} {why}; if this cluster replaces it, first run `vaultaire site remove {name} --force` at another site"
         ));
@@ -148,7 +163,9 @@ async fn plan(
     }
 
     let mut buckets_there = Vec::new();
-    for (conflicts, buckets) in try_join_all(sites.iter().map(|site| check(ctx, site, own, token))).await? {
+    for (conflicts, buckets) in
+        try_join_all(sites.iter().map(|site| check(ctx, site, own, token))).await?
+    {
         plan.conflicts.extend(conflicts);
         buckets_there.push(buckets);
     }
@@ -191,7 +208,8 @@ async fn check(
     let error = loop {
         match client.ask(SiteRequest::Check { member: own.clone() }, ANSWER_MAX).await {
             Ok(SiteAnswer::Checked { cluster, conflicts, buckets }) if cluster == site.cluster => {
-                let located = conflicts.iter().map(|conflict| format!("at site {}: {conflict}", site.name));
+                let located =
+                    conflicts.iter().map(|conflict| format!("at site {}: {conflict}", site.name));
                 return Ok((located.collect(), buckets));
             }
             Ok(_) => break SiteError::Other("answers as another site".to_owned()),

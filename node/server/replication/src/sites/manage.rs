@@ -31,14 +31,20 @@ handlers! {
     SetSiteBucketRequest => set_bucket, |request| Effect::on(&request.bucket);
 }
 
-async fn remove(ctx: &ReplicationContext, request: admin::RemoveSiteRequest) -> Result<admin::RemoveSiteResponse, Error> {
+async fn remove(
+    ctx: &ReplicationContext,
+    request: admin::RemoveSiteRequest,
+) -> Result<admin::RemoveSiteResponse, Error> {
     ctx.control.ensure_groups()?;
     let roster = Roster::require(ctx).await?;
     let is_own = request.name.is_empty() || request.name == roster.membership.name;
     let name = if is_own { roster.membership.name.clone() } else { request.name };
     let Some(site) = roster.members().find(|member| member.name == name) else {
         let names: Vec<String> = roster.members().map(|member| member.name).collect();
-        return Err(Error::Usage(format!("no site is named `{name}`; there are: {}", names.join(", "))));
+        return Err(Error::Usage(format!(
+            "no site is named `{name}`; there are: {}",
+            names.join(", ")
+        )));
     };
 
     let is_forced = request.force || site.is_pending;
@@ -49,8 +55,10 @@ async fn remove(ctx: &ReplicationContext, request: admin::RemoveSiteRequest) -> 
     // The other side is told first, since afterwards neither accepts the other's key.
     let told: Vec<SiteMember> = if is_own { roster.peers().collect() } else { vec![site] };
     let answers = join_all(told.iter().map(|site| tell(ctx, &roster, site, &name))).await;
-    let is_acknowledged = told.iter().all(|site| is_own && site.is_pending) || answers.iter().any(Result::is_ok);
-    if let Some(Err(error)) = answers.into_iter().next().filter(|_| !is_acknowledged && !is_forced) {
+    let is_acknowledged =
+        told.iter().all(|site| is_own && site.is_pending) || answers.iter().any(Result::is_ok);
+    if let Some(Err(error)) = answers.into_iter().next().filter(|_| !is_acknowledged && !is_forced)
+    {
         return Err(not_removed(&error.to_string()));
     }
 
@@ -64,7 +72,9 @@ async fn remove(ctx: &ReplicationContext, request: admin::RemoveSiteRequest) -> 
 }
 
 fn not_removed(why: &str) -> Error {
-    Error::Unmet(format!("nothing was changed: {why}; pass --force to abandon what it has not sent"))
+    Error::Unmet(format!(
+        "nothing was changed: {why}; pass --force to abandon what it has not sent"
+    ))
 }
 
 /// Waits until a site has sent all its changes and versions.
@@ -76,7 +86,8 @@ async fn drain(ctx: &ReplicationContext, site: &SiteMember) -> Result<(), Error>
     let deadline = Instant::now() + DRAIN_MAX;
     loop {
         let report = status::report_of(ctx, &Roster::require(ctx).await?, site).await?;
-        let (directions, _) = report.map_err(|error| not_removed(&format!("site {} {error}", site.name)))?;
+        let (directions, _) =
+            report.map_err(|error| not_removed(&format!("site {} {error}", site.name)))?;
         let Some(behind) = directions.into_iter().find(has_backlog) else { return Ok(()) };
         if Instant::now() >= deadline {
             return Err(not_removed(&format!(
@@ -88,13 +99,21 @@ async fn drain(ctx: &ReplicationContext, site: &SiteMember) -> Result<(), Error>
     }
 }
 
-async fn tell(ctx: &ReplicationContext, roster: &Roster, site: &SiteMember, removed: &str) -> Result<(), Error> {
+async fn tell(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    site: &SiteMember,
+    removed: &str,
+) -> Result<(), Error> {
     let client = SiteClient::of_peer(ctx, roster, site).await?;
     let answer = client.ask(SiteRequest::Remove { name: removed.to_owned() }, ANSWER_MAX).await;
     answer.map(drop).map_err(|error| Error::Unmet(format!("site {} {error}", site.name)))
 }
 
-async fn set_bucket(ctx: &ReplicationContext, request: admin::SetSiteBucketRequest) -> Result<admin::SetSiteBucketResponse, Error> {
+async fn set_bucket(
+    ctx: &ReplicationContext,
+    request: admin::SetSiteBucketRequest,
+) -> Result<admin::SetSiteBucketResponse, Error> {
     Roster::require(ctx).await?;
     let bucket = request.bucket;
     token::check_bucket_names(std::slice::from_ref(&bucket))?;
@@ -117,7 +136,11 @@ async fn set_bucket(ctx: &ReplicationContext, request: admin::SetSiteBucketReque
                 "bucket {bucket} does not replicate between sites: it is excluded, adopted or missing"
             )));
         }
-        propose(ctx, SiteChange::SetOption { bucket: bucket.clone(), field: field.to_owned(), is_on }).await?;
+        propose(
+            ctx,
+            SiteChange::SetOption { bucket: bucket.clone(), field: field.to_owned(), is_on },
+        )
+        .await?;
     }
 
     entries::settle_buckets(ctx).await?;

@@ -41,7 +41,12 @@ struct Progress {
 }
 
 impl Puller {
-    pub fn new(ctx: Arc<ReplicationContext>, client: SiteClient, peer: SiteMember, membership: &SiteMembership) -> Self {
+    pub fn new(
+        ctx: Arc<ReplicationContext>,
+        client: SiteClient,
+        peer: SiteMember,
+        membership: &SiteMembership,
+    ) -> Self {
         let pulled = membership.progress(&peer.access_key).pulled;
         let is_receiving = membership.phase == JoinPhase::Receiving;
         Self { ctx, client, peer, pulled, audited: (pulled > 0).then_some(0), is_receiving }
@@ -70,10 +75,15 @@ impl Puller {
 
     async fn round(&mut self) -> Result<(), Error> {
         let waits = self.audited.is_none() && !self.is_receiving;
-        let progress = self.pull(SiteRequest::Pull { after: self.pulled, is_audit: false, waits }).await?;
+        let progress =
+            self.pull(SiteRequest::Pull { after: self.pulled, is_audit: false, waits }).await?;
         if progress.until != self.pulled {
             let access_key = self.peer.access_key.clone();
-            let note = SiteChange::NoteProgress { access_key, pulled: Some(progress.until), acknowledged: None };
+            let note = SiteChange::NoteProgress {
+                access_key,
+                pulled: Some(progress.until),
+                acknowledged: None,
+            };
             entries::commit(&self.ctx, note).await?;
             self.pulled = progress.until;
         }
@@ -82,11 +92,13 @@ impl Puller {
         }
 
         if self.is_receiving {
-            entries::commit(&self.ctx, SiteChange::Advance { phase: JoinPhase::Publishing }).await?;
+            entries::commit(&self.ctx, SiteChange::Advance { phase: JoinPhase::Publishing })
+                .await?;
             self.is_receiving = false;
         }
         if let Some(after) = self.audited {
-            let progress = self.pull(SiteRequest::Pull { after, is_audit: true, waits: false }).await?;
+            let progress =
+                self.pull(SiteRequest::Pull { after, is_audit: true, waits: false }).await?;
             self.audited = progress.has_more.then_some(progress.until);
         }
         Ok(())
@@ -100,7 +112,8 @@ impl Puller {
         };
 
         // Sites come last: a bucket that a joining site has excluded must not get a rule for it.
-        entries.sort_by_key(|entry| (entry.subject.kind == SubjectKind::Member, entry.subject.kind));
+        entries
+            .sort_by_key(|entry| (entry.subject.kind == SubjectKind::Member, entry.subject.kind));
         for of_kind in entries.chunk_by(|one, next| one.subject.kind == next.subject.kind) {
             try_join_all(of_kind.iter().map(|entry| self.merge(entry))).await?;
         }

@@ -50,7 +50,8 @@ impl Sites for SiteService {
         let ctx = ctx.ok_or_else(|| S3Error::new(Code::ServiceUnavailable))?;
         let unavailable = |error: Error| S3Error::with(Code::ServiceUnavailable, error.to_string());
         let denied = || {
-            let message = "Access Denied: site replication needs the key of a site, or a site token.";
+            let message =
+                "Access Denied: site replication needs the key of a site, or a site token.";
             S3Error::with(Code::AccessDenied, message)
         };
 
@@ -102,9 +103,9 @@ async fn dispatch(
 ) -> Result<SiteAnswer, Error> {
     let phase = roster.membership.phase;
     match (caller, request) {
-        (Caller::TokenHolder, _) if phase != JoinPhase::Joined => {
-            Ok(refused("is still joining; try again when `vaultaire site status` shows no pending changes"))
-        }
+        (Caller::TokenHolder, _) if phase != JoinPhase::Joined => Ok(refused(
+            "is still joining; try again when `vaultaire site status` shows no pending changes",
+        )),
         (Caller::TokenHolder, SiteRequest::Describe { after }) => {
             let page = entries::view(ctx, FRESH, entries::stored(after)).await?.entries;
             let has_more = !page.is_empty();
@@ -125,7 +126,11 @@ async fn dispatch(
             let after = if after > roster.membership.sequence { 0 } else { after };
             if !is_audit && roster.membership.progress(&site.access_key).acknowledged != after {
                 let access_key = site.access_key;
-                let note = SiteChange::NoteProgress { access_key, pulled: None, acknowledged: Some(after) };
+                let note = SiteChange::NoteProgress {
+                    access_key,
+                    pulled: None,
+                    acknowledged: Some(after),
+                };
                 entries::commit(ctx, note).await?;
             }
             changes(ctx, after, if waits { WAIT_MAX } else { Duration::ZERO }).await
@@ -139,11 +144,17 @@ async fn dispatch(
             entries::commit(ctx, SiteChange::Remove { name }).await?;
             Ok(SiteAnswer::Done)
         }
-        (Caller::TokenHolder | Caller::Site(_), _) => Ok(refused("does not allow this call with this key")),
+        (Caller::TokenHolder | Caller::Site(_), _) => {
+            Ok(refused("does not allow this call with this key"))
+        }
     }
 }
 
-async fn admit(ctx: &ReplicationContext, member: SiteMember, secret: Secret) -> Result<SiteAnswer, Error> {
+async fn admit(
+    ctx: &ReplicationContext,
+    member: SiteMember,
+    secret: Secret,
+) -> Result<SiteAnswer, Error> {
     remotes::check_name(&member.name)?;
     remotes::checked_url(&member.url, false)?;
     if !member.access_key.starts_with(KEY_PREFIX) {
@@ -159,7 +170,11 @@ async fn admit(ctx: &ReplicationContext, member: SiteMember, secret: Secret) -> 
     Ok(SiteAnswer::Entries { entries: opened(ctx, admitted)?, until: 0, has_more: false })
 }
 
-async fn changes(ctx: &ReplicationContext, after: u64, wait: Duration) -> Result<SiteAnswer, Error> {
+async fn changes(
+    ctx: &ReplicationContext,
+    after: u64,
+    wait: Duration,
+) -> Result<SiteAnswer, Error> {
     let deadline = Instant::now() + wait;
     while Instant::now() < deadline {
         let membership = entries::view(ctx, STALE, SiteQuery::Members).await?.membership;

@@ -31,7 +31,10 @@ handlers! {
 /// The directions from one site, and its notes.
 type Report = (Vec<SiteDirection>, Vec<String>);
 
-async fn status(ctx: &ReplicationContext, _: admin::GetSiteStatusRequest) -> Result<admin::GetSiteStatusResponse, Error> {
+async fn status(
+    ctx: &ReplicationContext,
+    _: admin::GetSiteStatusRequest,
+) -> Result<admin::GetSiteStatusResponse, Error> {
     let mut answer = admin::GetSiteStatusResponse::default();
     let Some(roster) = Roster::read(ctx, FRESH).await? else { return Ok(answer) };
     answer.name.clone_from(&roster.membership.name);
@@ -56,7 +59,8 @@ async fn status(ctx: &ReplicationContext, _: admin::GetSiteStatusRequest) -> Res
         answer.sites.push(site);
     }
 
-    let buckets = entries::read_all(ctx, Some(SubjectKind::Bucket.named("")), entries::stored).await?;
+    let buckets =
+        entries::read_all(ctx, Some(SubjectKind::Bucket.named("")), entries::stored).await?;
     let has_options = |bucket: &admin::SiteBucket| {
         bucket.is_excluded || bucket.replicates_expiration || bucket.replicates_retention
     };
@@ -82,7 +86,10 @@ pub(super) async fn report_of(
 }
 
 /// What this site has still to send to each other site.
-pub(super) async fn outgoing(ctx: &ReplicationContext, roster: &Roster) -> Result<Vec<SiteDirection>, Error> {
+pub(super) async fn outgoing(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+) -> Result<Vec<SiteDirection>, Error> {
     let links = regions::status::links(ctx, None).await?.0;
     let remotes = region_clients::all(ctx.proposer.catalog(), STALE).await?;
 
@@ -97,10 +104,12 @@ pub(super) async fn outgoing(ctx: &ReplicationContext, roster: &Roster) -> Resul
         };
 
         if remotes.iter().all(|remote| remote.name != direction.to) {
-            "the site has no remote yet, so no object is sent; a role must not have its name".clone_into(&mut direction.note);
+            "the site has no remote yet, so no object is sent; a role must not have its name"
+                .clone_into(&mut direction.note);
         }
         for link in links.iter().filter(|link| link.remote == direction.to) {
-            let is_copying = [ExistingVersions::Copying, ExistingVersions::Refilling].contains(&link.existing());
+            let is_copying =
+                [ExistingVersions::Copying, ExistingVersions::Refilling].contains(&link.existing());
             direction.pending_versions += link.waiting;
             direction.version_lag_ms = direction.version_lag_ms.max(link.lag_ms);
             direction.blocked_versions += link.parked + link.held;
@@ -115,7 +124,10 @@ pub(super) async fn outgoing(ctx: &ReplicationContext, roster: &Roster) -> Resul
 }
 
 /// For each other site, the age of the oldest change of an identity or setting that it lacks.
-pub(super) async fn change_lags(ctx: &ReplicationContext, roster: &Roster) -> Result<Vec<(String, u64)>, Error> {
+pub(super) async fn change_lags(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+) -> Result<Vec<(String, u64)>, Error> {
     let mut lags = Vec::new();
     for peer in roster.peers().filter(|peer| !peer.is_pending) {
         let oldest = unacknowledged(ctx, roster, &peer, 1).await?;
@@ -139,7 +151,9 @@ async fn unacknowledged(
 
 fn lag_ms(ctx: &ReplicationContext, pending: &[SiteEntry]) -> u64 {
     let now = ctx.proposer.clock().now();
-    pending.first().map_or(0, |oldest| now.0.saturating_sub(oldest.local.sequence / SEQUENCES_PER_MS))
+    pending
+        .first()
+        .map_or(0, |oldest| now.0.saturating_sub(oldest.local.sequence / SEQUENCES_PER_MS))
 }
 
 pub(super) async fn notes(ctx: &ReplicationContext, roster: &Roster) -> Result<Vec<String>, Error> {
@@ -163,7 +177,9 @@ fn note_of(entry: &SiteEntry) -> String {
     if conflicts.is_empty() {
         return narrowed_note(subject);
     }
-    format!("{subject} was changed at several sites concurrently ({conflicts}); review the result, and set the intended value at any site")
+    format!(
+        "{subject} was changed at several sites concurrently ({conflicts}); review the result, and set the intended value at any site"
+    )
 }
 
 pub(super) fn options_of(entry: &SiteEntry) -> admin::SiteBucket {

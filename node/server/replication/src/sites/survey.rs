@@ -20,7 +20,11 @@ use crate::sites::client::{self, SiteClient, SiteError};
 use crate::sites::entries::{self, FRESH, STALE};
 
 /// Answers a cluster that wants to join. `token` is what it has signed with.
-pub async fn check_joining(ctx: &ReplicationContext, joining: &SiteMember, token: &Credentials) -> Result<SiteAnswer, Error> {
+pub async fn check_joining(
+    ctx: &ReplicationContext,
+    joining: &SiteMember,
+    token: &Credentials,
+) -> Result<SiteAnswer, Error> {
     let others = std::slice::from_ref(joining);
     let (conflicts, unreachable) =
         tokio::try_join!(remote_conflicts(ctx, others), check_address(ctx, joining, token))?;
@@ -33,7 +37,11 @@ pub async fn check_joining(ctx: &ReplicationContext, joining: &SiteMember, token
 }
 
 /// The joining cluster has no key for this one yet, so a refusal of the token shows that it is reachable.
-async fn check_address(ctx: &ReplicationContext, joining: &SiteMember, token: &Credentials) -> Result<Option<String>, Error> {
+async fn check_address(
+    ctx: &ReplicationContext,
+    joining: &SiteMember,
+    token: &Credentials,
+) -> Result<Option<String>, Error> {
     let remotes = region_clients::all(ctx.proposer.catalog(), FRESH).await?;
     let route = client::route_to(joining, &remotes);
     let url = route.url.clone();
@@ -48,12 +56,16 @@ async fn check_address(ctx: &ReplicationContext, joining: &SiteMember, token: &C
 }
 
 /// Each other site needs the remote of its name. Two remotes for one cluster would send everything twice.
-pub async fn remote_conflicts(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<Vec<String>, Error> {
+pub async fn remote_conflicts(
+    ctx: &ReplicationContext,
+    others: &[SiteMember],
+) -> Result<Vec<String>, Error> {
     let mut remotes = region_clients::all(ctx.proposer.catalog(), FRESH).await?;
     let is_new = |site: &&SiteMember| remotes.iter().all(|remote| remote.name != site.name);
     let mut conflicts = Vec::new();
     if remotes.len() + others.iter().filter(is_new).count() > REMOTES_MAX {
-        conflicts.push(format!("a cluster has at most {REMOTES_MAX} remotes, and each site needs one"));
+        conflicts
+            .push(format!("a cluster has at most {REMOTES_MAX} remotes, and each site needs one"));
     }
 
     remotes.retain(client::is_of_operator);
@@ -88,7 +100,10 @@ async fn cluster_of(ctx: &ReplicationContext, remote: &Remote) -> Option<Cluster
 }
 
 /// All buckets that could replicate to the sites on the other side of the join.
-pub async fn buckets(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<Vec<BucketSurvey>, Error> {
+pub async fn buckets(
+    ctx: &ReplicationContext,
+    others: &[SiteMember],
+) -> Result<Vec<BucketSurvey>, Error> {
     let first = Some(SubjectKind::Bucket.named(""));
     let mut surveys = Vec::new();
     for entry in entries::read_all(ctx, first, entries::inventory).await? {
@@ -100,7 +115,11 @@ pub async fn buckets(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<
     Ok(surveys)
 }
 
-async fn survey(ctx: &ReplicationContext, bucket: &Bucket, others: &[SiteMember]) -> Result<BucketSurvey, Error> {
+async fn survey(
+    ctx: &ReplicationContext,
+    bucket: &Bucket,
+    others: &[SiteMember],
+) -> Result<BucketSurvey, Error> {
     let catalog = ctx.proposer.catalog();
     let rules = queries::bucket_extras(catalog, STALE, bucket.id).await?.replication.rules;
     let is_linked = rules.iter().any(|rule| {

@@ -5,6 +5,7 @@ use vaultaire_cluster::data_dir::secrets::Credentials;
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::identity::IdentityChange;
+use vaultaire_proto::command::level::SITES_LEVEL;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::identity::KeyLimits;
 use vaultaire_proto::site::change::SiteChange;
@@ -40,7 +41,9 @@ async fn create(
         None => found(ctx, address).await?,
     };
     for bucket in request.excluded_buckets {
-        ctx.control.propose("site replication", Operation::ChangeSites(SiteChange::Exclude { bucket })).await?;
+        ctx.control
+            .propose("site replication", Operation::ChangeSites(SiteChange::Exclude { bucket }))
+            .await?;
     }
 
     let credentials = Credentials::generate();
@@ -67,7 +70,12 @@ async fn create(
 /// Fails unless every node of this cluster supports site replication.
 pub(super) async fn ensure_supported(ctx: &ReplicationContext) -> Result<(), Error> {
     ctx.control.ensure_groups()?;
-    ctx.control.ensure_supported(&Operation::ChangeSites(SiteChange::Remove { name: String::new() })).await
+    if !queries::knows(ctx.proposer.catalog(), SITES_LEVEL).await? {
+        ctx.control
+            .propose("the command level", Operation::RaiseKinds { kinds: SITES_LEVEL })
+            .await?;
+    }
+    Ok(())
 }
 
 pub(super) fn check_bucket_names(names: &[String]) -> Result<(), Error> {
@@ -78,7 +86,10 @@ pub(super) fn check_bucket_names(names: &[String]) -> Result<(), Error> {
 }
 
 /// This cluster as a new site, with a new key.
-pub(super) fn new_member(ctx: &ReplicationContext, address: admin::SiteAddress) -> Result<(SiteMember, Credentials), Error> {
+pub(super) fn new_member(
+    ctx: &ReplicationContext,
+    address: admin::SiteAddress,
+) -> Result<(SiteMember, Credentials), Error> {
     let admin::SiteAddress { name, url, authority } = address;
     remotes::check_name(&name)?;
     let authority = match &ctx.ca_file {
@@ -123,7 +134,8 @@ fn same_site(roster: &Roster, address: &admin::SiteAddress) -> Result<SiteMember
 /// Makes this cluster the first site. Its buckets do not change until another site joins.
 async fn found(ctx: &ReplicationContext, address: admin::SiteAddress) -> Result<SiteMember, Error> {
     if address.name.is_empty() || address.url.is_empty() {
-        let advice = "pass --name, and --url with the address at which the other sites reach its S3 port";
+        let advice =
+            "pass --name, and --url with the address at which the other sites reach its S3 port";
         return Err(Error::Usage(format!("this cluster is not a site yet: {advice}")));
     }
 

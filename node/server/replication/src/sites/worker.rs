@@ -75,7 +75,8 @@ impl SiteWorker {
         let is_alone = roster.peers().next().is_none();
         match roster.membership.phase {
             JoinPhase::Receiving if is_alone => {
-                entries::commit(&self.ctx, SiteChange::Advance { phase: JoinPhase::Publishing }).await
+                entries::commit(&self.ctx, SiteChange::Advance { phase: JoinPhase::Publishing })
+                    .await
             }
             JoinPhase::Publishing => entries::publish(&self.ctx).await,
             JoinPhase::Receiving | JoinPhase::Joined => Ok(()),
@@ -90,7 +91,9 @@ impl SiteWorker {
             let route = client::route_to(&peer, remotes);
             let is_pending = peer.is_pending;
             let running = former.remove(&keys).filter(|running| {
-                running.route == route && running.is_pending == is_pending && !running.task.is_finished()
+                running.route == route
+                    && running.is_pending == is_pending
+                    && !running.task.is_finished()
             });
             if let Some(running) = running {
                 self.pullers.insert(keys, running);
@@ -123,7 +126,9 @@ impl SiteWorker {
             // The other sites must not wait for this one. Its status reports the missing remote.
             match entries::commit(&self.ctx, SiteChange::Connect { remote }).await {
                 Ok(()) => entries::settle_buckets(&self.ctx).await?,
-                Err(error) => tracing::debug!(site = peer.name, %error, "the site has no remote yet"),
+                Err(error) => {
+                    tracing::debug!(site = peer.name, %error, "the site has no remote yet")
+                }
             }
         }
         Ok(())
@@ -139,7 +144,9 @@ impl SiteWorker {
         entries::settle_buckets(&self.ctx).await?;
         let before = self.unapplied().await?;
         for page in before.chunks(entries::PAGE) {
-            let retry = |subject: &Subject| entries::commit(&self.ctx, SiteChange::Retry { subject: subject.clone() });
+            let retry = |subject: &Subject| {
+                entries::commit(&self.ctx, SiteChange::Retry { subject: subject.clone() })
+            };
             try_join_all(page.iter().map(retry)).await?;
         }
 
@@ -149,7 +156,8 @@ impl SiteWorker {
     }
 
     async fn unapplied(&self) -> Result<Vec<Subject>, Error> {
-        let view = entries::view(&self.ctx, FRESH, SiteQuery::Attention { limit: RETRIED_MAX }).await?;
+        let view =
+            entries::view(&self.ctx, FRESH, SiteQuery::Attention { limit: RETRIED_MAX }).await?;
         let unapplied = view.entries.into_iter().filter(|entry| !entry.local.problem.is_empty());
         Ok(unapplied.map(|entry| entry.subject).collect())
     }

@@ -1,0 +1,97 @@
+//! An import without `--prune` deletes nothing. It is planned as if the export had no record of the
+//! deletions, so the checks of a plan see the entries that remain.
+
+use std::collections::BTreeSet;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_runtime::admin::import_users_response::Outcome;
+
+use super::{Plan, Step, refuse};
+use crate::users::export::Rights;
+
+const NOT_PRUNED: &str = "it was deleted in the source cluster; --prune deletes it here";
+
+impl Plan {
+    /// `planner` makes the plan for an export.
+    pub fn without_removals(
+        file: &Rights,
+        here: &Rights,
+        planner: impl Fn(&Rights) -> Result<Self, Error>,
+    ) -> Result<Self, Error> {
+        let complete = planner(file)?;
+        let removals = complete.removals(here);
+        if removals.is_empty() {
+            return Ok(complete);
+        }
+
+        let users: Vec<&str> =
+            complete.deleted_users().filter(|name| here.users.contains_key(*name)).collect();
+        let advice = "Review the deletions with --prune --dry-run, and import with --prune";
+        refuse(users.iter().filter_map(|name| successor(name, file, here)).collect(), advice)?;
+
+        let mut plan = planner(&without_tombstones(file, here, &users))?;
+        let needed = plan.removals(here).into_iter();
+        refuse(
+            needed.map(|subject| format!("the import must delete {subject}")).collect(),
+            advice,
+        )?;
+
+        for line in &mut plan.differences {
+            if line.outcome() == Outcome::OnlyHere && removals.contains(&line.subject) {
+                NOT_PRUNED.clone_into(&mut line.note);
+            }
+        }
+        Ok(plan)
+    }
+
+    /// The subjects that the plan deletes. Recording the deletion of an absent user removes nothing.
+    fn removals(&self, here: &Rights) -> BTreeSet<String> {
+        let removes = |step: &Step| match step {
+            Step::DeleteUser { name, .. } => here.users.contains_key(name),
+            Step::DeleteKey { .. } | Step::DeleteGroup { .. } => true,
+            Step::UserPolicy { policy, .. } | Step::BucketPolicy { policy, .. } => {
+                policy.is_empty()
+            }
+            Step::UserGroups { groups, .. } => groups.is_empty(),
+            _ => false,
+        };
+        let deleted = self.differences.iter().filter(|line| line.outcome() == Outcome::Deleted);
+        let deleted: BTreeSet<&String> = deleted.map(|line| &line.subject).collect();
+
+        let steps =
+            self.steps.iter().filter(|(subject, step)| removes(step) && deleted.contains(subject));
+        steps.map(|(subject, _)| subject.clone()).collect()
+    }
+}
+
+/// A deleted user who remained would get the permissions of the next holder of its name or account.
+fn successor(deleted: &str, file: &Rights, here: &Rights) -> Option<String> {
+    let account = here.users.get(deleted).and_then(|user| user.sso.as_ref());
+    let mut users = file.users.iter();
+    users
+        .any(|(name, user)| name == deleted || account.is_some() && user.sso.as_ref() == account)
+        .then(|| format!("user {deleted} was deleted in the source cluster, and another user has its name or SSO account"))
+}
+
+fn without_tombstones(file: &Rights, here: &Rights, users: &[&str]) -> Rights {
+    let mut kept = file.clone();
+    let history = &mut kept.history;
+    for table in [
+        &mut history.keys,
+        &mut history.groups,
+        &mut history.user_policies,
+        &mut history.memberships,
+        &mut history.bucket_policies,
+    ] {
+        table.values_mut().for_each(|times| times.deleted_ms = 0);
+    }
+
+    for name in users {
+        let account = here.users.get(*name).and_then(|user| user.sso.as_ref());
+        history.users.remove(*name);
+        history
+            .deleted_accounts
+            .retain(|holder, deleted| holder != name && Some(&*deleted) != account);
+    }
+    kept
+}
