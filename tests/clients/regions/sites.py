@@ -60,7 +60,11 @@ def settled(*sites):
     def is_idle():
         directions = sites[0].cli("site", "status")["directions"]
         backlog = sum(one["pending_changes"] + one["pending_versions"] + one["copying_buckets"] for one in directions)
-        return len(directions) == len(sites) * (len(sites) - 1) and not backlog and not any(one["note"] for one in directions)
+        return (
+            len(directions) == len(sites) * (len(sites) - 1)
+            and not backlog
+            and not any(one["note"] for one in directions)
+        )
 
     # A change can cause another at the site that has just reported.
     eventually(lambda: is_idle() and is_idle(), "all directions")
@@ -117,7 +121,11 @@ def three_sites(case):
     plan = us.cli("site", "join", token, *address(us), "--dry-run")
     equal([(one["from"], one["to"], one["objects"]) for one in plan["transfers"]], [("eu", "us", 13)], "the transfers")
     check(not plan["has_joined"] and "versioning" in plan["notes"][0], plan)
-    equal((us.cli("site", "status")["name"], eu.remotes(), len(eu.cli("site", "status")["sites"])), (None, [], 1), "after a dry run")
+    equal(
+        (us.cli("site", "status")["name"], eu.remotes(), len(eu.cli("site", "status")["sites"])),
+        (None, [], 1),
+        "after a dry run",
+    )
 
     join(us, token)
     join(ap, token)
@@ -148,7 +156,9 @@ def three_sites(case):
         node.kill()
         node.start()
     us.cli("access-key", "delete", ann["access_key"])
-    eventually(lambda: outcome(signed(eu, ann).get_object, Bucket=BUCKET, Key="a") == "InvalidAccessKeyId", "the revocation")
+    eventually(
+        lambda: outcome(signed(eu, ann).get_object, Bucket=BUCKET, Key="a") == "InvalidAccessKeyId", "the revocation"
+    )
     eu.cli("cluster", "compare")
 
 
@@ -194,7 +204,7 @@ def site_revocations(case):
 
 
 def site_partition(case):
-    """During a partition one site revokes and the other grants, later and by a clock that is ahead. The revocations win."""
+    """In a partition, one site revokes and the other grants, by a clock that is ahead. The revocations win."""
     eu, us = sites = joined(case, "eu", "us")
     us.stop()
     us.start_ahead(120)
@@ -202,7 +212,11 @@ def site_partition(case):
     ann, bob, cay = (reader(eu, name) for name in ("ann", "bob", "cay"))
     settled(*sites)
     session = signed(us, cay, "sts").get_session_token()["Credentials"]
-    temporary = signed(us, {"access_key": session["AccessKeyId"], "secret_key": session["SecretAccessKey"]}, token=session["SessionToken"])
+    temporary = signed(
+        us,
+        {"access_key": session["AccessKeyId"], "secret_key": session["SecretAccessKey"]},
+        token=session["SessionToken"],
+    )
     check(reads(temporary), "the session cannot read")
 
     eu.line.cut()
@@ -215,14 +229,20 @@ def site_partition(case):
     late = us.cli("access-key", "create", "--name", "bob")
 
     status = eu.cli("site", "status")
-    check("cannot be reached" in status["sites"][1]["problem"] and status["directions"][0]["pending_changes"] >= 3, status)
+    check(
+        "cannot be reached" in status["sites"][1]["problem"] and status["directions"][0]["pending_changes"] >= 3, status
+    )
     eventually(lambda: site_lag_s(eu, "us") > 0, "the lag in the metrics")
 
     eu.line.heal()
     us.line.heal()
     settled(*sites)
     for site in sites:
-        equal([reads(signed(site, key)) for key in (ann, bob, late, cay)], [False, False, False, True], f"who reads at {site.name}")
+        equal(
+            [reads(signed(site, key)) for key in (ann, bob, late, cay)],
+            [False, False, False, True],
+            f"who reads at {site.name}",
+        )
         check("user ann was changed at several sites" in notes(site), notes(site))
     check(not reads(temporary), "a session has outlived the disabling of its user")
 
@@ -235,7 +255,9 @@ def site_lag_s(site, other):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with opener.open(f"{site.nodes[0].ready['http_url']}/metrics") as answer:
         lines = answer.read().decode().splitlines()
-    return sum(float(line.split()[-1]) for line in lines if line.startswith(f'vaultaire_site_lag_seconds{{site="{other}"}}'))
+    return sum(
+        float(line.split()[-1]) for line in lines if line.startswith(f'vaultaire_site_lag_seconds{{site="{other}"}}')
+    )
 
 
 def refused_joins(case):
@@ -252,7 +274,10 @@ def refused_joins(case):
     stops("site us exists already", line=[token, "--name", "us", "--url", ap.line.url])
     stops("leads to a site that has joined already", line=[token, "--name", "ap", "--url", us.line.url])
     stops("no complete site token", line=[eu.token_for(ap), *address(ap)], code=2)
-    for site, words in ((us, ("nothing was joined", "site us", "cannot be reached")), (ap, ("at site eu", "cannot be reached"))):
+    for site, words in (
+        (us, ("nothing was joined", "site us", "cannot be reached")),
+        (ap, ("at site eu", "cannot be reached")),
+    ):
         site.line.cut()
         stops(*words)
         site.line.heal()
@@ -279,7 +304,11 @@ def refused_joins(case):
     settled(eu, us, ap)
     equal((keys(eu, "logs"), keys(ap, "logs")), (["eu"], ["ap"]), "the excluded buckets")
 
-    older = new_site(case, "old", **({"binary": case.args.former} if case.args.former else {"variables": ["VAULTAIRE_OLD_RELEASE=1"]}))
+    older = new_site(
+        case,
+        "old",
+        **({"binary": case.args.former} if case.args.former else {"variables": ["VAULTAIRE_OLD_RELEASE=1"]}),
+    )
     older.binary = case.binary
     older.refuses("site", "join", token, *address(older), saying=["upgrade"])
     equal(len(eu.cli("site", "status")["sites"]), 3, "the number of sites")
@@ -303,7 +332,9 @@ def sites_with_rules(case):
 
     with open(eu.token_for(us), encoding="ascii") as file:
         forged = decoded(file.read()) | {"url": eu.line.url}
-    forged = us.file("forged.token", "vaultaire-site-1." + base64.urlsafe_b64encode(json.dumps(forged).encode()).decode().rstrip("="))
+    forged = us.file(
+        "forged.token", "vaultaire-site-1." + base64.urlsafe_b64encode(json.dumps(forged).encode()).decode().rstrip("=")
+    )
     us.refuses("site", "join", forged, *address(us), saying=["needs the key of a site"])
 
     join(us, token, "--exclude", "copy")
@@ -328,7 +359,9 @@ def site_buckets(case):
     for name in ("locked", "empty", "kept", "private"):
         eu.s3.create_bucket(Bucket=name, ObjectLockEnabledForBucket=name == "locked")
     retention = {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}
-    eu.s3.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": retention})
+    eu.s3.put_object_lock_configuration(
+        Bucket="locked", ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": retention}
+    )
     expiration = {"ID": "old", "Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Days": 30}}
     eu.s3.put_bucket_lifecycle_configuration(Bucket="locked", LifecycleConfiguration={"Rules": [expiration]})
     key, version = put(eu, "k", b"kept", "kept")
@@ -338,11 +371,19 @@ def site_buckets(case):
         return us.s3.get_object_lock_configuration(Bucket="locked")["ObjectLockConfiguration"]
 
     equal(lock_in_us(), {"ObjectLockEnabled": "Enabled"}, "Object Lock without the option")
-    equal(outcome(us.s3.get_bucket_lifecycle_configuration, Bucket="locked"), "NoSuchLifecycleConfiguration", "lifecycle rules")
+    equal(
+        outcome(us.s3.get_bucket_lifecycle_configuration, Bucket="locked"),
+        "NoSuchLifecycleConfiguration",
+        "lifecycle rules",
+    )
     eu.cli("site", "bucket", "locked", "--expiration", "on", "--retention", "on")
     settled(*sites)
     equal(lock_in_us()["Rule"], retention, "the default retention")
-    equal(us.s3.get_bucket_lifecycle_configuration(Bucket="locked")["Rules"][0]["Expiration"], {"Days": 30}, "the expiration")
+    equal(
+        us.s3.get_bucket_lifecycle_configuration(Bucket="locked")["Rules"][0]["Expiration"],
+        {"Days": 30},
+        "the expiration",
+    )
 
     # The owner can add rules, and write back what it has read, but cannot end site replication.
     set_rules(eu, eu.s3.get_bucket_replication(Bucket=BUCKET)["ReplicationConfiguration"])
@@ -369,7 +410,10 @@ def site_buckets(case):
 
     for name in ("kept", "private"):
         us.cli("site", "bucket", name, "--include")
-    eventually(lambda: "kept" in buckets(eu) and keys(eu, "kept") == ["k"] and keys(us, "private") == ["secret"], "the included buckets")
+    eventually(
+        lambda: "kept" in buckets(eu) and keys(eu, "kept") == ["k"] and keys(us, "private") == ["secret"],
+        "the included buckets",
+    )
 
 
 def restored_site(case):
@@ -378,7 +422,11 @@ def restored_site(case):
     put(eu, "a", b"a")
     ann = reader(eu, "ann")
     settled(*sites)
-    node, backup, sealed = eu.nodes[0], os.path.join(eu.folder, "backup"), eu.file("passphrase", "correct horse battery staple")
+    node, backup, sealed = (
+        eu.nodes[0],
+        os.path.join(eu.folder, "backup"),
+        eu.file("passphrase", "correct horse battery staple"),
+    )
     eu.cli("backup", "create", backup, "--passphrase-file", sealed)
 
     eu.cli("access-key", "delete", ann["access_key"])
@@ -432,7 +480,9 @@ def replaced_site(case):
     equal((ap.remotes(), eu.remotes(), reads(signed(ap, ann))), ([], ["us"], True), "after leaving")
 
     again = "--merge-bucket", BUCKET, "--merge-user", "ann", "--merge-user", "unsent"
-    ap.refuses("site", "join", token, *address(ap), *again, saying=[f"{ann['access_key']} was deleted at the other sites"])
+    ap.refuses(
+        "site", "join", token, *address(ap), *again, saying=[f"{ann['access_key']} was deleted at the other sites"]
+    )
     ap.cli("access-key", "delete", ann["access_key"])
     join(ap, token, *again)
     settled(*sites)
@@ -459,7 +509,11 @@ def pruned_import(case):
 
     ended = carry(eu, us)
     kept = [line["subject"] for line in json.loads(ended.stdout)["differences"] if "--prune" in line["note"]]
-    check(ended.returncode == 0 and {"user cay", "policy of user bob", f"access key {held[0]['access_key']}"} <= set(kept), ended)
+    check(
+        ended.returncode == 0
+        and {"user cay", "policy of user bob", f"access key {held[0]['access_key']}"} <= set(kept),
+        ended,
+    )
     carry(us, eu)
     equal([[reads(signed(region, key)) for key in held] for region in (eu, us)], [[False] * 3, [True] * 3], "who reads")
 
