@@ -5,7 +5,7 @@ use crate::region::{REMOTE_POLICY, USER_PREFIX};
 use crate::rejection::Rejection;
 use crate::row::AccessKey;
 use crate::row::identity::Entity;
-use crate::row::replication::Remote;
+use crate::row::replication::{MarkNote, Remote};
 use crate::row::rules::UserRules;
 use crate::site::entry::{LocalState, SiteEntry, SubjectKind};
 use crate::site::field::{self, SiteSecret};
@@ -214,6 +214,12 @@ fn erase_key(context: &mut Context<'_>, id: String) {
 }
 
 fn delete_remote(context: &mut Context<'_>, name: &str) {
+    // The recovery points of buckets must not wait for a site that no longer sends.
+    for note in remote::notes(context.tables).into_iter().filter(|note| note.sender == name) {
+        let row_key = key::mark_note(name, note.shard);
+        rows::put(context.tables, row_key, &MarkNote { marks: Vec::new(), ..note });
+    }
+
     let row: Option<Remote> = rows::get(context.tables, &key::remote(name));
     if row.is_some_and(|row| row.access_key.starts_with(KEY_PREFIX)) {
         // It stays while other rules name it, and their status then reports its refused key.
