@@ -26,6 +26,7 @@ use crate::row::replication::{MarkNote, Remote};
 use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::share::Share;
+use crate::row::tombstone::Tombstone;
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterRow, ClusterStatus, Epoch,
     Garbage, NodeRow, RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering, Tier, Tiering,
@@ -234,6 +235,8 @@ pub enum Query {
     Unsent { shard: GroupId, bucket: BucketId, link: LinkId, lane: Lane, from: u64, limit: usize },
     /// The last row that was taken from each source in other regions.
     Taken { shard: GroupId },
+    /// The record of a replicated version that was removed.
+    TombstoneOf { shard: GroupId, bucket: BucketId, key: ObjectKey, version: VersionId },
     /// How much of an owned bucket is at its origin.
     OriginTotals { shard: GroupId, bucket: BucketId },
     /// Its deviations, from a key on.
@@ -402,6 +405,7 @@ pub enum Answer {
     Links(Links),
     Unsent(Vec<Unsent>),
     Taken(Vec<Taken>),
+    Tombstone(Option<Tombstone>),
     Revision(u64),
     ChangeRecords(Vec<ChangeRecord>),
     SsoBindings(Vec<SsoBinding>),
@@ -481,6 +485,7 @@ impl Query {
             | Self::Links { shard, .. }
             | Self::Unsent { shard, .. }
             | Self::Taken { shard }
+            | Self::TombstoneOf { shard, .. }
             | Self::OriginTotals { shard, .. }
             | Self::Deviations { shard, .. }
             | Self::Remnants { shard, .. }

@@ -17,7 +17,9 @@ use crate::command::custody::{CustodyChange, OriginalChange};
 use crate::command::identity::ChangeIdentity;
 use crate::command::members::MemberChange;
 use crate::command::packs::PackBlobs;
-use crate::command::replication::{BeginReplica, LinkChange, PutReplica, ReplicasSent};
+use crate::command::replication::{
+    BeginReplica, LinkChange, PutReplica, RemoveReplica, ReplicasSent,
+};
 use crate::command::tiers::{FailedMove, RelinkCopy};
 use crate::etag::ETag;
 use crate::id::{
@@ -535,6 +537,12 @@ pub enum Operation {
     },
     /// Sorts in a version of another region.
     PutReplica(PutReplica),
+    /// Applies a removal in another region.
+    RemoveReplica(RemoveReplica),
+    /// Lets a shard send to a remote again after a long absence.
+    RejoinRemote {
+        remote: String,
+    },
     /// Begins the upload for such a version.
     BeginReplica(BeginReplica),
     /// Removes the rows of versions that have arrived.

@@ -1,5 +1,5 @@
 //! What one region asks of another, and the answers. Regions are upgraded one by one, so fields are only
-//! ever added. No request removes a version, shortens a lock or lifts a hold.
+//! ever added. No request removes a data version or shortens active COMPLIANCE retention.
 
 use crate::catalog::{ListPage, ListedVersion};
 use crate::id::{BucketId, ClusterId, GroupId, UserId, VersionId};
@@ -9,6 +9,7 @@ use crate::object::replication::ReplicationState;
 use crate::object::{Attributes, Blob, Body, DeleteMarker, Part, Version, VersionEntry};
 use crate::row::link::Taken;
 use crate::row::replication::Receipt;
+use crate::row::tombstone::{Removal, Revival};
 use crate::time::TimeMs;
 
 /// What the names of the users begin with that other regions sign as.
@@ -83,6 +84,11 @@ pub enum RegionRequest {
         null: bool,
         place: u32,
     },
+    /// Reports that a version or a delete marker was removed.
+    Remove {
+        to: FarBucket,
+        removal: FarRemoval,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,6 +160,21 @@ pub struct Replica {
     pub source: u64,
     /// The named key that is to encrypt it there.
     pub key_id: Option<String>,
+    pub revival: Revival,
+    /// Whether every change of its locks has an ID.
+    pub has_lock_history: bool,
+}
+
+/// A removal in the region that sends it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FarRemoval {
+    pub key: ObjectKey,
+    /// The removed version, and the row that is sent.
+    pub row: Taken,
+    pub null: bool,
+    pub removal: Removal,
+    /// The sender's bucket.
+    pub bucket: BucketId,
 }
 
 /// What has become of an offered version.
@@ -192,12 +213,14 @@ pub struct FarMark {
 /// A version without all that means nothing in another cluster: users, locations, keys and tiers. Its blobs
 /// have the size and the checksum of the plain bytes.
 pub fn portable(entry: VersionEntry) -> VersionEntry {
-    let version = match entry {
+    let mut version = match entry {
         VersionEntry::Object(version) => version,
         VersionEntry::DeleteMarker(marker) => {
             return VersionEntry::DeleteMarker(DeleteMarker { owner: UserId(0), ..marker });
         }
     };
+    version.strip_local_retention();
+
     let plain = |blob: &Blob| Blob {
         size_bytes: blob.content_bytes(),
         crc64nvme: blob.content_crc64nvme(),

@@ -22,6 +22,7 @@ pub mod role;
 pub mod rules;
 pub mod share;
 pub mod time_gap;
+pub mod tombstone;
 pub mod website;
 
 use self::archive::ArchiveRules;
@@ -227,8 +228,10 @@ pub struct ShardBucket {
     pub spared_bytes: u64,
     /// None: the bucket has never been under a quota.
     pub share: Option<QuotaShare>,
-    /// None: it has never had a replication rule or a replica, so its versions have ordinary ids.
+    /// None: it has never had a replication rule or a replica.
     pub shared: Option<SharedBucket>,
+    /// Whether all its versions have timed IDs, which sort correctly in other regions.
+    pub has_only_timed_ids: bool,
     /// Only a mode that has rows.
     pub adoption: Option<AdoptionMode>,
 }

@@ -46,7 +46,9 @@ pub mod pass;
 pub mod placement;
 pub mod query;
 pub mod quota;
+pub mod rejoin;
 pub mod remote;
+pub mod removal;
 pub mod replica;
 pub mod restore;
 pub mod revision;
@@ -57,9 +59,11 @@ pub mod snapshot;
 pub mod sso;
 pub mod tier;
 pub mod tiering;
+pub mod tombstone;
 pub mod transition;
 pub mod underway;
 pub mod unsent;
+pub mod upgrade;
 pub mod upload;
 pub mod user;
 pub mod user_rules;
@@ -358,6 +362,8 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             Ok(link::configure(context, *bucket, replication))
         }
         Operation::PutReplica(put) => replica::put(context, put),
+        Operation::RemoveReplica(remove) => removal::receive(context, remove),
+        Operation::RejoinRemote { remote } => Ok(rejoin::rejoin(context, remote)),
         Operation::BeginReplica(begin) => replica::begin(context, begin),
         Operation::ReplicasSent(sent) => Ok(link::sent(context, sent)),
         Operation::AddOriginals { bucket, owner, rows } => {

@@ -95,7 +95,8 @@ pub fn check_not_handed_over(ctx: &Context, bucket: &Bucket, call: &Call) -> Res
 pub async fn had_versions(catalog: &dyn Catalog, bucket: BucketId) -> Result<bool, CatalogError> {
     for shard in settle::shards(catalog) {
         let row = queries::shard_bucket(catalog, Consistency::Linearizable, shard, bucket).await?;
-        let row = row.filter(|row| row.objects > 0 || row.size_bytes > 0);
+        let row =
+            row.filter(|row| !row.has_only_timed_ids && (row.objects > 0 || row.size_bytes > 0));
         if row.is_some_and(|row| row.shared.is_none_or(|shared| shared.had_versions)) {
             return Ok(true);
         }

@@ -7,7 +7,7 @@ import pytest
 from runner.processes import ROOT
 
 # These cases change a node's clock with libfaketime.
-NEED_FAKETIME = {"two-months", "copy-up", "overdue", "wrong-clock"}
+NEED_FAKETIME = {"two-months", "copy-up", "overdue", "wrong-clock", "rejoin"}
 
 
 def cases(subject, without=()):

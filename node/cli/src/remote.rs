@@ -35,6 +35,11 @@ pub enum Command {
     Pause { name: String },
     /// Resume replication to a remote, after `pause` or a restore.
     Resume { name: String },
+    /// Send to a remote again after this region was absent for more than 30 days.
+    ///
+    /// The remote may have forgotten what it removed in that time. Check the differences with
+    /// `vaultaire replication verify` first.
+    Rejoin { name: String },
     /// Delete a remote that no bucket replicates to.
     Delete { name: String },
 }
@@ -112,6 +117,12 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
                 format!("replication to {name} is paused until `vaultaire remote resume {name}`")
             };
             output.print(&json!({ "name": name, "is_paused": true }), text)
+        }
+        Command::Rejoin { name } => {
+            client.call(admin::RejoinRemoteRequest { name: name.clone() }).await?;
+            let text =
+                || format!("rejoined {name}; `vaultaire replication status` shows the progress");
+            output.print(&json!({ "name": name }), text)
         }
         Command::Resume { name } => resume(client, name, output).await,
         Command::Delete { name } => {

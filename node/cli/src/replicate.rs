@@ -33,6 +33,9 @@ pub struct Args {
     /// Restore existing archived objects in order to replicate them. Retrieval fees apply.
     #[arg(long, requires = "existing")]
     with_archives: bool,
+    /// Also send the versions that clients or lifecycle rules removed at the destination.
+    #[arg(long, requires = "existing")]
+    restore_removed: bool,
     /// Do not replicate delete markers.
     #[arg(long)]
     no_deletions: bool,
@@ -68,6 +71,7 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
         existing: *existing,
         with_archives: args.with_archives,
         validate_only: *dry_run,
+        restore_removed: args.restore_removed,
     };
     let admin::ReplicateBucketResponse { objects, size_bytes, cost, store } =
         client.call(request).await?;

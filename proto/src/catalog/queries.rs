@@ -11,7 +11,9 @@ use crate::command::level::{REGIONS_LEVEL, ROLES_LEVEL};
 use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
 
 use crate::id::form::{BlobForm, Extent, MEMBERS_MAX};
-use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId};
+use crate::id::{
+    BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId, VersionId,
+};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::audit::AuditRecord;
@@ -25,6 +27,7 @@ use crate::row::replication::{MarkNote, Remote};
 use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::share::Share;
+use crate::row::tombstone::Tombstone;
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterStatus, Epoch, Garbage, NodeRow,
     RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering, Tier, Tiering, Transition,
@@ -176,6 +179,9 @@ typed_queries! {
         = Query::Unsent { shard, bucket: link.0, link: link.1, lane, from, limit };
     /// The last row that a shard has taken from each source in other regions.
     taken(shard: GroupId) -> Taken(Vec<Taken>) = Query::Taken { shard };
+    /// The record of a replicated version that was removed.
+    tombstone(shard: GroupId, bucket: BucketId, key: ObjectKey, version: VersionId)
+        -> Tombstone(Option<Tombstone>) = Query::TombstoneOf { shard, bucket, key, version };
     /// The tiering of a bucket as a shard knows it, and what moves have risked there.
     shard_tiering(shard: GroupId, bucket: BucketId) -> ShardTiering(Option<ShardTiering>)
         = Query::ShardTiering { shard, bucket };

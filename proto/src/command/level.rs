@@ -38,6 +38,9 @@ pub const IDENTITY_LEVEL: u32 = 22;
 /// From this level on, shards can record the sources of moves.
 pub const MOVE_SOURCES_LEVEL: u32 = 22;
 
+/// From this level on, removals and changes of locks replicate between regions.
+pub const TOMBSTONES_LEVEL: u32 = 22;
+
 /// The kinds that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;
 

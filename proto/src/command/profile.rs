@@ -8,7 +8,9 @@ use super::changes::{BucketChange, SetGuard, UserRulesChange};
 use super::custody::{OriginalChange, REVERT_LEVEL};
 use super::identity::IdentityChange;
 use super::members::MemberChange;
-use super::replication::{BeginReplica, LinkNews, PutReplica, ReplicaBytes};
+use super::replication::{
+    BeginReplica, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes,
+};
 use super::{
     CompleteUpload, CreateUpload, DeleteMode, DeleteVersion, Expire, NewBucket, Operation, PutPart,
     PutVersion, Reported, SendToTier, Target, shard_of,
@@ -26,6 +28,7 @@ use crate::row::named_key::NamedKey;
 use crate::row::replication::{Remote, ReplicationRule};
 use crate::row::role::Role;
 use crate::row::share::ShareStanding;
+use crate::row::tombstone::Revival;
 use crate::row::{AccessKey, CorsRule, NodeRole};
 
 /// The encoded size of a part in a list of parts, or of a blob in a list of blobs.
@@ -276,6 +279,10 @@ impl Operation {
             Self::ReplicasSent(sent)       => row(13, Shards, Harmless)
                 .with_bytes(sent.links.iter().map(news_bytes).sum()),
             Self::ReserveLinkNumber { .. } => row(21, Shards, Remembered),
+            Self::RemoveReplica(remove)    => row(22, ShardOf(&remove.target), Harmless)
+                .with_bytes(remove.target.key.as_str().len()),
+            Self::RejoinRemote { .. }      => row(22, Shards, Harmless),
+            Self::ChangeLink { change: LinkChange::BeginRestoringPass, .. } => row(22, Shards, Harmless),
             Self::ChangeLink { .. }        => row(13, Shards, Harmless),
             // The audit after it finds a row that a late repeat has brought back.
             Self::AddOriginals { rows, .. } => row(16, Shards, Harmless)
@@ -338,6 +345,7 @@ impl Operation {
         | Self::PutPart(PutPart { target, .. })
         | Self::CompleteUpload(CompleteUpload { target, .. })
         | Self::PutReplica(PutReplica { target, .. })
+        | Self::RemoveReplica(RemoveReplica { target, .. })
         | Self::BeginReplica(BeginReplica { upload: CreateUpload { target, .. }, .. })
         | Self::AbortUpload { target, .. } = &mut self
         {
@@ -419,12 +427,17 @@ fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
     let (level, bytes) = match &put.entry {
         VersionEntry::Object(version) => {
             let algorithm = version.checksum.as_ref().map(|sum| sum.algorithm);
-            let level = level_of_object(&version.attributes, algorithm);
+            let level = match version.replication.locks {
+                Some(_) => 22,
+                None => level_of_object(&version.attributes, algorithm),
+            };
             (level, object_bytes(&put.target, &version.attributes))
         }
         VersionEntry::DeleteMarker(_) => (1, put.target.key.as_str().len()),
     };
-    let profile = row(level.max(13), ShardOf(&put.target), ByDigest(&put.digest)).with_bytes(bytes);
+    let level_min = if put.has_lock_history || put.revival != Revival::Never { 22 } else { 13 };
+    let profile =
+        row(level.max(level_min), ShardOf(&put.target), ByDigest(&put.digest)).with_bytes(bytes);
     match &put.bytes {
         ReplicaBytes::Whole(blob) => profile.with_blob(blob),
         ReplicaBytes::Absent | ReplicaBytes::Uploaded { .. } => profile,

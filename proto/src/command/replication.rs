@@ -1,15 +1,16 @@
 //! Commands of replication: what arrives from other regions, and what has become of what was sent.
 
 use crate::command::{CreateUpload, Target};
-use crate::id::{BucketId, GroupId, LinkId, UploadId, VersionId};
+use crate::id::{BucketId, GroupId, LinkId, UploadId, UserId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::{Blob, VersionEntry};
 use crate::row::link::{Contact, Lane, Taken};
+use crate::row::tombstone::{Removal, Revival};
 
 /// The most deliveries in one command.
 pub const DELIVERIES_MAX: usize = 1000;
 
-/// Sorts in a version of another region. If it is known, only newer tags and stronger locks count.
+/// Sorts in a version of another region. If it is known, only newer tags and locks count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PutReplica {
     pub target: Target,
@@ -22,6 +23,23 @@ pub struct PutReplica {
     pub is_new: bool,
     pub digest: [u8; 16],
     /// The row that it was sent for.
+    pub taken: Option<Taken>,
+    pub revival: Revival,
+    /// Whether every change of its locks has an ID.
+    pub has_lock_history: bool,
+}
+
+/// Applies a removal in another region. It removes a delete marker, and never data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RemoveReplica {
+    pub target: Target,
+    pub version: VersionId,
+    pub null: bool,
+    pub removal: Removal,
+    /// See [`far_bucket_id`](crate::row::tombstone::far_bucket_id).
+    pub sender: u64,
+    /// Of a delete marker that replaces a purged one.
+    pub owner: UserId,
     pub taken: Option<Taken>,
 }
 
@@ -89,6 +107,8 @@ pub struct Delivery {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkChange {
     BeginPass,
+    /// Begins a pass that also sends the data versions which the destination has removed.
+    BeginRestoringPass,
     /// Does nothing while many existing versions wait already.
     ContinuePass,
     /// Lets held markers go, and those of the next hour.

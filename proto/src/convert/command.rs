@@ -34,7 +34,7 @@ choice!(
         PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
         Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy, PutRemote, NoteMarks,
         PutReplica, BeginReplica, ReplicasSent, PutNamedKey, NoteChange, PutShare, PutInventory,
-        PackBlobs, RelinkCopy, ChangeIdentity,
+        PackBlobs, RelinkCopy, ChangeIdentity, RemoveReplica,
     ],
     records {
         ChangeBucket { bucket, change },
@@ -44,6 +44,7 @@ choice!(
         AddOriginals { bucket, owner, rows },
         ChangeOriginal { bucket, owner, key, change },
         PurgeOrigin { bucket },
+        RejoinRemote { remote },
         BeginSharing { bucket },
         ConfigureEvents { bucket, events },
         EventsSent { webhook, until },

@@ -27,6 +27,7 @@ use crate::row::link::Lane;
 use crate::row::origin::AdoptionMode;
 use crate::row::rules::ObjectOwnership;
 use crate::row::share::ShareStanding;
+use crate::row::tombstone::{Removal, Revival};
 use crate::row::{BackendState, BucketPhase, NodePhase, NodeRole, Settings, Spread, Versioning};
 use crate::time::TimeMs;
 use crate::wire::v1 as wire;
@@ -87,7 +88,7 @@ macro_rules! optional {
 }
 
 optional!(u32, u64, String, Vec<u8>, BucketId, NodeId, ObjectOwnership, TimeMs, UserId, BucketName);
-optional!(AdoptionMode);
+optional!(AdoptionMode, Removal);
 
 /// Newtypes over another field.
 macro_rules! newtype {
@@ -268,7 +269,9 @@ plain_enum! {
     FunctionInput { Unspecified, Decoded, Raw };
     ShareStanding { Legacy, Authorized, Restored };
     Lane { New, Existing, Parked, Held };
-    LinkChange { BeginPass, ContinuePass, Release, Retry, Purge } or Unspecified;
+    LinkChange { BeginPass, ContinuePass, Release, Retry, Purge, BeginRestoringPass } or Unspecified;
+    Removal { Undeleted, Purged, Erased, Expired } or Unspecified;
+    Revival { Never, IfExpired, Always };
 }
 
 macro_rules! rejections {

@@ -2,22 +2,24 @@
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::command::replication::{
-    BeginReplica, Delivery, LinkNews, PutReplica, ReplicaBytes, ReplicasSent,
+    BeginReplica, Delivery, LinkNews, PutReplica, RemoveReplica, ReplicaBytes, ReplicasSent,
 };
 use crate::id::VersionId;
 use crate::name::ObjectKey;
+use crate::object::lock_history::LockHistory;
 use crate::object::replication::ReplicationState;
 use crate::region::{
-    FarBucket, FarMark, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica, TierPrice,
-    Verdict,
+    FarBucket, FarMark, FarNote, FarRemoval, RegionAnswer, RegionCall, RegionRequest, Replica,
+    TierPrice, Verdict,
 };
 use crate::row::link::{
-    Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Taken, Unsent,
+    Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Presence, Taken, Unsent,
     UnsentPlace, UnsentPlaces,
 };
 use crate::row::replication::{
     Mark, MarkNote, Receipt, Remote, Replication, ReplicationRule, ShardReplication, SharedBucket,
 };
+use crate::row::tombstone::{RemovedElsewhere, Tombstone};
 use crate::wire::v1 as wire;
 use crate::wire::v1::put_replica::Bytes as BytesOneof;
 use crate::wire::v1::region_answer::Answer as AnswerOneof;
@@ -25,9 +27,30 @@ use crate::wire::v1::region_call::Request as RequestOneof;
 use crate::wire::v1::{put_replica, region_answer, region_call};
 
 record!(
-    ReplicationState, "replication of a version", { status, tags_changed, manifest },
+    ReplicationState, "replication of a version", { status, tags_changed, manifest, locks },
     absent Some(Self::default())
 );
+record!(LockHistory, "lock history", { retention_changed, hold_changed, local_retention, shared_retention });
+
+impl Field for Option<Box<LockHistory>> {
+    type Wire = Option<wire::LockHistory>;
+
+    fn to_field(&self) -> Self::Wire {
+        self.as_deref().map(Wire::to_wire)
+    }
+
+    fn from_field(field: Self::Wire, _name: &'static str) -> Result<Self, ConversionError> {
+        Ok(field.map(LockHistory::from_wire).transpose()?.map(Box::new))
+    }
+
+    #[cfg(test)]
+    fn values() -> proptest::strategy::BoxedStrategy<Self> {
+        use proptest::strategy::Strategy;
+
+        <Option<LockHistory>>::values().prop_map(|history| history.map(Box::new)).boxed()
+    }
+}
+
 record!(Remote, "remote", { name, url, access_key, sealed_secret, authority, endpoint, is_paused, foreign_region, omits_encryption, omits_tags });
 record!(Replication, "replication of a bucket", { role, rules }, absent Some(Self::default()));
 record!(
@@ -54,19 +77,31 @@ record!(
     }
 );
 record!(Backlog, "backlog", { count, size_bytes, first }, absent Some(Self::default()));
-record!(Pass, "pass over a bucket", { is_refill, has_ended, after, seen_bytes, awaited });
+record!(Pass, "pass over a bucket", { is_refill, has_ended, after, seen_bytes, awaited, is_at_tombstones, restores_removed });
 record!(
     MarkerBrake, "brake for markers", { left }, renamed { ends_at: ends_at_ms },
     absent Some(Self::default())
 );
 record!(
     Unsent, "unsent version",
-    { number, key, version, null, size_bytes, is_whole, revision, storage_class, restores, refusal },
+    {
+        number, key, version, null, size_bytes, is_whole, revision, storage_class, restores, refusal,
+        removal, revival, has_lock_history,
+    },
     renamed { queued_at: queued_at_ms }
 );
 record!(UnsentPlace, "place of an unsent version", { link, lane, number });
 record!(UnsentPlaces, "places of an unsent version", {}, renamed { 0: places });
-record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent }, renamed { lost_at: lost_at_ms });
+record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent, presence }, renamed { lost_at: lost_at_ms });
+record!(
+    Presence, "presence", { must_rejoin }, renamed { tried_at: tried_at_ms },
+    absent Some(Self::default())
+);
+record!(
+    Tombstone, "tombstone", { key, version, null, removal },
+    renamed { expires_at: expires_at_ms, purge_until: purge_until_ms }
+);
+record!(RemovedElsewhere, "removals in other regions", {}, renamed { 0: buckets });
 record!(Taken, "taken row", { source, number, version });
 record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms, put_back_at: put_back_at_ms });
 record!(LinkProgress, "progress of a link", { link }, renamed { oldest: oldest_ms });
@@ -75,7 +110,8 @@ tuple! {
     (ObjectKey: key, VersionId: version) => wire::VersionOfKey, "version of a key";
 }
 
-record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest, taken });
+record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest, taken, revival, has_lock_history });
+record!(RemoveReplica, "removal of a replica", { target, version, null, removal, sender, owner, taken });
 choice!(
     ReplicaBytes => BytesOneof in put_replica, "bytes of a replica",
     units [Absent],
@@ -103,6 +139,7 @@ choice!(
         CatchUp { destination },
         List { of, after },
         Fetch { of, key, version, null, place },
+        Remove { to, removal },
     },
 );
 embedded!(RegionRequest);
@@ -124,7 +161,8 @@ choice!(
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(FarBucket, "bucket of a region", { name, owner });
-record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id });
+record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history });
+record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket });
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
 record!(Verdict, "verdict", { is_wanted, refusal });
 record!(

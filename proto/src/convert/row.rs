@@ -40,7 +40,7 @@ record!(
 record!(ArchiveRules, "rules for archives", { restores, days, speed, wait_s });
 record!(
     ShardBucket, "bucket row of a shard",
-    { generation, phase, versioning, objects, size_bytes, spared_bytes, share, shared, adoption }
+    { generation, phase, versioning, objects, size_bytes, spared_bytes, share, shared, has_only_timed_ids, adoption }
 );
 record!(
     BackendRow => wire::Backend, "backend row", { id, name, kind, generation, state, settled, node, keeps_garbage }

@@ -1,7 +1,7 @@
 //! Version ids that have the same order in every region.
 //!
-//! An ordinary id is a place in one shard's log, which means nothing in another cluster. A bucket that
-//! replicates puts a time in front of that place, in the same 16 bytes:
+//! An ordinary id is a place in one shard's log, which means nothing in another cluster. A versioned
+//! bucket puts a time in front of that place, in the same 16 bytes:
 //!
 //! | bits | 2 | 42 | 15 | 6 | 13 | 40 | 9 | 1 |
 //! |---|---|---|---|---|---|---|---|---|

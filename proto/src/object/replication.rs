@@ -2,7 +2,9 @@
 
 use crate::id::VersionId;
 use crate::object::Version;
-use crate::object::guards::{Retention, RetentionMode};
+use crate::object::lock_history::{LockHistory, is_stronger};
+use crate::rejection::Rejection;
+use crate::time::TimeMs;
 
 /// Whether a version goes to other regions, or has come from one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,13 +22,15 @@ pub enum ReplicationStatus {
     Local,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplicationState {
     pub status: ReplicationStatus,
     /// Orders changes of the tags as ids order versions. None: they are those that it was written with.
     pub tags_changed: Option<VersionId>,
     /// The name of its manifest rows, if that is not its id: one id can arrive twice in a shard.
     pub manifest: Option<VersionId>,
+    /// Boxed, because few versions have one and every read copies the version.
+    pub locks: Option<Box<LockHistory>>,
 }
 
 impl Version {
@@ -41,25 +45,46 @@ impl Version {
         facts(self) == facts(other)
     }
 
-    /// With what another region's copy has of newer tags and stronger locks. None: it has nothing new.
-    pub fn merged_with(&self, other: &Self) -> Option<Self> {
+    /// With the newer tags and locks of another region's copy. None: that has nothing new.
+    pub fn merged_with(
+        &self,
+        other: &Self,
+        rule: LockRule,
+        now: TimeMs,
+    ) -> Result<Option<Self>, Rejection> {
         let mut merged = self.clone();
         if other.replication.tags_changed > self.replication.tags_changed {
             merged.replication.tags_changed = other.replication.tags_changed;
             merged.attributes.tags.clone_from(&other.attributes.tags);
         }
-        let (guards, theirs) = (&mut merged.attributes.guards, &other.attributes.guards);
+
+        match rule {
+            LockRule::Released => merged.take_stronger_locks(other),
+            LockRule::WithoutHistory => merged.merge_locks(other, false, now)?,
+            LockRule::WithHistory => merged.merge_locks(other, true, now)?,
+        }
+        Ok((merged != *self).then_some(merged))
+    }
+
+    fn take_stronger_locks(&mut self, other: &Self) {
+        let guards = &mut self.attributes.guards;
+        let theirs = &other.attributes.guards;
+
         guards.legal_hold |= theirs.legal_hold;
         if let Some(new) = theirs.retention
             && guards.retention.is_none_or(|own| is_stronger(new, own))
         {
             guards.retention = Some(new);
         }
-        (merged != *self).then_some(merged)
     }
 }
 
-fn is_stronger(new: Retention, former: Retention) -> bool {
-    new.until >= former.until
-        && (new.mode == RetentionMode::Compliance || former.mode == RetentionMode::Governance)
+/// How the locks of another region's copy are merged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockRule {
+    /// As below command level 22, which some replica of this shard may still have.
+    Released,
+    /// The sender may have changed a lock without a change ID.
+    WithoutHistory,
+    WithHistory,
 }

@@ -4,6 +4,7 @@
 use crate::id::{BucketId, ClusterId, GroupId, LinkId, VersionId};
 use crate::name::{BucketName, ObjectKey};
 use crate::row::replication::Receipt;
+use crate::row::tombstone::{RETENTION_MS, Removal, Revival};
 use crate::time::TimeMs;
 
 /// One shard's part of a link.
@@ -66,6 +67,10 @@ pub struct Pass {
     pub seen_bytes: u64,
     /// It waits for the rows below this number among the new ones too: some are of its versions.
     pub awaited: u64,
+    /// Whether it has passed all versions, so that `after` is a tombstone.
+    pub is_at_tombstones: bool,
+    /// Whether it also sends the data versions that the destination has removed.
+    pub restores_removed: bool,
 }
 
 /// How many more objects delete markers may hide over there within this hour.
@@ -98,6 +103,11 @@ impl Link {
             Lane::Parked => &mut self.parked,
             Lane::Held => &mut self.held,
         }
+    }
+
+    /// Whether it leads to this remote, which has answered before.
+    pub fn has_reached(&self, remote: &str) -> bool {
+        self.remote == remote && !self.is_removed && self.destination_id.is_some()
     }
 
     /// Whether a pass has more versions to look at.
@@ -140,6 +150,11 @@ pub struct Unsent {
     pub restores: bool,
     /// Why it is parked.
     pub refusal: String,
+    /// Present: the version was removed, and only that is sent.
+    pub removal: Option<Removal>,
+    pub revival: Revival,
+    /// Whether it was queued at command level 22 or later, so that changes of locks have IDs.
+    pub has_lock_history: bool,
 }
 
 /// The row with the highest number that a shard has taken from one source. A sender that never had this row
@@ -175,6 +190,23 @@ pub struct Contact {
     pub brake_percent: u32,
     /// When it last turned out to have rows that this shard has forgotten. 0: never. Only `apply` sets it.
     pub lost_at: TimeMs,
+    /// Only `apply` sets it.
+    pub presence: Presence,
+}
+
+/// When a shard last tried to reach a remote.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Presence {
+    /// 0: unknown.
+    pub tried_at: TimeMs,
+    pub must_rejoin: bool,
+}
+
+impl Presence {
+    /// Whether the remote may have forgotten removals since the last attempt.
+    pub fn was_absent(self, now: TimeMs) -> bool {
+        self.must_rejoin || self.tried_at != TimeMs(0) && now.since_ms(self.tried_at) > RETENTION_MS
+    }
 }
 
 /// The answer to a note.

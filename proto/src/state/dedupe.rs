@@ -11,7 +11,7 @@ use crate::planted::{self, PlantedFault};
 use crate::rejection::{Rejection, Retry};
 use crate::response::{RememberedAnswer, Response};
 use crate::state::context::{Context, Outcome};
-use crate::state::{blob, key, rows};
+use crate::state::{blob, key, rows, tombstone};
 use crate::tables::{Reader, Tables};
 use crate::time::TimeMs;
 
@@ -119,7 +119,9 @@ pub fn delete_expired(tables: &mut dyn Tables, commands: usize) {
     let mut reached = expired_until;
     for row_key in &expired {
         if let Some((at, target)) = key::split_expiry(row_key) {
-            tables.delete(target);
+            if !tombstone::postpone_expiry(tables, target, now) {
+                tables.delete(target);
+            }
             reached = at;
         }
         tables.delete(row_key);

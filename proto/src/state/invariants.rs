@@ -18,7 +18,9 @@ use crate::row::{
 };
 use crate::state::key::{self, Prefix};
 use crate::state::query::scans;
-use crate::state::{backend, deviation, link, restore, rows, underway, unsent, upload, version};
+use crate::state::{
+    backend, deviation, link, restore, rows, tombstone, underway, unsent, upload, version,
+};
 use crate::tables::{Reader, scan};
 use crate::time::TimeMs;
 
@@ -393,7 +395,7 @@ pub fn restores_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Each row that waits for another region has its version and is found by it. The counts of its link are
+/// Each row that waits for another region has its version or tombstone, and is found by it. The counts of its link are
 /// exact, and changes wait in the order of their times: the mark relies on both.
 pub fn unsent_rows_are_of_versions(reader: &dyn Reader) -> Result<(), Violation> {
     let mut found = 0_usize;
@@ -412,13 +414,17 @@ pub fn unsent_rows_are_of_versions(reader: &dyn Reader) -> Result<(), Violation>
                     link.remote
                 ));
             }
-            for Unsent { number, key, version: id, null, .. } in &waiting {
+            for Unsent { number, key, version: id, null, removal, .. } in &waiting {
                 let entry =
                     version::find(reader, link.bucket, key, VersionSelector::of(*id, *null));
                 let place = UnsentPlace { link: link.id, lane, number: *number };
                 let mut places = unsent::places(reader, link.bucket, key, *id);
                 places.retain(|other| other.link == link.id);
-                if entry.is_none_or(|entry| entry.id() != *id) || places != [place] {
+                let has_subject = match removal {
+                    Some(_) => tombstone::find(reader, link.bucket, key, *id).is_some(),
+                    None => entry.is_some_and(|entry| entry.id() == *id),
+                };
+                if !has_subject || places != [place] {
                     return Err(format!(
                         "{place:?} of {key} {id} has no version, or is at {places:?}"
                     ));

@@ -153,6 +153,10 @@ pub enum Prefix {
     MoveSourceByBlob = 0x50,
     /// One row, in shards that record the sources of moves.
     MoveSourcesTracked = 0x51,
+    /// (bucket, key, inverted version) -> a replicated version or delete marker that was removed.
+    Tombstone = 0x52,
+    /// (bucket, version, key) -> the other regions that have removed this version.
+    RemovedElsewhere = 0x53,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -376,6 +380,23 @@ pub fn unsent(bucket: BucketId, place: UnsentPlace) -> Vec<u8> {
 pub fn unsent_places(bucket: BucketId, key: &ObjectKey, version: VersionId) -> Vec<u8> {
     let fields = [&bucket.0.to_be_bytes()[..], &version.to_bytes(), key.as_str().as_bytes()];
     joined(Prefix::UnsentPlaces, &fields)
+}
+
+pub fn tombstone(bucket: BucketId, key: &ObjectKey, id: VersionId) -> Vec<u8> {
+    let mut row = rows_of_key(Prefix::Tombstone, bucket, key.as_str());
+    row.extend(id.to_bytes().iter().map(|byte| !byte));
+    row
+}
+
+/// None: this is the key of another kind of row.
+pub fn bucket_of_tombstone(row_key: &[u8]) -> Option<BucketId> {
+    let (bucket, _) = row_key.strip_prefix(&[Prefix::Tombstone as u8])?.split_first_chunk::<8>()?;
+    Some(BucketId(u64::from_be_bytes(*bucket)))
+}
+
+pub fn removed_elsewhere(bucket: BucketId, key: &ObjectKey, version: VersionId) -> Vec<u8> {
+    let fields = [&bucket.0.to_be_bytes()[..], &version.to_bytes(), key.as_str().as_bytes()];
+    joined(Prefix::RemovedElsewhere, &fields)
 }
 
 pub fn removed_ahead(bucket: BucketId, key: &ObjectKey) -> Vec<u8> {

@@ -11,11 +11,12 @@ use crate::row::link::{
     UnsentPlace,
 };
 use crate::row::replication::{ReplicationRule, ShardReplication};
+use crate::row::tombstone::{Removal, Revival};
 use crate::row::{BucketPhase, ShardBucket};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
-use crate::state::{dedupe, order, pass, rows, shard, unsent, version};
+use crate::state::{dedupe, order, pass, rejoin, removal, rows, shard, unsent, version};
 use crate::tables::Reader;
 
 /// The most rows that one command moves or deletes.
@@ -75,10 +76,16 @@ fn of_rule(context: &Context<'_>, bucket: BucketId, rule: &ReplicationRule) -> L
     }
 }
 
-/// Deletes what a shard knows of a bucket that is gone. It had no versions, so nothing waits.
+/// Deletes what a shard knows of a bucket that is gone. It had no versions, so only removals can
+/// be queued, which the sender purges in pages.
 pub(crate) fn forget_bucket(context: &mut Context<'_>, bucket: BucketId) {
     for link in of_bucket(context.tables, Some(bucket)) {
-        context.tables.delete(&key::link(bucket, link.id));
+        let row_key = key::link(bucket, link.id);
+        if LANES.into_iter().any(|lane| link.backlog(lane).count > 0) {
+            rows::put(context.tables, row_key, &Link { is_removed: true, ..link });
+        } else {
+            context.tables.delete(&row_key);
+        }
     }
     for taken in rows::all::<Taken>(context.tables, &key::rows_of_bucket(Prefix::Taken, bucket)) {
         context.tables.delete(&key::taken(bucket, taken.source));
@@ -93,7 +100,8 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
     if known.is_none() {
         widen_brakes(context, &sent.contact);
     }
-    let Contact { heard: former, mut lost_at, .. } = known.unwrap_or_default();
+    let Contact { heard: former, mut lost_at, presence, .. } = known.unwrap_or_default();
+    let presence = rejoin::after_attempt(context, &sent.contact.remote, presence);
     let mut heard = sent.contact.heard.or(former);
     if let (Some(new), Some(former)) = (&mut heard, former) {
         let has_lost_own = new.put_back_at > former.put_back_at;
@@ -121,7 +129,11 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
             }
         });
     }
-    rows::put(context.tables, row_key, &Contact { heard, lost_at, ..sent.contact.clone() });
+    rows::put(
+        context.tables,
+        row_key,
+        &Contact { heard, lost_at, presence, ..sent.contact.clone() },
+    );
     Response::Done
 }
 
@@ -132,8 +144,9 @@ fn is_forgotten(reader: &dyn Reader, link: &Link, taken: &Taken) -> bool {
         let place = UnsentPlace { link: link.id, lane, number: taken.number };
         rows::get::<Unsent>(reader, &key::unsent(link.bucket, place))
     };
-    taken.number >= link.next
-        || LANES.into_iter().find_map(row).is_some_and(|row| row.version != taken.version)
+    // The offer that follows an undelete has the number of that undelete.
+    let is_another = |row: Unsent| row.version != taken.version && row.revival == Revival::Never;
+    taken.number >= link.next || LANES.into_iter().find_map(row).is_some_and(is_another)
 }
 
 /// A version that changes while it waits keeps its row, whose number cannot tell [`is_forgotten`] that
@@ -171,6 +184,9 @@ fn deliver(context: &mut Context<'_>, link: &mut Link, delivery: &Delivery) {
     let row: Option<Unsent> = rows::get(context.tables, &key::unsent(link.bucket, place));
     let Some(row) = row.filter(|row| row.revision == delivery.revision) else { return };
     unsent::take(context.tables, link, place.lane, place.number);
+    if delivery.refusal.is_none() && row.removal == Some(Removal::Undeleted) {
+        removal::offer_uncovered(context, link, place.lane, &row);
+    }
     let Some(refusal) = &delivery.refusal else { return };
     let selector = VersionSelector::of(row.version, row.null);
     if place.lane != Lane::Parked
@@ -192,6 +208,10 @@ pub(crate) fn change(
         let more = match change {
             LinkChange::BeginPass => {
                 pass::begin(link);
+                false
+            }
+            LinkChange::BeginRestoringPass => {
+                pass::begin_restoring(link);
                 false
             }
             LinkChange::ContinuePass => pass::go_on(context, link),

@@ -11,7 +11,7 @@ use crate::row::Versioning;
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{object, unsent, version};
+use crate::state::{object, unsent, upgrade, version};
 use crate::time::TimeMs;
 
 /// Whether a version may be removed, by somebody who may or may not bypass the governance mode.
@@ -21,7 +21,7 @@ pub(crate) fn check_removal(
     bypasses_governance: bool,
 ) -> Result<(), Rejection> {
     let guards = &version.attributes.guards;
-    let is_retained = guards.retention.is_some_and(|retention| {
+    let is_retained = version.retentions().any(|retention| {
         retention.until > now
             && !(bypasses_governance && retention.mode == RetentionMode::Governance)
     });
@@ -44,8 +44,9 @@ pub(crate) fn check_overwrite(
 
 /// Changes one guard of a version; nothing else of it changes.
 pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
-    guard::bucket(context, &set.target, Intent::Add)?;
+    let bucket = guard::bucket(context, &set.target, Intent::Add)?;
     let mut changed = object::selected(context, &set.target, set.version)?;
+    let longest = changed.retentions().map(|retention| retention.until).max();
     let guards = &mut changed.attributes.guards;
     match &set.guard {
         Guard::Acl(acl) => guards.acl.clone_from(acl),
@@ -56,11 +57,16 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
                 is_stronger(former, *new)
                     || former.mode == RetentionMode::Governance && set.bypasses_governance
             });
-            if !is_allowed {
+            // A replica may have a longer GOVERNANCE retention than the one that clients see.
+            let is_shortened = longest > Some(context.now) && longest > new.map(|new| new.until);
+            if !is_allowed || is_shortened && !set.bypasses_governance {
                 return Err(Rejection::ObjectLocked);
             }
             guards.retention = *new;
         }
+    }
+    if bucket.shared.is_some() && upgrade::is_complete(context.tables) {
+        note_change(context, &mut changed, &set.guard);
     }
     version::update(context, set.target.bucket, &set.target.key, &changed);
     let Target { bucket, key, .. } = &set.target;
@@ -74,6 +80,24 @@ pub(crate) fn set_guard(context: &mut Context<'_>, set: &SetGuard) -> Outcome {
     };
     events::report(context, *bucket, key, happening, &VersionEntry::Object(changed));
     Ok(Response::Done)
+}
+
+/// Gives a change of a lock the ID that orders it in all regions. A retention that a client sets
+/// replaces this region's default.
+fn note_change(context: &Context<'_>, version: &mut Version, guard: &Guard) {
+    let mut history = version.lock_history();
+    match guard {
+        Guard::Acl(_) => {}
+        Guard::LegalHold(_) => {
+            history.hold_changed = Some(context.writer().id_after(history.hold_changed));
+        }
+        Guard::Retention(_) => {
+            history.retention_changed = Some(context.writer().id_after(history.retention_changed));
+            history.local_retention = None;
+            history.shared_retention = None;
+        }
+    }
+    version.set_lock_history(history);
 }
 
 /// Whether a version stays protected in the same way, and at least as long.

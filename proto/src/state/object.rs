@@ -10,7 +10,7 @@ use crate::row::{BlobOwner, ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, deviation, key, lock, order, quota, rows, unsent, version};
+use crate::state::{blob, deviation, key, lock, order, quota, removal, rows, unsent, version};
 
 /// Makes bytes that are already on their backends the current version.
 pub(crate) fn put(context: &mut Context<'_>, put: &PutVersion) -> Outcome {
@@ -176,7 +176,7 @@ fn add_marker(context: &mut Context<'_>, delete: &DeleteVersion, row: &ShardBuck
     Response::Deleted(DeleteOutcome { version: Some(marker.id), null, marker: true })
 }
 
-/// Removes one version or delete marker for good, and updates the head.
+/// Removes one version or delete marker for good.
 fn delete_one(context: &mut Context<'_>, target: &Target, selector: VersionSelector) -> Response {
     let Target { bucket, key, .. } = target;
     let Some(entry) = version::find(context.tables, *bucket, key, selector) else {
@@ -186,17 +186,25 @@ fn delete_one(context: &mut Context<'_>, target: &Target, selector: VersionSelec
         };
         return Response::Deleted(DeleteOutcome { version, null, marker: false });
     };
+
+    removal::remove(context, target, &entry);
+    let marker = matches!(entry, VersionEntry::DeleteMarker(_));
+    Response::Deleted(DeleteOutcome { version: Some(entry.id()), null: entry.null(), marker })
+}
+
+/// Removes an entry in this region only, and updates the head.
+pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
+    let Target { bucket, key, .. } = target;
     let was_head =
         version::head(context.tables, *bucket, key).is_some_and(|head| head.id == entry.id());
-    version::remove_entry(context, *bucket, key, &entry);
-    let marker = matches!(entry, VersionEntry::DeleteMarker(_));
-    if was_head || marker {
+    version::remove_entry(context, *bucket, key, entry);
+
+    if was_head || matches!(entry, VersionEntry::DeleteMarker(_)) {
         let newest = version::newest(context.tables, *bucket, key);
         let head = newest.and_then(VersionEntry::object);
         version::set_head(context, *bucket, key, head.as_ref());
     }
-    events::report(context, *bucket, key, Happening::Removed, &entry);
-    Response::Deleted(DeleteOutcome { version: Some(entry.id()), null: entry.null(), marker })
+    events::report(context, *bucket, key, Happening::Removed, entry);
 }
 
 /// Replaces the tags of a version; nothing else of it changes.

@@ -1,15 +1,15 @@
-//! Gives new versions their ids. In a bucket that replicates, an id is greater than that of every version
-//! that the key has or had here, so the order by cause is the same in all regions.
+//! Gives new versions their IDs. In a versioned bucket, an ID has a time and is greater than that of every
+//! version that the key has or had here, so the order by cause is the same in all regions.
 
 use crate::command::Target;
 use crate::id::order::CLOCK_MAX;
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
-use crate::row::ShardBucket;
 use crate::row::replication::SharedBucket;
+use crate::row::{ShardBucket, Versioning};
 use crate::state::context::Context;
 use crate::state::events::Cause;
-use crate::state::{key, rows, shard, version};
+use crate::state::{key, rows, shard, upgrade, version};
 
 /// The id of the version that this command writes.
 pub(crate) fn next_id(
@@ -17,7 +17,7 @@ pub(crate) fn next_id(
     bucket: &ShardBucket,
     target: &Target,
 ) -> VersionId {
-    let Some(shared) = bucket.shared else { return context.version_id() };
+    let Some(shared) = bucket.shared else { return unreplicated_id(context, bucket, target) };
     if matches!(context.cause, Some(Cause::Lifecycle))
         && let Some(hidden) = version::head(context.tables, target.bucket, &target.key)
     {
@@ -33,11 +33,30 @@ pub(crate) fn next_id(
     id
 }
 
+/// A versioned bucket can receive older replicas at any time, for example in a rebuilt region.
+/// Its own writes need a time to sort above those.
+fn unreplicated_id(context: &mut Context<'_>, bucket: &ShardBucket, target: &Target) -> VersionId {
+    if bucket.versioning == Versioning::Off || !upgrade::is_complete(context.tables) {
+        return context.version_id();
+    }
+
+    let may_be_first = !bucket.has_only_timed_ids && bucket.objects == 0;
+    if may_be_first && !shard::has_versions(context.tables, target.bucket) {
+        version::update_counters(context, target.bucket, |row| row.has_only_timed_ids = true);
+    }
+
+    // Until the clock reaches its limit, the time alone orders the versions of one shard.
+    if context.now < CLOCK_MAX {
+        return context.writer().id_after(None);
+    }
+    context.writer().id_after(version::newest_id(context.tables, target.bucket, &target.key))
+}
+
 /// From now on the bucket's versions get ids for all regions.
 pub(crate) fn share(context: &mut Context<'_>, bucket: BucketId) {
     let row: Option<ShardBucket> = rows::get(context.tables, &key::shard_bucket(bucket));
     let Some(row) = row.filter(|row| row.shared.is_none()) else { return };
-    let had_versions = shard::has_versions(context.tables, bucket);
+    let had_versions = !row.has_only_timed_ids && shard::has_versions(context.tables, bucket);
     let shared = Some(SharedBucket { had_versions, ..SharedBucket::default() });
     rows::put(context.tables, key::shard_bucket(bucket), &ShardBucket { shared, ..row });
 }

@@ -1,16 +1,17 @@
 //! Passes over a bucket: they queue versions from before a rule, and all versions again for a region that has
-//! lost some. A pass goes in pages, and stays only a little ahead of what is sent.
+//! lost some. Tombstones follow the versions. A pass goes in pages, and stays only a little ahead of what is sent.
 
 use crate::catalog::{ListItem, ListVersions, ListedVersion};
 use crate::command::VersionSelector;
 use crate::object::VersionEntry;
 use crate::object::replication::ReplicationStatus;
-use crate::row::link::{Lane, Link, Pass};
+use crate::row::link::{Contact, Lane, Link, Pass};
 use crate::row::replication::ReplicationRule;
+use crate::row::tombstone::{Revival, far_bucket_id};
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
-use crate::state::version;
+use crate::state::{key, removal, rows, tombstone, upgrade, version};
 
 /// Versions that one command looks at.
 const PAGE: usize = 250;
@@ -24,6 +25,14 @@ pub(crate) fn begin(link: &mut Link) {
     link.pass = Some(Pass { is_refill, ..Pass::default() });
 }
 
+/// Like [`begin`], and also sends the data versions that the destination has removed.
+pub(crate) fn begin_restoring(link: &mut Link) {
+    begin(link);
+    if let Some(pass) = &mut link.pass {
+        pass.restores_removed = true;
+    }
+}
+
 /// Withdraws the mark until the destination has been offered everything once more.
 pub(crate) fn begin_refill(link: &mut Link) {
     link.pass = Some(Pass { is_refill: true, ..Pass::default() });
@@ -33,6 +42,30 @@ pub(crate) fn begin_refill(link: &mut Link) {
 pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
     let pass = link.pass.clone().filter(|pass| !pass.has_ended && link.existing.count < AHEAD_MAX);
     let Some(mut pass) = pass else { return false };
+
+    let mut rules = unsent::rules(context.tables, link.bucket);
+    rules.retain(|rule| rule.link() == link.id);
+
+    let mut has_more = !pass.is_at_tombstones && queue_versions(context, link, &mut pass, &rules);
+    if !has_more && upgrade::is_complete(context.tables) {
+        if !pass.is_at_tombstones {
+            pass.is_at_tombstones = true;
+            pass.after = None;
+        }
+        has_more = queue_tombstones(context, link, &mut pass, &rules);
+    }
+
+    link.pass = Some(Pass { has_ended: !has_more, awaited: link.next, ..pass });
+    has_more
+}
+
+/// Returns whether more versions follow.
+fn queue_versions(
+    context: &mut Context<'_>,
+    link: &mut Link,
+    pass: &mut Pass,
+    rules: &[ReplicationRule],
+) -> bool {
     let list = ListVersions {
         bucket: link.bucket,
         key_marker: pass.after.as_ref().map(|(key, _)| key.to_string()).unwrap_or_default(),
@@ -41,16 +74,26 @@ pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
         ..ListVersions::default()
     };
     let page = list.page(context.tables);
-    let mut rules = unsent::rules(context.tables, link.bucket);
-    rules.retain(|rule| rule.link() == link.id);
+    let far = destination_of(context, link);
     for item in page.items {
         let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
         pass.seen_bytes = pass.seen_bytes.saturating_add(entry.size_bytes());
         let rule = rules.iter().find(|rule| rule.selects(&key, entry.tags()));
-        if let Some(rule) = rule.filter(|rule| wants(rule, &entry)) {
+        let removed_in = far.filter(|far| {
+            tombstone::is_removed_in(context.tables, link.bucket, &key, entry.id(), *far)
+        });
+        let is_withheld = removed_in.is_some() && !pass.restores_removed;
+        if let Some(rule) = rule.filter(|rule| wants(rule, &entry) && !is_withheld) {
             let wanted =
                 Wanted { key: &key, entry: &entry, rule, lane: Lane::Existing, is_whole: true };
             unsent::queue(context, link, wanted);
+            if pass.restores_removed {
+                removal::allow_revival(context, link, (&key, entry.id()), Revival::Always);
+            }
+            if let Some(far) = removed_in {
+                let version = (link.bucket, &key, entry.id());
+                tombstone::set_removed_in(context.tables, version, far, false);
+            }
             if matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Failed)
             {
                 let queued = entry.clone().with_replication(ReplicationStatus::Completed);
@@ -59,8 +102,32 @@ pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
         }
         pass.after = Some((key, entry.id()));
     }
-    link.pass = Some(Pass { has_ended: !page.truncated, awaited: link.next, ..pass });
     page.truncated
+}
+
+/// The destination as it is named in records of its removals. None: it has not answered yet.
+fn destination_of(context: &Context<'_>, link: &Link) -> Option<u64> {
+    let contact: Contact = rows::get(context.tables, &key::contact(&link.remote))?;
+    Some(far_bucket_id(contact.heard?.cluster, link.destination_id?))
+}
+
+/// Returns whether more tombstones may follow. Only a destination that lost data has forgotten
+/// which data versions were removed here.
+fn queue_tombstones(
+    context: &mut Context<'_>,
+    link: &mut Link,
+    pass: &mut Pass,
+    rules: &[ReplicationRule],
+) -> bool {
+    let page = tombstone::page(context.tables, link.bucket, pass.after.as_ref(), PAGE);
+    for row in &page {
+        let rule = rules.iter().find(|rule| rule.selects(&row.key, &[]));
+        if let Some(rule) = rule.filter(|_| pass.is_refill || row.removal.is_of_marker()) {
+            removal::queue(context, link, rule, Lane::Existing, row);
+        }
+        pass.after = Some((row.key.clone(), row.version));
+    }
+    page.len() == PAGE
 }
 
 /// What other regions wrote is sent too: they may be lost.

@@ -19,7 +19,7 @@ use crate::state::query::merge::{ListMerge, Listing};
 use crate::state::{
     audit, backend, bucket, cluster_status, copy, deviation, events, inventory, key, key_ring,
     link, member, move_source, named_key, remote, restore, revision, role, rows, share, sso, tier,
-    tiering, underway, unsent, user, user_rules, version,
+    tiering, tombstone, underway, unsent, user, user_rules, version,
 };
 use crate::tables::{Reader, scan};
 
@@ -131,6 +131,9 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
             Answer::AccessKeys(role::sessions(reader, *user, *limit))
         }
         Query::NamedKeys { name } => Answer::NamedKeys(named_key::named(reader, name.as_deref())),
+        Query::TombstoneOf { bucket, key, version, .. } => {
+            Answer::Tombstone(tombstone::find(reader, *bucket, key, *version))
+        }
         Query::Taken { .. } => Answer::Taken(rows::all(reader, &key::all(Prefix::Taken))),
         Query::OriginTotals { bucket, .. } => {
             Answer::OriginTotals(deviation::totals(reader, *bucket))

@@ -1,20 +1,23 @@
 //! Versions that arrive from other regions. Each keeps its id, which says where it is sorted in. So they
-//! may arrive in any order and any number of times. Nothing here removes a version.
+//! may arrive in any order and any number of times. A version with a tombstone is dropped.
 
 use crate::command::replication::{BeginReplica, PutReplica, ReplicaBytes, upload_of_replica};
 use crate::command::{SendToTier, Target, VersionSelector};
-use crate::id::{UploadId, VersionId};
-use crate::object::replication::{ReplicationState, ReplicationStatus};
+use crate::id::{BucketId, UploadId, VersionId};
+use crate::object::replication::{LockRule, ReplicationState, ReplicationStatus};
 use crate::object::{Body, Version, VersionEntry};
 use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::Taken;
+use crate::row::tombstone::Revival;
 use crate::row::{BlobOwner, ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
-use crate::state::{blob, key, order, quota, rows, transition, unsent, upload, version};
+use crate::state::{
+    blob, key, order, quota, rows, tombstone, transition, unsent, upgrade, upload, version,
+};
 
 pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> Outcome {
     let bucket = versioned(context, &put.target)?;
@@ -26,19 +29,32 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> Outcome {
     }
     let is_newest = match known(context, put)? {
         Some(known) => {
-            merge(context, put, known);
+            merge(context, put, known)?;
+            false
+        }
+        None if is_removed(context, put) => {
+            discard_bytes(context, put);
             false
         }
         None => add(context, put, &bucket)?,
     };
-    if let Some(taken) = put.taken {
-        let row_key = key::taken(put.target.bucket, taken.source);
-        if rows::get::<Taken>(context.tables, &row_key).is_none_or(|row| row.number <= taken.number)
-        {
-            rows::put(context.tables, row_key, &taken);
-        }
-    }
+    note_taken(context, put.target.bucket, put.taken);
     Ok(Response::Replicated { index: context.version_id().index, is_newest })
+}
+
+pub(crate) fn note_taken(context: &mut Context<'_>, bucket: BucketId, taken: Option<Taken>) {
+    let Some(taken) = taken else { return };
+
+    let row_key = key::taken(bucket, taken.source);
+    if rows::get::<Taken>(context.tables, &row_key).is_none_or(|row| row.number <= taken.number) {
+        rows::put(context.tables, row_key, &taken);
+    }
+}
+
+fn is_removed(context: &Context<'_>, put: &PutReplica) -> bool {
+    let Target { bucket, key, .. } = &put.target;
+    let row = tombstone::find(context.tables, *bucket, key, put.entry.id());
+    row.is_some_and(|row| row.blocks(put.revival))
 }
 
 pub(crate) fn begin(context: &mut Context<'_>, begin: &BeginReplica) -> Outcome {
@@ -51,7 +67,7 @@ pub(crate) fn begin(context: &mut Context<'_>, begin: &BeginReplica) -> Outcome 
     Ok(Response::UploadCreated { upload })
 }
 
-fn versioned(context: &Context<'_>, target: &Target) -> Result<ShardBucket, Rejection> {
+pub(crate) fn versioned(context: &Context<'_>, target: &Target) -> Result<ShardBucket, Rejection> {
     let bucket = guard::bucket(context, target, Intent::Add)?;
     (bucket.versioning == Versioning::Enabled).then_some(bucket).ok_or(Rejection::Unversioned)
 }
@@ -71,36 +87,61 @@ fn known(context: &Context<'_>, put: &PutReplica) -> Result<Option<VersionEntry>
     let is_same = match (&found, &put.entry) {
         (VersionEntry::Object(own), VersionEntry::Object(other)) => own.is_same(other),
         (VersionEntry::DeleteMarker(own), VersionEntry::DeleteMarker(other)) => {
-            (own.id, own.modified) == (other.id, other.modified)
+            // Each region dates the marker that replaces a purged one.
+            own.id == other.id && (own.modified == other.modified || own.id == own.id.of_expiry())
         }
         (VersionEntry::Object(_) | VersionEntry::DeleteMarker(_), _) => false,
     };
     is_same.then_some(Some(found)).ok_or(Rejection::OtherVersion)
 }
 
-/// Takes newer tags and stronger locks of a known version, and lets its second bytes go.
-fn merge(context: &mut Context<'_>, put: &PutReplica, known: VersionEntry) {
-    let Target { bucket, key, .. } = &put.target;
+fn discard_bytes(context: &mut Context<'_>, put: &PutReplica) {
     match &put.bytes {
         ReplicaBytes::Absent => {}
         ReplicaBytes::Whole(blob) => blob::discard_new(context, blob),
         ReplicaBytes::Uploaded { .. } => {
-            let upload = upload_id(context, &put.target, known.id());
+            let upload = upload_id(context, &put.target, put.entry.id());
             upload::remove(context, &put.target, upload, &[]);
         }
     }
-    if let (VersionEntry::Object(own), VersionEntry::Object(other)) = (&known, &put.entry)
-        && let Some(merged) = own.merged_with(other)
-    {
+}
+
+/// Takes newer tags and locks of a known version, and discards its second copy of the data.
+fn merge(
+    context: &mut Context<'_>,
+    put: &PutReplica,
+    known: VersionEntry,
+) -> Result<(), Rejection> {
+    let (VersionEntry::Object(own), VersionEntry::Object(other)) = (&known, &put.entry) else {
+        discard_bytes(context, put);
+        return Ok(());
+    };
+
+    let rule = if put.has_lock_history {
+        LockRule::WithHistory
+    } else if other.replication.locks.is_some() || upgrade::is_complete(context.tables) {
+        LockRule::WithoutHistory
+    } else {
+        LockRule::Released
+    };
+    // Data that is sent twice has received this region's default retention again.
+    let mut other = other.clone();
+    other.strip_local_retention();
+    let merged = own.merged_with(&other, rule, context.now)?;
+    discard_bytes(context, put);
+
+    let Target { bucket, key, .. } = &put.target;
+    if let Some(merged) = merged {
         version::update(context, *bucket, key, &merged);
         // A third region may have lacked the version when it was told, so its writer passes the change on.
         if own.replication.status != ReplicationStatus::Replica {
             unsent::queue_changed(context, *bucket, key, &merged, &own.attributes.tags);
         }
     }
+    Ok(())
 }
 
-/// Sorts a new version in, and returns whether it is the newest.
+/// Adds a new version, and returns whether it is the newest.
 fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result<bool, Rejection> {
     let Target { bucket, key, .. } = &put.target;
     let head = version::head(context.tables, *bucket, key);
@@ -112,24 +153,13 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
         marker @ VersionEntry::DeleteMarker(_) => marker.clone(),
     };
     let entry = entry.with_replication(ReplicationStatus::Replica);
-    order::share(context, *bucket);
-    order::note_seen(context, *bucket, entry.id());
-    version::adopt_null_head(context, *bucket, key);
-    let newest = version::newest(context.tables, *bucket, key);
-    if planted::is(PlantedFault::MarkerRemovesVersion)
-        && let (VersionEntry::DeleteMarker(_), Some(newest)) = (&entry, &newest)
-    {
-        version::remove_entry(context, *bucket, key, newest);
+
+    if put.revival != Revival::Never {
+        tombstone::delete(context.tables, *bucket, key, entry.id());
+        unsent::forget(context, *bucket, key, entry.id());
     }
-    let newer = newest.filter(|newest| newest.id() > entry.id());
-    rows::put(context.tables, version::row_key(*bucket, key, &entry), &entry);
-    version::update_counters(context, *bucket, |row| {
-        row.size_bytes = row.size_bytes.saturating_add(entry.size_bytes());
-        row.spared_bytes = row.spared_bytes.saturating_add(entry.spared_bytes());
-    });
-    if newer.is_none() || planted::is(PlantedFault::LastArrivalWins) {
-        version::set_head(context, *bucket, key, entry.clone().object().as_ref());
-    }
+
+    let newer = sort_in(context, &put.target, &entry);
     if put.is_new
         && newer.as_ref().is_some_and(|own| own.replication() == ReplicationStatus::Completed)
     {
@@ -137,11 +167,7 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
             shared.crossed = shared.crossed.saturating_add(1)
         });
     }
-    let happening = match &entry {
-        VersionEntry::Object(_) => Happening::Created,
-        VersionEntry::DeleteMarker(_) => Happening::MarkerCreated,
-    };
-    events::report(context, *bucket, key, happening, &entry);
+
     if let (Some(tier), VersionEntry::Object(version)) = (&put.tier, &entry) {
         let (target, tier) = (put.target.clone(), tier.clone());
         let send =
@@ -149,6 +175,40 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
         transition::send(context, &send)?;
     }
     Ok(newer.is_none())
+}
+
+/// Stores an entry in the order of its ID. Returns the key's newest entry, if that is another one.
+pub(crate) fn sort_in(
+    context: &mut Context<'_>,
+    Target { bucket, key, .. }: &Target,
+    entry: &VersionEntry,
+) -> Option<VersionEntry> {
+    order::share(context, *bucket);
+    order::note_seen(context, *bucket, entry.id());
+    version::adopt_null_head(context, *bucket, key);
+    let newest = version::newest(context.tables, *bucket, key);
+    if planted::is(PlantedFault::MarkerRemovesVersion)
+        && let (VersionEntry::DeleteMarker(_), Some(newest)) = (entry, &newest)
+    {
+        version::remove_entry(context, *bucket, key, newest);
+    }
+
+    let newer = newest.filter(|newest| newest.id() > entry.id());
+    rows::put(context.tables, version::row_key(*bucket, key, entry), entry);
+    version::update_counters(context, *bucket, |row| {
+        row.size_bytes = row.size_bytes.saturating_add(entry.size_bytes());
+        row.spared_bytes = row.spared_bytes.saturating_add(entry.spared_bytes());
+    });
+    if newer.is_none() || planted::is(PlantedFault::LastArrivalWins) {
+        version::set_head(context, *bucket, key, entry.clone().object().as_ref());
+    }
+
+    let happening = match entry {
+        VersionEntry::Object(_) => Happening::Created,
+        VersionEntry::DeleteMarker(_) => Happening::MarkerCreated,
+    };
+    events::report(context, *bucket, key, happening, entry);
+    newer
 }
 
 /// The version with its bytes here, which are live from now on. Changes nothing if it fails.
@@ -180,7 +240,7 @@ fn with_bytes(
         }
     };
     let manifest = version::manifest_name(context, sent.id, &body);
-    let replication = ReplicationState { manifest, ..sent.replication };
+    let replication = ReplicationState { manifest, ..sent.replication.clone() };
     Ok(Version {
         attributes,
         body,

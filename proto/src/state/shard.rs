@@ -24,6 +24,7 @@ pub(crate) fn configure_bucket(context: &mut Context<'_>, configure: &ConfigureB
             spared_bytes: former.map_or(0, |row| row.spared_bytes),
             share: former.and_then(|row| row.share),
             shared: former.and_then(|row| row.shared),
+            has_only_timed_ids: former.is_some_and(|row| row.has_only_timed_ids),
             adoption: configure.adoption,
         };
         rows::put(context.tables, row_key, &row);

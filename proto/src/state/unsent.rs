@@ -1,5 +1,5 @@
 //! The rows of versions that wait to be sent. Each is written in the same commit as its change, so none is
-//! lost. A version has at most one for each link, and none outlives it.
+//! lost. A version has at most one for each link, and only the row of its removal outlives it.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -11,9 +11,10 @@ use crate::object::{Version, VersionEntry};
 use crate::row::ShardBucket;
 use crate::row::link::{Contact, Lane, Link, MarkerBrake, Unsent, UnsentPlace, UnsentPlaces};
 use crate::row::replication::{ReplicationRule, ShardReplication};
+use crate::row::tombstone::Revival;
 use crate::state::context::Context;
 use crate::state::events::Cause;
-use crate::state::{key, rows};
+use crate::state::{key, rows, upgrade};
 use crate::tables::{Reader, Tables, prefix_end};
 
 pub(crate) const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -39,7 +40,7 @@ pub(crate) fn rules(reader: &dyn Reader, bucket: BucketId) -> Vec<ReplicationRul
 }
 
 /// For each link, the first of the rules that select something.
-fn deciding(
+pub(crate) fn deciding(
     rules: &[ReplicationRule],
     selects: impl Fn(&ReplicationRule) -> bool,
 ) -> impl Iterator<Item = &ReplicationRule> {
@@ -164,6 +165,9 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
         storage_class: rule.storage_class.clone(),
         restores: rule.restores_archives,
         refusal: String::new(),
+        removal: None,
+        revival: Revival::Never,
+        has_lock_history: upgrade::is_complete(context.tables),
     };
     insert(context.tables, link, lane, &row);
 }

@@ -224,6 +224,7 @@ pub(crate) fn remove_entry(
     order::note_removed(context, bucket, key, entry.id());
     if entry.replication() != ReplicationStatus::Unasked {
         unsent::forget(context, bucket, key, entry.id());
+        context.tables.delete(&key::removed_elsewhere(bucket, key, entry.id()));
     }
     if let VersionEntry::Object(version) = entry {
         release(context, bucket, version);

@@ -7,6 +7,7 @@
 pub mod destination;
 pub mod notes;
 pub mod reads;
+pub mod removals;
 pub mod tiers;
 pub mod versions;
 
@@ -69,6 +70,9 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         }
         RegionRequest::Complete { to, replica } => {
             versions::complete(&open(to).await?, replica).await?
+        }
+        RegionRequest::Remove { to, removal } => {
+            removals::remove(&open(to).await?, sender, removal).await?
         }
         RegionRequest::Note(note) => notes::note(ctx, sender, note).await?,
         RegionRequest::CatchUp { destination } => {

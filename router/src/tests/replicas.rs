@@ -11,6 +11,7 @@ use vaultaire_proto::region::{
 };
 use vaultaire_proto::row::link::Taken;
 use vaultaire_proto::row::replication::Receipt;
+use vaultaire_proto::row::tombstone::Revival;
 use vaultaire_proto::{
     BucketName, Clock, ClusterId, Consistency, GroupId, ObjectKey, Operation, Response, TimeMs,
     UserId,
@@ -61,6 +62,8 @@ impl Receiver {
             is_new: true,
             source: SOURCE,
             key_id: None,
+            revival: Revival::Never,
+            has_lock_history: true,
         };
         self.ask(RegionRequest::Put { to, replica }, bytes)
     }

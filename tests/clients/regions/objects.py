@@ -161,7 +161,7 @@ def named_keys(case):
 
 
 def object_lock(case):
-    """Locks travel and are kept there. One that is extended follows; one that is shortened or lifted does not."""
+    """Locks travel and are kept there. Later changes follow."""
     eu, us = case.pair()
     for region in (eu, us):
         region.s3.create_bucket(Bucket="vault", ObjectLockEnabledForBucket=True)
@@ -180,8 +180,9 @@ def object_lock(case):
     eu.s3.put_object_legal_hold(Bucket="vault", Key="held later", LegalHold={"Status": "ON"})
     eu.wait("vault")
     there = {key: us.s3.head_object(Bucket="vault", Key=key) for key in written}
-    equal([there[key].get("ObjectLockRetainUntilDate") for key in ("extended", "shortened")], [later, first], "the retentions in us")
-    equal([there[key].get("ObjectLockLegalHoldStatus") for key in ("lifted", "held later")], ["ON", "ON"], "the holds in us")
+    equal([there[key].get("ObjectLockRetainUntilDate") for key in ("extended", "shortened")], [later, soon], "the retentions in us")
+    equal([there[key].get("ObjectLockLegalHoldStatus") == "ON" for key in ("lifted", "held later")], [False, True], "the holds in us")
+    del written["lifted"]
     for key, version_id in written.items():
         with refused("AccessDenied"):
             us.s3.delete_object(Bucket="vault", Key=key, VersionId=version_id)

@@ -263,6 +263,8 @@ impl Site {
                     is_new: true,
                     digest,
                     taken: None,
+                    revival: Default::default(),
+                    has_lock_history: false,
                 })
             }
             &Change::Sent { to, number, revision } => {

@@ -6,6 +6,7 @@
 //! for remotes are in `region_clients`.
 
 pub mod remotes;
+pub mod rejoin;
 pub mod rules;
 pub mod cost;
 pub mod foreign;

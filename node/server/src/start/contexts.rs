@@ -161,6 +161,7 @@ impl NodeParts<'_> {
             webhooks::routes(&webhooks),
             regions::compare::routes(&replication),
             regions::remotes::routes(&replication),
+            regions::rejoin::routes(&replication),
             regions::rules::routes(&replication),
             regions::status::routes(&replication),
             learning::routes(&planning),

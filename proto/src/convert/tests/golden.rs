@@ -335,6 +335,7 @@ fn shard_rows(golden: &mut Golden) {
         size_bytes: 123_456_789,
         share: None,
         shared: None,
+        has_only_timed_ids: false,
         adoption: None,
     };
     golden.check("shard_bucket", &shard_bucket);

@@ -9,7 +9,8 @@ use super::samples::{
 use crate::catalog::{ListItem, ListPage, ListedVersion};
 use crate::command::changes::BucketChange;
 use crate::command::replication::{
-    BeginReplica, Delivery, LinkChange, LinkNews, PutReplica, ReplicaBytes, ReplicasSent,
+    BeginReplica, Delivery, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes,
+    ReplicasSent,
 };
 use crate::command::{CreateUpload, Operation, Target};
 use crate::id::{BucketId, ClusterId, GroupId, LinkId};
@@ -28,6 +29,7 @@ use crate::row::replication::{
     Mark, MarkNote, Receipt, Remote, Replication, ReplicationRule, ShardReplication, SharedBucket,
 };
 use crate::row::rules::BucketRules;
+use crate::row::tombstone::{Removal, RemovedElsewhere, Revival, Tombstone};
 use crate::row::{BucketExtras, BucketPhase, ShardBucket, Versioning};
 use crate::time::TimeMs;
 
@@ -75,8 +77,12 @@ fn replication() -> Replication {
 
 fn replica_entry() -> VersionEntry {
     let (tags_changed, manifest) = (Some(version_id()), Some(version_id()));
-    let replication =
-        ReplicationState { status: ReplicationStatus::Replica, tags_changed, manifest };
+    let replication = ReplicationState {
+        status: ReplicationStatus::Replica,
+        tags_changed,
+        manifest,
+        locks: None,
+    };
     VersionEntry::Object(Version { replication, ..version() })
 }
 
@@ -126,6 +132,8 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
             is_new: true,
             digest: [0xd1; 16],
             taken: None,
+            revival: Revival::Never,
+            has_lock_history: false,
         })
     };
     let upload = CreateUpload {
@@ -146,7 +154,7 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         heard,
         problem: "cut".to_owned(),
         brake_percent: 10,
-        lost_at: TimeMs(0),
+        ..Contact::default()
     };
     let deliveries = vec![Delivery {
         lane: Lane::Existing,
@@ -162,12 +170,23 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         deliveries,
         taken: Vec::new(),
     };
+    let remove = RemoveReplica {
+        target: target.clone(),
+        version: version_id(),
+        null: true,
+        removal: Removal::Purged,
+        sender: 0x51,
+        owner: USER,
+        taken: Some(Taken { source: 0x50, number: 9, version: version_id() }),
+    };
     let replication = ShardReplication { generation: 4, rules: replication().rules };
     vec![
         ("configure_replication", Operation::ConfigureReplication { bucket: BUCKET, replication }),
         ("put_replica.absent", put(ReplicaBytes::Absent)),
         ("put_replica.whole", put(ReplicaBytes::Whole(blob()))),
         ("put_replica.uploaded", put(ReplicaBytes::Uploaded { parts: 10_000 })),
+        ("remove_replica", Operation::RemoveReplica(remove)),
+        ("rejoin_remote", Operation::RejoinRemote { remote: us() }),
         ("begin_replica", Operation::BeginReplica(BeginReplica { upload, version: version_id() })),
         ("replicas_sent", Operation::ReplicasSent(ReplicasSent { contact, links: vec![news] })),
         (
@@ -196,6 +215,7 @@ fn rows(golden: &mut Golden) {
         size_bytes: 2,
         share: None,
         shared: Some(SharedBucket { had_versions: true, latest: NOW, crossed: 3 }),
+        has_only_timed_ids: false,
         adoption: None,
     };
     golden.check("shard_bucket.shared", &shard_bucket);
@@ -218,6 +238,7 @@ fn rows(golden: &mut Golden) {
             after: Some((key(), version_id())),
             seen_bytes: 8192,
             awaited: 15,
+            ..Pass::default()
         }),
         brake: MarkerBrake { ends_at: NOW, left: 342 },
         problem: "full".to_owned(),
@@ -235,8 +256,21 @@ fn rows(golden: &mut Golden) {
         storage_class: "cold".to_owned(),
         restores: true,
         refusal: "no".to_owned(),
+        removal: None,
+        revival: Revival::Never,
+        has_lock_history: false,
     };
     golden.check("unsent", &unsent);
+    let tombstone = Tombstone {
+        key: key(),
+        version: version_id(),
+        null: true,
+        removal: Removal::Undeleted,
+        expires_at: NOW,
+        purge_until: NOW,
+    };
+    golden.check("tombstone", &tombstone);
+    golden.check("removed_elsewhere", &RemovedElsewhere(vec![0x51]));
     golden.check("taken", &Taken { source: 0x50, number: 9, version: version_id() });
     golden.check(
         "contact.after_a_loss",
@@ -260,6 +294,8 @@ fn requests() -> Vec<(&'static str, RegionRequest)> {
             is_new: true,
             source: 0,
             key_id: None,
+            revival: Revival::Never,
+            has_lock_history: false,
         }
     };
     let marks =

@@ -3,6 +3,8 @@
 //! sequences regions are put back to copies of their files.
 
 mod cases;
+mod locks;
+mod removals;
 mod site;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::region::{FarBucket, TierPrice};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
@@ -129,6 +130,11 @@ impl<'a> Destination<'a> {
             VersionEntry::DeleteMarker(marker) => marker.owner = self.bucket.owner,
             VersionEntry::Object(version) => {
                 version.owner = self.bucket.owner;
+                version.strip_local_retention();
+                if !self.ctx.catalog.supports(TOMBSTONES_LEVEL) {
+                    version.replication.locks = None;
+                }
+
                 let guards = &mut version.attributes.guards;
                 guards.acl = None;
                 if guards.legal_hold || guards.retention.is_some() {

@@ -2,14 +2,18 @@
 //! the checksum that was recorded when the client wrote, and commits them under their own ids.
 
 use futures::{StreamExt, TryStreamExt, stream};
+use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
 use vaultaire_proto::command::replication::{
     BeginReplica, PutReplica, ReplicaBytes, upload_of_replica,
 };
 use vaultaire_proto::command::{CreateUpload, PutPart};
 use vaultaire_proto::convert::Stored;
+use vaultaire_proto::object::lock_history::LockHistory;
+use vaultaire_proto::object::replication::LockRule;
 use vaultaire_proto::object::{Blob, Body, ChecksumAlgorithm, Part, Version, VersionEntry};
 use vaultaire_proto::region::{OFFERED_MAX, RegionAnswer, Replica, Verdict};
 use vaultaire_proto::row::link::Taken;
+use vaultaire_proto::row::tombstone::Revival;
 use vaultaire_proto::{
     Consistency, ObjectKey, Operation, RequestId, Response, UploadId, VersionId, catalog::queries,
 };
@@ -28,8 +32,8 @@ use crate::ops::put_object::forget_closed;
 use crate::request_id::{self, FieldHasher};
 use crate::{access, limits, lookup};
 
-const OBJECT: &[&str] = &["s3:ReplicateObject"];
-const MARKER: &[&str] = &["s3:ReplicateDelete"];
+pub(super) const OBJECT: &[&str] = &["s3:ReplicateObject"];
+pub(super) const MARKER: &[&str] = &["s3:ReplicateDelete"];
 const TAGS: &[&str] = &["s3:ReplicateObject", "s3:ReplicateTags"];
 /// Versions of one offer that are looked up or committed at a time.
 const OFFERED_AT_ONCE: usize = 64;
@@ -52,7 +56,7 @@ async fn judge(to: &Destination<'_>, replica: Replica) -> Result<Verdict, Error>
     }
 }
 
-/// Returns whether the version is here now.
+/// Returns whether the version is here now, or was removed here.
 async fn take_without_bytes(to: &Destination<'_>, replica: &Replica) -> Result<bool, Error> {
     to.allow(actions(&replica.entry), &replica.key).await?;
     let entry = to.adopt(replica.entry.clone())?;
@@ -61,9 +65,9 @@ async fn take_without_bytes(to: &Destination<'_>, replica: &Replica) -> Result<b
     let found =
         queries::version_without_parts(catalog, fresh, to.bucket.id, replica.key.clone(), selector);
     match (found.await?, &entry) {
-        (None, VersionEntry::Object(_)) => return Ok(false),
+        (None, VersionEntry::Object(_)) => return is_removed(to, replica).await,
         (Some(VersionEntry::Object(own)), VersionEntry::Object(sent))
-            if own.is_same(sent) && own.merged_with(sent).is_none() =>
+            if own.is_same(sent) && has_nothing_new(to, replica, &own, sent) =>
         {
             return Ok(true);
         }
@@ -78,6 +82,30 @@ async fn take_without_bytes(to: &Destination<'_>, replica: &Replica) -> Result<b
         Err(error) if error.is(Code::NoSuchVersion) => Ok(false),
         committed => committed.map(|()| true),
     }
+}
+
+async fn is_removed(to: &Destination<'_>, replica: &Replica) -> Result<bool, Error> {
+    let catalog = &*to.ctx.catalog;
+    if !catalog.supports(TOMBSTONES_LEVEL) {
+        return Ok(false);
+    }
+
+    let shard = to.ctx.shard(&to.bucket, &replica.key);
+    let key = replica.key.clone();
+    let id = replica.entry.id();
+    let row = queries::tombstone(catalog, Consistency::Linearizable, shard, to.bucket.id, key, id);
+    Ok(row.await?.is_some_and(|row| row.blocks(replica.revival)))
+}
+
+fn has_nothing_new(to: &Destination<'_>, replica: &Replica, own: &Version, sent: &Version) -> bool {
+    let rule = if !to.ctx.catalog.supports(TOMBSTONES_LEVEL) {
+        LockRule::Released
+    } else if replica.has_lock_history {
+        LockRule::WithHistory
+    } else {
+        LockRule::WithoutHistory
+    };
+    own.merged_with(sent, rule, to.ctx.clock.now()) == Ok(None)
 }
 
 pub async fn put(
@@ -183,6 +211,7 @@ async fn new_version<'a>(
     to.allow(actions(&replica.entry), &replica.key).await?;
     let mut version = to.adopt(replica.entry.clone())?.object().ok_or_else(malformed)?;
 
+    let sent_retention = version.attributes.guards.retention;
     let source = Source::Replica {
         key_id: replica.key_id.as_deref(),
         storage_class: &replica.storage_class,
@@ -190,6 +219,11 @@ async fn new_version<'a>(
     let decided =
         NewVersion::decide(to.ctx, (&to.bucket, &replica.key), version.attributes, source).await?;
     version.attributes = decided.attributes().clone();
+
+    if sent_retention.is_none() && to.ctx.catalog.supports(TOMBSTONES_LEVEL) {
+        let local_retention = version.attributes.guards.retention;
+        version.set_lock_history(LockHistory { local_retention, ..version.lock_history() });
+    }
 
     Ok((version, decided))
 }
@@ -233,7 +267,7 @@ async fn store(
     version.in_tier(tier.as_deref()).write_part(to.ctx, part_label, source).await
 }
 
-fn command<'a>(
+pub(super) fn command<'a>(
     to: &'a Destination<'_>,
     key: &'a ObjectKey,
     actions: &'static [&'static str],
@@ -264,6 +298,7 @@ async fn commit(
         }
     };
     let tier = to.tier(&replica.storage_class).await?;
+    let is_upgraded = to.ctx.catalog.supports(TOMBSTONES_LEVEL);
     let taken = Taken { source: replica.source, number: replica.number, version: entry.id() };
     let command =
         command(to, &replica.key, actions(&entry), RequestId(digest)).adding(entry.size_bytes());
@@ -277,6 +312,8 @@ async fn commit(
             is_new: replica.is_new,
             digest,
             taken: Some(taken),
+            revival: if is_upgraded { replica.revival } else { Revival::Never },
+            has_lock_history: is_upgraded && replica.has_lock_history,
         })
     });
     if matches!(committed.await?, Response::Replicated { is_newest: true, .. }) {

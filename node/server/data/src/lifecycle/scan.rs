@@ -11,6 +11,7 @@ use vaultaire_proto::command::{Expiring, VersionSelector};
 use vaultaire_proto::lifecycle::{DueTransition, Expired, VersionScan, expired_upload};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::row::lifecycle::LifecycleRule;
+use vaultaire_proto::row::replication::{self, Mark};
 use vaultaire_proto::row::time_gap::{TimeGap, written_at};
 use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};
 use vaultaire_router::targets::BackendSelector;
@@ -21,6 +22,8 @@ pub struct TieredRules {
     pub rules: Vec<LifecycleRule>,
     /// When objects were dated too early.
     gaps: Vec<TimeGap>,
+    /// The recovery point of all regions that send to the bucket. None: no region does.
+    received: Option<Mark>,
     /// By storage class, as the rules name it. One that means no tier is absent.
     tiers: BTreeMap<String, String>,
 }
@@ -37,15 +40,16 @@ impl TieredRules {
         let mut tiers = BTreeMap::new();
         let fresh = Consistency::Linearizable;
         let gaps = queries::cluster_status(catalog, fresh).await?.time_gaps;
+        let received = received_mark(catalog, bucket).await?;
         let transitions = rules.iter().flat_map(LifecycleRule::all_transitions);
         let classes: BTreeSet<String> = transitions.map(|one| one.storage_class.clone()).collect();
         if classes.is_empty() {
-            return Ok(Self { rules, gaps, tiers });
+            return Ok(Self { rules, gaps, received, tiers });
         }
         let tierings = queries::tierings(catalog, fresh).await?;
         if tierings.iter().any(|(id, tiering)| *id == bucket && tiering.live) {
             tracing::warn!(%bucket, "lifecycle transitions are skipped, because the bucket uses automatic tiering");
-            return Ok(Self { rules, gaps, tiers });
+            return Ok(Self { rules, gaps, received, tiers });
         }
         let (_, configured) = queries::tiers(catalog, fresh).await?;
         for class in classes {
@@ -56,8 +60,18 @@ impl TieredRules {
                 }
             }
         }
-        Ok(Self { rules, gaps, tiers })
+        Ok(Self { rules, gaps, received, tiers })
     }
+}
+
+async fn received_mark(catalog: &dyn Catalog, bucket: BucketId) -> Result<Option<Mark>, Error> {
+    if !queries::knows_regions(catalog, Consistency::Stale).await? {
+        return Ok(None);
+    }
+
+    let notes = queries::mark_notes(catalog, Consistency::Stale).await?;
+    let marks = replication::marks(&notes).into_iter().map(|(_, mark)| mark);
+    Ok(marks.filter(|mark| mark.bucket == bucket).reduce(Mark::and))
 }
 
 /// An object that rules want in another tier.
@@ -175,7 +189,17 @@ impl<'a> BucketScan<'a> {
                 Next::Uploads(ListUploads { bucket, limit, ..ListUploads::default() })
             }
         };
+
+        found.expired.retain(|expired| !self.may_hide_a_replica(expired));
         Ok(found)
+    }
+
+    /// A lone delete marker can overtake the version that it hides. Without the marker, that version
+    /// would become current when it arrives.
+    fn may_hide_a_replica(&self, expired: &Expired) -> bool {
+        let Expiring::Marker(marker) = expired.what else { return false };
+        let written = marker.time().unwrap_or_default();
+        self.rules.received.is_some_and(|mark| mark.except > 0 || mark.until < Some(written))
     }
 
     /// Where an object should be, unless it is there or on its way.

@@ -194,6 +194,7 @@ mod tests {
     #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
     use vaultaire_proto::row::link::{Backlog, MarkerBrake};
+    use vaultaire_proto::row::tombstone::Revival;
     use vaultaire_proto::{BucketId, BucketName, LinkId, ObjectKey, TimeMs, VersionId};
 
     use super::*;
@@ -230,6 +231,9 @@ mod tests {
             storage_class: String::new(),
             restores: false,
             refusal: String::new(),
+            removal: None,
+            revival: Revival::Never,
+            has_lock_history: true,
         }
     }
 

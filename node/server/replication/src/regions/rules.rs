@@ -163,13 +163,24 @@ async fn replicate(
         answer.cost = Some(cost::estimate(ctx, &bucket, planned).await?);
         return Ok(answer);
     }
-    if new != former {
+
+    let change = if request.restore_removed {
+        LinkChange::BeginRestoringPass
+    } else {
+        LinkChange::BeginPass
+    };
+    let begin = Operation::ChangeLink { bucket: bucket.id, link, change };
+    if request.restore_removed {
+        ctx.control.ensure_supported(&begin).await?;
+    }
+
+    let is_changed = new != former;
+    if is_changed {
         buckets::change(&ctx.control, &bucket, BucketChange::Replication(new)).await?;
-    } else if request.existing {
+    }
+    if request.restore_removed || request.existing && !is_changed {
         for shard in ctx.proposer.shards() {
-            let begin =
-                Operation::ChangeLink { bucket: bucket.id, link, change: LinkChange::BeginPass };
-            ctx.proposer.commit_accepted(&request.bucket, shard, begin).await?;
+            ctx.proposer.commit_accepted(&request.bucket, shard, begin.clone()).await?;
         }
     }
     Ok(answer)

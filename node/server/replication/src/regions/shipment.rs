@@ -36,6 +36,7 @@ use vaultaire_storage::region::{Region, RegionError};
 
 use crate::regions::board::{Board, Job};
 use crate::regions::destination::Destinations;
+use crate::regions::rejoin;
 use crate::regions::transfer::Transfer;
 use crate::regions::transfer::foreign::WriteOrder;
 
@@ -315,6 +316,10 @@ impl Shipment {
     async fn note(&self, occasion: Occasion) -> Result<bool, Error> {
         let mut deliveries = self.take_deliveries();
         let links = self.links().await?;
+        if self.region.foreign().is_none() {
+            rejoin::ensure_present(&links, &self.remote, self.context.proposer.clock().now())?;
+        }
+
         let (heard, mut buckets, taken) = self.exchange(&links, occasion).await?;
         if let Some(store) = self.region.foreign() {
             let here = (self.context.proposer.catalog(), self.shard);
@@ -433,12 +438,12 @@ impl Shipment {
 
     /// Tells the shard why nothing arrives, so that every node can tell operators.
     async fn record_failure(&self, problem: String) -> Result<(), Error> {
-        if self
-            .links()
-            .await?
-            .contact(&self.remote)
-            .is_some_and(|contact| contact.problem == problem)
-        {
+        let links = self.links().await?;
+        let now = self.context.proposer.clock().now();
+        let is_recorded = |contact: &Contact| {
+            contact.problem == problem && !rejoin::is_due(contact.presence, now)
+        };
+        if links.contact(&self.remote).is_some_and(is_recorded) {
             return Ok(());
         }
         tracing::warn!(shard = %self.shard, remote = self.remote, problem, "replication to a remote is delayed");

@@ -3,6 +3,7 @@
 
 pub mod foreign;
 mod number;
+mod removal;
 
 use std::sync::Arc;
 
@@ -96,7 +97,9 @@ impl Transfer {
         let (mut outcomes, mut places, mut replicas) =
             (vec![Outcome::Arrived; parcels.len()], Vec::new(), Vec::new());
         for (place, parcel) in parcels.iter().enumerate() {
-            if let Some(entry) = self.find(&parcel.row, false).await? {
+            if parcel.row.removal.is_some() {
+                outcomes[place] = Outcome::Wanted;
+            } else if let Some(entry) = self.find(&parcel.row, false).await? {
                 places.push(place);
                 replicas.push(self.replica(parcel, entry).await?);
             }
@@ -118,6 +121,10 @@ impl Transfer {
     }
 
     async fn send(&self, parcel: &Parcel) -> Result<Outcome, Outcome> {
+        if let Some(removal) = parcel.row.removal {
+            return self.send_removal(&parcel.row, removal).await;
+        }
+
         let version = match self.find(&parcel.row, true).await? {
             None => return Ok(Outcome::Arrived),
             Some(VersionEntry::Object(version)) if parcel.row.is_whole => version,
@@ -311,6 +318,8 @@ impl Transfer {
             storage_class: row.storage_class.clone(),
             is_new: *lane == Lane::New,
             source: self.source,
+            revival: row.revival,
+            has_lock_history: row.has_lock_history,
         })
     }
 }

@@ -2,12 +2,14 @@
 
 use crate::catalog::{ListItem, ListVersions};
 use crate::command::replication::{
-    BeginReplica, Delivery, LinkChange, LinkNews, PutReplica, ReplicaBytes, ReplicasSent,
+    BeginReplica, Delivery, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes,
+    ReplicasSent,
 };
 use crate::command::{CreateUpload, Expire, Expiring, Operation, PutPart, Target, VersionSelector};
 use crate::id::{BucketId, ClusterId, VersionId};
 use crate::name::BucketName;
-use crate::object::{Blob, Body, Version, VersionEntry};
+use crate::object::replication::ReplicationStatus;
+use crate::object::{Blob, Body, DeleteMarker, Version, VersionEntry};
 use crate::region::portable;
 use crate::rejection::Rejection;
 use crate::response::Response;
@@ -15,6 +17,7 @@ use crate::row::Versioning;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::row::link::{Contact, Heard, Lane, Link, LinkProgress, Links, Taken, Unsent};
 use crate::row::replication::{self, Mark, MarkNote, ReplicationRule, ShardReplication};
+use crate::row::tombstone::far_bucket_id;
 use crate::state::query::merge::Listing;
 use crate::state::tests::control::Control;
 use crate::state::tests::shard::{BUCKET, SHARD, Shard, USER};
@@ -40,8 +43,10 @@ pub struct Site {
 pub struct Parcel {
     pub lane: Lane,
     pub row: Unsent,
+    /// For a removal, it only has the ID.
     pub entry: VersionEntry,
     source: u64,
+    sender: u64,
 }
 
 impl Parcel {
@@ -204,11 +209,21 @@ impl Site {
         let (tables, source) = (&self.shard.tables, self.link(remote).source(self.cluster, SHARD));
         let parcel = |row: Unsent| {
             let selector = VersionSelector::of(row.version, row.null);
-            let entry = match version::find(tables, BUCKET, &row.key, selector).unwrap() {
-                VersionEntry::Object(one) => VersionEntry::Object(version::with_parts(tables, one)),
-                marker => marker,
+            let entry = match version::find(tables, BUCKET, &row.key, selector) {
+                Some(VersionEntry::Object(one)) => {
+                    VersionEntry::Object(version::with_parts(tables, one))
+                }
+                Some(marker) => marker,
+                None => VersionEntry::DeleteMarker(DeleteMarker {
+                    id: row.version,
+                    null: row.null,
+                    owner: USER,
+                    modified: row.queued_at,
+                    replication: ReplicationStatus::Unasked,
+                }),
             };
-            Parcel { lane, row, entry: portable(entry), source }
+            let sender = far_bucket_id(self.cluster, self.bucket);
+            Parcel { lane, row, entry: portable(entry), source, sender }
         };
         let rows = unsent::page(tables, (BUCKET, rule(remote).link()), lane, 0, usize::MAX);
         rows.into_iter().map(parcel).collect()
@@ -220,14 +235,31 @@ impl Site {
 
     pub fn take_into(&mut self, bucket: BucketId, parcel: &Parcel) -> Response {
         let target = Target { bucket, ..self.shard.target(parcel.row.key.as_str()) };
+        let Unsent { number, version, null, revival, has_lock_history, .. } = parcel.row;
+        let taken = Some(Taken { source: parcel.source, number, version });
+        if let Some(removal) = parcel.row.removal {
+            let sender = parcel.sender;
+            let remove =
+                RemoveReplica { target, version, null, removal, sender, owner: USER, taken };
+            return self.shard.apply(Operation::RemoveReplica(remove));
+        }
+
         let bytes = match &parcel.entry {
             VersionEntry::Object(version) if parcel.row.is_whole => self.store(&target, version),
             _ => ReplicaBytes::Absent,
         };
         let (entry, is_new) = (parcel.entry.clone(), parcel.lane == Lane::New);
-        let taken =
-            Some(Taken { source: parcel.source, number: parcel.row.number, version: entry.id() });
-        let put = PutReplica { target, entry, bytes, tier: None, is_new, digest: [0; 16], taken };
+        let put = PutReplica {
+            target,
+            entry,
+            bytes,
+            tier: None,
+            is_new,
+            digest: [0; 16],
+            taken,
+            revival,
+            has_lock_history,
+        };
         self.shard.apply(Operation::PutReplica(put))
     }
 
@@ -304,6 +336,12 @@ impl Site {
     pub fn note(&mut self, to: &mut Self, deliveries: Vec<Delivery>) {
         let sent = self.exchange(to, deliveries);
         self.shard.done(sent);
+    }
+
+    pub fn fail_to_reach(&mut self, remote: &str) {
+        let problem = "unreachable".to_owned();
+        let contact = Contact { remote: remote.to_owned(), problem, ..Contact::default() };
+        self.shard.done(Operation::ReplicasSent(ReplicasSent { contact, links: Vec::new() }));
     }
 
     /// The first note of a shipment, which asks what was taken last.

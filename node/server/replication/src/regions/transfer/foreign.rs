@@ -168,6 +168,9 @@ impl Transfer {
             Job::Offer(parcels) => {
                 return parcels.into_iter().map(|parcel| (parcel, Outcome::Wanted)).collect();
             }
+            Job::Send(parcel) if parcel.row.removal.is_some() => {
+                return vec![(parcel, Outcome::Arrived)];
+            }
             Job::Send(parcel) => parcel,
         };
         let outcome = match self.take_turn(store, &parcel).await {

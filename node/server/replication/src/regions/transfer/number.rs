@@ -53,7 +53,10 @@ pub async fn of(
 fn may_have_changed(entry: &VersionEntry) -> bool {
     let VersionEntry::Object(version) = entry else { return false };
     let guards = &version.attributes.guards;
-    version.replication.tags_changed.is_some() || guards.legal_hold || guards.retention.is_some()
+    version.replication.tags_changed.is_some()
+        || version.replication.locks.is_some()
+        || guards.legal_hold
+        || guards.retention.is_some()
 }
 
 #[cfg(test)]

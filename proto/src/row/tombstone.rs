@@ -1,0 +1,76 @@
+//! Records of replicated versions and delete markers that were removed by version ID. Without
+//! them, a removed version could not be told from one that never arrived.
+
+use crate::id::{BucketId, ClusterId, VersionId};
+use crate::name::ObjectKey;
+use crate::time::TimeMs;
+
+/// A tombstone stays at least this long, and until every link has delivered its removal. A region
+/// that was absent for longer must rejoin before it sends.
+pub const RETENTION_DAYS: u64 = 30;
+pub const RETENTION_MS: u64 = RETENTION_DAYS * 24 * 60 * 60 * 1000;
+
+/// How a version or a delete marker was removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Removal {
+    /// A client removed a delete marker. Other regions remove it too.
+    Undeleted,
+    /// A client removed a delete marker, and soon afterwards all versions behind it. Other regions
+    /// keep those versions, so they replace the marker and the object stays deleted.
+    Purged,
+    /// A client removed a data version. Other regions keep it, but do not send it back.
+    Erased,
+    /// The same, by a lifecycle rule.
+    Expired,
+}
+
+impl Removal {
+    /// Whether a delete marker was removed, and not a data version.
+    pub fn is_of_marker(self) -> bool {
+        matches!(self, Self::Undeleted | Self::Purged)
+    }
+}
+
+/// Which tombstones a replica overrides.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Revival {
+    #[default]
+    Never,
+    /// An undelete has made the version current, so a lifecycle rule should not have removed it.
+    IfExpired,
+    /// An operator has asked for removed data versions.
+    Always,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tombstone {
+    pub key: ObjectKey,
+    pub version: VersionId,
+    /// Whether S3 showed the version ID as `null`.
+    pub null: bool,
+    pub removal: Removal,
+    pub expires_at: TimeMs,
+    /// Until then, erasing the versions behind an undeleted marker makes the removal a purge.
+    pub purge_until: TimeMs,
+}
+
+impl Tombstone {
+    /// Whether a replica of this version is dropped.
+    pub fn blocks(&self, revival: Revival) -> bool {
+        match self.removal {
+            Removal::Undeleted | Removal::Purged => true,
+            Removal::Erased => revival != Revival::Always,
+            Removal::Expired => revival == Revival::Never,
+        }
+    }
+}
+
+/// The buckets of other regions that have removed their copy of a version. Passes do not offer the
+/// version to them. The row lasts as long as the version, so their tombstones can expire.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RemovedElsewhere(pub Vec<u64>);
+
+/// Identifies a bucket in [`RemovedElsewhere`]. A recreated bucket has another ID, and is refilled.
+pub fn far_bucket_id(cluster: ClusterId, bucket: BucketId) -> u64 {
+    xxhash_rust::xxh3::xxh3_64_with_seed(&cluster.0, bucket.0)
+}

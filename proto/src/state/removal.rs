@@ -1,0 +1,317 @@
+//! Replicates removals by version ID.
+//!
+//! A removal leaves a tombstone, which makes this region drop later replicas of the version, and an
+//! unsent row on each link. Other regions remove a delete marker too. They keep a data version, and
+//! only record that it must not be sent back.
+//!
+//! A delete marker that uncovers nothing leaves no tombstone. If it did, a resynchronization could
+//! deliver the versions behind the marker without the marker, and revive a deleted object.
+
+use std::ops::Bound;
+
+use crate::command::replication::RemoveReplica;
+use crate::command::{Target, VersionSelector};
+use crate::id::{BucketId, VersionId};
+use crate::name::ObjectKey;
+use crate::object::replication::ReplicationStatus;
+use crate::object::{DeleteMarker, VersionEntry};
+use crate::response::Response;
+use crate::row::link::{Lane, Link, Unsent};
+use crate::row::replication::ReplicationRule;
+use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
+use crate::state::context::{Context, Outcome};
+use crate::state::events::Cause;
+use crate::state::key::{self, Prefix};
+use crate::state::unsent::{self, Wanted};
+use crate::state::{object, replica, rows, tombstone, upgrade, version};
+use crate::tables::{Reader, prefix_end};
+use crate::time::TimeMs;
+
+/// Tools that purge a key remove its delete marker and its versions within this time.
+const PURGE_MS: u64 = 60 * 60 * 1000;
+/// The most versions or tombstones of one key that a removal reads.
+const SEARCH_MAX: usize = 100;
+
+/// Removes an entry for a client or a lifecycle rule, and queues the removal for other regions.
+pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
+    let Target { bucket, key, .. } = target;
+    if !is_replicated(entry) || !upgrade::is_complete(context.tables) {
+        return object::remove(context, target, entry);
+    }
+
+    // A purge deletes the object elsewhere, so it must not replace a marker that the guard holds.
+    let places = unsent::places(context.tables, *bucket, key, entry.id());
+    let was_held = places.iter().any(|place| place.lane == Lane::Held);
+
+    object::remove(context, target, entry);
+    let Some(removal) = classify(context, target, entry) else { return };
+
+    let may_purge = removal == Removal::Undeleted && !was_held;
+    let purge_until = if may_purge { context.now.plus_ms(PURGE_MS) } else { TimeMs(0) };
+    let row = new_tombstone(context, key, (entry.id(), entry.null()), removal);
+    record(context, *bucket, &Tombstone { purge_until, ..row }, entry.tags());
+
+    if removal == Removal::Erased {
+        complete_purge(context, target);
+    }
+}
+
+/// Whether another region may have the entry.
+fn is_replicated(entry: &VersionEntry) -> bool {
+    !matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Local)
+}
+
+/// None: the removal stays in this region.
+fn classify(context: &Context<'_>, target: &Target, entry: &VersionEntry) -> Option<Removal> {
+    let is_by_rule = matches!(context.cause, Some(Cause::Lifecycle));
+    match entry {
+        VersionEntry::Object(_) if is_by_rule => Some(Removal::Expired),
+        VersionEntry::Object(_) => Some(Removal::Erased),
+        VersionEntry::DeleteMarker(_) if is_by_rule => None,
+        VersionEntry::DeleteMarker(marker) => {
+            is_undelete(context, target, marker).then_some(Removal::Undeleted)
+        }
+    }
+}
+
+/// Otherwise the client only cleans up after versions that are gone here, but not elsewhere.
+fn is_undelete(context: &Context<'_>, target: &Target, marker: &DeleteMarker) -> bool {
+    let Target { bucket, key, .. } = target;
+    if has_data_below(context.tables, target, marker.id) {
+        return true;
+    }
+
+    // The marker may have overtaken its version. Only tombstones tell that from a removed version.
+    let older = tombstone::of_key(context.tables, *bucket, key, Some(marker.id), SEARCH_MAX);
+    context.now.since_ms(marker.modified) < RETENTION_MS
+        && older.iter().all(|row| row.removal.is_of_marker())
+}
+
+/// Assumes that a data version follows if there are too many delete markers to read.
+fn has_data_below(reader: &dyn Reader, target: &Target, id: VersionId) -> bool {
+    let Target { bucket, key, .. } = target;
+    let from = key::version(*bucket, key, id);
+    let end = prefix_end(&key::rows_of_key(Prefix::Version, *bucket, key.as_str()));
+    let end = end.unwrap_or_default();
+
+    let older = reader.range(Bound::Excluded(&from), Bound::Excluded(&end));
+    older.enumerate().any(|(place, (row_key, value))| {
+        let entry: VersionEntry = rows::decode(&row_key, &value);
+        place == SEARCH_MAX || matches!(entry, VersionEntry::Object(_)) && entry.id() < id
+    })
+}
+
+/// Turns a recent undelete into a purge, once the last version behind the marker is erased.
+fn complete_purge(context: &mut Context<'_>, target: &Target) {
+    let Target { bucket, key, .. } = target;
+    if version::head(context.tables, *bucket, key).is_some() {
+        return;
+    }
+
+    let recent = tombstone::of_key(context.tables, *bucket, key, None, SEARCH_MAX);
+    let Some(undelete) = recent.into_iter().find(|row| row.purge_until > context.now) else {
+        return;
+    };
+    if has_data_below(context.tables, target, undelete.version) {
+        return;
+    }
+
+    let purge = Tombstone { removal: Removal::Purged, purge_until: TimeMs(0), ..undelete };
+    record(context, *bucket, &purge, &[]);
+}
+
+fn new_tombstone(
+    context: &Context<'_>,
+    key: &ObjectKey,
+    (version, null): (VersionId, bool),
+    removal: Removal,
+) -> Tombstone {
+    Tombstone {
+        key: key.clone(),
+        version,
+        null,
+        removal,
+        expires_at: context.now.plus_ms(RETENTION_MS),
+        purge_until: TimeMs(0),
+    }
+}
+
+/// Stores a tombstone, and queues it on each link whose rules select a version with these tags.
+fn record(context: &mut Context<'_>, bucket: BucketId, row: &Tombstone, tags: &[(String, String)]) {
+    tombstone::put(context.tables, bucket, row);
+    unsent::forget(context, bucket, &row.key, row.version);
+
+    let rules = unsent::rules(context.tables, bucket);
+    for rule in unsent::deciding(&rules, |rule| rule.selects(&row.key, tags)) {
+        unsent::with_link(context, bucket, rule.link(), |context, link| {
+            queue(context, link, rule, Lane::New, row);
+        });
+    }
+}
+
+/// Queues a removal on one link, unless the rule excludes it or it is queued already.
+pub(crate) fn queue(
+    context: &mut Context<'_>,
+    link: &mut Link,
+    rule: &ReplicationRule,
+    lane: Lane,
+    tombstone: &Tombstone,
+) {
+    let places = unsent::places(context.tables, link.bucket, &tombstone.key, tombstone.version);
+    let is_queued = places.iter().any(|place| place.link == link.id);
+    if is_queued || tombstone.removal.is_of_marker() && !rule.sends_markers {
+        return;
+    }
+
+    let row = Unsent {
+        number: unsent::next_number(link),
+        key: tombstone.key.clone(),
+        version: tombstone.version,
+        null: tombstone.null,
+        size_bytes: 0,
+        queued_at: context.now,
+        is_whole: false,
+        revision: 0,
+        storage_class: rule.storage_class.clone(),
+        restores: rule.restores_archives,
+        refusal: String::new(),
+        removal: Some(tombstone.removal),
+        revival: Revival::Never,
+        has_lock_history: true,
+    };
+    unsent::insert(context.tables, link, lane, &row);
+}
+
+/// After an undelete was delivered, offers the version that it uncovered: a lifecycle rule may have
+/// removed it at the destination. The offer takes the undelete's place in the queue, so the recovery
+/// point does not pass the undelete before the object is there.
+pub(crate) fn offer_uncovered(
+    context: &mut Context<'_>,
+    link: &mut Link,
+    lane: Lane,
+    undelete: &Unsent,
+) {
+    let key = &undelete.key;
+    let Some(head) = version::head(context.tables, link.bucket, key) else { return };
+    let entry = VersionEntry::Object(head);
+    if entry.id() > undelete.version || !is_replicated(&entry) {
+        return;
+    }
+
+    let rules = unsent::rules(context.tables, link.bucket);
+    let rule = rules.iter().find(|rule| rule.link() == link.id && rule.selects(key, entry.tags()));
+    let Some(rule) = rule else { return };
+
+    let places = unsent::places(context.tables, link.bucket, key, entry.id());
+    if places.iter().any(|place| place.link == link.id) {
+        let wanted = Wanted { key, entry: &entry, rule, lane: Lane::New, is_whole: true };
+        unsent::queue(context, link, wanted);
+        return allow_revival(context, link, (key, entry.id()), Revival::IfExpired);
+    }
+
+    let row = Unsent {
+        version: entry.id(),
+        null: entry.null(),
+        size_bytes: entry.size_bytes(),
+        is_whole: true,
+        // A repeated delivery of the undelete must not count for this row.
+        revision: undelete.revision.saturating_add(1),
+        storage_class: rule.storage_class.clone(),
+        refusal: String::new(),
+        removal: None,
+        revival: Revival::IfExpired,
+        ..undelete.clone()
+    };
+    let lane = if lane == Lane::Existing { lane } else { Lane::New };
+    unsent::insert(context.tables, link, lane, &row);
+}
+
+/// Lets the queued row of a version override tombstones at the destination.
+pub(crate) fn allow_revival(
+    context: &mut Context<'_>,
+    link: &Link,
+    (key, version): (&ObjectKey, VersionId),
+    revival: Revival,
+) {
+    let places = unsent::places(context.tables, link.bucket, key, version);
+    for place in places.into_iter().filter(|place| place.link == link.id) {
+        rows::update::<Unsent>(context.tables, key::unsent(link.bucket, place), |row| {
+            row.revival = row.revival.max(revival);
+        });
+    }
+}
+
+/// Applies a removal that another region has sent.
+pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outcome {
+    replica::versioned(context, &remove.target)?;
+
+    let Target { bucket, key, .. } = &remove.target;
+    let selector = VersionSelector::of(remove.version, remove.null);
+    let found = version::find(context.tables, *bucket, key, selector);
+    let found = found.filter(|entry| entry.id() == remove.version);
+
+    match (&found, remove.removal.is_of_marker()) {
+        (Some(entry @ VersionEntry::Object(_)), false) if is_replicated(entry) => {
+            let version = (*bucket, key, remove.version);
+            tombstone::set_removed_in(context.tables, version, remove.sender, true);
+        }
+        (Some(entry @ VersionEntry::DeleteMarker(_)), true) if is_replicated(entry) => {
+            receive_undelete(context, remove, Some(entry));
+        }
+        (None, true) => receive_undelete(context, remove, None),
+        // No request of another region removes data, or an entry that was never replicated.
+        (Some(_), _) | (None, false) => {}
+    }
+
+    replica::note_taken(context, *bucket, remove.taken);
+    Ok(Response::Replicated { index: context.version_id().index, is_newest: false })
+}
+
+fn receive_undelete(
+    context: &mut Context<'_>,
+    remove: &RemoveReplica,
+    marker: Option<&VersionEntry>,
+) {
+    let Target { bucket, key, .. } = &remove.target;
+    let former = tombstone::find(context.tables, *bucket, key, remove.version);
+    if former.is_some_and(|row| row.removal == remove.removal || row.removal == Removal::Purged) {
+        return;
+    }
+
+    // The replacement comes first, so that no event reports the object as visible.
+    if remove.removal == Removal::Purged {
+        replace_marker(context, remove);
+    }
+    if let Some(marker) = marker {
+        object::remove(context, &remove.target, marker);
+    }
+
+    let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+    if marker.is_some_and(|marker| marker.replication() != ReplicationStatus::Replica) {
+        // The sender may have no link to some region that received the marker from here.
+        record(context, *bucket, &row, &[]);
+    } else {
+        tombstone::put(context.tables, *bucket, &row);
+    }
+}
+
+/// Adds a delete marker directly above a purged one. It has the same ID in all regions, and it
+/// commutes with the undelete, which may arrive earlier or later.
+fn replace_marker(context: &mut Context<'_>, remove: &RemoveReplica) {
+    let Target { bucket, key, .. } = &remove.target;
+    let id = remove.version.of_expiry();
+    let is_known = version::find(context.tables, *bucket, key, VersionSelector::Id(id)).is_some()
+        || tombstone::find(context.tables, *bucket, key, id).is_some();
+    if is_known {
+        return;
+    }
+
+    let marker = DeleteMarker {
+        id,
+        null: false,
+        owner: remove.owner,
+        modified: id.time().unwrap_or(context.now),
+        replication: ReplicationStatus::Replica,
+    };
+    replica::sort_in(context, &remove.target, &VersionEntry::DeleteMarker(marker));
+}

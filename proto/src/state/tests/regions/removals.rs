@@ -1,0 +1,248 @@
+//! Removals by version ID between upgraded regions: undeletes, erasures, expiry and purges.
+
+use crate::command::replication::LinkChange;
+use crate::command::{Expiring, Operation, VersionSelector};
+use crate::id::VersionId;
+use crate::row::link::Lane;
+use crate::row::tombstone::RETENTION_MS;
+use crate::row::{BucketPhase, Versioning};
+use crate::state::key::{self, Prefix};
+use crate::state::tests::regions::site::{Site, rule, with_existing};
+use crate::state::{dedupe, link};
+use crate::tables::scan;
+
+const K: &str = "k";
+
+pub fn upgraded(name: &'static str, remotes: &[&str]) -> Site {
+    let mut site = Site::new(name, Versioning::Enabled);
+    site.shard.done(Operation::TrackMoveSources);
+    if !remotes.is_empty() {
+        site.set_rules(remotes.iter().map(|remote| rule(remote)).collect());
+    }
+    site
+}
+
+pub fn exchange(eu: &mut Site, us: &mut Site) {
+    for _ in 0..2 {
+        eu.send_all(us);
+        us.send_all(eu);
+    }
+}
+
+fn pair() -> (Site, Site) {
+    let mut eu = upgraded("eu", &["us"]);
+    let mut us = upgraded("us", &["eu"]);
+    exchange(&mut eu, &mut us);
+    (eu, us)
+}
+
+/// Both regions have a version behind a delete marker.
+fn deleted() -> (Site, Site, VersionId, VersionId) {
+    let (mut eu, mut us) = pair();
+    let version = eu.put(K);
+    let marker = eu.hide(K);
+    exchange(&mut eu, &mut us);
+    (eu, us, version, marker)
+}
+
+fn remove(site: &mut Site, id: VersionId) {
+    site.delete(K, Some(VersionSelector::Id(id)));
+}
+
+fn resynchronize(from: &mut Site, to: &mut Site, change: LinkChange) {
+    from.change(to.name, change);
+    from.send_all(to);
+}
+
+/// Lets time pass, and returns how many tombstones remain.
+fn tombstones_after(site: &mut Site, ms: u64) -> usize {
+    site.wait_ms(ms);
+    site.put("clock");
+    dedupe::delete_expired(&mut site.shard.tables, 1000);
+    site.check();
+    scan(&site.shard.tables, &key::all(Prefix::Tombstone)).count()
+}
+
+#[test]
+fn an_undelete_replicates_from_either_region() {
+    for is_in_eu in [true, false] {
+        let (mut eu, mut us, version, marker) = deleted();
+
+        remove(if is_in_eu { &mut eu } else { &mut us }, marker);
+        exchange(&mut eu, &mut us);
+
+        assert_eq!((eu.ids(K), us.ids(K)), (vec![version], vec![version]));
+        assert_eq!((eu.head(K), us.head(K)), (Some(version), Some(version)));
+    }
+}
+
+#[test]
+fn a_marker_that_arrives_after_its_undelete_is_dropped() {
+    let (mut eu, mut us) = pair();
+    let version = eu.put(K);
+    let marker = eu.hide(K);
+    let late = eu.parcels("us", Lane::New).remove(1);
+
+    remove(&mut eu, marker);
+    eu.send_all(&mut us);
+    us.accept(&late);
+
+    assert_eq!(us.head(K), Some(version));
+}
+
+#[test]
+fn an_undelete_restores_a_version_that_expired_in_the_other_region() {
+    let (mut eu, mut us, version, marker) = deleted();
+    us.expire(K, Expiring::Noncurrent(version)).unwrap();
+
+    remove(&mut eu, marker);
+    eu.send_all(&mut us);
+    assert_eq!(us.head(K), Some(version));
+
+    exchange(&mut eu, &mut us);
+    assert_eq!((eu.ids(K), us.ids(K)), (vec![version], vec![version]));
+}
+
+#[test]
+fn an_undelete_does_not_restore_a_version_that_a_client_erased() {
+    let (mut eu, mut us, version, marker) = deleted();
+    remove(&mut us, version);
+
+    remove(&mut eu, marker);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.ids(K), us.ids(K)), (vec![version], Vec::new()));
+}
+
+#[test]
+fn a_region_that_was_rolled_back_receives_the_undelete_again() {
+    let (mut eu, mut us, version, marker) = deleted();
+    let backup = eu.clone();
+    remove(&mut eu, marker);
+    exchange(&mut eu, &mut us);
+
+    eu.put_back(&backup);
+    resynchronize(&mut eu, &mut us, LinkChange::BeginPass);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.head(K), us.head(K)), (Some(version), Some(version)));
+}
+
+#[test]
+fn an_erased_version_returns_only_on_request_even_after_its_tombstone_expired() {
+    for waited_ms in [0, RETENTION_MS + 1] {
+        let (mut eu, mut us) = pair();
+        let version = eu.put(K);
+        exchange(&mut eu, &mut us);
+
+        remove(&mut eu, version);
+        exchange(&mut eu, &mut us);
+        assert_eq!(tombstones_after(&mut eu, waited_ms), usize::from(waited_ms == 0));
+
+        resynchronize(&mut us, &mut eu, LinkChange::BeginPass);
+        assert_eq!((eu.head(K), us.head(K)), (None, Some(version)));
+
+        resynchronize(&mut us, &mut eu, LinkChange::BeginRestoringPass);
+        assert_eq!(eu.head(K), Some(version));
+    }
+}
+
+#[test]
+fn a_tombstone_stays_until_it_is_delivered() {
+    let (mut eu, mut us, version, marker) = deleted();
+    remove(&mut eu, marker);
+
+    assert_eq!(tombstones_after(&mut eu, 2 * RETENTION_MS), 1);
+    eu.send_all(&mut us);
+
+    assert_eq!(us.head(K), Some(version));
+    assert_eq!(tombstones_after(&mut eu, RETENTION_MS), 0);
+}
+
+#[test]
+fn a_purged_key_stays_deleted_in_the_other_region_in_every_order() {
+    for order in ["version first", "quick", "slow", "undelete is late"] {
+        let (mut eu, mut us, version, marker) = deleted();
+        let [first, second] =
+            if order == "version first" { [version, marker] } else { [marker, version] };
+
+        remove(&mut eu, first);
+        let early = eu.parcels("us", Lane::New);
+        if order == "slow" {
+            eu.send_all(&mut us);
+        }
+        remove(&mut eu, second);
+        exchange(&mut eu, &mut us);
+        if order == "undelete is late" {
+            us.accept(&early[0]);
+        }
+
+        assert_eq!((eu.ids(K), us.head(K)), (Vec::new(), None), "{order}");
+        assert!(us.ids(K).contains(&version), "{order}");
+    }
+}
+
+#[test]
+fn the_expiry_of_a_marker_stays_local() {
+    let (mut eu, mut us, version, marker) = deleted();
+
+    eu.expire(K, Expiring::Noncurrent(version)).unwrap();
+    exchange(&mut eu, &mut us);
+    eu.expire(K, Expiring::Marker(marker)).unwrap();
+    exchange(&mut eu, &mut us);
+    resynchronize(&mut us, &mut eu, LinkChange::BeginPass);
+
+    assert_eq!((eu.head(K), us.ids(K)), (None, vec![marker, version]));
+}
+
+#[test]
+fn the_removals_of_a_deleted_bucket_are_purged() {
+    let (mut eu, mut us) = pair();
+    let version = eu.put(K);
+    exchange(&mut eu, &mut us);
+    remove(&mut eu, version);
+
+    eu.shard.configure(BucketPhase::Deleted, Versioning::Enabled);
+    eu.check();
+    while eu.change("us", LinkChange::Purge) {}
+
+    assert_eq!(scan(&eu.shard.tables, &key::all(Prefix::Unsent)).count(), 0);
+    assert_eq!(link::of_bucket(&eu.shard.tables, None), []);
+}
+
+#[test]
+fn a_write_in_a_new_region_sorts_above_older_replicas() {
+    let mut us = upgraded("us", &[]);
+    us.put(K);
+    us.set_rules(vec![with_existing("eu")]);
+    us.put(K);
+
+    let mut eu = upgraded("eu", &[]);
+    eu.shard.now = us.shard.now.plus_ms(1000);
+    let newer = eu.put(K);
+    us.send_all(&mut eu);
+
+    assert_eq!((eu.head(K), eu.ids(K).len()), (Some(newer), 3));
+}
+
+#[test]
+fn only_a_region_that_made_no_attempt_must_rejoin() {
+    let must_rejoin = |site: &Site| {
+        let links = link::progress(&site.shard.tables, None);
+        links.contacts[0].presence.must_rejoin
+    };
+    let (mut eu, mut us) = pair();
+
+    for _ in 0..3 {
+        us.wait_ms(RETENTION_MS / 2);
+        us.fail_to_reach("eu");
+    }
+    eu.wait_ms(RETENTION_MS + 1);
+    eu.fail_to_reach("us");
+    eu.fail_to_reach("us");
+    assert_eq!((must_rejoin(&eu), must_rejoin(&us)), (true, false));
+
+    eu.shard.done(Operation::RejoinRemote { remote: "us".to_owned() });
+    eu.fail_to_reach("us");
+    assert!(!must_rejoin(&eu));
+}

@@ -1,0 +1,124 @@
+//! Stores and expires tombstones, and the records of versions that other regions have removed.
+//! `removal.rs` decides which removals get them.
+
+use std::ops::Bound;
+
+use crate::id::{BucketId, VersionId};
+use crate::name::ObjectKey;
+use crate::row::tombstone::{RemovedElsewhere, Tombstone};
+use crate::state::key::{self, Prefix};
+use crate::state::{rows, unsent};
+use crate::tables::{Reader, Tables, prefix_end};
+use crate::time::TimeMs;
+
+/// An undelivered tombstone is checked again after this time.
+const POSTPONEMENT_MS: u64 = 24 * 60 * 60 * 1000;
+
+pub fn find(
+    reader: &dyn Reader,
+    bucket: BucketId,
+    key: &ObjectKey,
+    version: VersionId,
+) -> Option<Tombstone> {
+    rows::get(reader, &key::tombstone(bucket, key, version))
+}
+
+/// Adds or replaces a tombstone.
+pub(crate) fn put(tables: &mut dyn Tables, bucket: BucketId, tombstone: &Tombstone) {
+    delete(tables, bucket, &tombstone.key, tombstone.version);
+
+    let row_key = key::tombstone(bucket, &tombstone.key, tombstone.version);
+    tables.put(key::expiry(tombstone.expires_at, &row_key), Vec::new());
+    rows::put(tables, row_key, tombstone);
+}
+
+pub(crate) fn delete(tables: &mut dyn Tables, bucket: BucketId, key: &ObjectKey, id: VersionId) {
+    let Some(former) = find(tables, bucket, key, id) else { return };
+
+    let row_key = key::tombstone(bucket, key, id);
+    tables.delete(&key::expiry(former.expires_at, &row_key));
+    tables.delete(&row_key);
+}
+
+/// Keeps an expired row if it is a tombstone that some link has not delivered, and returns whether
+/// it did.
+pub(crate) fn postpone_expiry(tables: &mut dyn Tables, row_key: &[u8], now: TimeMs) -> bool {
+    let Some(bucket) = key::bucket_of_tombstone(row_key) else { return false };
+    let Some(row) = rows::get::<Tombstone>(tables, row_key) else { return false };
+    if !unsent::waits(tables, bucket, &row.key, row.version) {
+        return false;
+    }
+
+    put(tables, bucket, &Tombstone { expires_at: now.plus_ms(POSTPONEMENT_MS), ..row });
+    true
+}
+
+/// Up to `limit` tombstones of one key, newest first, that are older than `below`.
+pub(crate) fn of_key(
+    reader: &dyn Reader,
+    bucket: BucketId,
+    key: &ObjectKey,
+    below: Option<VersionId>,
+    limit: usize,
+) -> Vec<Tombstone> {
+    let prefix = key::rows_of_key(Prefix::Tombstone, bucket, key.as_str());
+    let after = below.map(|id| key::tombstone(bucket, key, id));
+    page_within(reader, &prefix, after, limit)
+}
+
+/// Up to `limit` tombstones of a bucket, after a key and a version.
+pub(crate) fn page(
+    reader: &dyn Reader,
+    bucket: BucketId,
+    after: Option<&(ObjectKey, VersionId)>,
+    limit: usize,
+) -> Vec<Tombstone> {
+    let after = after.map(|(key, id)| key::tombstone(bucket, key, *id));
+    page_within(reader, &key::rows_of_bucket(Prefix::Tombstone, bucket), after, limit)
+}
+
+fn page_within(
+    reader: &dyn Reader,
+    prefix: &[u8],
+    after: Option<Vec<u8>>,
+    limit: usize,
+) -> Vec<Tombstone> {
+    let from = after.as_deref().map_or(Bound::Included(prefix), Bound::Excluded);
+    let end = prefix_end(prefix).unwrap_or_default();
+
+    let found = reader.range(from, Bound::Excluded(&end)).take(limit);
+    found.map(|(row_key, value)| rows::decode(&row_key, &value)).collect()
+}
+
+/// Whether the bucket `far` of another region has removed its copy of a version.
+pub fn is_removed_in(
+    reader: &dyn Reader,
+    bucket: BucketId,
+    key: &ObjectKey,
+    version: VersionId,
+    far: u64,
+) -> bool {
+    let row: Option<RemovedElsewhere> =
+        rows::get(reader, &key::removed_elsewhere(bucket, key, version));
+    row.is_some_and(|row| row.0.contains(&far))
+}
+
+pub(crate) fn set_removed_in(
+    tables: &mut dyn Tables,
+    (bucket, key, version): (BucketId, &ObjectKey, VersionId),
+    far: u64,
+    is_removed: bool,
+) {
+    let row_key = key::removed_elsewhere(bucket, key, version);
+    let mut row: RemovedElsewhere = rows::get(tables, &row_key).unwrap_or_default();
+    row.0.retain(|other| *other != far);
+    if is_removed {
+        row.0.push(far);
+    }
+
+    if row.0.is_empty() {
+        tables.delete(&row_key);
+    } else {
+        rows::put(tables, row_key, &row);
+    }
+}

@@ -1,0 +1,10 @@
+//! Tells `apply` in a shard when it may write the rows and fields of command level 22.
+
+use crate::state::move_source;
+use crate::tables::Reader;
+
+/// Whether every replica of this shard is at level 22. `TrackMoveSources` has that level and is
+/// committed once in each shard, so all replicas change their behaviour at the same log entry.
+pub fn is_complete(reader: &dyn Reader) -> bool {
+    move_source::is_tracked(reader)
+}

@@ -1,0 +1,48 @@
+//! Receives the removals of another region. `proto/src/state/removal.rs` decides their effect.
+
+use vaultaire_proto::Operation;
+use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
+use vaultaire_proto::command::replication::RemoveReplica;
+use vaultaire_proto::region::{FarRemoval, RegionAnswer};
+use vaultaire_proto::row::tombstone::far_bucket_id;
+
+use super::destination::Destination;
+use super::notes::Sender;
+use super::versions::{self, MARKER, OBJECT};
+use crate::error::Error;
+use crate::error::code::Code;
+use crate::{commit, request_id};
+
+pub async fn remove(
+    to: &Destination<'_>,
+    sender: Sender<'_>,
+    FarRemoval { key, row, null, removal, bucket }: FarRemoval,
+) -> Result<RegionAnswer, Error> {
+    // The sender treats this answer like that of an older release.
+    if !to.ctx.catalog.supports(TOMBSTONES_LEVEL) {
+        let message = "Not every node accepts removals yet; nothing was done.";
+        return Err(Error::with(Code::NotImplemented, message));
+    }
+    if !row.version.is_of_version() {
+        let message = format!("The version ID {} is not valid.", row.version);
+        return Err(Error::with(Code::InvalidArgument, message));
+    }
+
+    let actions = if removal.is_of_marker() { MARKER } else { OBJECT };
+    to.allow(actions, &key).await?;
+
+    let command = versions::command(to, &key, actions, request_id::fresh());
+    let committed = commit::on_object(to.ctx, command, |target| {
+        Operation::RemoveReplica(RemoveReplica {
+            target,
+            version: row.version,
+            null,
+            removal,
+            sender: far_bucket_id(sender.cluster, bucket),
+            owner: to.bucket.owner,
+            taken: Some(row),
+        })
+    });
+    committed.await?;
+    Ok(RegionAnswer::Done)
+}
