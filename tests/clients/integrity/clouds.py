@@ -1,5 +1,6 @@
 """Copies in a cloud that are corrupt or missing."""
 
+import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -78,6 +79,26 @@ def found_by_a_move(case):
     here.cli("tier", "move", URL, "--to", "hot")
     eventually(lambda: CONTENT in blobs(store).values(), "the repair")
     same(here.s3.get_object(Bucket=BUCKET, Key="object")["Body"].read(), CONTENT, "the object")
+
+
+def redirected_move(case):
+    """`tier move --wait` fails if another command sends one of its objects elsewhere."""
+    here = case.region("here")
+    add_cloud(case, here)
+    put(here, "object", CONTENT)
+    put(here, "object-kept", CONTENT)
+    here.cli("tier", "pause")
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        line = ["tier", "move", URL, "--prefix", "--to", "cloud"]
+        waiting = pool.submit(here.refuses, *line, "--wait", saying=["1 object(s) are not in cloud", "to hot"])
+        eventually(lambda: here.cli(*line, "--dry-run")["there_objects"] == 2, "the queued moves")
+
+        here.cli("tier", "move", URL, "--to", "hot")
+        here.cli("tier", "resume")
+        waiting.result()
+
+    here.cli(*line, "--wait")
 
 
 def unreachable_source(case):

@@ -1,6 +1,8 @@
 //! `vaultaire tier move`: objects that an operator sends to a tier. This only commits the request: the
 //! leaders of the shards move the bytes (`mover`), whether or not the caller waits.
 
+mod arrival;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,9 +15,9 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::{MoveBlobs, SendToTier, Target, VersionSelector, shard_of};
 use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::row::custody::OriginTotals;
-use vaultaire_proto::row::{Bucket, CopyPolicy, Transition};
+use vaultaire_proto::row::{Bucket, CopyPolicy};
 use vaultaire_proto::{
-    BackendId, Consistency, GroupId, ObjectKey, Operation, Rejection, Response, VersionId,
+    BackendId, Consistency, GroupId, ObjectKey, Operation, Rejection, Response, TimeMs, VersionId,
 };
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::grpc::method::Answers;
@@ -23,7 +25,7 @@ use vaultaire_runtime::grpc::{names, streams};
 use vaultaire_runtime::{admin, handlers};
 
 use crate::buckets::object_pages::ObjectPages;
-use crate::data::{parking, source_buckets};
+use crate::data::source_buckets;
 use crate::tiers::TiersContext;
 
 /// How many messages wait for a slow caller.
@@ -31,8 +33,7 @@ const MESSAGES_MAX: usize = 4;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
-/// How many transitions are counted at once, and how many objects are sent at the same time.
-const PAGE: usize = 1000;
+/// How many objects are sent at the same time.
 const IN_FLIGHT: usize = 64;
 
 /// Attempts per object. One fails if the object or its bucket changes at the same time.
@@ -155,6 +156,8 @@ struct Tally {
     counts: admin::SendToTierResponse,
     /// The first and the last transition, by shard.
     ranges: BTreeMap<GroupId, (u64, u64)>,
+    /// Objects that were written later are not part of this request.
+    newest_modified: TimeMs,
 }
 
 impl TierTransfer {
@@ -175,6 +178,7 @@ impl TierTransfer {
             Selection::One(key, version) => {
                 let version = self.version(key, *version).await?;
                 let size_bytes = version.size_bytes;
+                tally.newest_modified = version.modified;
                 let sent = self.send(key.clone(), version).await?;
                 tally.count(size_bytes, &sent);
             }
@@ -204,6 +208,9 @@ impl TierTransfer {
     ) -> Result<(), Error> {
         let mut pages = ObjectPages::new(self.bucket.id, prefix);
         while let Some(objects) = pages.next(self.ctx.proposer.catalog()).await? {
+            let modified = objects.iter().map(|object| object.version.modified);
+            tally.newest_modified = modified.fold(tally.newest_modified, TimeMs::max);
+
             let sends = objects.into_iter().map(|object| async move {
                 let size_bytes = object.version.size_bytes;
                 Ok::<_, Error>((size_bytes, self.send(object.key, object.version).await?))
@@ -330,61 +337,6 @@ impl TierTransfer {
         })
     }
 
-    /// Waits until no object of this request is on its way any more.
-    async fn wait(
-        &self,
-        selection: &Selection,
-        tally: &mut Tally,
-        progress: &ProgressSender,
-    ) -> Result<(), Error> {
-        loop {
-            let mut left = 0_u64;
-            for (shard, range) in &tally.ranges {
-                left = left.saturating_add(self.count_left(selection, *shard, *range).await?);
-            }
-            tally.counts.left_objects = left;
-            if left == 0 || progress.send(Ok(tally.counts)).await.is_err() {
-                return Ok(());
-            }
-            self.check_origin().await?;
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Counts the selected objects among a shard's transitions from `first` to `last`. Beyond one page,
-    /// the count is an estimate.
-    async fn count_left(
-        &self,
-        selection: &Selection,
-        shard: GroupId,
-        (first, last): (u64, u64),
-    ) -> Result<u64, Error> {
-        let is_selected = |row: &Transition| {
-            let has_key = match selection {
-                Selection::One(key, _) => row.key == *key,
-                Selection::Many(prefix) => row.key.as_str().starts_with(prefix),
-            };
-            has_key && row.bucket == self.bucket.id && row.tier == self.tier
-        };
-
-        let mut after = first.saturating_sub(1);
-        loop {
-            let catalog = self.ctx.proposer.catalog();
-            let found = queries::transitions(catalog, FRESH, shard, after, PAGE).await?;
-            let mut in_range = found.rows.iter().filter(|(number, _)| *number <= last);
-            let ours = in_range.clone().map(|(_, row)| row).filter(|row| is_selected(row));
-            ours.clone().try_for_each(parking::ensure_not_parked)?;
-
-            let ours = ours.count() as u64;
-            match in_range.next_back().filter(|_| found.rows.len() == PAGE) {
-                None => return Ok(ours),
-                Some((number, _)) if ours == 0 => after = *number,
-                Some(_) if ours == PAGE as u64 => return Ok(found.underway.objects),
-                Some(_) => return Ok(ours),
-            }
-        }
-    }
-
     /// Fails while the moves of an owned bucket wait for an operator.
     async fn check_origin(&self) -> Result<OriginTotals, Error> {
         if self.bucket.rules.adoption.is_none() {
@@ -418,7 +370,7 @@ pub async fn find_version(
 
 impl Tally {
     fn count(&mut self, size_bytes: u64, sent: &SendOutcome) {
-        let Self { counts, ranges } = self;
+        let counts = &mut self.counts;
         match sent {
             SendOutcome::AlreadyThere | SendOutcome::AlreadySent(..) => counts.there_objects += 1,
             SendOutcome::Gone => {}
@@ -428,9 +380,18 @@ impl Tally {
             }
         }
         if let SendOutcome::Moves(shard, number) | SendOutcome::AlreadySent(shard, number) = sent {
-            let range = ranges.entry(*shard).or_insert((*number, *number));
-            *range = (range.0.min(*number), range.1.max(*number));
+            self.include(*shard, *number);
         }
+    }
+
+    /// Extends a shard's range to a transition, and returns whether that changed the range.
+    fn include(&mut self, shard: GroupId, number: u64) -> bool {
+        let former = self.ranges.get(&shard).copied();
+        let (first, last) = former.unwrap_or((number, number));
+        let range = (first.min(number), last.max(number));
+
+        self.ranges.insert(shard, range);
+        former != Some(range)
     }
 }
 
