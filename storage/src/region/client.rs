@@ -95,6 +95,7 @@ fn send_options(request: &RegionRequest) -> SendOptions {
         RegionRequest::PutPart { .. } => ("PutPart", NotIdempotent),
         RegionRequest::Complete { .. } => ("Complete", NotIdempotent),
         RegionRequest::CatchUp { .. } => ("CatchUp", NotIdempotent),
+        RegionRequest::Remove { .. } => ("Remove", NotIdempotent),
     };
     let is_message = !matches!(request, RegionRequest::Fetch { .. });
     SendOptions {

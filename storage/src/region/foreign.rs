@@ -298,6 +298,7 @@ impl Region for ForeignStore {
             | RegionRequest::Begin { .. }
             | RegionRequest::PutPart { .. }
             | RegionRequest::Complete { .. }
+            | RegionRequest::Remove { .. }
             | RegionRequest::CatchUp { .. }
             | RegionRequest::List { .. }
             | RegionRequest::Fetch { .. } => Err(no_region()),
