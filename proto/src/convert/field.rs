@@ -27,6 +27,7 @@ use crate::row::link::Lane;
 use crate::row::origin::AdoptionMode;
 use crate::row::rules::ObjectOwnership;
 use crate::row::share::ShareStanding;
+use crate::row::tombstone::{Removal, Revival};
 use crate::row::{BackendState, BucketPhase, NodePhase, NodeRole, Settings, Spread, Versioning};
 use crate::site::entry::SubjectKind;
 use crate::site::membership::JoinPhase;
@@ -89,7 +90,7 @@ macro_rules! optional {
 }
 
 optional!(u32, u64, String, Vec<u8>, BucketId, NodeId, ObjectOwnership, TimeMs, UserId, BucketName);
-optional!(AdoptionMode);
+optional!(AdoptionMode, Removal);
 
 /// Newtypes over another field.
 macro_rules! newtype {
@@ -272,7 +273,9 @@ plain_enum! {
     FunctionInput { Unspecified, Decoded, Raw };
     ShareStanding { Legacy, Authorized, Restored };
     Lane { New, Existing, Parked, Held };
-    LinkChange { BeginPass, ContinuePass, Release, Retry, Purge } or Unspecified;
+    LinkChange { BeginPass, ContinuePass, Release, Retry, Purge, BeginRestoringPass } or Unspecified;
+    Removal { Undeleted, Purged, Erased, Expired } or Unspecified;
+    Revival { Never, IfExpired, Always };
 }
 
 macro_rules! rejections {
