@@ -126,7 +126,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} versions of bucket {{ $labels.bucket }} cannot be replicated to {{ $labels.remote }}"
-          action: "`vaultaire replication status` shows the cause. `vaultaire replication retry` resends failed versions. If the deletions are intended, `vaultaire replication allow-deletions` sends the blocked delete markers."
+          action: "`vaultaire replication status` shows the cause. `vaultaire replication retry {{ $labels.bucket }}` resends failed versions. If the deletions are intended, `vaultaire replication allow-deletions {{ $labels.bucket }}` sends the blocked delete markers."
+      - alert: VaultaireReplicationBlocked
+        expr: max by (cluster, job, namespace, service, bucket, remote) (vaultaire_replication_blocked) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The destination of bucket {{ $labels.bucket }} in {{ $labels.remote }} is unreachable, missing or refuses replicas"
+          action: "`vaultaire replication status` shows the cause. Until it is fixed, do not rely on that copy, even if no changes are pending."
+      - alert: VaultaireReplicationSkipped
+        expr: sum by (cluster, job, namespace, service, bucket, remote) (vaultaire_replication_skipped) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} versions of bucket {{ $labels.bucket }} were not queued for {{ $labels.remote }}"
+          action: "`vaultaire replication status` shows the command that replicates them. If they are not needed there, run `vaultaire replication acknowledge {{ $labels.bucket }}`."
       - alert: VaultaireMovesParked
         expr: sum by (cluster, job, namespace, service) (vaultaire_tier_moves_parked) > 0
         for: 5m

@@ -70,6 +70,8 @@ pub enum RegionRequest {
     CatchUp {
         destination: BucketName,
     },
+    /// Asks for the replication lag of every bucket that replicates to the caller.
+    Lag,
     /// A page of versions after a key and an id.
     List {
         of: FarBucket,
@@ -116,7 +118,34 @@ pub enum RegionAnswer {
     },
     Listed {
         page: ListPage<ListedVersion>,
+        /// Whether the versions have their tags and locks. Older releases omit them.
+        has_attributes: bool,
+        /// The positions in the page of the versions that are in an archive.
+        archived: Vec<u32>,
     },
+    /// `buckets` is true only if the caller still knows all `receipts`. Otherwise the caller has lost
+    /// data, and the sender has not noticed yet.
+    Lagging {
+        receipts: Vec<ShardReceipt>,
+        buckets: Vec<FarLag>,
+    },
+}
+
+/// The last receipt that one shard has from the caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShardReceipt {
+    pub shard: GroupId,
+    pub receipt: Receipt,
+}
+
+/// What a bucket of the caller lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FarLag {
+    pub bucket: BucketName,
+    pub lag_ms: u64,
+    pub is_refilling: bool,
+    /// Why the backlog is not being sent. Empty: it is, or the caller cannot be reached.
+    pub problem: String,
 }
 
 /// A bucket of the region that is asked.

@@ -4,6 +4,7 @@
 use futures::future::try_join_all;
 
 use crate::catalog::{Catalog, CatalogError, Consistency, queries};
+use crate::command::level::DISABLED_RULES_LEVEL;
 use crate::command::{Command, ConfigureBucket, Operation};
 use crate::id::{GroupId, RequestId};
 use crate::planted::{self, PlantedFault};
@@ -91,10 +92,17 @@ async fn push_events(catalog: &dyn Catalog, bucket: &Bucket) -> Result<(), Catal
 /// Tells every shard what it sends to other regions.
 async fn push_replication(catalog: &dyn Catalog, bucket: &Bucket) -> Result<(), CatalogError> {
     let extras = queries::bucket_extras(catalog, Consistency::Linearizable, bucket.id).await?;
-    let enabled = extras.replication.rules.into_iter().filter(|rule| rule.is_enabled);
+    let mut rules = extras.replication.rules;
+    // A shard keeps the backlog of a disabled rule that it knows. Older releases do not expect one.
+    if rules.iter().any(|rule| !rule.is_enabled)
+        && !queries::knows(catalog, DISABLED_RULES_LEVEL).await?
+    {
+        rules.retain(|rule| rule.is_enabled);
+    }
+
     // Every write reads them, so they are kept small.
     let mut rules: Vec<_> =
-        enabled.map(|rule| ReplicationRule { xml: String::new(), ..rule }).collect();
+        rules.into_iter().map(|rule| ReplicationRule { xml: String::new(), ..rule }).collect();
     rules.sort_by_key(|rule| std::cmp::Reverse(rule.priority));
     let replication = ShardReplication { generation: bucket.generation, rules };
     configure_shards(catalog, || Operation::ConfigureReplication {

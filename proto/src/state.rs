@@ -53,6 +53,7 @@ pub mod revision;
 pub mod rows;
 pub mod shard;
 pub mod share;
+pub mod skipped;
 pub mod snapshot;
 pub mod sso;
 pub mod tier;

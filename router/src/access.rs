@@ -138,6 +138,9 @@ async fn admit(ctx: &Context, call: &Call, bucket: &Bucket) -> Result<(), Error>
     if bucket.rules.has_replication
         && let Some(regions) = &ctx.settings.regions
     {
+        if crate::regions::reads_objects(call.operation) {
+            regions.check_current(bucket)?;
+        }
         regions.catch_up(bucket).await;
     }
     Ok(())

@@ -90,7 +90,7 @@ impl HealthCheck {
         match self {
             Self::Live => Ok(()),
             Self::Ready => readiness.ready(),
-            Self::Failback => readiness.home(),
+            Self::Failback => readiness.home().await,
             Self::Writable => readiness.writable(),
             Self::Maintenance => readiness.may_stop().await,
         }

@@ -30,6 +30,9 @@ pub trait Regions: Send + Sync + Debug {
     /// Asks the destinations of new rules whether they take what these would send.
     async fn check_rules(&self, bucket: &Bucket, rules: &[ReplicationRule]) -> Result<(), Error>;
 
+    /// Refuses to read a bucket that still lacks writes from another region, although clients have failed back.
+    fn check_current(&self, bucket: &Bucket) -> Result<(), Error>;
+
     /// While clients return to this region, waits for what they have written to the bucket in others.
     async fn catch_up(&self, bucket: &Bucket);
 }
@@ -76,6 +79,24 @@ pub async fn describe_mark(
     };
     headers.extend(HeaderValue::try_from(text).map(|value| (MARK, value)));
     Ok(())
+}
+
+/// Whether a request would show a client an outdated object. Writes and settings stay available, and so does
+/// the list of versions: they may be needed to remove the cause of the lag.
+pub fn reads_objects(operation: Operation) -> bool {
+    matches!(
+        operation,
+        Operation::GetObject
+            | Operation::HeadObject
+            | Operation::GetObjectAttributes
+            | Operation::GetObjectTagging
+            | Operation::GetObjectLegalHold
+            | Operation::GetObjectRetention
+            | Operation::ListObjects
+            | Operation::ListObjectsV2
+            | Operation::CopyObject
+            | Operation::UploadPartCopy
+    )
 }
 
 /// Refuses a client's write to a bucket that is handed over. The shard refuses one that has passed here

@@ -57,8 +57,8 @@ pub trait Readiness: Send + Sync + std::fmt::Debug {
     fn ready(&self) -> Result<(), String>;
 
     /// The same, and whether the node has what was written in other regions while it was away.
-    fn home(&self) -> Result<(), String> {
-        self.ready()
+    fn home(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { self.ready() })
     }
 
     /// Whether the node is ready and can also store new objects.

@@ -124,6 +124,8 @@ REPORTED = {
     'vaultaire_replication_lag_seconds{bucket="photos",remote="us"}': ("600", "2"),
     'vaultaire_replication_failed{bucket="photos",remote="us"}': ("0", "0"),
     'vaultaire_replication_held{bucket="photos",remote="us"}': ("1", "0"),
+    'vaultaire_replication_blocked{bucket="photos",remote="us"}': ("1", "0"),
+    'vaultaire_replication_skipped{bucket="photos",remote="us"}': ("1", "0"),
     "vaultaire_tier_moves_parked": ("1", "0"),
     "vaultaire_pack_erasures_overdue": ("1", "0"),
     "vaultaire_named_keys_unusable": ("1", "0"),

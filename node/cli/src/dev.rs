@@ -272,6 +272,7 @@ fn settings(path: &Path, args: &Args) -> Settings {
         tls: if args.tls { Tls::Own } else { Tls::Off },
         repair: RepairSettings::default(),
         replication_bytes_per_second: None,
+        replication_requires_remote: false,
         functions_socket: None,
         tiering: TieringSettings::default(),
         backup: None,

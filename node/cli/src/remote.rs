@@ -35,7 +35,7 @@ pub enum Command {
     Pause { name: String },
     /// Resume replication to a remote, after `pause` or a restore.
     Resume { name: String },
-    /// Delete a remote that no bucket replicates to.
+    /// Delete a remote that no bucket replicates to, and the recovery points that it has reported.
     Delete { name: String },
 }
 

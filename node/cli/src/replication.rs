@@ -1,5 +1,7 @@
 //! `vaultaire replication`: how far buckets have got in other regions.
 
+mod comparison;
+mod switchover;
 mod verify;
 
 use std::time::Duration;
@@ -32,7 +34,8 @@ pub enum Command {
         #[arg(long, default_value = "10m", value_parser = humantime::parse_duration)]
         timeout: Duration,
     },
-    /// Compare the object versions of the source and destination buckets.
+    /// Compare the current objects, tags, locks and version history of the source and destination
+    /// buckets.
     Verify {
         bucket: String,
         /// Only this remote.
@@ -45,31 +48,24 @@ pub enum Command {
     AllowDeletions { bucket: String },
     /// Retry failed versions now.
     Retry { bucket: String },
+    /// Stop reporting skipped versions, and writes that were lost in a restore. Replicates nothing.
+    Acknowledge {
+        bucket: String,
+        /// Only this remote.
+        #[arg(long, value_name = "REMOTE")]
+        to: Option<String>,
+    },
+    /// Let clients fail back to a bucket that still lacks writes from another region.
+    AllowStaleReads {
+        bucket: String,
+        /// How long to allow stale reads. 0s ends the permission.
+        #[arg(long = "for", default_value = "24h", value_parser = humantime::parse_duration)]
+        duration: Duration,
+    },
     /// Block writes until the destination has caught up, so that clients can switch regions without
     /// data loss.
     #[command(alias = "hand-over")]
-    Switchover(SwitchoverArgs),
-}
-
-#[derive(Debug, clap::Args)]
-pub struct SwitchoverArgs {
-    bucket: String,
-    /// The remote that clients switch to.
-    #[arg(long, value_name = "REMOTE", required_unless_present = "cancel")]
-    to: Option<String>,
-    /// How long to keep blocking writes after the destination has caught up, while you redirect
-    /// clients.
-    #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
-    hold: Duration,
-    /// Keep blocking writes until --cancel.
-    #[arg(long, alias = "stay", conflicts_with = "hold")]
-    hold_until_cancel: bool,
-    /// Abort and accept writes again if the destination has not caught up within this time.
-    #[arg(long, default_value = "5m", value_parser = humantime::parse_duration)]
-    timeout: Duration,
-    /// Accept writes again.
-    #[arg(long, conflicts_with_all = ["hold", "hold_until_cancel", "timeout"])]
-    cancel: bool,
+    Switchover(switchover::Args),
 }
 
 pub async fn run(args: Args, output: Output) -> Result<(), Error> {
@@ -86,7 +82,11 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Verify { bucket, to } => verify::run(&client, &bucket, to, output).await,
         Command::AllowDeletions { bucket } => requeue(&client, &bucket, true, output).await,
         Command::Retry { bucket } => requeue(&client, &bucket, false, output).await,
-        Command::Switchover(args) => switchover(&client, args, output).await,
+        Command::Acknowledge { bucket, to } => acknowledge(&client, &bucket, to, output).await,
+        Command::AllowStaleReads { bucket, duration } => {
+            allow_stale_reads(&client, &bucket, duration, output).await
+        }
+        Command::Switchover(args) => switchover::run(&client, args, output).await,
     }
 }
 
@@ -99,11 +99,13 @@ async fn ask(
 }
 
 async fn status(client: &Client, bucket: Option<&str>, output: Output) -> Result<(), Error> {
-    let admin::GetReplicationStatusResponse { links, received, .. } = ask(client, bucket).await?;
+    let admin::GetReplicationStatusResponse { links, received, warnings, .. } =
+        ask(client, bucket).await?;
     let mark_json = |mark: &ReceivedMark| json!({ "bucket": mark.bucket, "from": mark.sender, "complete_until_ms": mark.complete_until_ms, "except": mark.except });
     let value = json!({
         "links": links.iter().map(to_json).collect::<Vec<_>>(),
         "received": received.iter().map(mark_json).collect::<Vec<_>>(),
+        "warnings": warnings,
     });
     output.print(&value, || {
         let mark_row = |one: &ReceivedMark| {
@@ -113,7 +115,8 @@ async fn status(client: &Client, bucket: Option<&str>, output: Output) -> Result
         let sent = (!links.is_empty()).then(|| table(&header, links.iter().map(row)));
         let received = (!received.is_empty())
             .then(|| table(&["BUCKET", "FROM", "COMPLETE UNTIL"], received.iter().map(mark_row)));
-        let tables: Vec<String> = [sent, received].into_iter().flatten().collect();
+        let mut tables: Vec<String> = [sent, received].into_iter().flatten().collect();
+        tables.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
         match tables.is_empty() {
             true => "no bucket is replicated; set up replication with `vaultaire bucket replicate`"
                 .to_owned(),
@@ -146,6 +149,11 @@ fn existing(link: &ReplicationLink) -> &'static str {
     }
 }
 
+/// The changes that the recovery point passes over.
+fn except(link: &ReplicationLink) -> u64 {
+    link.parked + link.held + link.skipped
+}
+
 fn is_copying(link: &ReplicationLink) -> bool {
     matches!(link.existing(), ExistingVersions::Copying | ExistingVersions::Refilling)
 }
@@ -166,17 +174,24 @@ fn row(link: &ReplicationLink) -> Vec<String> {
     };
     let crossed = (link.crossed > 0)
         .then(|| format!("{} version(s) were written concurrently in both regions", link.crossed));
-    let notes: Vec<String> = Some(link.note.clone())
-        .filter(|note| !note.is_empty())
-        .into_iter()
-        .chain(crossed)
-        .collect();
+    let problem = match link.note.as_str() {
+        "" => link.is_disabled.then(|| "the rule is disabled".to_owned()),
+        note => Some(note.to_owned()),
+    };
+    let switchover = link.writes_blocked_until_ms.map(|until_ms| {
+        let end = match until_ms {
+            u64::MAX => format!("`vaultaire replication switchover {} --cancel`", link.bucket),
+            _ => time(until_ms),
+        };
+        format!("switchover: writes are blocked until {end}")
+    });
+    let notes: Vec<String> = [switchover, problem, crossed].into_iter().flatten().collect();
     vec![
         link.bucket.clone(),
         to,
         lag,
         waiting(link),
-        mark(link.complete_until_ms, link.parked + link.held),
+        mark(link.complete_until_ms, except(link)),
         existing,
         notes.join("; "),
     ]
@@ -192,11 +207,15 @@ fn to_json(link: &ReplicationLink) -> Value {
         "waiting_bytes": link.waiting_bytes,
         "parked": link.parked,
         "held": link.held,
+        "skipped": link.skipped,
         "crossed": link.crossed,
         "complete_until_ms": link.complete_until_ms,
         "existing": existing(link),
         "existing_percent": link.existing_percent,
         "is_paused": link.is_paused,
+        "is_disabled": link.is_disabled,
+        "lost_at_ms": link.lost_at_ms,
+        "writes_blocked_until_ms": link.writes_blocked_until_ms,
         "note": link.note,
     })
 }
@@ -210,6 +229,8 @@ async fn links(
     let admin::GetReplicationStatusResponse { mut links, now_ms, .. } =
         ask(client, Some(bucket)).await?;
     links.retain(|link| to.is_none_or(|to| link.remote == to));
+    // A disabled rule counts only while it keeps a backlog, which its note then says.
+    links.retain(|link| !link.is_disabled || !link.note.is_empty());
     match links.is_empty() {
         true => Err(Error::Unmet(format!(
             "{bucket} does not replicate to {}",
@@ -231,13 +252,15 @@ async fn wait(
         let is_behind =
             |link: &&ReplicationLink| link.complete_until_ms < Some(until_ms) || is_copying(link);
         let stuck = match found.iter().find(is_behind) {
-            Some(link) if link.is_paused || began.elapsed() >= timeout => Some(link),
+            Some(link) if link.is_paused || link.is_disabled || began.elapsed() >= timeout => {
+                Some(link)
+            }
             Some(_) => {
                 sleep(WAIT_PAUSE).await;
                 found = links(client, bucket, to).await?.0;
                 continue;
             }
-            None => found.iter().find(|link| link.parked + link.held > 0),
+            None => found.iter().find(|link| except(link) > 0),
         };
         let Some(link) = stuck else { return Ok(until_ms) };
         let why = if link.note.is_empty() {
@@ -263,36 +286,52 @@ async fn requeue(client: &Client, bucket: &str, held: bool, output: Output) -> R
     })
 }
 
-/// The refusal ends by itself, so a command that is killed does not leave a bucket that nobody can write.
-async fn switchover(client: &Client, args: SwitchoverArgs, output: Output) -> Result<(), Error> {
-    let SwitchoverArgs { bucket, to, hold, hold_until_cancel, timeout, cancel } = args;
-    let refuse = async |duration: Duration| {
-        let duration_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        client
-            .call(admin::HandOverBucketRequest {
-                bucket: format!("{BUCKETS}{bucket}"),
-                duration_ms,
-            })
-            .await
+async fn acknowledge(
+    client: &Client,
+    bucket: &str,
+    to: Option<String>,
+    output: Output,
+) -> Result<(), Error> {
+    let request = admin::AcknowledgeReplicationGapsRequest {
+        bucket: format!("{BUCKETS}{bucket}"),
+        remote: to.unwrap_or_default(),
     };
-    let Some(to) = to.filter(|_| !cancel) else {
-        refuse(Duration::ZERO).await?;
-        return output
-            .print(&json!({ "bucket": bucket }), || format!("{bucket} accepts writes again"));
-    };
-    // Clients are refused only for what they write meanwhile.
-    wait(client, &bucket, Some(&to), timeout).await?;
-    refuse(timeout.saturating_add(Duration::from_secs(60))).await?;
-    let waited = wait(client, &bucket, Some(&to), timeout).await;
-    let hold = if hold_until_cancel { Duration::MAX } else { hold };
-    refuse(if waited.is_ok() { hold } else { Duration::ZERO }).await?;
-    output.print(&json!({ "bucket": bucket, "remote": to, "complete_until_ms": waited? }), || {
-        let how_long = match hold_until_cancel {
-            true => format!("until `vaultaire replication switchover {bucket} --cancel`"),
-            false => format!("for {} more", humantime::format_duration(hold)),
-        };
+    let admin::AcknowledgeReplicationGapsResponse { skipped, had_lost_writes } =
+        client.call(request).await?;
+
+    let value = json!({ "bucket": bucket, "skipped": skipped, "had_lost_writes": had_lost_writes });
+    output.print(&value, || {
+        let lost = if had_lost_writes { " and the lost writes" } else { "" };
         format!(
-            "{to} has all of {bucket}: redirect clients there now; writes are blocked here {how_long}"
+            "{skipped} skipped version(s){lost} are no longer reported; `vaultaire replication \
+             verify {bucket}` still finds them"
         )
     })
+}
+
+async fn allow_stale_reads(
+    client: &Client,
+    bucket: &str,
+    duration: Duration,
+    output: Output,
+) -> Result<(), Error> {
+    let duration_ms = milliseconds(duration);
+    let request =
+        admin::AllowStaleReadsRequest { bucket: format!("{BUCKETS}{bucket}"), duration_ms };
+    client.call(request).await?;
+
+    output.print(&json!({ "bucket": bucket, "duration_ms": duration_ms }), || {
+        if duration.is_zero() {
+            return format!("the next failback waits for {bucket} again");
+        }
+        format!(
+            "for {}, failback does not wait for {bucket}, and clients may read older versions here \
+             than in other regions",
+            humantime::format_duration(duration)
+        )
+    })
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

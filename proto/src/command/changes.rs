@@ -63,6 +63,8 @@ pub enum BucketChange {
     Replication(Replication),
     /// Refuses the writes of clients until this time. None: no longer.
     HandOver(Option<TimeMs>),
+    /// Until this time, failback does not wait for the bucket's replicas. None: no longer.
+    AllowStaleReads(Option<TimeMs>),
     /// Its objects are encrypted, and by this rule.
     EncryptionRule(EncryptionRule),
     Website(Option<Website>),

@@ -35,6 +35,9 @@ pub const ENVELOPE_LEVEL: u32 = 21;
 /// From this level on, users and keys can be disabled, and changes of access have revisions.
 pub const IDENTITY_LEVEL: u32 = 22;
 
+/// From this level on, shards know the disabled replication rules too.
+pub const DISABLED_RULES_LEVEL: u32 = 22;
+
 /// From this level on, shards can record the sources of moves.
 pub const MOVE_SOURCES_LEVEL: u32 = 22;
 

@@ -8,7 +8,7 @@ use super::changes::{BucketChange, SetGuard, UserRulesChange};
 use super::custody::{OriginalChange, REVERT_LEVEL};
 use super::identity::IdentityChange;
 use super::members::MemberChange;
-use super::replication::{BeginReplica, LinkNews, PutReplica, ReplicaBytes};
+use super::replication::{BeginReplica, LinkChange, LinkNews, PutReplica, ReplicaBytes};
 use super::{
     CompleteUpload, CreateUpload, DeleteMode, DeleteVersion, Expire, NewBucket, Operation, PutPart,
     PutVersion, Reported, SendToTier, Target, shard_of,
@@ -267,7 +267,7 @@ impl Operation {
             Self::CompleteUpload(complete) => row(1, ShardOf(&complete.target), Remembered)
                 .with_bytes(complete.parts.len() * LISTED_PART_BYTES),
             Self::AbortUpload { target, .. } => row(1, ShardOf(target), Remembered),
-            Self::ConfigureReplication { replication, .. } => row(13, Shards, Harmless)
+            Self::ConfigureReplication { replication, .. } => row(if replication.has_disabled_rules() { 22 } else { 13 }, Shards, Harmless)
                 .with_bytes(replication.rules.iter().map(ReplicationRule::text_bytes).sum()),
             Self::PutReplica(put)          => profile_of_replica(put),
             Self::BeginReplica(begin)      => row(level_of_upload(&begin.upload).max(13), ShardOf(&begin.upload.target), Harmless)
@@ -276,6 +276,8 @@ impl Operation {
             Self::ReplicasSent(sent)       => row(13, Shards, Harmless)
                 .with_bytes(sent.links.iter().map(news_bytes).sum()),
             Self::ReserveLinkNumber { .. } => row(21, Shards, Remembered),
+            // A late repeat would clear what was counted since.
+            Self::ChangeLink { change: LinkChange::Acknowledge | LinkChange::ForgetLoss, .. } => row(22, Shards, Remembered),
             Self::ChangeLink { .. }        => row(13, Shards, Harmless),
             // The audit after it finds a row that a late repeat has brought back.
             Self::AddOriginals { rows, .. } => row(16, Shards, Harmless)
@@ -520,6 +522,7 @@ fn level_of_bucket(change: &BucketChange) -> u32 {
         {
             22
         }
+        BucketChange::AllowStaleReads(_) => 22,
         BucketChange::Packing(_) | BucketChange::SetFunction { .. } => 20,
         BucketChange::Compression(_) => 19,
         BucketChange::Subscribe { .. } => 18,

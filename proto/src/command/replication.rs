@@ -97,4 +97,8 @@ pub enum LinkChange {
     Retry,
     /// Deletes the rows of a link that was removed.
     Purge,
+    /// An operator accepts the skipped versions and the lost writes, which are no longer reported.
+    Acknowledge,
+    /// The destination has sent back the writes that the shard had lost.
+    ForgetLoss,
 }

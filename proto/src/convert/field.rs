@@ -268,7 +268,7 @@ plain_enum! {
     FunctionInput { Unspecified, Decoded, Raw };
     ShareStanding { Legacy, Authorized, Restored };
     Lane { New, Existing, Parked, Held };
-    LinkChange { BeginPass, ContinuePass, Release, Retry, Purge } or Unspecified;
+    LinkChange { BeginPass, ContinuePass, Release, Retry, Purge, Acknowledge, ForgetLoss } or Unspecified;
 }
 
 macro_rules! rejections {

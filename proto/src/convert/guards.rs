@@ -53,7 +53,7 @@ record!(
         encrypts, compresses, ownership, lock, lifecycle, has_quota, has_reports, has_replication,
         adoption, packing,
     },
-    renamed { handed_over_until: handed_over_until_ms },
+    renamed { handed_over_until: handed_over_until_ms, stale_reads_until: stale_reads_until_ms },
     absent Some(Self::default())
 );
 record!(
@@ -129,6 +129,7 @@ choice!(
         Archive in Archives { rules },
         Replication in Replicate { replication },
         HandOver in HandOver { until_ms },
+        AllowStaleReads in AllowStaleReads { until_ms },
         EncryptionRule in Encrypt { rule },
         Website in Publish { website },
         SwitchedOff in SwitchOff { feature },

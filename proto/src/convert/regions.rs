@@ -8,8 +8,8 @@ use crate::id::VersionId;
 use crate::name::ObjectKey;
 use crate::object::replication::ReplicationState;
 use crate::region::{
-    FarBucket, FarMark, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica, TierPrice,
-    Verdict,
+    FarBucket, FarLag, FarMark, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica,
+    ShardReceipt, TierPrice, Verdict,
 };
 use crate::row::link::{
     Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Taken, Unsent,
@@ -50,8 +50,9 @@ record!(
     Link, "link",
     {
         bucket, id, remote, destination, destination_id, is_removed, next, new, existing, parked,
-        held, pass, brake, problem,
-    }
+        held, pass, brake, problem, is_disabled, skipped,
+    },
+    renamed { lost_at: lost_at_ms }
 );
 record!(Backlog, "backlog", { count, size_bytes, first }, absent Some(Self::default()));
 record!(Pass, "pass over a bucket", { is_refill, has_ended, after, seen_bytes, awaited });
@@ -91,7 +92,7 @@ record!(Delivery, "delivery", { lane, number, revision, refusal });
 record!(RegionCall, "call of a region", { from, request });
 choice!(
     RegionRequest => RequestOneof in region_call, "request of a region",
-    units [Greet],
+    units [Greet, Lag],
     messages [Note],
     records {
         Inspect { to, storage_classes, needs_lock },
@@ -113,7 +114,8 @@ choice!(
         Verdicts { verdicts },
         Begun { parts },
         Noted { cluster, receipt, is_mending, buckets, taken },
-        Listed { page },
+        Listed { page, has_attributes, archived },
+        Lagging { receipts, buckets },
     },
     renamed {
         Greeting in Greeting {
@@ -123,6 +125,8 @@ choice!(
     },
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
+record!(ShardReceipt, "receipt of a shard", { shard, receipt });
+record!(FarLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem });
 record!(FarBucket, "bucket of a region", { name, owner });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id });
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });

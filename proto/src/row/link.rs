@@ -15,7 +15,8 @@ pub struct Link {
     pub destination: BucketName,
     /// The bucket that had this name over there; 0 if none had. None: the remote has not answered yet.
     pub destination_id: Option<BucketId>,
-    /// No rule names it any more. It goes with its last row.
+    /// No rule names it any more. It goes with its last row, unless it has skipped versions to report to
+    /// a later rule for the same destination.
     pub is_removed: bool,
     /// The number of the next row.
     pub next: u64,
@@ -28,6 +29,14 @@ pub struct Link {
     pub brake: MarkerBrake,
     /// Why the destination takes nothing. Empty: it does.
     pub problem: String,
+    /// All its rules are disabled. The backlog stays, and nothing is sent.
+    pub is_disabled: bool,
+    /// Versions that the rules select, and that have no row: a pass has left them in an archive, they were
+    /// written while the link was disabled, or their rows were purged. An upper bound, since some may have
+    /// been deleted. A pass for existing versions counts them again.
+    pub skipped: u64,
+    /// When the destination turned out to have writes that this shard has lost. 0: never, or it has them back.
+    pub lost_at: TimeMs,
 }
 
 /// The queues of a link.
@@ -117,7 +126,21 @@ impl Link {
 
     /// The versions that the mark passes over.
     pub fn except(&self) -> u64 {
-        self.parked.count.saturating_add(self.held.count)
+        self.parked.count.saturating_add(self.held.count).saturating_add(self.skipped)
+    }
+
+    pub fn has_rows(&self) -> bool {
+        LANES.into_iter().any(|lane| self.backlog(lane).count > 0)
+    }
+
+    /// Whether the destination is told a recovery point. A disabled link has one while it keeps a backlog.
+    pub fn is_reported(&self) -> bool {
+        !self.is_removed && (!self.is_disabled || self.has_rows() || self.is_passing())
+    }
+
+    /// Whether a removed link has rows to delete, or is to be deleted itself.
+    pub fn needs_purge(&self) -> bool {
+        self.is_removed && (self.has_rows() || self.skipped == 0)
     }
 }
 
@@ -202,8 +225,14 @@ pub struct Links {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkProgress {
     pub link: Link,
-    /// When the oldest of the changes that wait was made.
+    /// When the oldest of the changes that wait was made. What a refill has queued counts as a change.
     pub oldest: Option<TimeMs>,
+}
+
+impl LinkProgress {
+    pub fn lag_ms(&self, now: TimeMs) -> u64 {
+        self.oldest.map_or(0, |oldest| now.since_ms(oldest))
+    }
 }
 
 impl Links {
@@ -215,8 +244,14 @@ impl Links {
         self.contact(remote)?.heard
     }
 
-    /// The mark: all changes until then have arrived, except those that are parked or held. None: it is
-    /// withdrawn.
+    /// Why the destination of a link takes nothing.
+    pub fn problem<'a>(&'a self, link: &'a Link) -> Option<&'a str> {
+        let of_contact = self.contact(&link.remote).map(|contact| contact.problem.as_str());
+        of_contact.into_iter().chain([link.problem.as_str()]).find(|problem| !problem.is_empty())
+    }
+
+    /// The mark: all changes until then have arrived, except those that [`Link::except`] counts. None: it
+    /// is withdrawn.
     pub fn mark(&self, LinkProgress { link, oldest }: &LinkProgress) -> Option<TimeMs> {
         let heard = self.heard(&link.remote).filter(|heard| !heard.is_mending)?;
         link.destination_id.filter(|id| id.0 != 0 && !link.is_refilling())?;

@@ -78,8 +78,12 @@ impl ReplicationRule {
 
     /// Whether it is about an object. A delete marker has no tags.
     pub fn selects(&self, key: &ObjectKey, tags: &[(String, String)]) -> bool {
-        self.is_enabled
-            && self.filter.prefix.as_ref().is_none_or(|prefix| key.as_str().starts_with(prefix))
+        self.is_enabled && self.matches(key, tags)
+    }
+
+    /// Whether its filter matches an object, even if the rule is disabled.
+    pub fn matches(&self, key: &ObjectKey, tags: &[(String, String)]) -> bool {
+        self.filter.prefix.as_ref().is_none_or(|prefix| key.as_str().starts_with(prefix))
             && self.filter.tags.iter().all(|tag| tags.contains(tag))
     }
 
@@ -92,11 +96,18 @@ impl ReplicationRule {
     }
 }
 
-/// The rules of a bucket as a shard knows them: those that are enabled, by falling priority.
+/// The rules of a bucket as a shard knows them, by falling priority. Before level 22, only those that
+/// are enabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardReplication {
     pub generation: u64,
     pub rules: Vec<ReplicationRule>,
+}
+
+impl ShardReplication {
+    pub fn has_disabled_rules(&self) -> bool {
+        self.rules.iter().any(|rule| !rule.is_enabled)
+    }
 }
 
 /// What a shard keeps of a bucket whose versions have ids for all regions.
@@ -152,7 +163,7 @@ pub struct Mark {
     pub bucket: BucketId,
     /// None: nothing is promised, since older versions are still on their way.
     pub until: Option<TimeMs>,
-    /// Versions that are parked or held, and that the mark passes over.
+    /// Versions that are parked, held or skipped, and that the mark passes over.
     pub except: u64,
 }
 

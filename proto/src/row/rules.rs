@@ -28,6 +28,8 @@ pub struct BucketRules {
     pub has_replication: bool,
     /// Until then clients cannot write, since they are to go on in another region.
     pub handed_over_until: Option<TimeMs>,
+    /// Until then failback does not wait for what other regions have written to it.
+    pub stale_reads_until: Option<TimeMs>,
     /// None: its objects are the cluster's own.
     pub adoption: Option<AdoptionMode>,
 }

@@ -188,6 +188,7 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
             rules.has_replication |= !new.rules.is_empty();
         }
         BucketChange::HandOver(until) => rules.handed_over_until = *until,
+        BucketChange::AllowStaleReads(until) => rules.stale_reads_until = *until,
         BucketChange::Origin { origin, mode } => {
             change_extras(context, id, |extras| extras.origin = Some(origin.clone()));
             rules.adoption = Some(*mode);

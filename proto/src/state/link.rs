@@ -15,8 +15,9 @@ use crate::row::{BucketPhase, ShardBucket};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
-use crate::state::{dedupe, order, pass, rows, shard, unsent, version};
+use crate::state::{dedupe, move_source, order, pass, rows, shard, skipped, unsent, version};
 use crate::tables::Reader;
+use crate::time::TimeMs;
 
 /// The most rows that one command moves or deletes.
 const PAGE: usize = 500;
@@ -41,9 +42,11 @@ pub(crate) fn configure(
     }
     for mut link in of_bucket(context.tables, Some(bucket)) {
         link.is_removed = new.rules.iter().all(|rule| rule.link() != link.id);
+        link.is_disabled = !link.is_removed
+            && new.rules.iter().all(|rule| rule.link() != link.id || !rule.is_enabled);
         rows::put(context.tables, key::link(bucket, link.id), &link);
     }
-    for rule in &new.rules {
+    for rule in new.rules.iter().filter(|rule| rule.is_enabled) {
         let row_key = key::link(bucket, rule.link());
         let mut link =
             rows::get(context.tables, &row_key).unwrap_or_else(|| of_rule(context, bucket, rule));
@@ -72,6 +75,9 @@ fn of_rule(context: &Context<'_>, bucket: BucketId, rule: &ReplicationRule) -> L
         pass: None,
         brake: MarkerBrake::default(),
         problem: String::new(),
+        is_disabled: false,
+        skipped: 0,
+        lost_at: TimeMs(0),
     }
 }
 
@@ -116,6 +122,9 @@ pub(crate) fn sent(context: &mut Context<'_>, sent: &ReplicasSent) -> Response {
             let last = news.taken.iter().max_by_key(|taken| taken.number);
             if let Some(last) = last.filter(|last| is_forgotten(context.tables, link, last)) {
                 lost_at = context.now.max(lost_at.plus_ms(1));
+                if move_source::is_tracked(context.tables) {
+                    link.lost_at = lost_at;
+                }
                 // Otherwise the next contact would find the same loss again.
                 link.next = link.next.max(last.number.saturating_add(1));
             }
@@ -202,8 +211,17 @@ pub(crate) fn change(
             }
             LinkChange::Retry => requeue(context, link, Lane::Parked),
             LinkChange::Purge => link.is_removed && purge(context, link),
+            LinkChange::Acknowledge => {
+                link.skipped = 0;
+                link.lost_at = TimeMs(0);
+                false
+            }
+            LinkChange::ForgetLoss => {
+                link.lost_at = TimeMs(0);
+                false
+            }
         };
-        (more, link.is_removed)
+        (more, link.is_removed && link.skipped == 0)
     });
     if change == LinkChange::Purge && changed == Some((false, true)) {
         context.tables.delete(&key::link(bucket, id));
@@ -231,7 +249,12 @@ fn purge(context: &mut Context<'_>, link: &mut Link) -> bool {
     let Some(lane) = LANES.into_iter().find(|lane| link.backlog(*lane).count > 0) else {
         return false;
     };
+    if move_source::is_tracked(context.tables) {
+        // The link stays, and a later rule must not continue the pass of this one.
+        link.pass = None;
+    }
     for row in take_page(context, link, lane) {
+        skipped::count(context, link);
         let selector = VersionSelector::of(row.version, row.null);
         let entry = version::find(context.tables, link.bucket, &row.key, selector);
         if let Some(entry) =
@@ -253,9 +276,12 @@ pub fn of_bucket(reader: &dyn Reader, bucket: Option<BucketId>) -> Vec<Link> {
 /// The same with how far they have got.
 pub fn progress(reader: &dyn Reader, bucket: Option<BucketId>) -> Links {
     let with_oldest = |link: Link| {
-        let first = UnsentPlace { link: link.id, lane: Lane::New, number: link.new.first };
-        let row: Option<Unsent> = rows::get(reader, &key::unsent(link.bucket, first));
-        LinkProgress { oldest: row.map(|row| row.queued_at), link }
+        let queued_at = |lane| {
+            let first = UnsentPlace { link: link.id, lane, number: link.backlog(lane).first };
+            rows::get::<Unsent>(reader, &key::unsent(link.bucket, first)).map(|row| row.queued_at)
+        };
+        let of_refill = link.is_refilling().then(|| queued_at(Lane::Existing)).flatten();
+        LinkProgress { oldest: queued_at(Lane::New).into_iter().chain(of_refill).min(), link }
     };
     Links {
         clock: dedupe::clock(reader).0,

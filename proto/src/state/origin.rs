@@ -76,6 +76,7 @@ pub(crate) fn check_change(row: &Bucket, change: &BucketChange) -> Result<(), Re
         | BucketChange::Subscribe { .. }
         | BucketChange::Archive(_)
         | BucketChange::Replication(_)
+        | BucketChange::AllowStaleReads(_)
         | BucketChange::HandOver(_) => refuse_adopted(row),
     }
 }

@@ -10,7 +10,7 @@ use crate::row::replication::ReplicationRule;
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
-use crate::state::version;
+use crate::state::{skipped, version};
 
 /// Versions that one command looks at.
 const PAGE: usize = 250;
@@ -31,7 +31,8 @@ pub(crate) fn begin_refill(link: &mut Link) {
 
 /// Looks at the next page, and returns whether another one can follow at once.
 pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
-    let pass = link.pass.clone().filter(|pass| !pass.has_ended && link.existing.count < AHEAD_MAX);
+    let may_go_on = !link.is_disabled && link.existing.count < AHEAD_MAX;
+    let pass = link.pass.clone().filter(|pass| !pass.has_ended && may_go_on);
     let Some(mut pass) = pass else { return false };
     let list = ListVersions {
         bucket: link.bucket,
@@ -42,11 +43,18 @@ pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
     };
     let page = list.page(context.tables);
     let mut rules = unsent::rules(context.tables, link.bucket);
-    rules.retain(|rule| rule.link() == link.id);
+    rules.retain(|rule| rule.link() == link.id && rule.is_enabled);
+    if pass.after.is_none() && !link.is_removed && rules.iter().all(|rule| rule.sends_existing) {
+        // This pass queues every skipped version, or counts it again.
+        link.skipped = 0;
+    }
     for item in page.items {
         let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
         pass.seen_bytes = pass.seen_bytes.saturating_add(entry.size_bytes());
         let rule = rules.iter().find(|rule| rule.selects(&key, entry.tags()));
+        if rule.is_some_and(|rule| skipped::is_left_in_archive(rule, &entry)) {
+            skipped::count(context, link);
+        }
         if let Some(rule) = rule.filter(|rule| wants(rule, &entry)) {
             let wanted =
                 Wanted { key: &key, entry: &entry, rule, lane: Lane::Existing, is_whole: true };

@@ -13,7 +13,7 @@ use crate::row::link::{Contact, Lane, Link, MarkerBrake, Unsent, UnsentPlace, Un
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::state::context::Context;
 use crate::state::events::Cause;
-use crate::state::{key, rows};
+use crate::state::{key, rows, skipped};
 use crate::tables::{Reader, Tables, prefix_end};
 
 pub(crate) const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -59,6 +59,7 @@ pub(crate) fn queue_written(
     }
     let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
     let rules = rules(context.tables, bucket);
+    skipped::count_written(context, bucket, &rules, key, entry);
     let mut status = ReplicationStatus::Unasked;
     for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
         if is_marker && !rule.sends_markers {

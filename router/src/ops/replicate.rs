@@ -5,6 +5,7 @@
 //! change keys such as `a/../b`, and metadata beyond ASCII.
 
 pub mod destination;
+pub mod lag;
 pub mod notes;
 pub mod reads;
 pub mod tiers;
@@ -74,6 +75,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
         RegionRequest::CatchUp { destination } => {
             notes::catch_up(ctx, sender, &destination).await?
         }
+        RegionRequest::Lag => lag::report(ctx, sender).await?,
         RegionRequest::List { of, after } => reads::list(&open(of).await?, after).await?,
         RegionRequest::Fetch { of, key, version, null, place } => {
             let wanted = reads::WantedBytes { key, version, null, place };

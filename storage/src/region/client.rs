@@ -85,6 +85,7 @@ fn send_options(request: &RegionRequest) -> SendOptions {
 
     let (operation, idempotency) = match request {
         RegionRequest::Greet => ("Greet", Idempotent),
+        RegionRequest::Lag => ("Lag", Idempotent),
         RegionRequest::Inspect { .. } => ("Inspect", Idempotent),
         RegionRequest::List { .. } => ("List", Idempotent),
         RegionRequest::Fetch { .. } => ("Fetch", Idempotent),

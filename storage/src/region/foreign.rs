@@ -299,6 +299,7 @@ impl Region for ForeignStore {
             | RegionRequest::PutPart { .. }
             | RegionRequest::Complete { .. }
             | RegionRequest::CatchUp { .. }
+            | RegionRequest::Lag
             | RegionRequest::List { .. }
             | RegionRequest::Fetch { .. } => Err(no_region()),
         }

@@ -1,36 +1,10 @@
-//! `vaultaire replication verify`: prints in which versions two regions differ.
+//! `vaultaire replication verify`: prints how two regions differ in current objects, tags, locks and history.
 
-use std::collections::BTreeMap;
-
-use futures::StreamExt;
-use serde::Serialize;
 use vaultaire_cluster::error::Error;
-use vaultaire_runtime::admin::{self, DifferenceKind};
-use vaultaire_runtime::grpc::names::BUCKETS;
 
-use crate::client::{Client, refused};
+use super::comparison::{self, Comparison, Difference, Differences};
+use crate::client::Client;
 use crate::output::{Output, table};
-
-/// So many differences are named for each remote. All are counted.
-const NAMED_MAX: usize = 1000;
-
-#[derive(Default, Serialize)]
-struct Comparison {
-    equal: u64,
-    waiting: u64,
-    unasked: u64,
-    only_here: u64,
-    only_there: u64,
-    unequal: u64,
-    differences: Vec<Difference>,
-}
-
-#[derive(Serialize)]
-struct Difference {
-    key: String,
-    version: String,
-    kind: &'static str,
-}
 
 pub async fn run(
     client: &Client,
@@ -38,83 +12,100 @@ pub async fn run(
     to: Option<String>,
     output: Output,
 ) -> Result<(), Error> {
-    let request = admin::CompareRegionsRequest {
-        bucket: format!("{BUCKETS}{bucket}"),
-        remote: to.unwrap_or_default(),
-    };
-    let (mut pages, mut remotes) =
-        (client.call(request).await?.0, BTreeMap::<String, Comparison>::new());
-    while let Some(page) = pages.next().await {
-        let page = page.map_err(refused)?;
-        remotes.entry(page.remote.clone()).or_default().add(page);
-    }
+    let remotes = comparison::collect(client, bucket, to.as_deref(), None).await?;
     output.print(&serde_json::json!({ "bucket": bucket, "remotes": remotes }), || {
-        remotes
-            .iter()
-            .map(|(remote, found)| found.text(bucket, remote))
-            .collect::<Vec<_>>()
-            .join("\n\n")
+        let texts = remotes.iter().map(|(remote, found)| text(found, bucket, remote));
+        texts.collect::<Vec<_>>().join("\n\n")
     })?;
-    match remotes.values().map(|found| found.only_here + found.only_there + found.unequal).sum() {
-        0_u64 => Ok(()),
-        count => Err(Error::Found(format!("{count} version(s) differ"))),
-    }
+
+    let sum = |count: fn(&Comparison) -> u64| remotes.values().map(count).sum::<u64>();
+    let counts = [
+        (sum(Comparison::differing_versions), "version(s)"),
+        (sum(|found| found.objects.count), "current object(s)"),
+        (sum(|found| found.tags.count), "tag set(s)"),
+        (sum(|found| found.locks.count), "lock(s)"),
+    ];
+    let found = counts.into_iter().filter(|(count, _)| *count > 0);
+    let found: Vec<String> = found.map(|(count, what)| format!("{count} {what} differ")).collect();
+    if found.is_empty() { Ok(()) } else { Err(Error::Found(found.join("; "))) }
 }
 
-impl Comparison {
-    fn add(&mut self, page: admin::CompareRegionsResponse) {
-        self.equal += page.equal;
-        self.waiting += page.waiting;
-        self.unasked += page.unasked;
-        for difference in page.differences {
-            let (count, kind) = match difference.kind() {
-                DifferenceKind::OnlyHere => (&mut self.only_here, "only here"),
-                DifferenceKind::OnlyThere => (&mut self.only_there, "only there"),
-                DifferenceKind::Unequal | DifferenceKind::Unspecified => {
-                    (&mut self.unequal, "unequal")
-                }
-            };
-            *count += 1;
-            if self.differences.len() < NAMED_MAX {
-                self.differences.push(Difference {
-                    key: difference.key,
-                    version: difference.version,
-                    kind,
-                });
-            }
+/// The commands that send the versions which a remote lacks.
+pub fn advice(found: &Comparison, bucket: &str, remote: &str) -> Vec<String> {
+    let command = |(destination, has_archived): (&String, &bool)| {
+        let named = match destination.as_str() {
+            "" => String::new(),
+            name if name == bucket => String::new(),
+            name => format!(" --as {name}"),
+        };
+        let archives = if *has_archived { " --with-archives" } else { "" };
+        format!("`vaultaire bucket replicate {bucket} --to {remote}{named} --existing{archives}`")
+    };
+    found.incomplete.iter().map(command).collect()
+}
+
+fn text(found: &Comparison, bucket: &str, remote: &str) -> String {
+    let named = [
+        ("current object", &found.objects.differences),
+        ("tags", &found.tags.differences),
+        ("lock", &found.locks.differences),
+        ("history", &found.differences),
+    ];
+    let row = |subject: &str, one: &Difference| {
+        vec![subject.to_owned(), one.kind.to_owned(), one.version.clone(), format!("{:?}", one.key)]
+    };
+    let rows: Vec<_> = named
+        .into_iter()
+        .flat_map(|(subject, differences)| differences.iter().map(move |one| row(subject, one)))
+        .collect();
+
+    let mut lines = Vec::new();
+    if !rows.is_empty() {
+        lines.push(table(&["SUBJECT", "DIFFERENCE", "VERSION", "KEY"], rows));
+    }
+    lines.push(format!("{remote}:"));
+
+    if found.has_compared_objects {
+        let same = format!("{} are the same, ", found.equal_objects);
+        lines.push(format!("  current objects: {same}{}", summary(&found.objects)));
+    }
+    if found.has_compared_attributes {
+        lines.push(format!("  tags: {}", summary(&found.tags)));
+        lines.push(format!("  locks: {}", summary(&found.locks)));
+        if found.tags.count + found.locks.count > 0 {
+            lines.push(
+                "    set the intended tags or locks again in each region that lacks them"
+                    .to_owned(),
+            );
         }
+    } else {
+        lines.push(
+            "  tags and locks: not compared with another S3 service or an older release".to_owned(),
+        );
     }
 
-    fn text(&self, bucket: &str, remote: &str) -> String {
-        let row = |one: &Difference| {
-            vec![one.kind.to_owned(), one.version.clone(), format!("{:?}", one.key)]
-        };
-        let mut lines = Vec::new();
-        if !self.differences.is_empty() {
-            lines.push(table(&["DIFFERENCE", "VERSION", "KEY"], self.differences.iter().map(row)));
-        }
-        lines.push(format!("{remote}: {} version(s) are the same in both", self.equal));
-        let others = [
-            (self.waiting, "are pending replication".to_owned()),
-            (self.unasked, "are excluded by the replication rules".to_owned()),
-            (
-                self.only_here,
-                format!(
-                    "are only here: `vaultaire bucket replicate {bucket} --to {remote} --existing` replicates them"
-                ),
-            ),
-            (
-                self.only_there,
-                "are only there: they were written there, or removed here".to_owned(),
-            ),
-            (self.unequal, "have the same version ID but different content".to_owned()),
-        ];
-        lines.extend(
-            others
-                .into_iter()
-                .filter(|(count, _)| *count > 0)
-                .map(|(count, what)| format!("  {count} {what}")),
-        );
-        lines.join("\n")
-    }
+    lines.push(format!("  history: {} version(s) are the same in both", found.equal));
+    lines.extend(history(found, bucket, remote));
+    lines.join("\n")
+}
+
+fn summary(found: &Differences) -> String {
+    let expected = found.expected.iter().map(|(cause, count)| format!(", {count} are {cause}"));
+    format!("{} differ{}", found.count, expected.collect::<String>())
+}
+
+fn history(found: &Comparison, bucket: &str, remote: &str) -> impl Iterator<Item = String> {
+    let commands = advice(found, bucket, remote).join(" and ");
+    let counts = [
+        (found.waiting, "are pending replication".to_owned()),
+        (found.unasked, "are excluded by the replication rules".to_owned()),
+        (
+            found.only_here,
+            format!("are only here: unless they were removed there, {commands} replicates them"),
+        ),
+        (found.only_there, "are only there: they were written there, or removed here".to_owned()),
+        (found.unequal, "have the same version ID but different content".to_owned()),
+    ];
+    let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+    counts.map(|(count, what)| format!("    {count} {what}"))
 }

@@ -53,7 +53,7 @@ fn row(visit: &Visit<'_>, sent: &admin::ReplicationLink) -> Markup {
         tr {
             th { (bare(&sent.bucket)) " to " (sent.remote) small { (prose(&sent.note)) } }
             td { (counted(sent.waiting, "change")) " (" (size(sent.waiting_bytes)) "), replication lag " (duration(sent.lag_ms)) }
-            td { (arrived(sent.complete_until_ms, sent.parked + sent.held)) }
+            td { (arrived(sent.complete_until_ms, sent.parked + sent.held + sent.skipped)) }
             td { @if sent.parked > 0 { (requeue("", "Retry failed versions")) } @if sent.held > 0 { (requeue(&sent.held.to_string(), "Allow deletions…")) } }
         }
     }

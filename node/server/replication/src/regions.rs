@@ -18,7 +18,10 @@ pub mod transfer;
 pub mod newest;
 
 pub mod status;
+pub mod gaps;
+mod directions;
 pub mod compare;
+pub mod moving;
 pub mod homecoming;
 
 use std::fmt::Debug;

@@ -71,6 +71,8 @@ pub struct LinkGauges {
     pub waiting: u64,
     pub parked: u64,
     pub held: u64,
+    pub skipped: u64,
+    pub is_blocked: bool,
 }
 
 /// One shard's part of a gauge. Dropping it withdraws the part, so a former leader reports nothing.
@@ -165,6 +167,10 @@ metrics! {
         "Versions that the destination rejected, in shards that this node leads";
     replication_held: LinkNumbers = "replication_held",
         "Delete markers blocked by the mass-deletion guard, in shards that this node leads";
+    replication_skipped: LinkNumbers = "replication_skipped",
+        "Versions that a rule selects but that were not queued, in shards that this node leads";
+    replication_blocked: LinkNumbers = "replication_blocked",
+        "1 if the destination is unreachable, missing or refuses replicas, in shards that this node leads";
     replication_sent: Family<LinkLabel, Counter> = "replication_sent_bytes",
         "Object bytes that this node sent to the remote";
     replication_crossed: Family<BucketLabel, Counter> = "replication_crossed",
@@ -309,6 +315,8 @@ impl Metrics {
             self.replication_waiting.remove(&gone);
             self.replication_failed.remove(&gone);
             self.replication_held.remove(&gone);
+            self.replication_skipped.remove(&gone);
+            self.replication_blocked.remove(&gone);
         }
         for ((bucket, remote), gauges) in links {
             let label = LinkLabel { bucket, remote };
@@ -318,6 +326,8 @@ impl Metrics {
             self.replication_waiting.get_or_create(&label).set(gauges.waiting);
             self.replication_failed.get_or_create(&label).set(gauges.parked);
             self.replication_held.get_or_create(&label).set(gauges.held);
+            self.replication_skipped.get_or_create(&label).set(gauges.skipped);
+            self.replication_blocked.get_or_create(&label).set(gauges.is_blocked.into());
             known.push(label);
         }
     }

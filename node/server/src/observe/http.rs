@@ -175,7 +175,7 @@ async fn readyz_write(State(state): State<HttpState>) -> Response {
 
 /// Whether clients may return here from other regions.
 async fn readyz_home(State(state): State<HttpState>) -> Response {
-    health_response(state.ready.home())
+    health_response(state.ready.home().await)
 }
 
 fn health_response(ready: Result<(), String>) -> Response {

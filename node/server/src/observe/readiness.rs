@@ -246,9 +246,12 @@ impl Readiness for NodeReadiness {
         }
     }
 
-    fn home(&self) -> Result<(), String> {
-        let Some(homecoming) = self.homecoming.get() else { return self.ready() };
-        self.ready().inspect_err(|_| homecoming.leave()).and_then(|()| homecoming.check())
+    fn home(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            let Some(homecoming) = self.homecoming.get() else { return self.ready() };
+            self.ready().inspect_err(|_| homecoming.leave())?;
+            homecoming.check().await
+        })
     }
 
     fn writable(&self) -> Result<(), String> {
@@ -299,6 +302,7 @@ impl SelfDiagnosis for NodeReadiness {
         problems.extend(metrics.tier_problems());
         problems.extend(self.key_health.messages(Fault::Unusable));
         problems.extend(self.origins.get().into_iter().flat_map(|origins| origins.problems()));
+        problems.extend(self.homecoming.get().into_iter().flat_map(|one| one.problems()));
         problems
     }
 }

@@ -160,6 +160,8 @@ impl NodeParts<'_> {
             encryption::named::routes(&encryption),
             webhooks::routes(&webhooks),
             regions::compare::routes(&replication),
+            regions::gaps::routes(&replication),
+            regions::moving::routes(&replication),
             regions::remotes::routes(&replication),
             regions::rules::routes(&replication),
             regions::status::routes(&replication),

@@ -76,6 +76,10 @@ impl LiveSettings {
                 (&new.peer, new.snapshot_bytes_per_second)
                     == (&old.peer, old.snapshot_bytes_per_second),
             ),
+            (
+                "replication.require_remote",
+                new.replication_requires_remote == old.replication_requires_remote,
+            ),
             ("access_log", new.access_log == old.access_log),
             ("functions.socket", new.functions_socket == old.functions_socket),
             ("gc", new.garbage == old.garbage),

@@ -271,7 +271,11 @@ impl Node {
         let catalog = engine.proposer.shared_catalog();
         let regions =
             Arc::new(RegionClients::over_s3(Arc::clone(&catalog), Arc::clone(&engine.sealer)));
-        let homecoming = Arc::new(Homecoming::new(Arc::clone(&catalog), Arc::clone(&regions)));
+        let homecoming = Arc::new(Homecoming::new(
+            engine.proposer.clone(),
+            Arc::clone(&regions),
+            settings.replication_requires_remote,
+        ));
         self.ready.watch_regions(Arc::clone(&homecoming));
         let greeter =
             Greeter { proposer: engine.proposer.clone(), sealer: Arc::clone(&engine.sealer) };

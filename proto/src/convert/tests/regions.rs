@@ -221,6 +221,9 @@ fn rows(golden: &mut Golden) {
         }),
         brake: MarkerBrake { ends_at: NOW, left: 342 },
         problem: "full".to_owned(),
+        is_disabled: false,
+        skipped: 0,
+        lost_at: TimeMs(0),
     };
     golden.check("link", &link);
     let unsent = Unsent {
@@ -333,6 +336,8 @@ fn answers() -> Vec<(&'static str, RegionAnswer)> {
             "listed",
             RegionAnswer::Listed {
                 page: ListPage { items: vec![ListItem::Entry(listed)], truncated: true },
+                has_attributes: false,
+                archived: Vec::new(),
             },
         ),
     ]

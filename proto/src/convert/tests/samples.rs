@@ -119,6 +119,7 @@ pub(super) fn bucket_rules() -> BucketRules {
         compresses: false,
         packing: Default::default(),
         handed_over_until: None,
+        stale_reads_until: None,
         adoption: None,
     }
 }

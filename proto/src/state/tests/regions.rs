@@ -3,6 +3,7 @@
 //! sequences regions are put back to copies of their files.
 
 mod cases;
+mod gaps;
 mod site;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -42,7 +42,7 @@ impl<'a> Sender<'a> {
         all.links
             .iter()
             .map(|progress| &progress.link)
-            .filter(|link| !link.is_removed)
+            .filter(|link| !link.is_removed && !link.is_disabled)
             .filter(leads_there)
     }
 }

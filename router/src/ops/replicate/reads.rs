@@ -6,8 +6,9 @@ use std::sync::Arc;
 use futures::{StreamExt, TryStreamExt, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
+use vaultaire_proto::catalog::{ListItem, ListPage, ListVersions, ListedVersion, queries};
 use vaultaire_proto::command::VersionSelector;
+use vaultaire_proto::object::guards::Guards;
 use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::object::{Attributes, Blob, Body, VersionEntry};
 use vaultaire_proto::region::{self, FarBucket, RegionAnswer};
@@ -27,8 +28,10 @@ use crate::reply::Reply;
 const READ: &[&str] = &["s3:GetObjectVersionForReplication"];
 /// Each page costs a round trip between the regions.
 const PAGE: usize = 5000;
+/// A page ends early if its keys and tags take more, so that it fits into a message.
+const PAGE_TEXT_BYTES_MAX: usize = region::MESSAGE_BYTES_MAX / 2;
 
-/// A page of versions with their sizes, times and ETags.
+/// A page of versions with their sizes, times, ETags, tags and locks.
 pub async fn list(
     of: &Destination<'_>,
     after: Option<(ObjectKey, VersionId)>,
@@ -46,15 +49,40 @@ pub async fn list(
     };
     let mut page =
         queries::list_versions(&*of.ctx.catalog, Consistency::Linearizable, list).await?;
-    for item in &mut page.items {
+    shorten(&mut page);
+
+    let mut archived = Vec::new();
+    for (position, item) in (0..).zip(&mut page.items) {
         let ListItem::Entry(listed) = item else { continue };
-        if let VersionEntry::Object(version) = &mut listed.entry {
-            (version.attributes, version.body) =
-                (Attributes::default(), Body::Whole(Blob::default()));
+        if matches!(&listed.entry, VersionEntry::Object(version) if version.archived.is_some()) {
+            archived.push(position);
         }
+
         listed.entry = region::portable(listed.entry.clone());
+        if let VersionEntry::Object(version) = &mut listed.entry {
+            let Attributes { tags, guards, .. } = std::mem::take(&mut version.attributes);
+            let guards = Guards { encryption: None, ..guards };
+            version.attributes = Attributes { tags, guards, ..Attributes::default() };
+            version.body = Body::Whole(Blob::default());
+        }
     }
-    Ok(RegionAnswer::Listed { page })
+    Ok(RegionAnswer::Listed { page, has_attributes: true, archived })
+}
+
+fn shorten(page: &mut ListPage<ListedVersion>) {
+    let mut text_bytes = 0;
+    let first_beyond = page.items.iter().position(|item| {
+        if let ListItem::Entry(ListedVersion { key, entry, .. }) = item {
+            let tags = entry.tags().iter().map(|(name, value)| name.len() + value.len());
+            text_bytes += key.as_str().len() + tags.sum::<usize>();
+        }
+        text_bytes > PAGE_TEXT_BYTES_MAX
+    });
+
+    if let Some(length) = first_beyond {
+        page.items.truncate(length);
+        page.truncated = true;
+    }
 }
 
 /// One blob of a version.

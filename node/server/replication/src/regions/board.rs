@@ -214,6 +214,9 @@ mod tests {
             pass: None,
             brake: MarkerBrake::default(),
             problem: String::new(),
+            is_disabled: false,
+            skipped: 0,
+            lost_at: TimeMs(0),
         }
     }
 

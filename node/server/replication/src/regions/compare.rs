@@ -1,10 +1,12 @@
-//! Compares the versions of a bucket with those of its destinations. Both lists come in the same order, so
-//! they are read once, side by side. The bytes are not read: `verify` does that in each region.
+//! Compares a bucket with its destinations: the current objects, the tags and locks of versions, and the
+//! version history. Both lists come in the same order, so they are read once, side by side. The bytes are
+//! not read: `verify` does that in each region.
 
+mod current;
 mod foreign;
 
 use std::cmp::{Ordering, Reverse};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
@@ -13,22 +15,29 @@ use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::{ListItem, ListPage, ListVersions, ListedVersion, queries};
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::VersionEntry;
+use vaultaire_proto::object::guards::Retention;
 use vaultaire_proto::object::replication::ReplicationStatus;
-use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{self, FarBucket, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::replication::ReplicationRule;
-use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, VersionId};
-use vaultaire_runtime::admin::{self, CompareRegionsResponse, DifferenceKind, ReplicaDifference};
+use vaultaire_proto::{BucketId, Catalog, Consistency, ObjectKey, TimeMs, VersionId};
+use vaultaire_router::headers::version_text;
+use vaultaire_runtime::admin::{
+    self, CompareRegionsResponse, DifferenceCause, DifferenceKind, ReplicaDifference,
+};
 use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::grpc::method::Answers;
 use vaultaire_runtime::grpc::{names, streams};
 use vaultaire_runtime::handlers;
 use vaultaire_storage::region::{Region, RegionError};
 
+use self::current::Current;
 use crate::regions::ReplicationContext;
 
 const FRESH: Consistency = Consistency::Linearizable;
 /// Versions that are read here at a time, and that one answer is about.
 const PAGE: usize = 5000;
+/// An answer ends early with so many differences, so that it fits into a message.
+const DIFFERENCES_MAX: usize = 1000;
 
 type Progress = mpsc::Sender<Result<CompareRegionsResponse, Error>>;
 
@@ -55,7 +64,8 @@ async fn compare(
             let ReplicationRule { remote, destination, .. } = &rules[0];
             let (catalog, region) = (own.proposer.catalog(), own.regions.named(remote).await?);
             let far = region_clients::far_bucket(catalog, bucket.id, destination.clone()).await?;
-            Comparison { catalog, bucket: bucket.id, rules, remote, region, far }
+            let now = own.proposer.clock().now();
+            Comparison { catalog, bucket: bucket.id, rules, remote, region, far, now }
                 .run(&progress)
                 .await?;
         }
@@ -69,6 +79,9 @@ struct Side {
     versions: VecDeque<ListedVersion>,
     after: Option<(ObjectKey, VersionId)>,
     has_ended: bool,
+    /// Of the other region's last page: whether it has tags and locks, and its archived versions.
+    has_attributes: bool,
+    archived: BTreeSet<(ObjectKey, VersionId)>,
 }
 
 impl Side {
@@ -85,6 +98,16 @@ impl Side {
         self.has_ended = !page.truncated || self.after.is_none();
     }
 
+    /// Takes the positions of the archived versions in the page that was just taken.
+    fn note_archived(&mut self, positions: &[u32]) {
+        let listed = positions.iter().filter_map(|position| self.versions.get(*position as usize));
+        self.archived = listed.map(|listed| (listed.key.clone(), listed.entry.id())).collect();
+    }
+
+    fn is_archived(&self, listed: &ListedVersion) -> bool {
+        self.archived.contains(&(listed.key.clone(), listed.entry.id()))
+    }
+
     fn next(&self) -> Option<(&ObjectKey, Reverse<VersionId>)> {
         self.versions.front().map(|listed| (&listed.key, Reverse(listed.entry.id())))
     }
@@ -98,6 +121,7 @@ struct Comparison<'a> {
     remote: &'a str,
     region: Arc<dyn Region>,
     far: FarBucket,
+    now: TimeMs,
 }
 
 impl Comparison<'_> {
@@ -106,27 +130,39 @@ impl Comparison<'_> {
             return self.run_foreign(store, progress).await;
         }
         let (mut here, mut there) = (Side::default(), Side::default());
+        let mut current: Option<Current> = None;
         loop {
             tokio::try_join!(self.read_here(&mut here), self.read_there(&mut there))?;
-            let mut found =
-                CompareRegionsResponse { remote: self.remote.to_owned(), ..Default::default() };
-            while !here.needs_page() && !there.needs_page() {
-                let order = match (here.next(), there.next()) {
-                    (None, None) => break,
-                    (Some(own), Some(far)) => own.cmp(&far),
-                    (Some(_), None) => Ordering::Less,
-                    (None, Some(_)) => Ordering::Greater,
-                };
-                let (own, far) = (
-                    here.versions.pop_front_if(|_| order.is_le()),
-                    there.versions.pop_front_if(|_| order.is_ge()),
-                );
-                self.judge(own, far, &mut found).await?;
+            let mut found = self.answer();
+            found.has_compared_attributes = there.has_attributes;
+
+            let mut is_done = false;
+            while !is_done && !here.needs_page() && !there.needs_page() && !is_full(&found) {
+                let (own, far) = next_pair(&mut here, &mut there);
+                let key = own.as_ref().or(far.as_ref()).map(|listed| &listed.key);
+                if let Some(ended) = current.take_if(|current| Some(&current.key) != key) {
+                    self.judge_current(ended, &mut found).await?;
+                }
+
+                is_done = key.is_none();
+                if let Some(key) = key {
+                    let current = current.get_or_insert_with(|| Current::new(key.clone()));
+                    current.see(own.as_ref(), far.as_ref(), &there);
+                }
+                self.judge_version(own, far, &mut found).await?;
             }
-            let is_done = !here.needs_page() && !there.needs_page();
+
             if progress.send(Ok(found)).await.is_err() || is_done {
                 return Ok(());
             }
+        }
+    }
+
+    fn answer(&self) -> CompareRegionsResponse {
+        CompareRegionsResponse {
+            remote: self.remote.to_owned(),
+            destination: self.far.name.to_string(),
+            ..Default::default()
         }
     }
 
@@ -159,8 +195,10 @@ impl Comparison<'_> {
             .ask(RegionRequest::List { of: self.far.clone(), after: side.after.clone() }, None)
             .await
         {
-            Ok(RegionAnswer::Listed { page }) => {
+            Ok(RegionAnswer::Listed { page, has_attributes, archived }) => {
                 side.take(page);
+                side.note_archived(&archived);
+                side.has_attributes = has_attributes;
                 return Ok(());
             }
             Ok(other) => RegionError::unexpected(&other),
@@ -169,40 +207,86 @@ impl Comparison<'_> {
         Err(Error::Unmet(format!("{} {error}", self.remote)))
     }
 
-    async fn judge(
+    async fn judge_version(
         &self,
         own: Option<ListedVersion>,
         far: Option<ListedVersion>,
         found: &mut CompareRegionsResponse,
     ) -> Result<(), Error> {
-        let (listed, kind) = match (own, far) {
+        // Each region has lifecycle rules of its own, so their markers are no part of the shared history.
+        let is_shared =
+            |listed: &ListedVersion| listed.entry.replication() != ReplicationStatus::Local;
+        found.unasked += u64::from(own.as_ref().is_some_and(|own| !is_shared(own)));
+
+        match (own.filter(is_shared), far.filter(is_shared)) {
             (Some(own), Some(far)) if facts(&own.entry) == facts(&far.entry) => {
                 found.equal += 1;
-                return Ok(());
+                if found.has_compared_attributes {
+                    self.judge_attributes(&own, &far.entry, found).await?;
+                }
             }
-            (Some(own), Some(_)) => (own, DifferenceKind::Unequal),
-            (Some(own), None) if !self.is_asked(&own) => {
-                found.unasked += 1;
-                return Ok(());
+            (Some(own), Some(_)) => {
+                found.differences.push(difference(&own, DifferenceKind::Unequal))
             }
-            (Some(own), None) if self.waits(&own).await? => {
-                found.waiting += 1;
-                return Ok(());
+            (Some(own), None) => match self.cause(&own).await? {
+                DifferenceCause::Unspecified => {
+                    found.differences.push(difference(&own, DifferenceKind::OnlyHere));
+                }
+                DifferenceCause::Pending => found.waiting += 1,
+                DifferenceCause::Excluded
+                | DifferenceCause::ExpiredHere
+                | DifferenceCause::ArchivedThere => found.unasked += 1,
+            },
+            (None, Some(far)) => {
+                found.differences.push(difference(&far, DifferenceKind::OnlyThere))
             }
-            (Some(own), None) => (own, DifferenceKind::OnlyHere),
-            (None, Some(far)) if far.entry.replication() != ReplicationStatus::Local => {
-                (far, DifferenceKind::OnlyThere)
-            }
-            (None, _) => return Ok(()),
-        };
-        let version =
-            vaultaire_router::headers::version_text(listed.entry.null(), listed.entry.id());
-        found.differences.push(ReplicaDifference {
-            key: listed.key.to_string(),
-            version,
-            kind: kind.into(),
-        });
+            (None, None) => {}
+        }
         Ok(())
+    }
+
+    async fn judge_attributes(
+        &self,
+        own: &ListedVersion,
+        far: &VersionEntry,
+        found: &mut CompareRegionsResponse,
+    ) -> Result<(), Error> {
+        let has_same_tags =
+            BTreeSet::from_iter(own.entry.tags()) == BTreeSet::from_iter(far.tags());
+        let has_same_locks = self.locks(&region::portable(own.entry.clone())) == self.locks(far);
+        if has_same_tags && has_same_locks {
+            return Ok(());
+        }
+
+        let mut unequal = difference(own, DifferenceKind::Unequal);
+        unequal.set_cause(self.cause(own).await?);
+        if !has_same_tags {
+            found.tags.push(unequal.clone());
+        }
+        if !has_same_locks {
+            found.locks.push(unequal);
+        }
+        Ok(())
+    }
+
+    /// The legal hold, and the retention unless it has expired.
+    fn locks(&self, entry: &VersionEntry) -> (bool, Option<Retention>) {
+        let VersionEntry::Object(version) = entry else { return (false, None) };
+        let guards = &version.attributes.guards;
+        (guards.legal_hold, guards.retention.filter(|retention| retention.until > self.now))
+    }
+
+    /// Why the destination is expected to lack a version, or its last change.
+    async fn cause(&self, own: &ListedVersion) -> Result<DifferenceCause, Error> {
+        Ok(if own.entry.replication() == ReplicationStatus::Local {
+            DifferenceCause::ExpiredHere
+        } else if !self.is_asked(own) {
+            DifferenceCause::Excluded
+        } else if self.waits(own).await? {
+            DifferenceCause::Pending
+        } else {
+            DifferenceCause::Unspecified
+        })
     }
 
     /// Whether the rules would send it if they were asked for existing versions.
@@ -223,6 +307,41 @@ impl Comparison<'_> {
         );
         Ok(found.await?.is_some_and(|entry| entry.replication() == ReplicationStatus::Pending))
     }
+}
+
+/// The next version of both lists: from one of them, or from both if it is the same.
+fn next_pair(here: &mut Side, there: &mut Side) -> (Option<ListedVersion>, Option<ListedVersion>) {
+    let order = match (here.next(), there.next()) {
+        (Some(own), Some(far)) => own.cmp(&far),
+        (Some(_), None) => Ordering::Less,
+        (None, _) => Ordering::Greater,
+    };
+    let own = here.versions.pop_front_if(|_| order.is_le());
+    let far = there.versions.pop_front_if(|_| order.is_ge());
+    (own, far)
+}
+
+fn is_full(found: &CompareRegionsResponse) -> bool {
+    let lists = [&found.differences, &found.objects, &found.tags, &found.locks];
+    lists.into_iter().map(Vec::len).sum::<usize>() >= DIFFERENCES_MAX
+}
+
+fn difference(listed: &ListedVersion, kind: DifferenceKind) -> ReplicaDifference {
+    ReplicaDifference {
+        key: listed.key.to_string(),
+        version: version_text(listed.entry.null(), listed.entry.id()),
+        kind: kind.into(),
+        is_archived: is_archived(&listed.entry),
+        ..ReplicaDifference::default()
+    }
+}
+
+fn is_archived(entry: &VersionEntry) -> bool {
+    matches!(entry, VersionEntry::Object(version) if version.archived.is_some())
+}
+
+fn is_object(listed: &ListedVersion) -> bool {
+    matches!(listed.entry, VersionEntry::Object(_))
 }
 
 /// What must be the same in all regions.

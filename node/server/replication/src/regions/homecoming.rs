@@ -1,58 +1,59 @@
 //! When clients may return to a region that was away, and how they never read an older version for that.
 //!
-//! `/readyz/home` stays 503 until every region that sends here is only seconds behind. But clients write over
-//! there until the load balancer has switched. So for a while after the first 200, each request to a bucket
-//! that replicates first waits until the other regions have sent all that they had when it arrived.
+//! An *absence* is a start, a time without service, or a gap in the health checks. After it, `/readyz/home`
+//! stays 503 until every region that sends here is only seconds behind. A bucket whose replication is
+//! *stalled* would keep it so for ever, so that bucket alone is *held*: it refuses reads until it has caught up.
+//!
+//! Clients write in the other region until the load balancer has switched. So for a while after the first
+//! 200, each request to a bucket that replicates first waits until the other regions have sent all that they
+//! had when it arrived.
+//!
+//! Lag alone never ends the readiness of a node that has clients: after a partition, the survivor lacks the
+//! last writes of the region that returns, and has to go on serving.
+
+mod checks;
+mod senders;
+mod state;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_data::region_clients::RegionClients;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::region::{RegionAnswer, RegionRequest};
-use vaultaire_proto::row::Bucket;
+use vaultaire_proto::region::{FarLag, RegionRequest};
 use vaultaire_proto::row::replication::{MarkNote, Remote, ReplicationRule};
-use vaultaire_proto::{BucketId, Catalog, ClusterId, Consistency};
+use vaultaire_proto::row::{Bucket, BucketPhase};
+use vaultaire_proto::{BucketId, Consistency};
 use vaultaire_router::error::Error as S3Error;
+use vaultaire_router::error::code::Code;
 use vaultaire_router::regions::Regions;
 use vaultaire_storage::region::{Region, RegionError};
 
+use self::senders::{Backlogs, Report};
+use self::state::{Lagging, Observation, Sender, State};
 use crate::regions::{foreign, rules};
 
 pub const PAUSE: Duration = Duration::from_millis(500);
 /// How far another region may be behind when clients return.
 const BEHIND_MAX_MS: u64 = 10_000;
-/// Load balancers have switched by then.
-const RETURN: Duration = Duration::from_secs(20);
+/// How long the first health check after a gap waits: long enough to find that a region is unreachable.
+const CHECK_MAX: Duration = Duration::from_secs(7);
+const STALE: Consistency = Consistency::Stale;
 
 #[derive(Debug)]
 pub struct Homecoming {
-    catalog: Arc<dyn Catalog>,
+    proposer: Proposer,
     clients: Arc<RegionClients>,
-    phase: Mutex<Phase>,
-}
-
-#[derive(Debug)]
-enum Phase {
-    /// The notes that were there at first tell nothing of what was written meanwhile.
-    Away {
-        old_notes: Option<Vec<MarkNote>>,
-        why: String,
-    },
-    /// No load balancer has been told yet.
-    CaughtUp(Arc<Return>),
-    Returning {
-        until: Instant,
-        of: Arc<Return>,
-    },
-    Home,
+    requires_remote: bool,
+    state: Mutex<State>,
 }
 
 /// What requests wait for while clients return.
@@ -64,118 +65,144 @@ struct Return {
     rounds: Mutex<BTreeMap<BucketId, Arc<tokio::sync::Mutex<Option<Instant>>>>>,
 }
 
-impl Phase {
-    fn away() -> Self {
-        Self::Away {
-            old_notes: None,
-            why: "other regions have not yet been queried for what was written there".to_owned(),
-        }
-    }
-}
-
 impl Homecoming {
-    pub fn new(catalog: Arc<dyn Catalog>, clients: Arc<RegionClients>) -> Self {
-        Self { catalog, clients, phase: Mutex::new(Phase::away()) }
+    pub fn new(proposer: Proposer, clients: Arc<RegionClients>, requires_remote: bool) -> Self {
+        Self { proposer, clients, requires_remote, state: Mutex::default() }
     }
 
     /// Answers the health check. The first yes begins the return.
-    pub fn check(&self) -> Result<(), String> {
-        let mut phase = self.phase.lock();
-        match &*phase {
-            Phase::Away { why, .. } => return Err(why.clone()),
-            Phase::CaughtUp(of) => {
-                *phase = Phase::Returning { until: Instant::now() + RETURN, of: Arc::clone(of) }
-            }
-            Phase::Returning { .. } | Phase::Home => {}
+    pub async fn check(&self) -> Result<(), String> {
+        let begins_absence = self.state.lock().record_check(Instant::now());
+        if begins_absence {
+            // If this takes too long, the worker finds the answer for a later check.
+            let _ = timeout(CHECK_MAX, self.look()).await;
         }
-        Ok(())
+        self.state.lock().answer(Instant::now())
     }
 
     /// While this node does not serve, clients may write elsewhere.
     pub fn leave(&self) {
-        *self.phase.lock() = Phase::away();
+        self.state.lock().leave();
+    }
+
+    /// Names the buckets that failback has not waited for.
+    pub fn problems(&self) -> Vec<String> {
+        self.state.lock().problems(Instant::now())
     }
 
     pub async fn step(&self) {
-        let old_notes = {
-            let mut phase = self.phase.lock();
-            match &*phase {
-                Phase::Away { old_notes, .. } => old_notes.clone(),
-                Phase::Returning { until, .. } if *until <= Instant::now() => {
-                    return *phase = Phase::Home;
-                }
-                Phase::CaughtUp(_) | Phase::Returning { .. } | Phase::Home => return,
-            }
-        };
-        match self.look(old_notes).await {
-            Ok(phase) => *self.phase.lock() = phase,
+        let remotes = self.remotes(STALE).await.unwrap_or_default();
+        let names: Vec<&str> = remotes.iter().map(|remote| remote.name.as_str()).collect();
+        let needs_look = self.state.lock().needs_look(&names, Instant::now());
+        if needs_look {
+            self.look().await;
+        }
+    }
+
+    async fn look(&self) {
+        let absence = self.state.lock().absence();
+        match self.observe().await {
+            Ok(observation) => self.state.lock().observe(absence, observation, Instant::now()),
             Err(error) => {
-                tracing::debug!(%error, "other regions could not be checked for failback; will retry")
+                tracing::debug!(%error, "other regions could not be checked for failback; will retry");
             }
         }
     }
 
-    async fn look(&self, old_notes: Option<Vec<MarkNote>>) -> Result<Phase, Error> {
-        let mut remotes = region_clients::all(&*self.catalog, Consistency::Linearizable).await?;
+    async fn remotes(&self, consistency: Consistency) -> Result<Vec<Remote>, Error> {
+        let mut remotes = region_clients::all(self.proposer.catalog(), consistency).await?;
         remotes.retain(|remote| remote.foreign_region.is_none());
+        Ok(remotes)
+    }
+
+    async fn observe(&self) -> Result<Observation, Error> {
+        let catalog = self.proposer.catalog();
+        let remotes = self.remotes(Consistency::Linearizable).await?;
         if remotes.is_empty() {
-            return Ok(Phase::Home);
+            return Ok(Observation {
+                lacks_remote: self.requires_remote,
+                ..Observation::default()
+            });
         }
-        let greeted = join_all(remotes.iter().map(|remote| self.sender(remote))).await;
-        let notes = queries::mark_notes(&*self.catalog, Consistency::Stale).await?;
-        let old_notes = old_notes.unwrap_or_else(|| notes.clone());
-        let mut senders = BTreeMap::new();
-        for (remote, greeted) in remotes.into_iter().zip(greeted) {
-            let Some((cluster, region)) = greeted else { continue };
-            if !has_caught_up(cluster, &notes, &old_notes) {
-                let why = format!(
-                    "writes made in {} have not all been replicated here; `vaultaire replication \
-                     status` in that region shows why",
-                    remote.name
-                );
-                return Ok(Phase::Away { old_notes: Some(old_notes), why });
+
+        let notes = queries::mark_notes(catalog, STALE).await?;
+        let old_notes = self.state.lock().old_notes(notes);
+        let asked = remotes.iter().map(|remote| self.sender(remote, &old_notes));
+        let senders = try_join_all(asked).await?;
+        let is_empty = queries::buckets(catalog, STALE, None, String::new(), 1).await?.is_empty();
+        Ok(Observation { senders, is_empty, lacks_remote: false })
+    }
+
+    async fn sender(&self, remote: &Remote, old_notes: &[MarkNote]) -> Result<Sender, Error> {
+        let mut sender = Sender { name: remote.name.clone(), ..Sender::default() };
+        let Ok(region) = self.clients.of(remote) else { return Ok(sender) };
+
+        match senders::ask(self.proposer.catalog(), remote, &region, old_notes).await? {
+            Report::Unreachable => return Ok(sender),
+            Report::Unknown(why) => sender.unknown = Some(why),
+            Report::Known(Backlogs { buckets, has_lost_data, are_from_notes }) => {
+                sender.has_lost_data = has_lost_data && !buckets.is_empty();
+                sender.is_from_notes = are_from_notes;
+                sender.region = (!buckets.is_empty()).then_some(region);
+                for lag in buckets {
+                    let is_behind =
+                        has_lost_data || lag.is_refilling || lag.lag_ms >= BEHIND_MAX_MS;
+                    if is_behind {
+                        sender.lagging.extend(self.unless_allowed(lag).await?);
+                    }
+                }
             }
-            senders.insert(remote.name, region);
         }
-        Ok(Phase::CaughtUp(Arc::new(Return { senders: Mutex::new(senders), ..Return::default() })))
+        Ok(Sender { is_reachable: true, ..sender })
     }
 
-    /// A remote that sends here. One that cannot be reached may be gone for good, so nobody waits for it.
-    async fn sender(&self, remote: &Remote) -> Option<(ClusterId, Arc<dyn Region>)> {
-        let region = self.clients.of(remote).ok()?;
-        match region_clients::ask(&*region, RegionRequest::Greet).await {
-            Ok(RegionAnswer::Greeting { cluster, sends_back: true, .. }) => Some((cluster, region)),
-            _ => None,
+    /// None: an operator has allowed stale reads of the bucket.
+    async fn unless_allowed(&self, lag: FarLag) -> Result<Option<Lagging>, Error> {
+        let row = queries::bucket(self.proposer.catalog(), STALE, lag.bucket.clone()).await?;
+        let row = row.filter(|row| row.phase != BucketPhase::Deleted);
+        if row.as_ref().is_some_and(|row| self.allows_stale_reads(row)) {
+            return Ok(None);
         }
-    }
-}
 
-/// Whether every shard of a sender has said anew that it is at most seconds behind.
-fn has_caught_up(sender: ClusterId, notes: &[MarkNote], old_notes: &[MarkNote]) -> bool {
-    let is_near = |note: &MarkNote| {
-        note.marks.iter().all(|mark| {
-            mark.until.is_some_and(|until| note.sent_at.since_ms(until) < BEHIND_MAX_MS)
-        })
-    };
-    let new: Vec<_> =
-        notes.iter().filter(|note| note.cluster == sender && !old_notes.contains(note)).collect();
-    new.first().is_some_and(|note| new.len() >= usize::from(note.shards))
-        && new.into_iter().all(is_near)
+        Ok(Some(Lagging {
+            bucket: lag.bucket,
+            exists: row.is_some(),
+            can_be_held: row.is_some_and(|row| row.rules.has_replication),
+            is_refilling: lag.is_refilling,
+            problem: lag.problem,
+        }))
+    }
+
+    fn allows_stale_reads(&self, bucket: &Bucket) -> bool {
+        bucket.rules.stale_reads_until.is_some_and(|until| until > self.proposer.clock().now())
+    }
 }
 
 #[async_trait]
 impl Regions for Homecoming {
     async fn check_rules(&self, bucket: &Bucket, rules: &[ReplicationRule]) -> Result<(), S3Error> {
-        foreign::check_rules_of_client(&*self.catalog, bucket, rules).await?;
-        rules::check(&*self.catalog, &self.clients, bucket, rules).await
+        foreign::check_rules_of_client(self.proposer.catalog(), bucket, rules).await?;
+        rules::check(self.proposer.catalog(), &self.clients, bucket, rules).await
+    }
+
+    fn check_current(&self, bucket: &Bucket) -> Result<(), S3Error> {
+        let is_held = self.state.lock().is_held(&bucket.name, Instant::now());
+        if !is_held || self.allows_stale_reads(bucket) {
+            return Ok(());
+        }
+
+        let message = "This region has not yet received the latest writes to the bucket; try again, \
+            or read from another region.";
+        Err(S3Error::with(Code::ServiceUnavailable, message))
     }
 
     async fn catch_up(&self, bucket: &Bucket) {
         let arrived = Instant::now();
-        let of = match &*self.phase.lock() {
-            Phase::Returning { of, .. } => Arc::clone(of),
-            Phase::Away { .. } | Phase::CaughtUp(_) | Phase::Home => return,
-        };
+        let Some(of) = self.state.lock().record_request(&bucket.name, arrived) else { return };
+        if self.allows_stale_reads(bucket) {
+            return;
+        }
+
         let round = Arc::clone(of.rounds.lock().entry(bucket.id).or_default());
         let mut began = round.lock().await;
         if began.is_some_and(|began| began > arrived) {

@@ -9,8 +9,8 @@ use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::UserRulesChange;
 use vaultaire_proto::region::{RegionAnswer, RegionRequest, USER_PREFIX};
-use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::{Consistency, Operation};
+use vaultaire_proto::row::replication::{MarkNote, Remote};
+use vaultaire_proto::{Catalog, Consistency, GroupId, Operation};
 use vaultaire_runtime::accounts::{create_key, ensure_user};
 use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::names::is_plain;
@@ -195,9 +195,39 @@ async fn delete(
     ctx: &ReplicationContext,
     request: admin::DeleteRemoteRequest,
 ) -> Result<admin::DeleteRemoteResponse, Error> {
-    let name = region_clients::find(ctx.proposer.catalog(), &request.name).await?.name;
-    ctx.control.propose(&format!("remote {name}"), Operation::DeleteRemote { name }).await?;
+    let catalog = ctx.proposer.catalog();
+    let name = request.name;
+    let notes = notes_of(catalog, &name).await?;
+
+    // A region that only sends here has recovery points, and no remote.
+    let remotes = region_clients::all(catalog, Consistency::Linearizable).await?;
+    if notes.is_empty() || remotes.iter().any(|remote| remote.name == name) {
+        region_clients::find(catalog, &name).await?;
+        let delete = Operation::DeleteRemote { name: name.clone() };
+        ctx.control.propose(&format!("remote {name}"), delete).await?;
+    }
+
+    // The receipts stay: without them, a region that still sends would offer everything again.
+    for note in notes {
+        let empty = Operation::NoteMarks(MarkNote { marks: Vec::new(), ..note });
+        ctx.proposer.commit_accepted(&format!("remote {name}"), GroupId::CONTROL, empty).await?;
+    }
     Ok(admin::DeleteRemoteResponse {})
+}
+
+/// The notes with recovery points from a region, which is known by the name of its token or its remote.
+async fn notes_of(catalog: &dyn Catalog, name: &str) -> Result<Vec<MarkNote>, Error> {
+    let fresh = Consistency::Linearizable;
+    if !queries::knows_regions(catalog, fresh).await? {
+        return Ok(Vec::new());
+    }
+
+    let heard = queries::links(catalog, fresh, GroupId(1), None).await?.heard(name);
+    let cluster = heard.map(|heard| heard.cluster);
+    let mut notes = queries::mark_notes(catalog, fresh).await?;
+    notes.retain(|note| note.sender == name || Some(note.cluster) == cluster);
+    notes.retain(|note| !note.marks.is_empty());
+    Ok(notes)
 }
 
 async fn pause(

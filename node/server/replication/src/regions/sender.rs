@@ -20,6 +20,7 @@ use vaultaire_router::reader::ObjectReader;
 use vaultaire_runtime::metrics::LinkGauges;
 use vaultaire_runtime::workers::WorkerContext;
 
+use crate::regions::gaps;
 use crate::regions::shipment::Shipment;
 
 pub const PAUSE: Duration = Duration::from_millis(250);
@@ -75,9 +76,7 @@ impl ReplicaSender {
     ) -> Result<(), Error> {
         let catalog = context.proposer.catalog();
         let mut links = queries::links(catalog, Consistency::Stale, shard, None).await?;
-        for LinkProgress { link, .. } in
-            links.links.extract_if(.., |progress| progress.link.is_removed).collect::<Vec<_>>()
-        {
+        for LinkProgress { link, .. } in links.links.iter().filter(|one| one.link.needs_purge()) {
             let purge = Operation::ChangeLink {
                 bucket: link.bucket,
                 link: link.id,
@@ -85,6 +84,8 @@ impl ReplicaSender {
             };
             context.proposer.commit(shard, purge).await?;
         }
+        links.links.retain(|progress| progress.link.is_reported());
+        gaps::forget_repaired_losses(&context.proposer, shard, &links).await?;
         self.measure(context, shard, &links, gauges).await?;
         if links.links.is_empty() && self.shipments.is_empty() {
             return Ok(());
@@ -124,15 +125,18 @@ impl ReplicaSender {
     ) -> Result<(), Error> {
         let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
         let now = context.proposer.clock().now();
-        for LinkProgress { link, oldest } in &links.links {
+        for progress in &links.links {
+            let link = &progress.link;
             let Some(bucket) = queries::bucket_by_id(catalog, stale, link.bucket).await? else {
                 continue;
             };
             let sum = gauges.entry((bucket.name.to_string(), link.remote.clone())).or_default();
-            sum.lag_ms = sum.lag_ms.max(oldest.map_or(0, |oldest| now.since_ms(oldest)));
+            sum.lag_ms = sum.lag_ms.max(progress.lag_ms(now));
             sum.waiting += link.new.count + link.existing.count;
             sum.parked += link.parked.count;
             sum.held += link.held.count;
+            sum.skipped += link.skipped;
+            sum.is_blocked |= links.problem(link).is_some();
             let row = queries::shard_bucket(catalog, stale, shard, link.bucket).await?;
             let crossed = row.and_then(|row| row.shared).map_or(0, |shared| shared.crossed);
             let before = self.crossed.insert((shard, link.bucket), crossed).unwrap_or(crossed);

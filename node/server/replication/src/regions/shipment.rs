@@ -151,8 +151,15 @@ impl Shipment {
             queries::links(self.context.proposer.catalog(), Consistency::Stale, self.shard, None)
                 .await?;
         all.links
-            .retain(|LinkProgress { link, .. }| link.remote == self.remote && !link.is_removed);
+            .retain(|LinkProgress { link, .. }| link.remote == self.remote && link.is_reported());
         Ok(all)
+    }
+
+    /// The links whose rows are sent. A disabled link keeps its rows, and only appears in notes.
+    async fn enabled_links(&self) -> Result<Vec<LinkProgress>, Error> {
+        let mut links = self.links().await?.links;
+        links.retain(|progress| !progress.link.is_disabled);
+        Ok(links)
     }
 
     async fn send_rows(&self) -> Result<Infallible, Error> {
@@ -193,7 +200,7 @@ impl Shipment {
 
     /// Reads the rows that boards ask for, and returns how long it is until the next look.
     async fn read_rows(&self) -> Result<Duration, Error> {
-        let (catalog, links) = (self.context.proposer.catalog(), self.links().await?.links);
+        let (catalog, links) = (self.context.proposer.catalog(), self.enabled_links().await?);
         let names: BTreeSet<LinkName> =
             links.iter().map(|LinkProgress { link, .. }| (link.bucket, link.id)).collect();
         self.boards.lock().retain(|name, _| names.contains(name));
@@ -275,7 +282,7 @@ impl Shipment {
 
     async fn continue_passes(&self) -> Result<Infallible, Error> {
         loop {
-            let mut links = self.links().await?.links;
+            let mut links = self.enabled_links().await?;
             links.retain(|LinkProgress { link, .. }| {
                 link.is_passing() && link.existing.count < AHEAD_MAX
             });

@@ -18,7 +18,7 @@ use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::handlers;
 
-use crate::regions::ReplicationContext;
+use crate::regions::{ReplicationContext, directions, gaps};
 
 const FRESH: Consistency = Consistency::Linearizable;
 const STALE: Consistency = Consistency::Stale;
@@ -61,7 +61,8 @@ async fn status(
             });
         }
     }
-    Ok(admin::GetReplicationStatusResponse { links, received, now_ms: now.0 })
+    let warnings = directions::missing(catalog, &links, &notes).await?;
+    Ok(admin::GetReplicationStatusResponse { links, received, now_ms: now.0, warnings })
 }
 
 async fn name_of(catalog: &dyn Catalog, bucket: BucketId) -> Result<String, Error> {
@@ -107,14 +108,22 @@ async fn summed(
     now: TimeMs,
 ) -> Result<ReplicationLink, Error> {
     let (mut sum, mut copied_bytes, mut size_bytes) = (ReplicationLink::default(), 0, 0);
-    for LinkPart { shard, progress: LinkProgress { link, oldest }, .. } in parts {
-        sum.bucket = name_of(catalog, link.bucket).await?;
+    for LinkPart { shard, progress, .. } in parts {
+        let link = &progress.link;
+        if let Some(bucket) = queries::bucket_by_id(catalog, STALE, link.bucket).await? {
+            sum.bucket = bucket.name.to_string();
+            let blocked_until = bucket.rules.handed_over_until.filter(|until| *until > now);
+            sum.writes_blocked_until_ms = blocked_until.map(|until| until.0);
+        }
         (sum.remote, sum.destination) = (link.remote.clone(), link.destination.to_string());
-        sum.lag_ms = sum.lag_ms.max(oldest.map_or(0, |oldest| now.since_ms(oldest)));
+        sum.lag_ms = sum.lag_ms.max(progress.lag_ms(now));
         sum.waiting += link.new.count + link.existing.count;
         sum.waiting_bytes += link.new.size_bytes + link.existing.size_bytes;
         sum.parked += link.parked.count;
         sum.held += link.held.count;
+        sum.skipped += link.skipped;
+        sum.is_disabled |= link.is_disabled;
+        sum.lost_at_ms = sum.lost_at_ms.max(Some(link.lost_at.0).filter(|at| *at > 0));
         let row = queries::shard_bucket(catalog, STALE, *shard, link.bucket).await?;
         sum.crossed += row.and_then(|row| row.shared).map_or(0, |shared| shared.crossed);
         size_bytes += row.map_or(0, |row| row.size_bytes);
@@ -128,6 +137,8 @@ async fn summed(
     let marks = parts.iter().map(|part| part.links.mark(part.progress)).min().flatten();
     sum.complete_until_ms =
         marks.filter(|_| parts.len() == usize::from(catalog.cluster().shards)).map(|mark| mark.0);
+    // Nothing is sent while the link is disabled, so new writes do not move the mark.
+    sum.complete_until_ms = sum.complete_until_ms.filter(|_| !sum.is_disabled);
     let any = |holds: fn(&Link) -> bool| parts.iter().any(|part| holds(&part.progress.link));
     let percent = u32::try_from(u128::from(copied_bytes) * 100 / u128::from(size_bytes.max(1)))
         .unwrap_or(100);
@@ -149,16 +160,25 @@ async fn notes(
 ) -> Result<Vec<String>, Error> {
     let ReplicationLink { bucket, remote, parked, held, .. } = sum;
     let contacts = || parts.iter().filter_map(|part| part.links.contact(remote));
-    let problems = contacts()
-        .map(|contact| &contact.problem)
-        .chain(parts.iter().map(|part| &part.progress.link.problem));
     let mut notes = Vec::new();
-    match sum.is_paused {
-        true => notes.push(format!(
-            "paused, by an operator or a restore: `vaultaire remote resume {remote}`"
-        )),
-        false => notes.extend(problems.into_iter().find(|problem| !problem.is_empty()).cloned()),
+    if sum.is_disabled {
+        // A disabled rule needs attention only while it keeps a backlog.
+        if sum.waiting + parked + held > 0 {
+            notes
+                .push("the rule is disabled, and its backlog waits until it is enabled".to_owned());
+        }
+        return Ok(notes);
     }
+
+    if sum.is_paused {
+        notes.push(format!(
+            "paused, by an operator or a restore: `vaultaire remote resume {remote}`"
+        ));
+    } else {
+        let problem = parts.iter().find_map(|part| part.links.problem(&part.progress.link));
+        notes.extend(problem.map(str::to_owned));
+    }
+    notes.extend(gaps::notes(sum));
     if contacts().any(|contact| contact.heard.is_some_and(|heard| heard.is_mending)) {
         notes
             .push(format!("{remote} has lost a backend, and has not yet repaired all of its data"));

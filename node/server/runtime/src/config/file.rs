@@ -406,6 +406,7 @@ impl Config {
             },
             garbage: self.gc.settle()?,
             repair: self.repair.settle()?,
+            replication_requires_remote: self.replication.require_remote,
             replication_bytes_per_second: self.replication.settle()?,
             functions_socket: self.functions.socket,
             tiering: self.tiering.settle()?,

@@ -1,4 +1,4 @@
-//! `[replication]`: how fast this node sends to other regions.
+//! `[replication]`: how fast this node sends to other regions, and whether it expects any.
 
 use bytesize::ByteSize;
 use serde::Deserialize;
@@ -12,6 +12,10 @@ pub struct ReplicationSection {
     /// Bandwidth limit for object data that this node sends, across all remotes. Default: no limit.
     #[serde(default, deserialize_with = "gc::size")]
     pub bytes_per_second: Option<ByteSize>,
+    /// The cluster is one of several regions: `/readyz/home` returns 503 until another region is set as
+    /// a remote, so that a rebuilt region gets no clients while it is empty. Default: false.
+    #[serde(default)]
+    pub require_remote: bool,
 }
 
 impl ReplicationSection {

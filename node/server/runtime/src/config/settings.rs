@@ -76,6 +76,8 @@ pub struct Settings {
     pub repair: RepairSettings,
     /// What this node sends to other regions. `None`: no limit.
     pub replication_bytes_per_second: Option<u64>,
+    /// Whether `/readyz/home` fails while the cluster has no other region as a remote.
+    pub replication_requires_remote: bool,
     /// None: the node starts a runner of its own.
     pub functions_socket: Option<PathBuf>,
     pub tiering: TieringSettings,

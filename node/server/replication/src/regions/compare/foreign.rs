@@ -4,15 +4,16 @@
 use futures::{StreamExt, stream};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::ListedVersion;
-use vaultaire_router::headers::version_text;
-use vaultaire_runtime::admin::{CompareRegionsResponse, DifferenceKind, ReplicaDifference};
+use vaultaire_runtime::admin::{CompareRegionsResponse, DifferenceKind};
 use vaultaire_storage::region::RegionError;
 use vaultaire_storage::region::foreign::ForeignStore;
 use vaultaire_storage::region::foreign::description::Standing;
 
-use super::{Comparison, Progress, Side};
+use super::{Comparison, DIFFERENCES_MAX, Progress, Side, difference, is_object};
 
 const HEADS_AT_ONCE: usize = 32;
+/// A version can differ as a current object and in the history.
+const VERSIONS_IN_ANSWER: usize = DIFFERENCES_MAX / 2;
 
 impl Comparison<'_> {
     pub(super) async fn run_foreign(
@@ -21,29 +22,68 @@ impl Comparison<'_> {
         progress: &Progress,
     ) -> Result<(), Error> {
         store.check_versioning(&self.far.name).await.map_err(|error| self.unmet(&error))?;
-        let (mut here, mut last_key) = (Side::default(), None);
-        while here.needs_page() {
+        let mut here = Side::default();
+        let mut asked_key = None;
+        // The newest entry of the key that is being listed.
+        let mut current: Option<ListedVersion> = None;
+        while here.needs_page() || !here.versions.is_empty() {
             self.read_here(&mut here).await?;
-            let mut found =
-                CompareRegionsResponse { remote: self.remote.to_owned(), ..Default::default() };
+            let mut found = self.answer();
+
             let mut newest = Vec::new();
-            for listed in here.versions.drain(..) {
-                if last_key.as_ref() != Some(&listed.key) && self.is_asked(&listed) {
-                    last_key = Some(listed.key.clone());
-                    newest.push(listed);
+            let count = here.versions.len().min(VERSIONS_IN_ANSWER);
+            let versions: Vec<_> = here.versions.drain(..count).collect();
+            for listed in versions {
+                current.take_if(|current| current.key != listed.key);
+                if current.is_none() && is_object(&listed) && !self.is_asked(&listed) {
+                    found.objects.push(self.behind(&listed, false).await?);
+                }
+                let current = current.get_or_insert_with(|| listed.clone());
+
+                if asked_key.as_ref() != Some(&listed.key) && self.is_asked(&listed) {
+                    asked_key = Some(listed.key.clone());
+                    newest.push((listed, current.clone()));
                 } else {
                     found.unasked += 1;
                 }
             }
-            let asked = stream::iter(newest)
-                .map(|listed| async move { (self.standing(store, &listed).await, listed) });
+
+            let asked = stream::iter(newest).map(|(listed, current)| async move {
+                (self.standing(store, &listed).await, listed, current)
+            });
             let mut answers = asked.buffered(HEADS_AT_ONCE);
-            while let Some((standing, listed)) = answers.next().await {
-                self.count(standing?, &listed, &mut found).await?;
+            while let Some((standing, listed, current)) = answers.next().await {
+                let standing = standing?;
+                self.count_current(&standing, &listed, &current, &mut found).await?;
+                self.count(standing, &listed, &mut found).await?;
             }
             if progress.send(Ok(found)).await.is_err() {
                 break;
             }
+        }
+        Ok(())
+    }
+
+    /// `listed` is the newest version that the rules ask for, and `current` the newest of all.
+    async fn count_current(
+        &self,
+        standing: &Standing,
+        listed: &ListedVersion,
+        current: &ListedVersion,
+        found: &mut CompareRegionsResponse,
+    ) -> Result<(), Error> {
+        let is_same = matches!(standing, Standing::Same | Standing::Itself);
+        if listed.entry.id() != current.entry.id() {
+            // An object that no rule asks for was counted when it was listed.
+            if !is_object(current) && (is_object(listed) || !is_same) {
+                found.objects.push(self.behind(current, true).await?);
+            }
+        } else if is_same {
+            found.equal_objects += u64::from(is_object(current));
+        } else if matches!(standing, Standing::Behind) {
+            found.objects.push(self.behind(current, false).await?);
+        } else {
+            found.objects.push(difference(current, DifferenceKind::NewerThere));
         }
         Ok(())
     }
@@ -83,12 +123,7 @@ impl Comparison<'_> {
             Standing::Behind => DifferenceKind::OnlyHere,
             Standing::Ahead | Standing::Overwritten => DifferenceKind::OnlyThere,
         };
-        let version = version_text(listed.entry.null(), listed.entry.id());
-        found.differences.push(ReplicaDifference {
-            key: listed.key.to_string(),
-            version,
-            kind: kind.into(),
-        });
+        found.differences.push(difference(listed, kind));
         Ok(())
     }
 

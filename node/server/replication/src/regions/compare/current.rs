@@ -1,0 +1,100 @@
+//! Compares what a client gets for a key in each region, when it names no version.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::ObjectKey;
+use vaultaire_proto::catalog::ListedVersion;
+use vaultaire_proto::object::replication::ReplicationStatus;
+use vaultaire_runtime::admin::{
+    CompareRegionsResponse, DifferenceCause, DifferenceKind, ReplicaDifference,
+};
+
+use super::{Comparison, Side, difference, facts, is_archived, is_object};
+
+/// The newest version or delete marker of one key in each region.
+pub(super) struct Current {
+    pub key: ObjectKey,
+    own: Option<ListedVersion>,
+    far: Option<ListedVersion>,
+    is_archived_there: bool,
+}
+
+impl Current {
+    pub fn new(key: ObjectKey) -> Self {
+        Self { key, own: None, far: None, is_archived_there: false }
+    }
+
+    /// Takes the next versions of the key. The newest come first.
+    pub fn see(&mut self, own: Option<&ListedVersion>, far: Option<&ListedVersion>, there: &Side) {
+        if self.own.is_none() {
+            self.own = own.cloned();
+        }
+        if self.far.is_none() {
+            self.far = far.cloned();
+            self.is_archived_there = far.is_some_and(|far| there.is_archived(far));
+        }
+    }
+}
+
+impl Comparison<'_> {
+    pub(super) async fn judge_current(
+        &self,
+        Current { own, far, is_archived_there, .. }: Current,
+        found: &mut CompareRegionsResponse,
+    ) -> Result<(), Error> {
+        // Clients cannot tell a deleted key from one that never existed.
+        if !own.iter().chain(&far).any(is_object) {
+            return Ok(());
+        }
+
+        let unequal = match (own, far) {
+            (Some(own), Some(far)) if own.entry.id() == far.entry.id() => {
+                if facts(&own.entry) != facts(&far.entry) {
+                    difference(&own, DifferenceKind::Unequal)
+                } else if is_archived_there && !is_archived(&own.entry) {
+                    let mut archived = difference(&own, DifferenceKind::ArchivedThere);
+                    archived.set_cause(DifferenceCause::ArchivedThere);
+                    archived
+                } else {
+                    found.equal_objects += 1;
+                    return Ok(());
+                }
+            }
+            (Some(own), Some(far)) if own.entry.id() > far.entry.id() => {
+                self.behind(&own, is_object(&far)).await?
+            }
+            (Some(own), None) => self.behind(&own, false).await?,
+            (own, Some(far)) => ahead(&far, own.as_ref().is_some_and(is_object)),
+            (None, None) => return Ok(()),
+        };
+        found.objects.push(unequal);
+        Ok(())
+    }
+
+    /// The difference if the destination lacks the newest version or delete marker of this region.
+    pub(super) async fn behind(
+        &self,
+        own: &ListedVersion,
+        exists_there: bool,
+    ) -> Result<ReplicaDifference, Error> {
+        let kind = match (is_object(own), exists_there) {
+            (false, _) => DifferenceKind::DeletedHere,
+            (true, true) => DifferenceKind::OlderThere,
+            (true, false) => DifferenceKind::OnlyHere,
+        };
+        let mut behind = difference(own, kind);
+        behind.set_cause(self.cause(own).await?);
+        Ok(behind)
+    }
+}
+
+/// The difference if this region lacks the newest version or delete marker of the destination.
+fn ahead(far: &ListedVersion, exists_here: bool) -> ReplicaDifference {
+    let kind = match (is_object(far), exists_here) {
+        (false, _) => DifferenceKind::DeletedThere,
+        (true, true) => DifferenceKind::NewerThere,
+        (true, false) => DifferenceKind::OnlyThere,
+    };
+    let is_of_client = far.entry.replication() != ReplicationStatus::Local;
+    let written_there_ms = is_of_client.then(|| far.entry.modified().0);
+    ReplicaDifference { written_there_ms, ..difference(far, kind) }
+}

@@ -1,0 +1,122 @@
+//! Asks the regions that send here what this one lacks.
+
+use std::sync::Arc;
+
+use vaultaire_cluster::error::Error;
+use vaultaire_data::region_clients;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::region::{FarLag, RegionAnswer, RegionRequest, ShardReceipt};
+use vaultaire_proto::row::replication::{MarkNote, Remote};
+use vaultaire_proto::{Catalog, ClusterId, Consistency};
+use vaultaire_storage::region::{Region, RegionError};
+
+/// The errors of a region that runs, and does not accept this region's access key.
+const KEY_REFUSALS: [&str; 3] = ["AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch"];
+
+/// What a remote has told.
+#[derive(Debug)]
+pub enum Report {
+    /// It may be gone for good, so nobody waits for it.
+    Unreachable,
+    /// It runs, but what this region lacks is unknown, for this reason.
+    Unknown(String),
+    Known(Backlogs),
+}
+
+#[derive(Debug, Default)]
+pub struct Backlogs {
+    /// One for each bucket that it replicates to.
+    pub buckets: Vec<FarLag>,
+    /// This region has lost what it had acknowledged, and the sender has not begun the refill yet.
+    pub has_lost_data: bool,
+    /// They were read from the sender's notes, since it could not be asked.
+    pub are_from_notes: bool,
+}
+
+/// `old_notes` were here before the absence ended, and tell nothing of what was written meanwhile.
+pub async fn ask(
+    catalog: &dyn Catalog,
+    remote: &Remote,
+    region: &Arc<dyn Region>,
+    old_notes: &[MarkNote],
+) -> Result<Report, Error> {
+    let answer = region_clients::ask(&**region, RegionRequest::Lag).await;
+    // Read after the answer, these are at least as new as its receipts.
+    let notes = queries::mark_notes(catalog, Consistency::Linearizable).await?;
+
+    match answer {
+        Ok(RegionAnswer::Lagging { receipts, buckets }) => {
+            let has_lost_data = !receipts.iter().all(|one| is_remembered(&notes, one));
+            Ok(Report::Known(Backlogs { buckets, has_lost_data, are_from_notes: false }))
+        }
+        Err(RegionError::OlderRelease) => {
+            match region_clients::ask(&**region, RegionRequest::Greet).await {
+                Ok(RegionAnswer::Greeting { cluster, sends_back: true, .. }) => {
+                    from_notes(catalog, remote, cluster, (&notes, old_notes)).await
+                }
+                Ok(_) => {
+                    Ok(Report::Known(Backlogs { are_from_notes: true, ..Backlogs::default() }))
+                }
+                Err(_) => Ok(Report::Unreachable),
+            }
+        }
+        Err(RegionError::Refused { code, .. }) if KEY_REFUSALS.contains(&code.as_str()) => {
+            // Unless this region was restored, the other one may be the region that lost its keys.
+            if queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since.is_none() {
+                return Ok(Report::Unreachable);
+            }
+
+            match notes.iter().find(|note| note.sender == remote.name) {
+                Some(note) => from_notes(catalog, remote, note.cluster, (&notes, old_notes)).await,
+                None => Ok(Report::Unknown(format!(
+                    "this region was restored, and {0} refuses its access key: create new tokens in \
+                     both regions, and repeat `vaultaire remote set` in each",
+                    remote.name
+                ))),
+            }
+        }
+        Ok(_) | Err(_) => Ok(Report::Unreachable),
+    }
+}
+
+/// The history identifies the note. Its cluster does not: a rebuilt sender continues the note of its
+/// predecessor.
+fn is_remembered(notes: &[MarkNote], shown: &ShardReceipt) -> bool {
+    notes.iter().any(|note| {
+        note.shard == shown.shard
+            && note.receipt.history == shown.receipt.history
+            && note.receipt.round >= shown.receipt.round
+    })
+}
+
+/// The backlogs of a sender, once each of its shards has sent a new note.
+async fn from_notes(
+    catalog: &dyn Catalog,
+    remote: &Remote,
+    sender: ClusterId,
+    (notes, old_notes): (&[MarkNote], &[MarkNote]),
+) -> Result<Report, Error> {
+    let is_new = |note: &&MarkNote| note.cluster == sender && !old_notes.contains(note);
+    let new: Vec<_> = notes.iter().filter(is_new).collect();
+    if new.first().is_none_or(|note| new.len() < usize::from(note.shards)) {
+        return Ok(Report::Unknown(format!(
+            "{} has not yet reported its recovery points; `vaultaire replication status` in that \
+             region shows why",
+            remote.name
+        )));
+    }
+
+    let mut buckets = Vec::new();
+    for note in new {
+        for mark in &note.marks {
+            let bucket = queries::bucket_by_id(catalog, Consistency::Stale, mark.bucket).await?;
+            buckets.extend(bucket.map(|bucket| FarLag {
+                bucket: bucket.name,
+                lag_ms: mark.until.map_or(u64::MAX, |until| note.sent_at.since_ms(until)),
+                is_refilling: false,
+                problem: String::new(),
+            }));
+        }
+    }
+    Ok(Report::Known(Backlogs { buckets, has_lost_data: false, are_from_notes: true }))
+}

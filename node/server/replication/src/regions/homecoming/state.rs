@@ -1,0 +1,432 @@
+//! Decides on failback from health checks and from the answers of other regions. It does no IO.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use vaultaire_proto::BucketName;
+use vaultaire_proto::row::replication::MarkNote;
+use vaultaire_storage::region::Region;
+
+use super::Return;
+use super::checks::Checks;
+
+/// Load balancers have switched by then.
+const RETURN: Duration = Duration::from_secs(20);
+/// A bucket is stalled if its sender has reported a problem for so long.
+const STALLED_AFTER: Duration = Duration::from_secs(10);
+/// A node without a request for so long has no clients to lose.
+const UNUSED_AFTER: Duration = Duration::from_secs(10);
+/// How often a ready node asks the other regions: while all is well, and while it waits for one.
+const LOOK_CALM: Duration = Duration::from_secs(5);
+const LOOK_ALERT: Duration = Duration::from_secs(1);
+/// An older release answers every query with an error, which its operators may be alerted to.
+const LOOK_OLDER: Duration = Duration::from_secs(10 * 60);
+/// So many lagging buckets are named in the answer to a health check.
+const NAMED_MAX: usize = 5;
+
+/// What one round of queries has found.
+#[derive(Debug, Default)]
+pub struct Observation {
+    pub senders: Vec<Sender>,
+    /// This cluster has no bucket.
+    pub is_empty: bool,
+    /// `replication.require_remote` is not met.
+    pub lacks_remote: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Sender {
+    pub name: String,
+    pub is_reachable: bool,
+    /// Present if it replicates to this region.
+    pub region: Option<Arc<dyn Region>>,
+    /// Why its backlog is unknown.
+    pub unknown: Option<String>,
+    pub has_lost_data: bool,
+    pub is_from_notes: bool,
+    pub lagging: Vec<Lagging>,
+}
+
+/// A bucket here that lacks writes of a sender.
+#[derive(Debug)]
+pub struct Lagging {
+    pub bucket: BucketName,
+    pub exists: bool,
+    /// Only buckets with replication rules take part in failback. Others are one-way copies.
+    pub can_be_held: bool,
+    pub is_refilling: bool,
+    pub problem: String,
+}
+
+#[derive(Debug)]
+enum Phase {
+    Away {
+        why: String,
+    },
+    /// No load balancer has been told yet.
+    CaughtUp(Arc<Return>),
+    Returning {
+        until: Instant,
+        of: Arc<Return>,
+    },
+    Home,
+}
+
+impl Default for Phase {
+    fn default() -> Self {
+        let why = "other regions have not yet been queried for what was written there";
+        Self::Away { why: why.to_owned() }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct State {
+    phase: Phase,
+    /// Counts absences, so that an observation from before one does not end it.
+    absence: u64,
+    checks: Checks,
+    last_request: Option<Instant>,
+    next_look: Option<Instant>,
+    /// The notes at the first observation of an absence.
+    old_notes: Option<Vec<MarkNote>>,
+    /// Whether each remote was reachable at the last observation.
+    reachable: BTreeMap<String, bool>,
+    /// Since when each sender has reported a problem for a lagging bucket.
+    problems_since: BTreeMap<(String, BucketName), Instant>,
+    /// The senders whose data this region has lost. Until they have sent it again, failback waits even for
+    /// their stalled buckets, and even while they are unreachable.
+    recovering_from: BTreeSet<String>,
+    /// The stalled buckets that the last absence did not wait for, each with its description.
+    held: BTreeMap<BucketName, String>,
+}
+
+impl State {
+    pub fn absence(&self) -> u64 {
+        self.absence
+    }
+
+    pub fn leave(&mut self) {
+        self.phase = Phase::default();
+        self.absence += 1;
+        self.old_notes = None;
+    }
+
+    /// Returns whether the check ends a gap, so that the other regions have to be asked again.
+    pub fn record_check(&mut self, now: Instant) -> bool {
+        let begins_absence = self.checks.record(now) && !matches!(self.phase, Phase::Away { .. });
+        if begins_absence {
+            self.leave();
+        }
+        begins_absence
+    }
+
+    pub fn answer(&mut self, now: Instant) -> Result<(), String> {
+        match &self.phase {
+            Phase::Away { why } => return Err(why.clone()),
+            Phase::CaughtUp(of) => {
+                self.phase = Phase::Returning { until: now + RETURN, of: Arc::clone(of) };
+            }
+            Phase::Returning { .. } | Phase::Home => {}
+        }
+        Ok(())
+    }
+
+    /// Records a client's request, and returns what it has to wait for.
+    pub fn record_request(&mut self, bucket: &BucketName, now: Instant) -> Option<Arc<Return>> {
+        self.last_request = Some(now);
+        match &self.phase {
+            Phase::Returning { until, of } if now < *until && !self.held.contains_key(bucket) => {
+                Some(Arc::clone(of))
+            }
+            Phase::Away { .. } | Phase::CaughtUp(_) | Phase::Returning { .. } | Phase::Home => None,
+        }
+    }
+
+    pub fn is_held(&self, bucket: &BucketName, now: Instant) -> bool {
+        self.held.contains_key(bucket) && self.has_failed_back(now)
+    }
+
+    pub fn problems(&self, now: Instant) -> Vec<String> {
+        self.held.values().filter(|_| self.has_failed_back(now)).cloned().collect()
+    }
+
+    /// Whether a load balancer sends clients here. A single check by hand must not make a bucket unreadable.
+    fn has_failed_back(&self, now: Instant) -> bool {
+        matches!(self.phase, Phase::Returning { .. } | Phase::Home) && self.checks.are_arriving(now)
+    }
+
+    pub fn old_notes(&mut self, notes: Vec<MarkNote>) -> Vec<MarkNote> {
+        self.old_notes.get_or_insert(notes).clone()
+    }
+
+    pub fn needs_look(&mut self, remotes: &[&str], now: Instant) -> bool {
+        if matches!(self.phase, Phase::Returning { until, .. } if until <= now) {
+            self.phase = Phase::Home;
+        }
+        if matches!(self.phase, Phase::Away { .. }) {
+            return true;
+        }
+
+        // Without health checks, the next one ends a gap and asks anyway.
+        let is_watched = self.checks.are_arriving(now);
+        let has_new_remote = remotes.iter().any(|name| !self.reachable.contains_key(*name));
+        let is_due = !self.reachable.is_empty() && self.next_look.is_none_or(|at| at <= now);
+        has_new_remote || is_watched && is_due
+    }
+
+    pub fn observe(&mut self, absence: u64, observation: Observation, now: Instant) {
+        if absence != self.absence {
+            return;
+        }
+
+        let Observation { senders, is_empty, lacks_remote } = observation;
+        self.note_problems(&senders, now);
+        let lost = senders.iter().filter(|sender| self.shows_loss(sender, is_empty));
+        let lost: Vec<String> = lost.map(|sender| sender.name.clone()).collect();
+        let has_lost_data = !lost.is_empty();
+        let is_stale = senders.iter().any(|sender| self.shows_missed_outage(sender, now));
+        self.recovering_from.extend(lost);
+        self.reachable = senders.iter().map(|one| (one.name.clone(), one.is_reachable)).collect();
+
+        if lacks_remote {
+            let why = "`replication.require_remote` is set, and this cluster has no other region as \
+                a remote: add one with `vaultaire remote set`";
+            self.phase = Phase::Away { why: why.to_owned() };
+        } else if has_lost_data || is_stale || matches!(self.phase, Phase::Away { .. }) {
+            self.decide(&senders, now);
+        } else {
+            let lagging = senders.iter().flat_map(|sender| &sender.lagging);
+            let lagging: BTreeSet<_> = lagging.map(|one| &one.bucket).collect();
+            self.held.retain(|bucket, _| lagging.contains(bucket));
+        }
+
+        let pause = if !self.held.is_empty() || senders.iter().any(|one| !one.is_reachable) {
+            LOOK_ALERT
+        } else if senders.iter().any(|sender| sender.is_from_notes) {
+            LOOK_OLDER
+        } else {
+            LOOK_CALM
+        };
+        self.next_look = Some(now + pause);
+    }
+
+    fn note_problems(&mut self, senders: &[Sender], now: Instant) {
+        let former = std::mem::take(&mut self.problems_since);
+        for sender in senders {
+            for lagging in sender.lagging.iter().filter(|one| !one.problem.is_empty()) {
+                let name = (sender.name.clone(), lagging.bucket.clone());
+                let since = former.get(&name).copied().unwrap_or(now);
+                self.problems_since.insert(name, since);
+            }
+        }
+    }
+
+    /// Whether this region lacks what a sender had delivered. A refill alone may be that of one recreated
+    /// bucket, unless the remote is being added to a running cluster, as after a rebuild.
+    fn shows_loss(&self, sender: &Sender, is_empty: bool) -> bool {
+        let is_new = self.next_look.is_some() && !self.reachable.contains_key(&sender.name);
+        let is_refilling = sender.lagging.iter().any(|one| one.is_refilling);
+        sender.has_lost_data && !sender.lagging.is_empty() || is_refilling && (is_new || is_empty)
+    }
+
+    /// Whether a sender is back with a backlog, and the clients were not here. This finds an outage during
+    /// which health checks from within the site went on.
+    fn shows_missed_outage(&self, sender: &Sender, now: Instant) -> bool {
+        let was_unreachable = self.reachable.get(&sender.name) == Some(&false);
+        let is_unused = self.last_request.is_none_or(|at| now - at >= UNUSED_AFTER);
+        was_unreachable && is_unused && !sender.lagging.is_empty()
+    }
+
+    /// Ends the absence if only stalled buckets are behind.
+    fn decide(&mut self, senders: &[Sender], now: Instant) {
+        let mut reasons: Vec<String> =
+            senders.iter().filter_map(|one| one.unknown.clone()).collect();
+        let mut held = BTreeMap::new();
+        for sender in senders {
+            let is_recovering = self.recovering_from.contains(&sender.name);
+            if is_recovering && !sender.is_reachable {
+                reasons.push(format!(
+                    "this region has lost data, and {} cannot be reached to send it again: if that \
+                     region is gone, delete the remote or restart this node",
+                    sender.name
+                ));
+            }
+
+            for lagging in &sender.lagging {
+                let since = self.problems_since.get(&(sender.name.clone(), lagging.bucket.clone()));
+                let is_stalled = since.is_some_and(|since| now - *since >= STALLED_AFTER);
+                if is_recovering || !is_stalled {
+                    reasons.push(lagging.reason(sender));
+                } else {
+                    held.insert(lagging.bucket.clone(), lagging.problem_while_held(sender));
+                }
+            }
+        }
+
+        if !reasons.is_empty() {
+            reasons.dedup();
+            let others = reasons.len().saturating_sub(NAMED_MAX);
+            reasons.truncate(NAMED_MAX);
+            reasons.extend((others > 0).then(|| format!("and {others} more")));
+            if senders.iter().flat_map(|sender| &sender.lagging).any(|one| one.exists) {
+                let command = "vaultaire replication allow-stale-reads BUCKET";
+                reasons.push(format!("`{command}` stops waiting for a bucket"));
+            }
+            self.phase = Phase::Away { why: reasons.join("; ") };
+            return;
+        }
+
+        for problem in held.values() {
+            tracing::warn!(problem, "failback does not wait for a stalled bucket");
+        }
+        let regions =
+            senders.iter().filter_map(|one| Some((one.name.clone(), one.region.clone()?)));
+        let senders = Mutex::new(regions.collect());
+        self.phase = Phase::CaughtUp(Arc::new(Return { senders, ..Return::default() }));
+        self.recovering_from.clear();
+        self.held = held;
+    }
+}
+
+impl Lagging {
+    fn reason(&self, sender: &Sender) -> String {
+        let Self { bucket, problem, .. } = self;
+        let region = &sender.name;
+        if !self.exists {
+            format!(
+                "{region} replicates to the bucket {bucket}, which does not exist here: create it, \
+                 or stop that replication"
+            )
+        } else if sender.has_lost_data {
+            format!(
+                "bucket {bucket} has lost data, and {region} has not begun to send it again: \
+                 `vaultaire replication status` there shows why"
+            )
+        } else if problem.is_empty() {
+            format!("bucket {bucket} lacks writes that were made in {region}")
+        } else {
+            format!("bucket {bucket} lacks writes that were made in {region}: {problem}")
+        }
+    }
+
+    fn problem_while_held(&self, sender: &Sender) -> String {
+        let reason = self.reason(sender);
+        if !self.can_be_held {
+            return reason;
+        }
+
+        format!(
+            "{reason}; this node refuses to read the bucket until it has caught up, or until \
+             `vaultaire replication allow-stale-reads {}`",
+            self.bucket
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+    use super::*;
+
+    /// A node whose load balancer checks it every second.
+    struct Node {
+        state: State,
+        now: Instant,
+    }
+
+    impl Node {
+        fn ready() -> Self {
+            let mut node = Self { state: State::default(), now: Instant::now() };
+            node.second(current()).unwrap();
+            node
+        }
+
+        fn second(&mut self, sender: Sender) -> Result<(), String> {
+            self.now += Duration::from_secs(1);
+            self.state.record_check(self.now);
+            let observation = Observation { senders: vec![sender], ..Observation::default() };
+            self.state.observe(self.state.absence(), observation, self.now);
+            self.state.answer(self.now)
+        }
+    }
+
+    fn photos() -> BucketName {
+        BucketName::parse("photos").unwrap()
+    }
+
+    fn current() -> Sender {
+        Sender { name: "us".to_owned(), is_reachable: true, ..Sender::default() }
+    }
+
+    fn unreachable() -> Sender {
+        Sender { is_reachable: false, ..current() }
+    }
+
+    fn behind(problem: &str) -> Sender {
+        let lagging = Lagging {
+            bucket: photos(),
+            exists: true,
+            can_be_held: true,
+            is_refilling: false,
+            problem: problem.to_owned(),
+        };
+        Sender { lagging: vec![lagging], ..current() }
+    }
+
+    #[test]
+    fn after_a_partition_only_a_node_with_clients_stays_ready() {
+        for has_clients in [true, false] {
+            let mut node = Node::ready();
+            for _ in 0..30 {
+                node.second(unreachable()).unwrap();
+                if has_clients {
+                    node.state.record_request(&photos(), node.now);
+                }
+            }
+
+            assert_eq!(node.second(behind("")).is_ok(), has_clients);
+            node.second(current()).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_stalled_bucket_is_held_until_it_catches_up_or_its_sender_is_gone() {
+        for end in [current(), unreachable()] {
+            let mut node = Node::ready();
+            node.state.leave();
+            for _ in 0..STALLED_AFTER.as_secs() {
+                assert!(node.second(behind("quota")).unwrap_err().contains("photos"));
+            }
+            node.second(behind("quota")).unwrap();
+            assert!(node.state.is_held(&photos(), node.now));
+
+            node.second(end).unwrap();
+            assert!(!node.state.is_held(&photos(), node.now));
+        }
+    }
+
+    #[test]
+    fn a_region_that_lost_data_waits_for_stalled_buckets_too() {
+        let mut node = Node::ready();
+        node.second(Sender { has_lost_data: true, ..behind("") }).unwrap_err();
+        for _ in 0..60 {
+            node.second(behind("no such bucket")).unwrap_err();
+        }
+        node.second(unreachable()).unwrap_err();
+        node.second(current()).unwrap();
+    }
+
+    #[test]
+    fn an_answer_from_before_an_absence_does_not_end_it() {
+        let mut node = Node::ready();
+        let absence = node.state.absence();
+        node.state.leave();
+
+        node.state.observe(absence, Observation::default(), node.now);
+        node.state.answer(node.now).unwrap_err();
+    }
+}

@@ -1,0 +1,54 @@
+//! Counts the versions that a link's rules select, and that will not be sent: the recovery point has to
+//! name them as exceptions. They have no rows, so that lifecycle rules and tiering treat them as usual.
+
+use crate::id::BucketId;
+use crate::name::ObjectKey;
+use crate::object::VersionEntry;
+use crate::object::replication::ReplicationStatus;
+use crate::row::link::Link;
+use crate::row::replication::ReplicationRule;
+use crate::state::context::Context;
+use crate::state::{move_source, unsent};
+
+/// Counts one version. Replicas of older releases would not.
+pub(crate) fn count(context: &Context<'_>, link: &mut Link) {
+    if move_source::is_tracked(context.tables) {
+        link.skipped = link.skipped.saturating_add(1);
+    }
+}
+
+/// Counts a new version for each disabled link that would have sent it.
+pub(crate) fn count_written(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    rules: &[ReplicationRule],
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) {
+    let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
+    let mut links: Vec<_> = rules
+        .iter()
+        .filter(|rule| !rule.is_enabled && rule.matches(key, entry.tags()))
+        .filter(|rule| rule.sends_markers || !is_marker)
+        .map(ReplicationRule::link)
+        .collect();
+    links.sort();
+    links.dedup();
+
+    for id in links {
+        unsent::with_link(context, bucket, id, |context, link| {
+            if link.is_disabled {
+                count(context, link);
+            }
+        });
+    }
+}
+
+/// Whether a pass was asked for a version, and leaves it out since it is in an archive.
+pub(crate) fn is_left_in_archive(rule: &ReplicationRule, entry: &VersionEntry) -> bool {
+    let is_archived = matches!(entry, VersionEntry::Object(version) if version.archived.is_some());
+    is_archived
+        && entry.replication() == ReplicationStatus::Unasked
+        && rule.sends_existing
+        && !rule.restores_archives
+}

@@ -1,0 +1,76 @@
+//! What a link reports when rules are disabled or removed, and when its own shard loses writes.
+
+use crate::command::Operation;
+use crate::command::replication::LinkChange;
+use crate::row::Versioning;
+use crate::row::link::Lane;
+use crate::row::replication::ReplicationRule;
+use crate::state::link;
+use crate::state::tests::regions::site::{Site, rule, with_existing};
+use crate::time::TimeMs;
+
+fn eu_and_us() -> (Site, Site) {
+    let mut eu = Site::with_rules("eu", vec![rule("us")]);
+    let mut us = Site::new("us", Versioning::Enabled);
+    eu.shard.done(Operation::TrackMoveSources);
+    eu.send_all(&mut us);
+    (eu, us)
+}
+
+fn disabled() -> ReplicationRule {
+    ReplicationRule { is_enabled: false, ..rule("us") }
+}
+
+#[test]
+fn a_disabled_rule_keeps_its_backlog_and_counts_what_is_written_meanwhile() {
+    let (mut eu, mut us) = eu_and_us();
+    let queued = eu.put("queued");
+    eu.set_rules(vec![disabled()]);
+    eu.change("us", LinkChange::Purge);
+    let skipped = eu.put("skipped");
+
+    eu.set_rules(vec![rule("us")]);
+    eu.send_all(&mut us);
+    assert_eq!((us.head("queued"), us.head("skipped")), (Some(queued), None));
+    assert_eq!(us.mark_from("eu").unwrap().except, 1);
+
+    eu.set_rules(vec![with_existing("us")]);
+    eu.send_all(&mut us);
+    assert_eq!((us.head("skipped"), eu.link("us").except()), (Some(skipped), 0));
+}
+
+#[test]
+fn a_rule_that_was_never_enabled_has_no_link() {
+    let mut eu = Site::with_rules("eu", vec![disabled()]);
+    eu.put("a");
+    assert_eq!(link::of_bucket(&eu.shard.tables, None), []);
+}
+
+#[test]
+fn a_dropped_backlog_is_reported_to_the_next_rule_until_it_is_acknowledged() {
+    let (mut eu, _) = eu_and_us();
+    eu.put("dropped");
+    eu.set_rules(Vec::new());
+    while eu.change("us", LinkChange::Purge) {}
+    assert!(!eu.link("us").needs_purge());
+
+    eu.set_rules(vec![rule("us")]);
+    assert_eq!((eu.parcels("us", Lane::New).len(), eu.link("us").except()), (0, 1));
+
+    eu.change("us", LinkChange::Acknowledge);
+    assert_eq!(eu.link("us").except(), 0);
+    eu.check();
+}
+
+#[test]
+fn a_shard_that_was_rolled_back_records_the_loss_in_its_link() {
+    let (mut eu, mut us) = eu_and_us();
+    let copy = eu.clone();
+    eu.put("lost");
+    eu.send_all(&mut us);
+    assert_eq!(eu.link("us").lost_at, TimeMs(0));
+
+    eu.put_back(&copy);
+    eu.make_contact(&mut us);
+    assert!(eu.link("us").lost_at > TimeMs(0));
+}

@@ -1,0 +1,80 @@
+//! Tells another region what its buckets lack, so that it can decide whether clients may fail back to it.
+
+use std::collections::BTreeMap;
+
+use futures::future::try_join_all;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::region::{FarLag, RegionAnswer, ShardReceipt};
+use vaultaire_proto::row::link::{Link, Links};
+use vaultaire_proto::row::replication::Remote;
+use vaultaire_proto::{Consistency, settle};
+
+use super::notes::Sender;
+use crate::call::Context;
+use crate::error::Error;
+
+pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, Error> {
+    let catalog = &*ctx.catalog;
+    let asked = settle::shards(catalog)
+        .map(|shard| queries::links(catalog, Consistency::Linearizable, shard, None));
+    let of_shards = try_join_all(asked).await?;
+    let all_remotes = queries::remotes(catalog, Consistency::Stale).await?;
+    let remotes = leading_to(caller, all_remotes, &of_shards);
+
+    let mut receipts = Vec::new();
+    let mut buckets = BTreeMap::new();
+    for (shard, links) in settle::shards(catalog).zip(&of_shards) {
+        let now = ctx.clock.now().max(links.clock);
+        for remote in &remotes {
+            let heard = links.heard(&remote.name);
+            receipts.extend(heard.map(|heard| ShardReceipt { shard, receipt: heard.receipt }));
+
+            for progress in &links.links {
+                let link = &progress.link;
+                if link.remote != remote.name || !link.is_reported() {
+                    continue;
+                }
+
+                let sum = buckets.entry(link.destination.clone()).or_insert_with(|| FarLag {
+                    bucket: link.destination.clone(),
+                    lag_ms: 0,
+                    is_refilling: false,
+                    problem: String::new(),
+                });
+                sum.lag_ms = sum.lag_ms.max(progress.lag_ms(now));
+                sum.is_refilling |= link.is_refilling();
+                if sum.problem.is_empty() {
+                    problem(remote, link).clone_into(&mut sum.problem);
+                }
+            }
+        }
+    }
+
+    Ok(RegionAnswer::Lagging { receipts, buckets: buckets.into_values().collect() })
+}
+
+/// The remotes that are the caller. A region that was created again has a new cluster ID, so only its
+/// name tells.
+fn leading_to(caller: Sender<'_>, mut remotes: Vec<Remote>, of_shards: &[Links]) -> Vec<Remote> {
+    let has_answered = |remote: &Remote| {
+        let mut heard = of_shards.iter().filter_map(|links| links.heard(&remote.name));
+        heard.any(|heard| heard.cluster == caller.cluster)
+    };
+
+    if remotes.iter().any(has_answered) {
+        remotes.retain(has_answered);
+    } else {
+        remotes.retain(|remote| remote.name == caller.name && remote.foreign_region.is_none());
+    }
+    remotes
+}
+
+fn problem<'a>(remote: &Remote, link: &'a Link) -> &'a str {
+    if remote.is_paused {
+        "replication is paused there"
+    } else if link.is_disabled {
+        "the replication rule is disabled there"
+    } else {
+        &link.problem
+    }
+}

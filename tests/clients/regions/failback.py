@@ -1,0 +1,164 @@
+"""Cases about `/readyz/home`: when a region that was away, or has lost its data, takes clients again."""
+
+import contextlib
+import http.client
+import threading
+import time
+
+from case import equal, eventually, fill, put, refused
+from cluster import BUCKET
+from harness import check
+from load import at_work
+from reporting import back_up
+
+CHECK_EVERY_S = 0.3
+# Longer than the lag that failback tolerates.
+OUTAGE_S = 12
+# So slow that the backlog of an outage takes seconds.
+SLOW_BYTES_PER_SECOND = 30_000
+
+
+def home(region):
+    """The status and the text of the health check."""
+    with contextlib.closing(http.client.HTTPConnection(region.nodes[0].http, timeout=20)) as connection:
+        connection.request("GET", "/readyz/home")
+        answer = connection.getresponse()
+        return answer.status, answer.read().decode()
+
+
+def becomes_ready(region):
+    eventually(lambda: home(region)[0] == 200, f"the readiness of {region.name}")
+
+
+def stays_unready(region, *words):
+    def says_why():
+        status, text = home(region)
+        return status == 503 and all(word in text for word in words)
+
+    eventually(says_why, f"a 503 with {words} from {region.name}")
+    for _ in range(10):
+        time.sleep(CHECK_EVERY_S)
+        equal(home(region)[0], 503, f"the readiness of {region.name}")
+
+
+@contextlib.contextmanager
+def checked(region, has_clients=False):
+    """Checks a region as a load balancer does. Yields the list of all answers."""
+    answers, stop = [], threading.Event()
+
+    def work():
+        while not stop.wait(CHECK_EVERY_S):
+            answers.append(home(region)[0])
+            if has_clients:
+                region.s3.list_objects_v2(Bucket=BUCKET, MaxKeys=1)
+
+    with at_work([work], stop):
+        yield answers
+
+
+def read(region, key, bucket=BUCKET):
+    return region.s3.get_object(Bucket=bucket, Key=key)["Body"].read()
+
+
+def partition(case):
+    """After a partition, the region without clients is not ready until it has caught up. The survivor stays ready."""
+    eu, us = case.region("eu"), case.region("us")
+    lines = [case.connect(*way, bytes_per_second=SLOW_BYTES_PER_SECOND) for way in ((eu, us), (us, eu))]
+    for region in (eu, us):
+        region.make_versioned()
+    for sender, receiver in ((eu, us), (us, eu)):
+        sender.replicate(receiver)
+        sender.wait()
+
+    def outage(state):
+        for line in lines:
+            line.cut()
+        fill(eu, f"unsent/{state}", 50)
+        fill(us, f"meanwhile/{state}", 200)
+        put(us, "state", state.encode())
+        time.sleep(OUTAGE_S)
+        for line in lines:
+            line.heal()
+
+    for region in (eu, us):
+        becomes_ready(region)
+    with checked(us, has_clients=True) as of_survivor:
+        outage("without checks")
+        becomes_ready(eu)
+        equal(read(eu, "state"), b"without checks", "the first read after failback")
+
+        with checked(eu) as of_returner:
+            outage("with checks")
+            eventually(lambda: 503 in of_returner, "a 503 from eu")
+            becomes_ready(eu)
+            equal(read(eu, "state"), b"with checks", "the first read after failback")
+    equal(set(of_survivor), {200}, "the answers of the survivor")
+
+
+def empty_region(case):
+    """A rebuilt or restored region is not ready until it was refilled. The survivor stays ready."""
+    eu, us = case.both_ways()
+    put(eu, "state", b"old")
+    for region in (eu, us):
+        region.wait()
+        becomes_ready(region)
+
+    def connect_again(sender, receiver):
+        sender.cli("remote", "set", receiver.name, "--url", sender.line.url, "--token-file", receiver.token_for(sender))
+
+    with checked(us, has_clients=True) as of_survivor:
+        eu.burn_down()
+        eu.found()
+        eu.configure("", "[replication]\nrequire_remote = true\n")
+        stays_unready(eu, "require_remote")
+        eu.make_versioned()
+        connect_again(eu, us)
+        stays_unready(eu, BUCKET, "lost data")
+        connect_again(us, eu)
+        becomes_ready(eu)
+        equal(read(eu, "state"), b"old", "the first read after the refill")
+
+        restore = back_up(eu)
+        for sender, receiver in ((eu, us), (us, eu)):
+            (former,) = sender.cli("remote", "list")["remotes"]
+            connect_again(sender, receiver)
+            receiver.cli("access-key", "delete", former["access_key"])
+        put(us, "state", b"new")
+        us.wait()
+        restore()
+        eu.start()
+        stays_unready(eu, "refuses its access key")
+        for sender, receiver in ((eu, us), (us, eu)):
+            connect_again(sender, receiver)
+        becomes_ready(eu)
+        equal(read(eu, "state"), b"new", "the first read after the restore")
+    equal(set(of_survivor), {200}, "the answers of the survivor")
+
+
+def stalled_bucket(case):
+    """A bucket that cannot catch up is named and refuses reads until an override. The other buckets serve."""
+    eu, us = case.both_ways()
+    for region in (eu, us):
+        region.make_versioned("scratch")
+    for sender, receiver in ((eu, us), (us, eu)):
+        sender.replicate(receiver, bucket="scratch")
+    for bucket in (BUCKET, "scratch"):
+        put(us, "state", b"old", bucket)
+        us.wait(bucket)
+    eu.cli("bucket", "quota", "scratch", "--size", "1KiB")
+    put(us, "state", b"x" * 4096, "scratch")
+    time.sleep(OUTAGE_S)
+
+    eu.stop()
+    eu.start()
+    eventually(lambda: "scratch" in home(eu)[1], "the name of the bucket")
+    with checked(eu):
+        becomes_ready(eu)
+        equal(read(eu, "state"), b"old", "an object of another bucket")
+        with refused("ServiceUnavailable", "latest writes"):
+            read(eu, "state", "scratch")
+        info = eu.attempt("info").stdout
+        check("allow-stale-reads scratch" in info, f"info does not name the bucket: {info}")
+
+        eu.cli("replication", "allow-stale-reads", "scratch")
+        equal(read(eu, "state", "scratch"), b"old", "the object with the override")
