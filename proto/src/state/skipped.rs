@@ -2,36 +2,29 @@
 //! name them as exceptions. They have no rows, so that lifecycle rules and tiering treat them as usual.
 
 use crate::id::BucketId;
-use crate::name::ObjectKey;
 use crate::object::VersionEntry;
 use crate::object::replication::ReplicationStatus;
 use crate::row::link::Link;
 use crate::row::replication::ReplicationRule;
 use crate::state::context::Context;
-use crate::state::{move_source, unsent};
+use crate::state::{unsent, upgrade};
 
 /// Counts one version. Replicas of older releases would not.
 pub(crate) fn count(context: &Context<'_>, link: &mut Link) {
-    if move_source::is_tracked(context.tables) {
+    if upgrade::is_complete(context.tables) {
         link.skipped = link.skipped.saturating_add(1);
     }
 }
 
-/// Counts a new version for each disabled link that would have sent it.
-pub(crate) fn count_written(
+/// Counts a change for each disabled link that has a rule which would have sent it.
+pub(crate) fn count_while_disabled(
     context: &mut Context<'_>,
     bucket: BucketId,
     rules: &[ReplicationRule],
-    key: &ObjectKey,
-    entry: &VersionEntry,
+    would_send: impl Fn(&ReplicationRule) -> bool,
 ) {
-    let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
-    let mut links: Vec<_> = rules
-        .iter()
-        .filter(|rule| !rule.is_enabled && rule.matches(key, entry.tags()))
-        .filter(|rule| rule.sends_markers || !is_marker)
-        .map(ReplicationRule::link)
-        .collect();
+    let disabled = rules.iter().filter(|rule| !rule.is_enabled && would_send(rule));
+    let mut links: Vec<_> = disabled.map(ReplicationRule::link).collect();
     links.sort();
     links.dedup();
 

@@ -1,5 +1,5 @@
 //! The rows of versions that wait to be sent. Each is written in the same commit as its change, so none is
-//! lost. A version has at most one for each link, and none outlives it.
+//! lost. A version has at most one for each link, and only the row of its removal outlives it.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -11,9 +11,10 @@ use crate::object::{Version, VersionEntry};
 use crate::row::ShardBucket;
 use crate::row::link::{Contact, Lane, Link, MarkerBrake, Unsent, UnsentPlace, UnsentPlaces};
 use crate::row::replication::{ReplicationRule, ShardReplication};
+use crate::row::tombstone::Revival;
 use crate::state::context::Context;
 use crate::state::events::Cause;
-use crate::state::{key, rows, skipped};
+use crate::state::{key, rows, skipped, upgrade};
 use crate::tables::{Reader, Tables, prefix_end};
 
 pub(crate) const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -39,7 +40,7 @@ pub(crate) fn rules(reader: &dyn Reader, bucket: BucketId) -> Vec<ReplicationRul
 }
 
 /// For each link, the first of the rules that select something.
-fn deciding(
+pub(crate) fn deciding(
     rules: &[ReplicationRule],
     selects: impl Fn(&ReplicationRule) -> bool,
 ) -> impl Iterator<Item = &ReplicationRule> {
@@ -59,7 +60,9 @@ pub(crate) fn queue_written(
     }
     let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
     let rules = rules(context.tables, bucket);
-    skipped::count_written(context, bucket, &rules, key, entry);
+    skipped::count_while_disabled(context, bucket, &rules, |rule| {
+        rule.matches(key, entry.tags()) && (rule.sends_markers || !is_marker)
+    });
     let mut status = ReplicationStatus::Unasked;
     for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
         if is_marker && !rule.sends_markers {
@@ -90,6 +93,9 @@ pub(crate) fn queue_changed(
         ReplicationStatus::Replica => true,
     };
     let (rules, entry) = (rules(context.tables, bucket), &VersionEntry::Object(version.clone()));
+    skipped::count_while_disabled(context, bucket, &rules, |rule| {
+        rule.matches(key, entry.tags()) && (rule.sends_replica_changes || !is_replica)
+    });
     let selects =
         |rule: &ReplicationRule| rule.selects(key, entry.tags()) || rule.selects(key, former_tags);
     for rule in deciding(&rules, selects).filter(|rule| !is_replica || rule.sends_replica_changes) {
@@ -165,6 +171,9 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
         storage_class: rule.storage_class.clone(),
         restores: rule.restores_archives,
         refusal: String::new(),
+        removal: None,
+        revival: Revival::Never,
+        has_lock_history: upgrade::is_complete(context.tables),
     };
     insert(context.tables, link, lane, &row);
 }

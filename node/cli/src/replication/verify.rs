@@ -101,7 +101,9 @@ fn history(found: &Comparison, bucket: &str, remote: &str) -> impl Iterator<Item
         (found.unasked, "are excluded by the replication rules".to_owned()),
         (
             found.only_here,
-            format!("are only here: unless they were removed there, {commands} replicates them"),
+            format!(
+                "are only here: {commands} replicates them; add --restore-removed for those that were removed there"
+            ),
         ),
         (found.only_there, "are only there: they were written there, or removed here".to_owned()),
         (found.unequal, "have the same version ID but different content".to_owned()),

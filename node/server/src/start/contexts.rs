@@ -163,6 +163,7 @@ impl NodeParts<'_> {
             regions::gaps::routes(&replication),
             regions::moving::routes(&replication),
             regions::remotes::routes(&replication),
+            regions::rejoin::routes(&replication),
             regions::rules::routes(&replication),
             regions::status::routes(&replication),
             learning::routes(&planning),

@@ -4,6 +4,8 @@
 
 mod cases;
 mod gaps;
+mod locks;
+mod removals;
 mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
