@@ -56,6 +56,7 @@ pub mod rows;
 pub mod shard;
 pub mod share;
 pub mod site;
+pub mod skipped;
 pub mod snapshot;
 pub mod sso;
 pub mod tier;

@@ -88,7 +88,7 @@ pub struct SiteDirection {
     pub change_lag_ms: u64,
     pub pending_versions: u64,
     pub version_lag_ms: u64,
-    /// Failed versions, and delete markers that the mass-deletion guard holds.
+    /// Failed and skipped versions, and delete markers that the mass-deletion guard holds.
     pub blocked_versions: u64,
     /// Buckets whose existing objects are being copied.
     pub copying_buckets: u64,

@@ -11,7 +11,7 @@ use crate::row::tombstone::{Revival, far_bucket_id};
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
-use crate::state::{key, removal, rows, tombstone, upgrade, version};
+use crate::state::{key, removal, rows, skipped, tombstone, upgrade, version};
 
 /// Versions that one command looks at.
 const PAGE: usize = 250;
@@ -40,11 +40,18 @@ pub(crate) fn begin_refill(link: &mut Link) {
 
 /// Looks at the next page, and returns whether another one can follow at once.
 pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
-    let pass = link.pass.clone().filter(|pass| !pass.has_ended && link.existing.count < AHEAD_MAX);
+    let may_go_on = !link.is_disabled && link.existing.count < AHEAD_MAX;
+    let pass = link.pass.clone().filter(|pass| !pass.has_ended && may_go_on);
     let Some(mut pass) = pass else { return false };
 
     let mut rules = unsent::rules(context.tables, link.bucket);
-    rules.retain(|rule| rule.link() == link.id);
+    rules.retain(|rule| rule.link() == link.id && rule.is_enabled);
+
+    let is_at_start = pass.after.is_none() && !pass.is_at_tombstones;
+    if is_at_start && !link.is_removed && rules.iter().all(|rule| rule.sends_existing) {
+        // This pass queues every skipped version, or counts it again.
+        link.skipped = 0;
+    }
 
     let mut has_more = !pass.is_at_tombstones && queue_versions(context, link, &mut pass, &rules);
     if !has_more && upgrade::is_complete(context.tables) {
@@ -79,6 +86,9 @@ fn queue_versions(
         let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
         pass.seen_bytes = pass.seen_bytes.saturating_add(entry.size_bytes());
         let rule = rules.iter().find(|rule| rule.selects(&key, entry.tags()));
+        if rule.is_some_and(|rule| skipped::is_left_in_archive(rule, &entry)) {
+            skipped::count(context, link);
+        }
         let removed_in = far.filter(|far| {
             tombstone::is_removed_in(context.tables, link.bucket, &key, entry.id(), *far)
         });

@@ -14,7 +14,7 @@ use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::tombstone::Revival;
 use crate::state::context::Context;
 use crate::state::events::Cause;
-use crate::state::{key, rows, upgrade};
+use crate::state::{key, rows, skipped, upgrade};
 use crate::tables::{Reader, Tables, prefix_end};
 
 pub(crate) const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -60,6 +60,9 @@ pub(crate) fn queue_written(
     }
     let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
     let rules = rules(context.tables, bucket);
+    skipped::count_while_disabled(context, bucket, &rules, |rule| {
+        rule.matches(key, entry.tags()) && (rule.sends_markers || !is_marker)
+    });
     let mut status = ReplicationStatus::Unasked;
     for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
         if is_marker && !rule.sends_markers {
@@ -90,6 +93,9 @@ pub(crate) fn queue_changed(
         ReplicationStatus::Replica => true,
     };
     let (rules, entry) = (rules(context.tables, bucket), &VersionEntry::Object(version.clone()));
+    skipped::count_while_disabled(context, bucket, &rules, |rule| {
+        rule.matches(key, entry.tags()) && (rule.sends_replica_changes || !is_replica)
+    });
     let selects =
         |rule: &ReplicationRule| rule.selects(key, entry.tags()) || rule.selects(key, former_tags);
     for rule in deciding(&rules, selects).filter(|rule| !is_replica || rule.sends_replica_changes) {

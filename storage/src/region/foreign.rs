@@ -301,6 +301,7 @@ impl Region for ForeignStore {
             | RegionRequest::Complete { .. }
             | RegionRequest::Remove { .. }
             | RegionRequest::CatchUp { .. }
+            | RegionRequest::Lag
             | RegionRequest::List { .. }
             | RegionRequest::Fetch { .. } => Err(no_region()),
         }

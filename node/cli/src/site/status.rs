@@ -77,7 +77,7 @@ fn direction_row(lag: &admin::SiteLag) -> Vec<String> {
         notes.push(format!("copying {} bucket(s)", lag.copying_buckets));
     }
     if lag.blocked_versions > 0 {
-        notes.push(format!("{} version(s) failed or blocked", lag.blocked_versions));
+        notes.push(format!("{} version(s) failed, blocked or skipped", lag.blocked_versions));
     }
     if !lag.note.is_empty() {
         notes.push(lag.note.clone());

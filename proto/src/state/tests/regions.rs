@@ -3,6 +3,7 @@
 //! sequences regions are put back to copies of their files.
 
 mod cases;
+mod gaps;
 mod locks;
 mod removals;
 mod site;

@@ -112,7 +112,7 @@ pub(super) async fn outgoing(
                 [ExistingVersions::Copying, ExistingVersions::Refilling].contains(&link.existing());
             direction.pending_versions += link.waiting;
             direction.version_lag_ms = direction.version_lag_ms.max(link.lag_ms);
-            direction.blocked_versions += link.parked + link.held;
+            direction.blocked_versions += link.parked + link.held + link.skipped;
             direction.copying_buckets += u64::from(is_copying);
             if direction.note.is_empty() && !link.note.is_empty() {
                 direction.note = format!("bucket {}: {}", link.bucket, link.note);
