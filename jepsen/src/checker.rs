@@ -67,6 +67,10 @@ pub enum ViolationKind {
     Tags,
     /// A region lacked a version that a mark said it had.
     Mark,
+    /// A version has a retention or legal hold that it never got, or that was replaced.
+    Locks,
+    /// A switchover succeeded although the destination differed from the source.
+    Switchover,
     /// The server ended by itself, or did not come back.
     Server,
 }

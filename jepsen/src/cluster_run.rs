@@ -34,6 +34,8 @@ use crate::operation::Call;
 use crate::plant::{self, Damage};
 use crate::process::{Program, Ready};
 use crate::regions;
+use crate::regions::changes;
+use crate::regions::changes::scenarios::Scenario;
 use crate::revocation::Users;
 use crate::s3::S3;
 use crate::sandbox;
@@ -100,6 +102,17 @@ pub struct Args {
     /// How many operations the regions must acknowledge. If need be, they go on after `--time`.
     #[arg(long, default_value_t = 0, requires = "clusters")]
     operations: u32,
+    /// Let the regions' clients also undelete, erase and lock versions, under disaster recovery
+    /// scenarios instead of the usual faults.
+    #[arg(long, requires = "clusters", conflicts_with_all = ["nemeses", "peace"])]
+    changes: bool,
+    /// The scenarios of `--changes` [default: all].
+    #[arg(long = "scenario", requires = "changes")]
+    scenarios: Vec<Scenario>,
+    /// How many nodes the first region has with `--changes`. The others have one.
+    #[arg(long, default_value_t = 1, requires = "changes")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=5))]
+    first_region_nodes: u32,
     /// The server to test. `tests/run --exec vaultaire-jepsen` builds one and names it.
     #[arg(long, env = "VAULTAIRE_BINARY")]
     binary: Option<PathBuf>,
@@ -126,6 +139,14 @@ impl Args {
             program: Program { binary: binary.to_owned(), planted: self.planted.clone() },
             dir: run_directory(self.dir.as_deref())?,
         }))
+    }
+
+    /// The additional settings of `--changes`, if it was given.
+    pub fn changes(&self) -> Option<changes::Plan> {
+        self.changes.then(|| changes::Plan {
+            scenarios: self.scenarios.clone(),
+            first_region_nodes: self.first_region_nodes,
+        })
     }
 
     /// The damage to plant, if `--planted` names one.

@@ -38,6 +38,7 @@ use tokio::runtime::Builder;
 
 use crate::checker::judge::{Judgement, Verdict};
 use crate::error::Error;
+use crate::regions::changes;
 
 /// The exit code of a run without violations that did too little to count as a pass.
 const UNKNOWN: u8 = 3;
@@ -82,13 +83,7 @@ fn main() -> ExitCode {
         Command::Run(_) | Command::Check(_) => Builder::new_multi_thread().enable_all().build(),
     };
     let outcome = match (runtime, command) {
-        (_, Command::Check(args)) => match regions::history::file(&args.history) {
-            Some(file) => regions::history::read(&file).and_then(|events| {
-                let report = regions::judge::judge(&events);
-                verdict_output(&report, &report.verdict, None)
-            }),
-            None => check::run(&args).and_then(judgement_output),
-        },
+        (_, Command::Check(args)) => check_output(&args),
         (Ok(runtime), Command::Run(args)) => {
             binary.and_then(|binary| runtime.block_on(run_output(&args, binary)))
         }
@@ -106,9 +101,25 @@ fn main() -> ExitCode {
     }
 }
 
+fn check_output(args: &check::Args) -> Result<CommandOutput, Error> {
+    if let Some(file) = regions::history::file(&args.history) {
+        let report = regions::judge::judge(&regions::history::read(&file)?);
+        return verdict_output(&report, &report.verdict, None);
+    }
+    if let Some(file) = regions::history::file_named(&args.history, changes::history::FILE) {
+        let report = changes::judge::judge(&regions::history::read(&file)?);
+        return verdict_output(&report, &report.verdict, None);
+    }
+    check::run(args).and_then(judgement_output)
+}
+
 async fn run_output(args: &cluster_run::Args, binary: PathBuf) -> Result<CommandOutput, Error> {
     let planted = args.planted.as_deref();
     if let Some(settings) = args.regions(&binary)? {
+        if let Some(plan) = args.changes() {
+            let report = changes::run(&settings, &plan).await?;
+            return verdict_output(&report, &report.verdict, planted);
+        }
         let report = regions::run(&settings).await?;
         return verdict_output(&report, &report.verdict, planted);
     }

@@ -1,6 +1,7 @@
 //! `run --clusters`: several clusters of one node, which replicate a bucket to each other, under load
 //! and faults. Afterwards all is healed, every region is read in full, and the history is judged.
 
+pub mod changes;
 pub mod history;
 pub mod judge;
 mod audit;
@@ -71,12 +72,16 @@ impl World {
 }
 
 pub async fn run(settings: &Settings) -> Result<Report, Error> {
+    until_signal(run_to_end(settings)).await
+}
+
+async fn until_signal<T>(run: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     let listen = |kind| signal(kind).map_err(|error| Error::command("awaiting signals", error));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
     // No namespace ends the nodes with this process. They end when the run is dropped.
     tokio::select! {
-        report = run_to_end(settings) => return report,
+        report = run => return report,
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }

@@ -30,7 +30,7 @@ const ROUND_TRIPS_MAX: u32 = 20;
 
 /// How long the commands may take that go through all bytes or rows, and how they begin.
 const LONG_ANSWER_MAX: Duration = Duration::from_secs(120);
-const LONG_COMMANDS: [&[&str]; 9] = [
+const LONG_COMMANDS: [&[&str]; 11] = [
     &["verify"],
     &COMPARE,
     &["cluster", "restore"],
@@ -40,6 +40,8 @@ const LONG_COMMANDS: [&[&str]; 9] = [
     &["transition"],
     &["evacuate"],
     &["replication", "wait"],
+    &["replication", "switchover"],
+    &["workers", "run"],
 ];
 
 /// The command that compares the rows of all replicas.

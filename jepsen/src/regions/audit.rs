@@ -216,7 +216,7 @@ async fn read_key(store: &Store, key: &str, lines: Vec<Listed>) -> Stack {
 }
 
 /// Repeats a read that got no answer. A refusal is one.
-async fn insist<T, F: Future<Output = Result<T, Outcome>>>(
+pub async fn insist<T, F: Future<Output = Result<T, Outcome>>>(
     read: impl Fn() -> F,
 ) -> Result<T, Outcome> {
     for _ in 1..ATTEMPTS_MAX {
@@ -228,6 +228,6 @@ async fn insist<T, F: Future<Output = Result<T, Outcome>>>(
     read().await
 }
 
-fn unlisted(region: usize) -> impl FnOnce(Outcome) -> Error {
+pub fn unlisted(region: usize) -> impl FnOnce(Outcome) -> Error {
     move |outcome| Error::command(format!("listing {}", name(region)), format!("{outcome:?}"))
 }

@@ -1,5 +1,8 @@
 //! The S3 calls to one region. None is repeated, so that one request can make one version at most.
 
+pub mod clock;
+mod changes;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
@@ -18,6 +21,7 @@ use aws_smithy_types::DateTime;
 use aws_smithy_types::config_bag::ConfigBag;
 use aws_smithy_types::date_time::Format;
 
+use self::clock::{Clock, Signer};
 use super::history::{Current, Listed, Outcome, Request};
 use crate::client::{self, bare};
 use crate::error::Error;
@@ -40,19 +44,34 @@ const PAGES_MAX: usize = 100_000;
 #[derive(Debug)]
 pub struct Store {
     client: Client,
+    bucket: &'static str,
     seed: u64,
 }
 
 impl Store {
     pub fn new(ready: &Ready, seed: u64) -> Self {
-        Self { client: client::connect(ready, 1, client::connections()), seed }
+        Self { client: client::connect(ready, 1, client::connections()), bucket: BUCKET, seed }
+    }
+
+    /// A client of any bucket, whose signatures follow a clock that may be days ahead.
+    pub fn with_clock(ready: &Ready, seed: u64, bucket: &'static str, clock: &Clock) -> Self {
+        let client = client::connect(ready, 1, client::connections());
+        let config = client.config().to_builder().interceptor(Signer::new(ready, clock));
+
+        Self { client: Client::from_conf(config.build()), bucket, seed }
     }
 
     pub async fn create_bucket(&self) -> Result<(), Error> {
         let fail = |outcome| Error::command("making a versioned bucket", format!("{outcome:?}"));
-        self.client.create_bucket().bucket(BUCKET).send().await.map_err(failure).map_err(fail)?;
+        self.client
+            .create_bucket()
+            .bucket(self.bucket)
+            .send()
+            .await
+            .map_err(failure)
+            .map_err(fail)?;
         let enabled = VersioningConfiguration::builder().status(BucketVersioningStatus::Enabled);
-        let request = self.client.put_bucket_versioning().bucket(BUCKET);
+        let request = self.client.put_bucket_versioning().bucket(self.bucket);
         let sent = request.versioning_configuration(enabled.build()).send().await;
         sent.map(drop).map_err(failure).map_err(fail)
     }
@@ -63,7 +82,7 @@ impl Store {
             Request::Put(body) => self.put(key, body).await.map(written),
             Request::Upload(body) => self.upload(key, body).await.map(written),
             Request::Delete => {
-                let sent = self.client.delete_object().bucket(BUCKET).key(key).send().await;
+                let sent = self.client.delete_object().bucket(self.bucket).key(key).send().await;
                 sent.map(|answer| written(answer.version_id)).map_err(failure)
             }
             Request::Tag { version, tag } => {
@@ -75,23 +94,24 @@ impl Store {
     }
 
     async fn put(&self, key: &str, body: &Body) -> Result<Option<String>, Outcome> {
-        let request = self.client.put_object().bucket(BUCKET).key(key);
+        let request = self.client.put_object().bucket(self.bucket).key(key);
         let sent = request.body(payload::bytes(self.seed, body.number).into()).send().await;
         Ok(sent.map_err(failure)?.version_id)
     }
 
     async fn upload(&self, key: &str, body: &Body) -> Result<Option<String>, Outcome> {
-        let started = self.client.create_multipart_upload().bucket(BUCKET).key(key).send().await;
+        let started =
+            self.client.create_multipart_upload().bucket(self.bucket).key(key).send().await;
         let upload = started.map_err(failure).map_err(harmless)?.upload_id.unwrap_or_default();
         let mut parts = CompletedMultipartUpload::builder();
         for (number, bytes) in (1..).zip(payload::parts(self.seed, body.number)) {
-            let request = self.client.upload_part().bucket(BUCKET).key(key).upload_id(&upload);
+            let request = self.client.upload_part().bucket(self.bucket).key(key).upload_id(&upload);
             let sent = request.part_number(number).body(bytes.into()).send().await;
             let etag = sent.map_err(failure).map_err(harmless)?.e_tag;
             parts =
                 parts.parts(CompletedPart::builder().part_number(number).set_e_tag(etag).build());
         }
-        let request = self.client.complete_multipart_upload().bucket(BUCKET).key(key);
+        let request = self.client.complete_multipart_upload().bucket(self.bucket).key(key);
         let sent = request.upload_id(upload).multipart_upload(parts.build()).send().await;
         Ok(sent.map_err(failure)?.version_id)
     }
@@ -99,12 +119,13 @@ impl Store {
     async fn tag(&self, key: &str, version: &str, tag: &str) -> Result<(), Outcome> {
         let tag = Tag::builder().key(TAG).value(tag).build().expect("it has a key and a value");
         let tagging = Tagging::builder().tag_set(tag).build().expect("it has a tag");
-        let request = self.client.put_object_tagging().bucket(BUCKET).key(key).version_id(version);
+        let request =
+            self.client.put_object_tagging().bucket(self.bucket).key(key).version_id(version);
         request.tagging(tagging).send().await.map(drop).map_err(failure)
     }
 
     pub async fn current(&self, key: &str) -> Result<Current, Outcome> {
-        match self.client.get_object().bucket(BUCKET).key(key).send().await {
+        match self.client.get_object().bucket(self.bucket).key(key).send().await {
             Ok(answer) => {
                 let version = answer.version_id.unwrap_or_default();
                 Ok(Current::Object { version, bytes: self.recognise(answer.body).await? })
@@ -119,13 +140,14 @@ impl Store {
 
     /// The bytes of a version, and its tag.
     pub async fn read(&self, key: &str, version: &str) -> Result<(Bytes, Option<String>), Outcome> {
-        let request = self.client.get_object().bucket(BUCKET).key(key).version_id(version);
+        let request = self.client.get_object().bucket(self.bucket).key(key).version_id(version);
         let answer = request.send().await.map_err(failure)?;
         let bytes = self.recognise(answer.body).await?;
         if answer.tag_count.unwrap_or(0) == 0 {
             return Ok((bytes, None));
         }
-        let request = self.client.get_object_tagging().bucket(BUCKET).key(key).version_id(version);
+        let request =
+            self.client.get_object_tagging().bucket(self.bucket).key(key).version_id(version);
         let tags = request.send().await.map_err(failure)?.tag_set;
         Ok((bytes, Some(tags.iter().map(Tag::value).collect::<Vec<_>>().join(","))))
     }
@@ -141,7 +163,7 @@ impl Store {
     pub async fn list(&self, prefix: &str) -> Result<Vec<Listed>, Outcome> {
         let (mut lines, mut next) = (Vec::new(), (None, None));
         for _ in 0..PAGES_MAX {
-            let request = self.client.list_object_versions().bucket(BUCKET).prefix(prefix);
+            let request = self.client.list_object_versions().bucket(self.bucket).prefix(prefix);
             let request = request.set_key_marker(next.0).set_version_id_marker(next.1);
             let raw = Raw::default();
             let page =
@@ -157,7 +179,7 @@ impl Store {
 
     /// The mark as clients get it, if there is one.
     pub async fn mark(&self) -> Option<String> {
-        let (request, raw) = (self.client.head_bucket().bucket(BUCKET), Raw::default());
+        let (request, raw) = (self.client.head_bucket().bucket(self.bucket), Raw::default());
         request.customize().interceptor(raw.clone()).send().await.ok()?;
         raw.0.get()?.mark.clone()
     }
@@ -234,6 +256,10 @@ fn failure<E: ProvideErrorMetadata + std::error::Error + 'static>(
         };
     };
     let (status, code) = (answer.raw().status().as_u16(), answer.err().code().unwrap_or_default());
+    if code == "SlowDown" && answer.err().message().is_some_and(|text| text.contains("switchover"))
+    {
+        return Outcome::Failed("a switchover blocks writes".to_owned());
+    }
     match (400..500).contains(&status) && status != 429 && code != "RequestTimeout" {
         true => Outcome::Refused { status, code: code.to_owned() },
         false => Outcome::Unknown(format!("{status} {code}")),

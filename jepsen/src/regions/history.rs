@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
@@ -81,6 +82,8 @@ pub enum Outcome {
     /// The id of the new version or delete marker.
     Written(String),
     Tagged,
+    /// A lock was changed, or a version was removed.
+    Changed,
     Read(Current),
     /// A client error.
     Refused {
@@ -211,7 +214,7 @@ impl Request {
 
 impl Outcome {
     pub fn is_acknowledged(&self) -> bool {
-        matches!(self, Self::Written(_) | Self::Tagged | Self::Read(_))
+        matches!(self, Self::Written(_) | Self::Tagged | Self::Changed | Self::Read(_))
     }
 
     pub fn may_have_effect(&self) -> bool {
@@ -308,27 +311,36 @@ impl History {
 
     /// Writes all events into the directory of the run, and gives them up.
     pub fn save(&self, dir: &Path) -> Result<Vec<Event>, Error> {
-        let (events, path) = (std::mem::take(&mut *self.events()), dir.join(FILE));
-        let write = || {
-            let mut file = BufWriter::new(File::create(&path)?);
-            for event in &events {
-                serde_json::to_writer(&mut file, event)?;
-                file.write_all(b"\n")?;
-            }
-            file.flush()
-        };
-        write().map_err(Error::file("write", &path))?;
+        let events = std::mem::take(&mut *self.events());
+        write(&dir.join(FILE), &events)?;
         Ok(events)
     }
 }
 
-/// The history of regions that a path names, as its file or directory, if it names one.
-pub fn file(path: &Path) -> Option<PathBuf> {
-    let file = if path.is_dir() { path.join(FILE) } else { path.to_owned() };
-    (file.ends_with(FILE) && file.is_file()).then_some(file)
+/// Writes one event on each line.
+pub fn write(path: &Path, events: &[impl Serialize]) -> Result<(), Error> {
+    let write = || {
+        let mut file = BufWriter::new(File::create(path)?);
+        for event in events {
+            serde_json::to_writer(&mut file, event)?;
+            file.write_all(b"\n")?;
+        }
+        file.flush()
+    };
+    write().map_err(Error::file("write", path))
 }
 
-pub fn read(file: &Path) -> Result<Vec<Event>, Error> {
+/// The history of regions that a path names, as its file or directory, if it names one.
+pub fn file(path: &Path) -> Option<PathBuf> {
+    file_named(path, FILE)
+}
+
+pub fn file_named(path: &Path, name: &str) -> Option<PathBuf> {
+    let file = if path.is_dir() { path.join(name) } else { path.to_owned() };
+    (file.ends_with(name) && file.is_file()).then_some(file)
+}
+
+pub fn read<E: DeserializeOwned>(file: &Path) -> Result<Vec<E>, Error> {
     let opened = File::open(file).map_err(Error::file("open", file))?;
     let events = serde_json::Deserializer::from_reader(BufReader::new(opened)).into_iter();
     let what = file.display().to_string();

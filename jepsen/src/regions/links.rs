@@ -37,6 +37,8 @@ pub enum Way {
     Cut,
     /// Some break their connection instead. So one request fails while those around it succeed.
     Reset,
+    /// All break their connection. So nothing that is sent meanwhile arrives later.
+    Closed,
 }
 
 #[derive(Debug)]
@@ -121,6 +123,7 @@ async fn carry(
             let delay = match *entered.borrow() {
                 Way::Slow(more) => DELAY + more,
                 Way::Reset if rand::rng().random_ratio(1, RESET_ONE_IN) => return Err(Broken),
+                Way::Closed => return Err(Broken),
                 Way::Open | Way::Cut | Way::Reset => DELAY,
             };
             let due = Instant::now() + delay;

@@ -42,7 +42,7 @@ pub struct Region {
     /// Of its S3 port.
     pub address: String,
     pub store: Store,
-    site: Arc<Site>,
+    pub site: Arc<Site>,
 }
 
 /// What `replication status` prints.
@@ -129,18 +129,23 @@ impl Node {
 }
 
 impl Region {
+    pub fn new(site: &Arc<Site>, number: usize, seed: u64) -> Self {
+        let ready = site.endpoints().swap_remove(0);
+        let address = ready.s3_url.trim_start_matches("http://").to_owned();
+
+        Self { number, address, store: Store::new(&ready, seed), site: Arc::clone(site) }
+    }
+
     /// Creates the versioned bucket.
     pub async fn open(node: &Node, number: usize, seed: u64) -> Result<Self, Error> {
-        let site = Arc::clone(&node.cluster.site);
-        let ready = site.endpoints().swap_remove(0);
-        let store = Store::new(&ready, seed);
-        store.create_bucket().await?;
+        let region = Self::new(&node.cluster.site, number, seed);
+        region.store.create_bucket().await?;
+
         // What is compressed in one region is not in the next.
         if number.is_multiple_of(2) {
-            site.compress(&[BUCKET]).await?;
+            region.site.compress(&[BUCKET]).await?;
         }
-        let address = ready.s3_url.trim_start_matches("http://").to_owned();
-        Ok(Self { number, address, store, site })
+        Ok(region)
     }
 
     pub async fn status(&self) -> Result<Status, Error> {
@@ -165,7 +170,7 @@ impl Region {
         }
     }
 
-    async fn set_remote(&self, remote: &Self, url: &str) -> Result<(), Error> {
+    pub async fn set_remote(&self, remote: &Self, url: &str) -> Result<(), Error> {
         let own = name(self.number);
         let file = remote.site.scratch_file(&format!("token-of-{own}"));
         let made = remote.site.retry_until("a token for a remote", || async {
@@ -188,7 +193,7 @@ impl Region {
     }
 
     /// Repeats a command until it succeeds, since a busy machine may be too slow for it.
-    async fn insist(&self, args: &[&str]) -> Result<(), Error> {
+    pub async fn insist(&self, args: &[&str]) -> Result<(), Error> {
         let run = || async { self.site.run_cli(0, args).await.map(|_| true) };
         self.site.retry_until(&format!("a command in {}", name(self.number)), run).await
     }
