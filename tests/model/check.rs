@@ -9,6 +9,7 @@ use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 use crate::model::Protocol;
 use crate::regions::Regions;
+use crate::regions::changes::Changes;
 
 /// The longest counterexample to look for.
 const STEPS_MAX: usize = 40;
@@ -26,6 +27,8 @@ pub trait Searched:
 impl Searched for Protocol {}
 
 impl Searched for Regions {}
+
+impl Searched for Changes {}
 
 #[derive(Debug)]
 pub struct Outcome<Action> {

@@ -73,6 +73,7 @@ use crate::check::{SearchGoal, Searched, search, shortest};
 use crate::fault::mutants;
 use crate::model::Protocol;
 use crate::regions::Regions;
+use crate::regions::changes::{Changes, sizes as change_sizes};
 
 #[derive(Debug, Parser)]
 struct Cli {
@@ -111,9 +112,12 @@ fn main() -> ExitCode {
 
 fn check(out: &mut impl Write, sizes: &[String], threads: usize) -> std::io::Result<bool> {
     let mut names: Vec<&str> = sizes.iter().map(String::as_str).collect();
-    if let Some(name) =
-        names.iter().find(|name| named(name).is_none() && regions::named(name).is_none())
-    {
+    let is_known = |name: &str| {
+        named(name).is_some()
+            || regions::named(name).is_some()
+            || change_sizes::named(name).is_some()
+    };
+    if let Some(name) = names.iter().find(|name| !is_known(name)) {
         writeln!(out, "there is no size {name}; `sizes` lists them")?;
         return Ok(false);
     }
@@ -121,6 +125,7 @@ fn check(out: &mut impl Write, sizes: &[String], threads: usize) -> std::io::Res
         names.extend(
             FULL.iter().map(|bounds| bounds.name).chain(regions::FULL.map(|size| size.name)),
         );
+        names.extend(change_sizes::FULL.map(|size| size.name));
     }
     let mut good = true;
     for name in names {
@@ -130,6 +135,9 @@ fn check(out: &mut impl Write, sizes: &[String], threads: usize) -> std::io::Res
         } else if let Some(size) = regions::named(name) {
             writeln!(out, "{name}: {}", size.about)?;
             good &= exhaust(out, &Regions::new(size, None), threads)?;
+        } else if let Some(size) = change_sizes::named(name) {
+            writeln!(out, "{name}: {}", size.about)?;
+            good &= exhaust(out, &Changes::new(size), threads)?;
         }
     }
     Ok(good)
@@ -188,6 +196,9 @@ fn list(out: &mut impl Write) -> std::io::Result<bool> {
         writeln!(out, "{}: {}", bounds.name, bounds.about)?;
     }
     for size in regions::SMALL.iter().chain(&regions::FULL) {
+        writeln!(out, "{}: {}", size.name, size.about)?;
+    }
+    for size in change_sizes::SMALL.iter().chain(&change_sizes::FULL) {
         writeln!(out, "{}: {}", size.name, size.about)?;
     }
     Ok(true)

@@ -3,9 +3,10 @@
 //! Clients write and delete anywhere, clocks differ and tick apart, and versions arrive in any order. A
 //! transfer whose answer is lost is sent again. The newest version may be removed by its id, or expire.
 //!
-//! A transfer is one step, since a version that nobody tags is the same whenever it is read. Tags, notes
-//! and regions that are put back are left to the random sequences of `vaultaire-proto`.
+//! A transfer is one step, since a version that nobody tags is the same whenever it is read. Tags and notes
+//! are left to the random sequences of `vaultaire-proto`, and undeletes, locks and disasters to `changes.rs`.
 
+pub mod changes;
 mod site;
 
 use std::collections::BTreeSet;
@@ -152,7 +153,7 @@ impl Model for Regions {
                 (left.ticks > 0, Action::Tick { at }),
             ];
             actions.extend(possible.into_iter().filter_map(|(may, action)| may.then_some(action)));
-            for (to, row) in &site.unsent {
+            for (to, _, row) in &site.unsent {
                 let send = |heard| Action::Send { from: at, to: *to, version: row.version, heard };
                 actions.push(send(true));
                 actions.extend((left.lost_answers > 0).then(|| send(false)));

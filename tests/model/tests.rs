@@ -8,6 +8,7 @@ use crate::check::{SearchGoal, search, shortest};
 use crate::fault::{Fault, mutants};
 use crate::model::Protocol;
 use crate::properties;
+use crate::regions::changes::{Changes, sizes};
 use crate::regions::{self, Regions};
 
 /// In each size, no property is violated, and every interesting situation is reached.
@@ -67,6 +68,15 @@ fn what_the_log_remembers_is_what_apply_makes() {
 fn small_regions_break_nothing() {
     for size in regions::SMALL {
         let outcome = search(&Regions::new(size, None), SearchGoal::Exhausted, 1);
+        assert!(outcome.broken.is_empty(), "{}: {outcome}{:#?}", size.name, outcome.broken);
+        assert!(outcome.missed.is_empty(), "{}: {outcome}", size.name);
+    }
+}
+
+#[test]
+fn changes_and_disasters_between_regions_break_nothing() {
+    for size in sizes::SMALL {
+        let outcome = search(&Changes::new(size), SearchGoal::Exhausted, 1);
         assert!(outcome.broken.is_empty(), "{}: {outcome}{:#?}", size.name, outcome.broken);
         assert!(outcome.missed.is_empty(), "{}: {outcome}", size.name);
     }

@@ -45,6 +45,9 @@ struct Arguments {
     /// Two clusters that replicate a bucket to each other, with the faults between regions.
     #[arg(long, conflicts_with_all = ["disaster", "clients", "in_parts", "operators"])]
     regions: bool,
+    /// With --regions: undeletes, locks, lifecycle rules, edited rules and lost regions.
+    #[arg(long, requires = "regions")]
+    changes: bool,
     /// A cluster that owns the bucket of a store, at which others write too.
     #[arg(long, conflicts_with_all = ["regions", "disaster", "clients", "in_parts", "operators"])]
     custody: bool,
@@ -140,6 +143,7 @@ fn main() -> ExitCode {
         crash: None,
         disaster: arguments.disaster,
         regions: arguments.regions,
+        changes: arguments.changes,
         custody: arguments.custody,
         keep,
     };

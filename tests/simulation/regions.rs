@@ -4,6 +4,7 @@
 //! state machine. **What is simulated:** the line between them (`line`), and clocks. Raft is left out: a
 //! region (`site`) is one catalog in memory, whose commits take some time. `audit` has the checks.
 
+pub(super) mod changes;
 mod audit;
 mod client;
 mod line;
@@ -41,6 +42,15 @@ struct World {
 }
 
 impl World {
+    async fn founded(seed: u64, plan: Plan) -> Arc<Self> {
+        let dice = Dice::new(seed);
+        let trace = Trace::new(plan.keep);
+        let sites = [Site::founded(0, &dice).await, Site::founded(1, &dice).await];
+        let lines = NAMES.map(|name| Line::new(dice.fork(name)));
+
+        Arc::new(Self { sites, lines, dice, trace, failures: Mutex::default() })
+    }
+
     fn fail(&self, why: String) {
         self.trace.add(format_args!("FAILED: {why}"));
         self.failures.lock().push(why);
@@ -50,10 +60,16 @@ impl World {
         !self.failures.lock().is_empty()
     }
 
-    /// Starts a region's sender and its clients. They end with its life.
-    fn start(self: &Arc<Self>, at: usize) {
+    fn start_sender(self: &Arc<Self>, at: usize) {
         let life = self.sites[at].life();
         life.spawn(site::send(Arc::clone(self), at, Arc::clone(&life), self.dice.fork("sender")));
+    }
+
+    /// Starts a region's sender and its clients. They end with its life.
+    fn start(self: &Arc<Self>, at: usize) {
+        self.start_sender(at);
+
+        let life = self.sites[at].life();
         for _ in 0..CLIENTS {
             life.spawn(client::run(
                 Arc::clone(self),
@@ -108,10 +124,8 @@ impl World {
 }
 
 pub(super) async fn simulate(seed: u64, plan: Plan) -> Outcome {
-    let (dice, trace, began) = (Dice::new(seed), Trace::new(plan.keep), Instant::now());
-    let sites = [Site::founded(0, &dice).await, Site::founded(1, &dice).await];
-    let lines = NAMES.map(|name| Line::new(dice.fork(name)));
-    let world = Arc::new(World { sites, lines, dice, trace, failures: Mutex::default() });
+    let began = Instant::now();
+    let world = World::founded(seed, plan).await;
     (0..NAMES.len()).for_each(|at| world.start(at));
     let mut watcher = JoinSet::new();
     watcher.spawn(audit::watch_marks(Arc::clone(&world)));

@@ -40,6 +40,8 @@ pub struct Plan {
     pub disaster: Option<Disaster>,
     /// Two clusters that replicate to each other, instead of one.
     pub regions: bool,
+    /// Whether these regions also undelete, lock and expire versions, and lose their data.
+    pub changes: bool,
     /// A cluster that owns the bucket of a store, instead.
     pub custody: bool,
     pub keep: TraceMode,
@@ -64,6 +66,7 @@ impl Default for Plan {
             crash: None,
             disaster: None,
             regions: false,
+            changes: false,
             custody: false,
             keep: TraceMode::Sum,
         }
@@ -117,6 +120,9 @@ fn notice_panics() {
 pub fn run(seed: u64, plan: Plan) -> Outcome {
     if plan.custody {
         return run_planted(plan, custody::simulate(seed, plan));
+    }
+    if plan.regions && plan.changes {
+        return run_planted(plan, regions::changes::simulate(seed, plan));
     }
     if plan.regions {
         return run_planted(plan, regions::simulate(seed, plan));

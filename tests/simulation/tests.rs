@@ -328,6 +328,16 @@ fn two_regions_agree_and_their_marks_are_true() {
 }
 
 #[test]
+fn undeletes_and_locks_converge_despite_lifecycle_rules_and_lost_regions() {
+    let plan = Plan { regions: true, changes: true, ..Plan::default() };
+    let again = "tests/run --exec vaultaire-simulate --regions --changes --seed";
+    if let Some(Outcome { seed, failures, .. }) = first_failure(1..1 + count(REGION_SEEDS), plan) {
+        panic!("{}\nagain with: {again} {seed} --trace FILE", failures.join("\n"));
+    }
+    assert_eq!(run(1, plan).sum, run(1, plan).sum, "a second run took another course");
+}
+
+#[test]
 fn what_is_planted_between_regions_is_found() {
     for planted in [
         PlantedFault::SentBeforeTaken,

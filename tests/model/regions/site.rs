@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use vaultaire_proto::catalog::{ListItem, ListVersions};
+use vaultaire_proto::command::changes::{Guard, SetGuard};
 use vaultaire_proto::command::replication::{
-    Delivery, LinkNews, PutReplica, ReplicaBytes, ReplicasSent,
+    Delivery, LinkChange, LinkNews, PutReplica, ReplicaBytes, ReplicasSent,
 };
 use vaultaire_proto::command::{
     ConfigureBucket, DeleteMode, DeleteVersion, Expire, Expiring, InitCluster, PutVersion, Target,
@@ -18,6 +19,7 @@ use vaultaire_proto::command::{
 };
 use vaultaire_proto::convert::Stored;
 use vaultaire_proto::id::form::BlobForm;
+use vaultaire_proto::object::guards::{Retention, RetentionMode};
 use vaultaire_proto::object::{Attributes, Blob, Location, VersionEntry};
 use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::region::portable;
@@ -35,7 +37,7 @@ use vaultaire_proto::{
 
 use crate::shard::{BACKENDS, GENERATION, SHARD, forget};
 
-const BUCKET: BucketId = BucketId(1);
+pub const BUCKET: BucketId = BucketId(1);
 const OWNER: UserId = UserId(1);
 const NODE: NodeId = NodeId(1);
 const REQUEST: RequestId = RequestId([0xff; 16]);
@@ -48,10 +50,38 @@ pub enum Change {
     Delete,
     Remove(VersionId),
     Expire(VersionId),
+    ExpireNoncurrent(VersionId),
+    ExpireMarker(VersionId),
+    Hold(VersionId, bool),
+    Retain {
+        version: VersionId,
+        is_compliance: bool,
+        until_ms: u64,
+    },
+    /// Sets a rule for each other region, which also sends existing versions.
+    Rules {
+        generation: u64,
+        is_enabled: bool,
+    },
+    ContinuePass {
+        to: usize,
+    },
+    /// Another region answers that it has lost data so many times, and has this bucket.
+    Heard {
+        to: usize,
+        losses: u64,
+        bucket: BucketId,
+    },
     /// The version as it travels.
-    Take(Vec<u8>),
+    Take {
+        message: Vec<u8>,
+        /// Otherwise only its locks have changed, and its data stays behind.
+        is_whole: bool,
+    },
     Sent {
         to: usize,
+        /// Otherwise a pass has queued the row.
+        is_new: bool,
         number: u64,
         revision: u64,
     },
@@ -59,6 +89,8 @@ pub enum Change {
 
 #[derive(Debug)]
 pub struct Site {
+    /// Its own number, and how many regions there are.
+    place: (usize, usize),
     tables: MemTables,
     hash: u128,
     index: u64,
@@ -67,8 +99,10 @@ pub struct Site {
     pub versions: Vec<VersionEntry>,
     pub head: Option<VersionId>,
     /// These two with the region that they are about.
-    pub unsent: Vec<(usize, Unsent)>,
+    pub unsent: Vec<(usize, Lane, Unsent)>,
     pub marks: Vec<(usize, TimeMs)>,
+    /// The regions for which a pass has more versions to look at.
+    pub passes: Vec<usize>,
     pub crossed: u64,
     pub is_sound: bool,
 }
@@ -121,7 +155,21 @@ impl Log {
 impl Site {
     /// One of so many regions, which has a rule for each other one and has heard of it.
     pub fn founded(own: usize, regions: usize) -> Self {
-        let others = || (0..regions).filter(|other| *other != own);
+        let Self { place, mut tables, epoch, .. } = Self::without_rules(own, regions);
+        let rules = others(place).map(rule).collect();
+        let replication = ShardReplication { generation: 1, rules };
+        let configure = Operation::ConfigureReplication { bucket: BUCKET, replication };
+        let contacts = others(place).map(|to| sent(to, (0, BUCKET), Vec::new()));
+
+        for operation in [configure].into_iter().chain(contacts) {
+            let response = append(&mut tables, FOUNDED, 0, operation);
+            assert!(!matches!(response, Response::Rejected(_)), "{response:?}");
+        }
+        Self::at(place, tables, FOUNDED, epoch)
+    }
+
+    /// The same with an empty, versioned bucket that does not replicate.
+    pub fn without_rules(own: usize, regions: usize) -> Self {
         let (region, token_key) = (own.to_string(), Vec::new());
         let init = InitCluster {
             cluster: cluster(own),
@@ -131,9 +179,10 @@ impl Site {
             token_key,
         };
         let (phase, versioning) = (BucketPhase::Open, Versioning::Enabled);
-        let replication = ShardReplication { generation: 1, rules: others().map(rule).collect() };
         let founding = [
             Operation::InitCluster(init),
+            // From this entry on, a shard behaves as one of the current command level.
+            Operation::TrackMoveSources,
             Operation::ConfigureBackend {
                 backend: BACKENDS[0],
                 generation: 1,
@@ -146,20 +195,19 @@ impl Site {
                 versioning,
                 adoption: None,
             }),
-            Operation::ConfigureReplication { bucket: BUCKET, replication },
         ];
         let mut tables = MemTables::default();
-        for operation in founding.into_iter().chain(others().map(|to| sent(to, Vec::new()))) {
+        for operation in founding {
             let response = append(&mut tables, FOUNDED, 0, operation);
             assert!(!matches!(response, Response::Rejected(_)), "{response:?}");
         }
         match append(&mut tables, FOUNDED, 0, Operation::OpenEpoch { node: NODE, incarnation: 1 }) {
-            Response::EpochOpened { epoch, .. } => Self::at(tables, FOUNDED, epoch),
+            Response::EpochOpened { epoch, .. } => Self::at((own, regions), tables, FOUNDED, epoch),
             other => panic!("{other:?}"),
         }
     }
 
-    fn at(tables: MemTables, index: u64, epoch: EpochId) -> Self {
+    fn at(place: (usize, usize), tables: MemTables, index: u64, epoch: EpochId) -> Self {
         let list = ListVersions { bucket: BUCKET, limit: 1000, ..ListVersions::default() };
         let versions = list.page(&tables).items.into_iter().filter_map(|item| match item {
             ListItem::Entry(listed) => Some(listed.entry),
@@ -167,10 +215,14 @@ impl Site {
         });
         let (links, mut waiting, mut marks) =
             (link::progress(&tables, None), Vec::new(), Vec::new());
+        let mut passes = Vec::new();
         for progress in &links.links {
             let to = progress.link.remote.parse().expect("a region is named by its number");
-            let rows = unsent::page(&tables, (BUCKET, progress.link.id), Lane::New, 0, usize::MAX);
-            waiting.extend(rows.into_iter().map(|row| (to, row)));
+            for lane in [Lane::New, Lane::Existing] {
+                let rows = unsent::page(&tables, (BUCKET, progress.link.id), lane, 0, usize::MAX);
+                waiting.extend(rows.into_iter().map(|row| (to, lane, row)));
+            }
+            passes.extend(progress.link.is_passing().then_some(to));
             marks.extend(links.mark(progress).map(|until| (to, until)));
         }
         let bucket: Option<ShardBucket> = rows::get(&tables, &key::shard_bucket(BUCKET));
@@ -180,6 +232,8 @@ impl Site {
             head: version::head(&tables, BUCKET, &target().key).map(|head| head.id),
             unsent: waiting,
             marks,
+            passes,
+            place,
             crossed: bucket.and_then(|row| row.shared).map_or(0, |shared| shared.crossed),
             is_sound: invariants::check(&tables).is_empty(),
             tables,
@@ -194,21 +248,43 @@ impl Site {
 
     /// What a waiting version changes where it arrives, and what the answer changes here.
     pub fn transfer(&self, to: usize, id: VersionId) -> Option<(Change, Change)> {
-        let (_, row) = self.unsent.iter().find(|(of, row)| (*of, row.version) == (to, id))?;
+        let (_, lane, row) =
+            self.unsent.iter().find(|(of, _, row)| (*of, row.version) == (to, id))?;
         let entry = self.versions.iter().find(|entry| entry.id() == id)?;
-        let sent = Change::Sent { to, number: row.number, revision: row.revision };
-        Some((Change::Take(portable(entry.clone()).encode()), sent))
+        let is_new = *lane == Lane::New;
+        let sent = Change::Sent { to, is_new, number: row.number, revision: row.revision };
+        let message = portable(entry.clone()).encode();
+
+        Some((Change::Take { message, is_whole: row.is_whole }, sent))
+    }
+
+    /// What it has last heard of another region: its number of losses, and its bucket.
+    fn heard_of(&self, to: usize) -> (u64, BucketId) {
+        let links = link::progress(&self.tables, None);
+        let contact = links.contacts.iter().find(|contact| contact.remote == to.to_string());
+        let progress = links.links.iter().find(|progress| progress.link.id == rule(to).link());
+
+        let history = contact.and_then(|contact| contact.heard).map(|heard| heard.receipt.history);
+        let bucket = progress.and_then(|progress| progress.link.destination_id);
+        (history.map_or(0, |history| history - 1), bucket.unwrap_or(BUCKET))
     }
 
     fn apply(&self, change: &Change, now_ms: u64) -> Applied {
-        let makes_id = matches!(change, Change::Put | Change::Delete | Change::Expire(_));
+        let makes_id = matches!(
+            change,
+            Change::Put
+                | Change::Delete
+                | Change::Expire(_)
+                | Change::Hold(..)
+                | Change::Retain { .. }
+        );
         let (mut tables, index) = (self.tables.clone(), self.index + u64::from(makes_id));
         let version = match append(&mut tables, index, now_ms, self.operation(change, index)) {
             Response::Put(put) => Some(put.version),
             Response::Deleted(deleted) => deleted.version,
             _ => None,
         };
-        (Arc::new(Self::at(tables, index, self.epoch)), version)
+        (Arc::new(Self::at(self.place, tables, index, self.epoch)), version)
     }
 
     fn operation(&self, change: &Change, index: u64) -> Operation {
@@ -240,11 +316,37 @@ impl Site {
             }
             Change::Delete => delete(None),
             Change::Remove(id) => delete(Some(VersionSelector::Id(*id))),
-            Change::Expire(id) => {
-                let (due, what) = (TimeMs(0), Expiring::Current(*id));
-                Operation::Expire(Expire { target, owner: OWNER, due, what, tags: Vec::new() })
+            Change::Expire(id) => expire(Expiring::Current(*id)),
+            Change::ExpireNoncurrent(id) => expire(Expiring::Noncurrent(*id)),
+            Change::ExpireMarker(id) => expire(Expiring::Marker(*id)),
+            &Change::Hold(version, is_on) => set_guard(version, Guard::LegalHold(is_on)),
+            &Change::Retain { version, is_compliance, until_ms } => {
+                let mode = if is_compliance {
+                    RetentionMode::Compliance
+                } else {
+                    RetentionMode::Governance
+                };
+                let retention = Retention { mode, until: TimeMs(until_ms) };
+                set_guard(version, Guard::Retention(Some(retention)))
             }
-            Change::Take(message) => {
+            &Change::Rules { generation, is_enabled } => {
+                let id = generation.to_string();
+                let rule = |to| ReplicationRule {
+                    id: id.clone(),
+                    is_enabled,
+                    sends_existing: true,
+                    ..rule(to)
+                };
+                let rules = others(self.place).map(rule).collect();
+                let replication = ShardReplication { generation, rules };
+                Operation::ConfigureReplication { bucket: BUCKET, replication }
+            }
+            &Change::ContinuePass { to } => {
+                let change = LinkChange::ContinuePass;
+                Operation::ChangeLink { bucket: BUCKET, link: rule(to).link(), change }
+            }
+            &Change::Heard { to, losses, bucket } => sent(to, (losses, bucket), Vec::new()),
+            Change::Take { message, is_whole } => {
                 let entry = VersionEntry::decode(message).expect("it was encoded here");
                 let name = entry
                     .id()
@@ -252,8 +354,10 @@ impl Site {
                     .into_iter()
                     .fold(0_u32, |name, byte| name.wrapping_mul(257).wrapping_add(byte.into()));
                 let bytes = match entry {
-                    VersionEntry::Object(_) => ReplicaBytes::Whole(self.blob(name.into())),
-                    VersionEntry::DeleteMarker(_) => ReplicaBytes::Absent,
+                    VersionEntry::Object(_) if *is_whole => {
+                        ReplicaBytes::Whole(self.blob(name.into()))
+                    }
+                    VersionEntry::Object(_) | VersionEntry::DeleteMarker(_) => ReplicaBytes::Absent,
                 };
                 Operation::PutReplica(PutReplica {
                     target,
@@ -265,8 +369,10 @@ impl Site {
                     taken: None,
                 })
             }
-            &Change::Sent { to, number, revision } => {
-                sent(to, vec![Delivery { lane: Lane::New, number, revision, refusal: None }])
+            &Change::Sent { to, is_new, number, revision } => {
+                let lane = if is_new { Lane::New } else { Lane::Existing };
+                let delivery = Delivery { lane, number, revision, refusal: None };
+                sent(to, self.heard_of(to), vec![delivery])
             }
         }
     }
@@ -306,6 +412,22 @@ fn append(tables: &mut MemTables, index: u64, now_ms: u64, operation: Operation)
     response.expect("every command has a response")
 }
 
+fn expire(what: Expiring) -> Operation {
+    let due = TimeMs(0);
+
+    Operation::Expire(Expire { target: target(), owner: OWNER, due, what, tags: Vec::new() })
+}
+
+fn set_guard(id: VersionId, guard: Guard) -> Operation {
+    let version = Some(VersionSelector::Id(id));
+
+    Operation::SetGuard(SetGuard { target: target(), version, bypasses_governance: true, guard })
+}
+
+fn others((own, regions): (usize, usize)) -> impl Iterator<Item = usize> {
+    (0..regions).filter(move |other| *other != own)
+}
+
 fn cluster(region: usize) -> ClusterId {
     ClusterId((region as u128).to_be_bytes())
 }
@@ -330,15 +452,19 @@ fn rule(to: usize) -> ReplicationRule {
         sends_markers: true,
         sends_existing: false,
         restores_archives: false,
-        sends_replica_changes: false,
+        sends_replica_changes: true,
         xml: String::new(),
         key_id: String::new(),
     }
 }
 
 /// The remote was heard after all else, so only the rows hold the mark back.
-fn sent(to: usize, deliveries: Vec<Delivery>) -> Operation {
-    let receipt = Receipt { history: 1, round: 0 };
+fn sent(
+    to: usize,
+    (losses, destination_id): (u64, BucketId),
+    deliveries: Vec<Delivery>,
+) -> Operation {
+    let receipt = Receipt { history: 1 + losses, round: 0 };
     let heard = Some(Heard {
         cluster: cluster(to),
         receipt,
@@ -348,13 +474,7 @@ fn sent(to: usize, deliveries: Vec<Delivery>) -> Operation {
     });
     let contact = Contact { remote: to.to_string(), heard, ..Contact::default() };
     let (link, problem) = (rule(to).link(), String::new());
-    let news = LinkNews {
-        bucket: BUCKET,
-        link,
-        destination_id: BUCKET,
-        problem,
-        deliveries,
-        taken: Vec::new(),
-    };
+    let news =
+        LinkNews { bucket: BUCKET, link, destination_id, problem, deliveries, taken: Vec::new() };
     Operation::ReplicasSent(ReplicasSent { contact, links: vec![news] })
 }

@@ -8,12 +8,13 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use parking_lot::Mutex;
 use tokio::time::sleep;
+use vaultaire_proto::Catalog;
 use vaultaire_proto::convert::Stored;
 use vaultaire_proto::region::{PARAMETER, RegionAnswer, RegionCall, RegionRequest};
 use vaultaire_storage::backend::ByteStream;
 use vaultaire_storage::region::{Payload, Region, RegionError};
 
-use super::site::{self, SENDER};
+use super::site::SENDER;
 use super::{NAMES, World};
 use crate::dice::Dice;
 use crate::s3::{self, Call};
@@ -95,7 +96,8 @@ impl Region for Far {
         payload: Option<Payload>,
     ) -> Result<RegionAnswer, RegionError> {
         let subject = subject(&request);
-        let message = RegionCall { from: site::cluster(self.from), request }.encode();
+        let from = self.world.sites[self.from].life().rows.cluster().cluster;
+        let message = RegionCall { from, request }.encode();
         let mut chunks =
             vec![Bytes::from([&(message.len() as u32).to_be_bytes()[..], &message].concat())];
         if let Some(Payload { stream, .. }) = payload {

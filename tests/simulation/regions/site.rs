@@ -20,13 +20,13 @@ use vaultaire_proto::catalog::local::LocalCatalog;
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::changes::{BucketChange, UserRulesChange};
 use vaultaire_proto::region::USER_PREFIX;
-use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::replication::{Remote, Replication, ReplicationRule};
 use vaultaire_proto::row::{ClusterRow, Versioning};
 use vaultaire_proto::{
     Answer, BucketId, BucketName, Catalog, CatalogError, Clock, ClusterId, Command, Consistency,
-    NodeId, Operation, Query, Response, TimeMs,
+    NodeId, Operation, Query, Response, TimeMs, UserId,
 };
+use vaultaire_replication::regions::rules::new_rule;
 use vaultaire_replication::regions::sender::{self, ReplicaSender};
 use vaultaire_router::service::S3Service;
 use vaultaire_storage::registry::Registry;
@@ -72,7 +72,7 @@ pub struct Life {
     /// What its clients were told is stored.
     pub written: Mutex<Vec<Written>>,
     pub is_calm: AtomicBool,
-    context: DataContext,
+    pub context: DataContext,
     over: CancellationToken,
 }
 
@@ -85,7 +85,7 @@ pub struct Rows {
     dies: Notify,
 }
 
-pub fn cluster(at: usize) -> ClusterId {
+fn cluster(at: usize) -> ClusterId {
     ClusterId([NAMES[at].as_bytes()[0]; 16])
 }
 
@@ -93,7 +93,11 @@ impl Site {
     pub async fn founded(at: usize, dice: &Dice) -> Self {
         let (clock, registry) = (Arc::new(WallClock::new(Instant::now())), front::registry());
         let local = Arc::new(LocalCatalog::of_cluster(cluster(at), SHARDS, clock.clone()));
-        let bucket = found(&Proposer::new(local.clone(), clock.clone()), NAMES[1 - at]).await;
+        let proposer = Proposer::new(local.clone(), clock.clone());
+        let owner = found(&proposer, NAMES[1 - at]).await;
+        let bucket = create_bucket(&proposer, owner).await;
+        set_rules(&proposer, bucket, vec![rule(NAMES[1 - at])]).await;
+
         let machine = Machine { clock, registry, dice: dice.fork("site") };
         let life = Mutex::new(machine.start(1, local.copy(), Vec::new()));
         Self {
@@ -138,6 +142,20 @@ impl Site {
         let (rows, written) = &*self.copy.lock();
         let next = self.machine.start(self.life().number + 1, rows.copy(), written.clone());
         *self.life.lock() = next;
+    }
+
+    /// Starts a new cluster without buckets, and returns the user who is to own them.
+    pub async fn rebuild(&self, at: usize) -> UserId {
+        let number = self.life().number + 1;
+        let mut id = cluster(at);
+        id.0[8..].copy_from_slice(&number.to_be_bytes());
+
+        let clock = Arc::clone(&self.machine.clock);
+        let local = Arc::new(LocalCatalog::of_cluster(id, SHARDS, clock.clone()));
+        let owner = found(&Proposer::new(local.clone(), clock), NAMES[1 - at]).await;
+
+        *self.life.lock() = self.machine.start(number, local.copy(), Vec::new());
+        owner
     }
 
     pub fn calm(&self) {
@@ -260,10 +278,15 @@ impl Catalog for Rows {
     }
 }
 
-/// Makes a backend, the two users, and a bucket that sends all it can to the remote.
-async fn found(proposer: &Proposer, remote: &str) -> BucketId {
-    let catalog = proposer.catalog();
+/// Makes a backend, the remote and its user. Returns the user who is to own the bucket.
+async fn found(proposer: &Proposer, remote: &str) -> UserId {
     let owner = front::found(proposer).await;
+    for shard in proposer.shards() {
+        // From this entry on, a shard behaves as one of the current command level.
+        let upgraded = proposer.commit(shard, Operation::TrackMoveSources).await;
+        upgraded.expect("a catalog in memory never fails");
+    }
+
     let user = user(proposer, format!("{USER_PREFIX}{remote}"), SENDER).await;
     let policy = UserRulesChange::UserPolicy { user, policy: POLICY.to_owned() };
     control(proposer, Operation::ChangeUserRules(policy)).await;
@@ -272,28 +295,29 @@ async fn found(proposer: &Proposer, remote: &str) -> BucketId {
         Operation::PutRemote(Remote { name: remote.to_owned(), ..Remote::default() }),
     )
     .await;
+    owner
+}
 
+pub async fn create_bucket(proposer: &Proposer, owner: UserId) -> BucketId {
     let settled = async |operation| front::settled(proposer, operation).await;
-    let name = BucketName::parse(BUCKET).expect("it is a name");
-    let new = NewBucket::plain(name.clone(), owner, catalog.cluster().region.clone());
+    let new = NewBucket::plain(bucket_name(), owner, proposer.catalog().cluster().region.clone());
+
     let bucket = settled(Operation::CreateBucket(new)).await;
     settled(Operation::SetVersioning { bucket, versioning: Versioning::Enabled }).await;
-    settled(Operation::ChangeBucket { bucket, change: BucketChange::Compression(true) }).await;
-    let rule = ReplicationRule {
-        id: remote.to_owned(),
-        is_enabled: true,
-        priority: 0,
-        filter: LifecycleFilter::default(),
-        remote: remote.to_owned(),
-        destination: name,
-        storage_class: String::new(),
-        sends_markers: true,
-        sends_existing: false,
-        restores_archives: false,
-        sends_replica_changes: true,
-        xml: String::new(),
-        key_id: String::new(),
-    };
-    let change = BucketChange::Replication(Replication { role: String::new(), rules: vec![rule] });
-    settled(Operation::ChangeBucket { bucket, change }).await
+    settled(Operation::ChangeBucket { bucket, change: BucketChange::Compression(true) }).await
+}
+
+pub async fn set_rules(proposer: &Proposer, bucket: BucketId, rules: Vec<ReplicationRule>) {
+    let change = BucketChange::Replication(Replication { role: String::new(), rules });
+
+    front::settled(proposer, Operation::ChangeBucket { bucket, change }).await;
+}
+
+/// A rule that sends all new changes to the remote.
+pub fn rule(remote: &str) -> ReplicationRule {
+    new_rule(remote.to_owned(), bucket_name())
+}
+
+fn bucket_name() -> BucketName {
+    BucketName::parse(BUCKET).expect("it is a name")
 }
