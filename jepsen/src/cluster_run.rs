@@ -189,6 +189,7 @@ pub async fn run(args: &Args, binary: PathBuf) -> Result<Judgement, Error> {
         storage_nodes: args.nodes,
         gateways: args.gateways,
         is_scrubbed: true,
+        retains_removed_data: false,
         has_small_disk: sandbox::is_inside() && nemeses.contains(&Nemesis::DiskFull),
         has_tiers: nemeses.iter().any(|nemesis| nemesis.needs_tiers()),
         round_trip: args.round_trip,

@@ -14,6 +14,7 @@ CAMPAIGNS = {
     "five-nodes": "--nodes 5",
     "adopted": "--adopted",
     "three-regions": "--clusters 3",
+    "region-recovery": "--clusters 3 --changes --first-region-nodes 3 --operations 100000",
     "200-kills": "--nodes 1 --gateways 0 --workload durable --nemesis kill --nemesis kill-starting --restarts 200",
 }
 
@@ -28,6 +29,7 @@ DISASTERS = ["snapshots", "rewind", "damage", "clocks", "survivors", "restore"]
 SIMULATIONS = {
     "chaos": "--seeds 10000 --seconds 10",
     "regions": "--regions --seeds 24",
+    "region-changes": "--regions --changes --seeds 200",
     "custody": "--custody --seeds 32 --seconds 10",
     **{name: f"--disaster {name} --seeds 50 --seconds 10" for name in DISASTERS},
 }

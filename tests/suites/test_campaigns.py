@@ -22,6 +22,10 @@ def test_faults_on_regions(job):
     job.faults("--clusters 2", durations_s=[12, 60])
 
 
+def test_recovery_of_regions(job):
+    job.faults("--clusters 2 --changes", durations_s=[1, 120])
+
+
 def test_kill_under_load(job):
     load = "--nodes 1 --gateways 0 --workload durable"
     job.faults(f"{load} --nemesis kill --nemesis kill-starting --restarts 20", durations_s=[15])

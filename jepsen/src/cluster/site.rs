@@ -61,6 +61,9 @@ const TRIES_MAX: u64 = 20;
 const GC: &str =
     "[gc]\nupload_grace = \"2s\"\ndrain = \"2s\"\nresweep = [\"4s\"]\nbrake_percent = 100\n";
 
+/// A restored backup needs the data of the versions that were removed after it was made.
+const RETAINING_GC: &str = "[gc]\ndrain = \"1h\"\nbrake_percent = 100\n";
+
 /// Damaged copies that nobody reads are found only by looking at all of them, again and again.
 const REPAIR: &str = "[repair]\nscrub_every = \"5s\"\n";
 
@@ -71,6 +74,8 @@ pub struct Layout {
     pub gateways: u32,
     /// Whether nodes read all their bytes every few seconds.
     pub is_scrubbed: bool,
+    /// Whether the data of removed versions stays for an hour, as scheduled backups would retain it.
+    pub retains_removed_data: bool,
     /// Whether the last storage node has a small file system of its own.
     pub has_small_disk: bool,
     /// Whether storage nodes have disks of [`COLD`] and [`ARCHIVE`] too.
@@ -352,6 +357,7 @@ impl Site {
 
     fn create_slot(&self, number: u32, layout: Layout) -> Result<Slot, Error> {
         let repair = if layout.is_scrubbed { REPAIR } else { "" };
+        let gc = if layout.retains_removed_data { RETAINING_GC } else { GC };
         let name = Self::name(number);
         let home = self.dir.join(&name);
         std::fs::create_dir_all(&home).map_err(Error::file("create", &home))?;
@@ -371,7 +377,7 @@ impl Site {
         );
         toml += &format!(
             "[s3]\naddr = \"{s3}\"\n[admin]\naddr = \"127.0.0.1:0\"\n[http]\naddr = \"127.0.0.1:0\"\n\
-             [peer]\naddr = \"{peer}\"\n{GC}{repair}\
+             [peer]\naddr = \"{peer}\"\n{gc}{repair}\
              [first]\naccess_key = \"{ACCESS_KEY}\"\nsecret_key_file = \"secret\"\nbucket = \"{PLAIN_BUCKET}\"\n"
         );
         // All files of a sole node are counted, and clients do not know those of the access log.

@@ -84,7 +84,7 @@ async fn run_to_end(settings: &Settings, plan: &Plan) -> Result<Report, Error> {
         std::fs::create_dir(&dir).map_err(Error::file("create", &dir))?;
 
         let storage_nodes = if region == 0 { plan.first_region_nodes } else { 1 };
-        let layout = Layout { storage_nodes, ..Layout::default() };
+        let layout = Layout { storage_nodes, retains_removed_data: true, ..Layout::default() };
         clusters.push(Cluster::start(settings.program.clone(), &dir, layout).await?);
     }
 

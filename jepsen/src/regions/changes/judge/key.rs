@@ -121,7 +121,7 @@ impl<'a> KeyHistory<'a> {
         };
 
         if let Some(later) = self.surviving().find(|write| self.precedes(put, write)) {
-            report(ViolationKind::Order, format!("after the later {}", describe(later)));
+            report(ViolationKind::Order, format!("although {} is later", describe(later)));
         }
         if Class::of(self.key) == Class::Temporary && self.aged_at().is_some() {
             report(ViolationKind::Resurrected, "although it has expired".to_owned());
