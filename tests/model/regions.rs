@@ -20,7 +20,7 @@ use self::site::{Change, Log, Site};
 
 const INVARIANTS: &str = "the invariants of every shard hold";
 const NEWEST: &str = "a read finds the newest version";
-const KEPT: &str = "only its own region removes a version";
+const KEPT: &str = "only its own region removes a version, and only an undelete a marker elsewhere";
 const CAUSE: &str = "a write is above all that its region has seen";
 const EXPIRY: &str = "the marker of a rule hides no newer write";
 const AGREED: &str = "when nothing waits, all regions have the same versions in the same order";
@@ -101,6 +101,8 @@ pub struct World {
     left: Budget,
     /// The markers of rules, each after the version that it was made for.
     expired: Vec<(VersionId, VersionId)>,
+    /// The delete markers that a client has removed in any region.
+    undeleted: BTreeSet<VersionId>,
     has_written_below: bool,
 }
 
@@ -138,6 +140,7 @@ impl Model for Regions {
             regions,
             left: self.size.budget,
             expired: Vec::new(),
+            undeleted: BTreeSet::new(),
             has_written_below: false,
         }]
     }
@@ -168,6 +171,9 @@ impl Model for Regions {
             Action::Delete { at } => self.write(&mut world, at, Change::Delete),
             Action::RemoveNewest { at } => {
                 let newest = world.regions[at].site.ids().next()?;
+                if world.regions[at].site.head.is_none() {
+                    world.undeleted.insert(newest);
+                }
                 self.change(&mut world, at, Change::Remove(newest));
                 world.regions[at].removed.insert(newest);
                 world.left.removals -= 1;
@@ -185,8 +191,10 @@ impl Model for Regions {
             }
             Action::Send { from, to, version, heard } => {
                 let (take, sent) = last.regions[from].site.transfer(to, version)?;
+                if matches!(take, Change::Take { .. }) {
+                    world.regions[to].seen.insert(version);
+                }
                 self.change(&mut world, to, take);
-                world.regions[to].seen.insert(version);
                 match heard {
                     true => _ = self.change(&mut world, from, sent),
                     false => world.left.lost_answers -= 1,
@@ -200,7 +208,9 @@ impl Model for Regions {
         vec![
             Property::always(INVARIANTS, |_, world: &World| world.each(|one| one.site.is_sound)),
             Property::always(NEWEST, |_, world: &World| world.each(Region::reads_newest)),
-            Property::always(KEPT, |_, world: &World| world.each(Region::has_kept_all)),
+            Property::always(KEPT, |_, world: &World| {
+                world.each(|one| one.has_kept_all(&world.undeleted))
+            }),
             Property::always(CAUSE, |_, world: &World| !world.has_written_below),
             Property::always(EXPIRY, |_, world: &World| !world.hides_newer()),
             Property::always(AGREED, |_, world: &World| !world.is_quiet() || world.agrees()),
@@ -285,8 +295,10 @@ impl Region {
         self.site.head == newest.cloned().and_then(|entry| entry.object()).map(|version| version.id)
     }
 
-    fn has_kept_all(&self) -> bool {
-        self.seen.difference(&self.removed).all(|id| self.site.ids().any(|own| own == *id))
+    fn has_kept_all(&self, undeleted: &BTreeSet<VersionId>) -> bool {
+        let mut kept = self.seen.difference(&self.removed).filter(|id| !undeleted.contains(id));
+
+        kept.all(|id| self.site.ids().any(|own| own == *id))
     }
 
     /// Its own versions that a mark has passed, each with the region that the mark is about.

@@ -28,6 +28,9 @@ const LAST_WRITE: &str = "when nothing is pending, the last write that was not u
 const LAST_LOCKS: &str = "when nothing is pending, the current object has its last locks";
 const COMPLIANCE: &str = "active COMPLIANCE retention is never shortened";
 
+/// How other regions know a bucket that was created again.
+const NEW_BUCKET: BucketId = BucketId(BUCKET.0 + 1);
+
 const START_MS: u64 = 1_000;
 /// A brief retention is still active at the next request, and has ended at the one after it.
 const TICK_MS: u64 = 10;
@@ -332,8 +335,9 @@ impl Changes {
         };
 
         let (losses, bucket) = match disaster {
-            Disaster::Restore | Disaster::Rebuild => (1, BUCKET),
-            Disaster::RecreateBucket => (0, BucketId(BUCKET.0 + 1)),
+            Disaster::Restore => (1, BUCKET),
+            Disaster::RecreateBucket => (0, NEW_BUCKET),
+            Disaster::Rebuild => (1, NEW_BUCKET),
         };
         for other in (0..count).filter(|other| *other != at) {
             self.change(world, other, Change::Heard { to: at, losses, bucket });

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use vaultaire_proto::catalog::{ListItem, ListVersions};
 use vaultaire_proto::command::changes::{Guard, SetGuard};
 use vaultaire_proto::command::replication::{
-    Delivery, LinkChange, LinkNews, PutReplica, ReplicaBytes, ReplicasSent,
+    Delivery, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes, ReplicasSent,
 };
 use vaultaire_proto::command::{
     ConfigureBucket, DeleteMode, DeleteVersion, Expire, Expiring, InitCluster, PutVersion, Target,
@@ -26,6 +26,7 @@ use vaultaire_proto::region::portable;
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::link::{Contact, Heard, Lane, Unsent};
 use vaultaire_proto::row::replication::{Receipt, ReplicationRule, ShardReplication};
+use vaultaire_proto::row::tombstone::far_bucket_id;
 use vaultaire_proto::row::{BackendState, BucketPhase, ShardBucket, Versioning};
 use vaultaire_proto::state::query::merge::Listing;
 use vaultaire_proto::state::{apply_entry, invariants, key, link, rows, snapshot, unsent, version};
@@ -72,11 +73,15 @@ pub enum Change {
         losses: u64,
         bucket: BucketId,
     },
-    /// The version as it travels.
+    /// A version and its unsent row, both encoded.
     Take {
         message: Vec<u8>,
-        /// Otherwise only its locks have changed, and its data stays behind.
-        is_whole: bool,
+        row: Vec<u8>,
+    },
+    /// The encoded unsent row of a removal.
+    TakeRemoval {
+        from: usize,
+        row: Vec<u8>,
     },
     Sent {
         to: usize,
@@ -250,12 +255,16 @@ impl Site {
     pub fn transfer(&self, to: usize, id: VersionId) -> Option<(Change, Change)> {
         let (_, lane, row) =
             self.unsent.iter().find(|(of, _, row)| (*of, row.version) == (to, id))?;
-        let entry = self.versions.iter().find(|entry| entry.id() == id)?;
         let is_new = *lane == Lane::New;
         let sent = Change::Sent { to, is_new, number: row.number, revision: row.revision };
-        let message = portable(entry.clone()).encode();
 
-        Some((Change::Take { message, is_whole: row.is_whole }, sent))
+        if row.removal.is_some() {
+            return Some((Change::TakeRemoval { from: self.place.0, row: row.encode() }, sent));
+        }
+
+        let entry = self.versions.iter().find(|entry| entry.id() == id)?;
+        let message = portable(entry.clone()).encode();
+        Some((Change::Take { message, row: row.encode() }, sent))
     }
 
     /// What it has last heard of another region: its number of losses, and its bucket.
@@ -346,7 +355,20 @@ impl Site {
                 Operation::ChangeLink { bucket: BUCKET, link: rule(to).link(), change }
             }
             &Change::Heard { to, losses, bucket } => sent(to, (losses, bucket), Vec::new()),
-            Change::Take { message, is_whole } => {
+            Change::TakeRemoval { from, row } => {
+                let row = Unsent::decode(row).expect("it was encoded here");
+                Operation::RemoveReplica(RemoveReplica {
+                    target,
+                    version: row.version,
+                    null: row.null,
+                    removal: row.removal.expect("it is the row of a removal"),
+                    sender: far_bucket_id(cluster(*from), self.heard_of(*from).1),
+                    owner: OWNER,
+                    taken: None,
+                })
+            }
+            Change::Take { message, row } => {
+                let row = Unsent::decode(row).expect("it was encoded here");
                 let entry = VersionEntry::decode(message).expect("it was encoded here");
                 let name = entry
                     .id()
@@ -354,7 +376,7 @@ impl Site {
                     .into_iter()
                     .fold(0_u32, |name, byte| name.wrapping_mul(257).wrapping_add(byte.into()));
                 let bytes = match entry {
-                    VersionEntry::Object(_) if *is_whole => {
+                    VersionEntry::Object(_) if row.is_whole => {
                         ReplicaBytes::Whole(self.blob(name.into()))
                     }
                     VersionEntry::Object(_) | VersionEntry::DeleteMarker(_) => ReplicaBytes::Absent,
@@ -367,6 +389,8 @@ impl Site {
                     is_new: true,
                     digest,
                     taken: None,
+                    revival: row.revival,
+                    has_lock_history: row.has_lock_history,
                 })
             }
             &Change::Sent { to, is_new, number, revision } => {

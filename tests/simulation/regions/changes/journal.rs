@@ -220,7 +220,13 @@ impl Journal {
         for (time, region, what) in lines {
             write!(text, "\n    {} {}: {what}", time.0, NAMES[region]).expect("it is text");
         }
-        text
+
+        // Versions are numbered in the order of their writes.
+        let written = records.iter().filter_map(|record| match record.change {
+            Change::Put(id) | Change::Delete(id) => Some(format!("{id:?}")),
+            _ => None,
+        });
+        written.zip(1..).fold(text, |text, (id, number)| text.replace(&id, &format!("#{number}")))
     }
 }
 

@@ -87,6 +87,10 @@ impl Script {
 
     /// Ends all faults, waits until both regions have sent everything, and judges what they show.
     pub(super) async fn settle(&mut self) {
+        if self.world.has_failed() {
+            return;
+        }
+
         self.heal();
         for region in &mut self.regions {
             if region.rule.as_ref().is_none_or(|rule| !rule.is_enabled) {
