@@ -247,6 +247,10 @@ impl Catalog for Rows {
         self.local.cluster()
     }
 
+    fn supports(&self, level: u32) -> bool {
+        self.local.supports(level)
+    }
+
     async fn query(&self, query: Query, consistency: Consistency) -> Result<Answer, CatalogError> {
         self.local.query(query, consistency).await
     }

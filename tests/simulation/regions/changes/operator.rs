@@ -103,13 +103,15 @@ impl Script {
             let began = Instant::now();
             let until = self.world.sites[0].now();
 
-            while !(self.regions[0].has_sent_all(until).await
-                && self.regions[1].has_sent_all(until).await)
-            {
-                if began.elapsed() > SETTLES_WITHIN {
-                    return self.world.fail("the regions have not sent everything".to_owned());
+            for (region, name) in self.regions.iter().zip(NAMES) {
+                while let Some(link) = region.lagging_link(until).await {
+                    if began.elapsed() > SETTLES_WITHIN {
+                        return self
+                            .world
+                            .fail(format!("{name} has not sent everything: {link:?}"));
+                    }
+                    sleep(POLL).await;
                 }
-                sleep(POLL).await;
             }
         }
 

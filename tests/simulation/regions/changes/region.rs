@@ -12,7 +12,7 @@ use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::guards::RetentionMode;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::lifecycle::LifecycleRule;
-use vaultaire_proto::row::link::{LANES, LinkProgress};
+use vaultaire_proto::row::link::{LANES, LinkProgress, Links};
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::row::rules::{DefaultRetention, ObjectLock};
 use vaultaire_proto::{BucketId, Consistency, ObjectKey, Operation, Response, TimeMs};
@@ -162,21 +162,22 @@ impl Region {
         removed
     }
 
-    /// Whether nothing is pending, and the recovery point has passed a time in every shard.
-    pub async fn has_sent_all(&self, until: TimeMs) -> bool {
+    /// The link of a shard that has pending changes, or whose recovery point has not passed a time.
+    pub async fn lagging_link(&self, until: TimeMs) -> Option<Links> {
         for shard in self.proposer().shards() {
             let links = queries::links(&*self.life().rows, FRESH, shard, Some(self.bucket)).await;
             let links = links.expect(NEVER_FAILS);
             let is_done = |progress: &LinkProgress| {
                 LANES.into_iter().all(|lane| progress.link.backlog(lane).count == 0)
+                    && progress.link.except() == 0
                     && !progress.link.is_copying()
                     && links.mark(progress) >= Some(until)
             };
 
             if links.links.is_empty() || !links.links.iter().all(is_done) {
-                return false;
+                return Some(links);
             }
         }
-        true
+        None
     }
 }
