@@ -40,7 +40,7 @@ pub enum Command {
     /// The remote may have forgotten what it removed in that time. Check the differences with
     /// `vaultaire replication verify` first.
     Rejoin { name: String },
-    /// Delete a remote that no bucket replicates to.
+    /// Delete a remote that no bucket replicates to, and the recovery points that it has reported.
     Delete { name: String },
 }
 

@@ -9,8 +9,8 @@ use crate::name::ObjectKey;
 use crate::object::lock_history::LockHistory;
 use crate::object::replication::ReplicationState;
 use crate::region::{
-    FarBucket, FarMark, FarNote, FarRemoval, RegionAnswer, RegionCall, RegionRequest, Replica,
-    TierPrice, Verdict,
+    FarBucket, FarLag, FarMark, FarNote, FarRemoval, RegionAnswer, RegionCall, RegionRequest,
+    Replica, ShardReceipt, TierPrice, Verdict,
 };
 use crate::row::link::{
     Backlog, Contact, Heard, Link, LinkProgress, Links, MarkerBrake, Pass, Presence, Taken, Unsent,
@@ -73,8 +73,9 @@ record!(
     Link, "link",
     {
         bucket, id, remote, destination, destination_id, is_removed, next, new, existing, parked,
-        held, pass, brake, problem,
-    }
+        held, pass, brake, problem, is_disabled, skipped,
+    },
+    renamed { lost_at: lost_at_ms }
 );
 record!(Backlog, "backlog", { count, size_bytes, first }, absent Some(Self::default()));
 record!(Pass, "pass over a bucket", { is_refill, has_ended, after, seen_bytes, awaited, is_at_tombstones, restores_removed });
@@ -127,7 +128,7 @@ record!(Delivery, "delivery", { lane, number, revision, refusal });
 record!(RegionCall, "call of a region", { from, request });
 choice!(
     RegionRequest => RequestOneof in region_call, "request of a region",
-    units [Greet],
+    units [Greet, Lag],
     messages [Note],
     records {
         Inspect { to, storage_classes, needs_lock },
@@ -150,7 +151,8 @@ choice!(
         Verdicts { verdicts },
         Begun { parts },
         Noted { cluster, receipt, is_mending, buckets, taken },
-        Listed { page },
+        Listed { page, has_attributes, archived },
+        Lagging { receipts, buckets },
     },
     renamed {
         Greeting in Greeting {
@@ -160,6 +162,8 @@ choice!(
     },
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
+record!(ShardReceipt, "receipt of a shard", { shard, receipt });
+record!(FarLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem });
 record!(FarBucket, "bucket of a region", { name, owner });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history });
 record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket });

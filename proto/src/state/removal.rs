@@ -23,7 +23,7 @@ use crate::state::context::{Context, Outcome};
 use crate::state::events::Cause;
 use crate::state::key::{self, Prefix};
 use crate::state::unsent::{self, Wanted};
-use crate::state::{object, replica, rows, tombstone, upgrade, version};
+use crate::state::{object, replica, rows, skipped, tombstone, upgrade, version};
 use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
 
@@ -142,6 +142,9 @@ fn record(context: &mut Context<'_>, bucket: BucketId, row: &Tombstone, tags: &[
     unsent::forget(context, bucket, &row.key, row.version);
 
     let rules = unsent::rules(context.tables, bucket);
+    skipped::count_while_disabled(context, bucket, &rules, |rule| {
+        row.removal.is_of_marker() && rule.sends_markers && rule.matches(&row.key, tags)
+    });
     for rule in unsent::deciding(&rules, |rule| rule.selects(&row.key, tags)) {
         unsent::with_link(context, bucket, rule.link(), |context, link| {
             queue(context, link, rule, Lane::New, row);

@@ -298,7 +298,9 @@ impl Region for ForeignStore {
             | RegionRequest::Begin { .. }
             | RegionRequest::PutPart { .. }
             | RegionRequest::Complete { .. }
+            | RegionRequest::Remove { .. }
             | RegionRequest::CatchUp { .. }
+            | RegionRequest::Lag
             | RegionRequest::List { .. }
             | RegionRequest::Fetch { .. } => Err(no_region()),
         }
