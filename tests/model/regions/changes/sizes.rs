@@ -29,20 +29,75 @@ pub struct Size {
 }
 
 pub const SMALL: [Size; 6] = [
-    Size { name: "undeletes", about: "two regions write twice and undelete once, and a rule expires something", regions: 2, budget: Budget { writes: 2, undeletes: 1, expiries: 1, ..NOTHING } },
-    Size { name: "lifecycle", about: "two regions write and undelete once, and rules expire two things", regions: 2, budget: Budget { writes: 1, undeletes: 1, expiries: 2, ..NOTHING } },
-    Size { name: "locks", about: "two regions change the locks of a version three times", regions: 2, budget: Budget { locks: 3, ..NOTHING } },
-    Size { name: "edited-rules", about: "two regions write and undelete once, and a rule is edited or disabled", regions: 2, budget: Budget { writes: 1, undeletes: 1, edits: 1, ..NOTHING } },
-    Size { name: "lost-region", about: "two regions write and undelete once, and one loses its data", regions: 2, budget: Budget { writes: 1, undeletes: 1, disasters: 1, ..NOTHING } },
-    Size { name: "lost-lifecycle", about: "two regions write once, rules expire two things, and one loses its data", regions: 2, budget: Budget { writes: 1, expiries: 2, disasters: 1, ..NOTHING } },
+    Size {
+        name: "undeletes",
+        about: "two regions write twice and undelete once, and a rule expires something",
+        regions: 2,
+        budget: Budget { writes: 2, undeletes: 1, expiries: 1, ..NOTHING },
+    },
+    Size {
+        name: "lifecycle",
+        about: "two regions write and undelete once, and rules expire two things",
+        regions: 2,
+        budget: Budget { writes: 1, undeletes: 1, expiries: 2, ..NOTHING },
+    },
+    Size {
+        name: "locks",
+        about: "two regions change the locks of a version three times",
+        regions: 2,
+        budget: Budget { locks: 3, ..NOTHING },
+    },
+    Size {
+        name: "edited-rules",
+        about: "two regions write and undelete once, and a rule is edited or disabled",
+        regions: 2,
+        budget: Budget { writes: 1, undeletes: 1, edits: 1, ..NOTHING },
+    },
+    Size {
+        name: "lost-region",
+        about: "two regions write and undelete once, and one loses its data",
+        regions: 2,
+        budget: Budget { writes: 1, undeletes: 1, disasters: 1, ..NOTHING },
+    },
+    Size {
+        name: "lost-lifecycle",
+        about: "two regions write once, rules expire two things, and one loses its data",
+        regions: 2,
+        budget: Budget { writes: 1, expiries: 2, disasters: 1, ..NOTHING },
+    },
 ];
 
 pub const FULL: [Size; 5] = [
-    Size { name: "three-undeletes", about: "three regions write, undelete and expire once", regions: 3, budget: Budget { writes: 1, undeletes: 1, expiries: 1, ..NOTHING } },
-    Size { name: "three-locks", about: "three regions change the locks of a version twice", regions: 3, budget: Budget { locks: 2, ..NOTHING } },
-    Size { name: "undeletes-full", about: "two regions write and undelete twice, and a rule expires something", regions: 2, budget: Budget { writes: 2, undeletes: 2, expiries: 1, ..NOTHING } },
-    Size { name: "lost-region-full", about: "two regions write, undelete and expire once, and one loses its data", regions: 2, budget: Budget { writes: 1, undeletes: 1, expiries: 1, disasters: 1, ..NOTHING } },
-    Size { name: "lost-locks", about: "two regions write and lock once, and one loses its data", regions: 2, budget: Budget { writes: 1, locks: 1, disasters: 1, ..NOTHING } },
+    Size {
+        name: "three-undeletes",
+        about: "three regions write, undelete and expire once",
+        regions: 3,
+        budget: Budget { writes: 1, undeletes: 1, expiries: 1, ..NOTHING },
+    },
+    Size {
+        name: "three-locks",
+        about: "three regions change the locks of a version twice",
+        regions: 3,
+        budget: Budget { locks: 2, ..NOTHING },
+    },
+    Size {
+        name: "undeletes-full",
+        about: "two regions write and undelete twice, and a rule expires something",
+        regions: 2,
+        budget: Budget { writes: 2, undeletes: 2, expiries: 1, ..NOTHING },
+    },
+    Size {
+        name: "lost-region-full",
+        about: "two regions write, undelete and expire once, and one loses its data",
+        regions: 2,
+        budget: Budget { writes: 1, undeletes: 1, expiries: 1, disasters: 1, ..NOTHING },
+    },
+    Size {
+        name: "lost-locks",
+        about: "two regions write and lock once, and one loses its data",
+        regions: 2,
+        budget: Budget { writes: 1, locks: 1, disasters: 1, ..NOTHING },
+    },
 ];
 
 pub fn named(name: &str) -> Option<Size> {
