@@ -3,9 +3,10 @@
 //! Clients write and delete anywhere, clocks differ and tick apart, and versions arrive in any order. A
 //! transfer whose answer is lost is sent again. The newest version may be removed by its id, or expire.
 //!
-//! A transfer is one step, since a version that nobody tags is the same whenever it is read. Tags, notes
-//! and regions that are put back are left to the random sequences of `vaultaire-proto`.
+//! A transfer is one step, since a version that nobody tags is the same whenever it is read. Tags and notes
+//! are left to the random sequences of `vaultaire-proto`, and undeletes, locks and disasters to `changes.rs`.
 
+pub mod changes;
 mod site;
 
 use std::collections::BTreeSet;
@@ -19,7 +20,7 @@ use self::site::{Change, Log, Site};
 
 const INVARIANTS: &str = "the invariants of every shard hold";
 const NEWEST: &str = "a read finds the newest version";
-const KEPT: &str = "only its own region removes a version";
+const KEPT: &str = "only its own region removes a version, and only an undelete a marker elsewhere";
 const CAUSE: &str = "a write is above all that its region has seen";
 const EXPIRY: &str = "the marker of a rule hides no newer write";
 const AGREED: &str = "when nothing waits, all regions have the same versions in the same order";
@@ -100,6 +101,8 @@ pub struct World {
     left: Budget,
     /// The markers of rules, each after the version that it was made for.
     expired: Vec<(VersionId, VersionId)>,
+    /// The delete markers that a client has removed in any region.
+    undeleted: BTreeSet<VersionId>,
     has_written_below: bool,
 }
 
@@ -137,6 +140,7 @@ impl Model for Regions {
             regions,
             left: self.size.budget,
             expired: Vec::new(),
+            undeleted: BTreeSet::new(),
             has_written_below: false,
         }]
     }
@@ -152,7 +156,7 @@ impl Model for Regions {
                 (left.ticks > 0, Action::Tick { at }),
             ];
             actions.extend(possible.into_iter().filter_map(|(may, action)| may.then_some(action)));
-            for (to, row) in &site.unsent {
+            for (to, _, row) in &site.unsent {
                 let send = |heard| Action::Send { from: at, to: *to, version: row.version, heard };
                 actions.push(send(true));
                 actions.extend((left.lost_answers > 0).then(|| send(false)));
@@ -167,6 +171,9 @@ impl Model for Regions {
             Action::Delete { at } => self.write(&mut world, at, Change::Delete),
             Action::RemoveNewest { at } => {
                 let newest = world.regions[at].site.ids().next()?;
+                if world.regions[at].site.head.is_none() {
+                    world.undeleted.insert(newest);
+                }
                 self.change(&mut world, at, Change::Remove(newest));
                 world.regions[at].removed.insert(newest);
                 world.left.removals -= 1;
@@ -184,8 +191,10 @@ impl Model for Regions {
             }
             Action::Send { from, to, version, heard } => {
                 let (take, sent) = last.regions[from].site.transfer(to, version)?;
+                if matches!(take, Change::Take { .. }) {
+                    world.regions[to].seen.insert(version);
+                }
                 self.change(&mut world, to, take);
-                world.regions[to].seen.insert(version);
                 match heard {
                     true => _ = self.change(&mut world, from, sent),
                     false => world.left.lost_answers -= 1,
@@ -199,7 +208,9 @@ impl Model for Regions {
         vec![
             Property::always(INVARIANTS, |_, world: &World| world.each(|one| one.site.is_sound)),
             Property::always(NEWEST, |_, world: &World| world.each(Region::reads_newest)),
-            Property::always(KEPT, |_, world: &World| world.each(Region::has_kept_all)),
+            Property::always(KEPT, |_, world: &World| {
+                world.each(|one| one.has_kept_all(&world.undeleted))
+            }),
             Property::always(CAUSE, |_, world: &World| !world.has_written_below),
             Property::always(EXPIRY, |_, world: &World| !world.hides_newer()),
             Property::always(AGREED, |_, world: &World| !world.is_quiet() || world.agrees()),
@@ -284,8 +295,10 @@ impl Region {
         self.site.head == newest.cloned().and_then(|entry| entry.object()).map(|version| version.id)
     }
 
-    fn has_kept_all(&self) -> bool {
-        self.seen.difference(&self.removed).all(|id| self.site.ids().any(|own| own == *id))
+    fn has_kept_all(&self, undeleted: &BTreeSet<VersionId>) -> bool {
+        let mut kept = self.seen.difference(&self.removed).filter(|id| !undeleted.contains(id));
+
+        kept.all(|id| self.site.ids().any(|own| own == *id))
     }
 
     /// Its own versions that a mark has passed, each with the region that the mark is about.
