@@ -310,7 +310,7 @@ def refused_joins(case):
         **({"binary": case.args.former} if case.args.former else {"variables": ["VAULTAIRE_OLD_RELEASE=1"]}),
     )
     older.binary = case.binary
-    older.refuses("site", "join", token, *address(older), saying=["upgrade"])
+    older.refuses("site", "join", token, *address(older), saying=["release"])
     equal(len(eu.cli("site", "status")["sites"]), 3, "the number of sites")
 
 

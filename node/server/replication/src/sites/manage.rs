@@ -62,10 +62,11 @@ async fn remove(
         return Err(not_removed(&error.to_string()));
     }
 
-    // The removal may have come back from a site that was told.
+    // The command is rejected if the removal has come back from a site that was told.
+    let removal = propose(ctx, SiteChange::Remove { name: name.clone() }).await;
     let is_member = |roster: Roster| roster.members().any(|member| member.name == name);
     if Roster::read(ctx, FRESH).await?.is_some_and(is_member) {
-        propose(ctx, SiteChange::Remove { name: name.clone() }).await?;
+        removal?;
     }
     entries::settle_buckets(ctx).await?;
     Ok(admin::RemoveSiteResponse { name, is_acknowledged })
