@@ -142,7 +142,8 @@ fn update_user(
 
 /// A user who owns buckets here loses all access, and is deleted once the buckets are gone.
 fn delete_user(context: &mut Context<'_>, name: &str) -> Effect {
-    let Some(User { id, .. }) = user::by_name(context.tables, name) else { return Ok(()) };
+    let Some(deleted) = user::by_name(context.tables, name) else { return Ok(()) };
+    let id = deleted.id;
     let Some(owned) = bucket::of_owner(context.tables, id).into_iter().next() else {
         user::delete(context, id)?;
         return Ok(());
@@ -151,6 +152,7 @@ fn delete_user(context: &mut Context<'_>, name: &str) -> Effect {
     if !user_rules::of(context.tables, id).is_disabled {
         user::set_status(context, id, true)?;
     }
+    role::forget_user(context, &deleted);
     for row in access_key::of_user(context.tables, id) {
         access_key::delete(context, &row.access_key)?;
     }
