@@ -30,6 +30,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         div data-refresh="5" {
             (sites::section(&site_status))
             h2 { "Outgoing replication" }
+            @for warning in &status.warnings { p { (prose(warning)) } }
             (table(&["Bucket", "Backlog", "Recovery point", ""], "No bucket is replicated. Create a replication rule in a bucket's settings, or run `vaultaire bucket replicate`.", html! { @for sent in &status.links { (row(visit, sent)) } }))
             h2 { "Incoming replication" }
             (table(&["Bucket", "Recovery point"], "No bucket receives replicas.", html! {
@@ -39,6 +40,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         @if !status.links.is_empty() {
             h2 { "Switchover" }
             p { "A switchover blocks writes in this region for a limited time. When the backlog is empty, point clients to the other region. Enter 0 minutes to allow writes again." }
+            p { (prose("This form does not compare the buckets. `vaultaire replication switchover` also checks that the other region has every current object.")) }
             (visit.for_operators(form("/storage/regions/hand-over", "Block writes", html! { (select_name("Bucket", "bucket", "", buckets)) (input("Minutes", "minutes", "10")) })))
         }
     })
