@@ -3,15 +3,18 @@
 import base64
 import json
 import os
+import re
 import shutil
+import ssl
 import time
-import urllib.request
+from urllib.request import HTTPCookieProcessor, HTTPSHandler, ProxyHandler, Request, build_opener
 
 from botocore.exceptions import ClientError
 
 from case import client, equal, eventually, fill, keys, put, read_all, refused, rules, same_lists, set_rules
 from cluster import BUCKET
 from harness import Endpoint, check
+from region import Dev
 
 ROUND_TRIP_S = 0.08
 REVOCATION_MAX_S = 2
@@ -78,6 +81,12 @@ def notes(site):
 def signed(site, key, service="s3", token=None):
     endpoint = Endpoint(site.endpoint.url, key["access_key"], key["secret_key"])
     return client(endpoint, service=service, token=token)
+
+
+def temporary_client(site, answer):
+    session = answer["Credentials"]
+    key = {"access_key": session["AccessKeyId"], "secret_key": session["SecretAccessKey"]}
+    return signed(site, key, token=session["SessionToken"])
 
 
 def outcome(call, **request):
@@ -211,12 +220,7 @@ def site_partition(case):
     put(eu, "a", b"a")
     ann, bob, cay = (reader(eu, name) for name in ("ann", "bob", "cay"))
     settled(*sites)
-    session = signed(us, cay, "sts").get_session_token()["Credentials"]
-    temporary = signed(
-        us,
-        {"access_key": session["AccessKeyId"], "secret_key": session["SecretAccessKey"]},
-        token=session["SessionToken"],
-    )
+    temporary = temporary_client(us, signed(us, cay, "sts").get_session_token())
     check(reads(temporary), "the session cannot read")
 
     eu.line.cut()
@@ -252,7 +256,7 @@ def site_partition(case):
 
 
 def site_lag_s(site, other):
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    opener = build_opener(ProxyHandler({}))
     with opener.open(f"{site.nodes[0].ready['http_url']}/metrics") as answer:
         lines = answer.read().decode().splitlines()
     return sum(
@@ -522,3 +526,75 @@ def pruned_import(case):
     check(ended.returncode == 1 and "another user has its name" in ended.stderr, ended)
     equal(carry(eu, us, "--prune").returncode, 0, "the exit code")
     equal([reads(signed(us, key)) for key in held], [False] * 3, "who reads in us")
+
+
+def site_access(case):
+    """User IDs differ between sites, and policies, ACLs and roles still mean the same users."""
+    eu, us = sites = joined(case, "eu", "us")
+    put(eu, "a", b"a")
+    ann, bob = (eu.cli("access-key", "create", "--name", name) for name in ("ann", "bob"))
+    account = signed(eu, ann, "sts").get_caller_identity()["Account"]
+    eu.s3.put_bucket_policy(Bucket=BUCKET, Policy=policy(READ | {"Principal": {"AWS": account}}))
+
+    bob_id = signed(eu, bob).list_buckets()["Owner"]["ID"]
+    eu.s3.create_bucket(Bucket="listed", ObjectOwnership="ObjectWriter", GrantRead=f"id={bob_id}")
+    eu.cli("role", "set", "etl", "--trust-user", "bob", "--policy", eu.file("role.json", policy(READ)))
+    settled(*sites)
+
+    def lists(key):
+        return outcome(signed(us, key).list_objects_v2, Bucket="listed") == "ok"
+
+    equal([reads(signed(us, key)) for key in (ann, bob)], [True, False], "who reads by the policy")
+    equal([lists(key) for key in (ann, bob)], [False, True], "who lists by the ACL")
+    check(account in eu.s3.get_bucket_policy(Bucket=BUCKET)["Policy"], "the policy was rewritten at its own site")
+
+    role = {"RoleArn": "arn:aws:iam::000000000000:role/etl", "RoleSessionName": "job"}
+    equal(outcome(signed(us, ann, "sts").assume_role, **role), "AccessDenied", "an untrusted user")
+    session = temporary_client(us, signed(us, bob, "sts").assume_role(**role))
+    check(reads(session), "the role cannot read")
+
+    eu.cli("role", "delete", "etl")
+    eu.s3.put_bucket_acl(Bucket="listed", ACL="private")
+    by_id = READ | {"Principal": {"AWS": "arn:aws:iam:::user/ann"}}
+    by_id["Condition"] = {"StringEquals": {"aws:PrincipalAccount": account}}
+    eu.s3.put_bucket_policy(Bucket=BUCKET, Policy=policy(by_id, WRITE | {"Principal": by_id["Principal"]}))
+    settled(*sites)
+    equal([reads(session), lists(bob), reads(signed(us, ann)), reads(signed(eu, ann))], [False] * 3 + [True], "access")
+    check("condition on a user ID" in notes(us), notes(us))
+
+
+def site_tls(case):
+    """Sites with their own CAs join by the token alone. The dry run prices the copy, and the console shows the lags."""
+    eu, us = case.region("eu", kind=Dev), case.region("us", kind=Dev)
+    for site in (eu, us):
+        site.line = case.line_to(site)
+    eu.s3.create_bucket(Bucket="photos")
+    written = [put(eu, "a", bytes(2**20), "photos")]
+    book = eu.file("book.toml", 'base = "aws-us-east-1"\nname = "ours"\n[[egress]]\nto = "us"\ngb = "0.1024"\n')
+    token = token_of(eu, *address(eu))
+
+    def egress():
+        return us.cli("site", "join", token, *address(us), "--merge-user", "dev", "--dry-run")["egress_nano_usd"]
+
+    tiers = [f"{tier['name']}=STANDARD" for tier in eu.cli("tier", "list")["tiers"]]
+    eu.cli("tier", "prices", book, *tiers)
+    equal(egress(), 100_000, "the cost of a 1,024th of a gigabyte")
+    join(us, token, "--merge-user", "dev")
+    settled(eu, us)
+    same_lists(eu, us, written, "photos")
+
+    page = console_page(eu, "/storage/regions")
+    for direction in ("eu to us", "us to eu"):
+        row = re.search(f"<tr><th>{direction}<.*?</tr>", page)
+        check(row and row[0].count("replication lag") == 2, f"the console lacks {direction}: {page[-3000:]}")
+
+
+def console_page(site, path):
+    link = site.cli("console")
+    origin = link["url"].split("/sign-in")[0]
+    context = ssl.create_default_context(cafile=site.endpoint.ca_file)
+    handlers = ProxyHandler({}), HTTPCookieProcessor(), HTTPSHandler(context=context)
+    opener = build_opener(*handlers)
+    opener.open(Request(f"{origin}/sign-in", f"code={link['code']}".encode(), {"Origin": origin})).close()
+    with opener.open(origin + path) as answer:
+        return answer.read().decode()
