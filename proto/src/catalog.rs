@@ -19,7 +19,7 @@ use crate::row::custody::{Deviation, OriginTotals, Stray};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
 use crate::row::inventory::Inventory;
-use crate::row::link::{Lane, Links, Taken, Unsent};
+use crate::row::link::{Lane, Links, Taken, Unsent, UnsentPlace};
 use crate::row::move_source::{MoveSource, Successor};
 use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
@@ -232,6 +232,8 @@ pub enum Query {
     Links { shard: GroupId, bucket: Option<BucketId> },
     /// What waits in a lane of a link, from a number on.
     Unsent { shard: GroupId, bucket: BucketId, link: LinkId, lane: Lane, from: u64, limit: usize },
+    /// Where a version waits for other regions.
+    PlacesOf { bucket: BucketId, key: ObjectKey, version: VersionId },
     /// The last row that was taken from each source in other regions.
     Taken { shard: GroupId },
     /// How much of an owned bucket is at its origin.
@@ -401,6 +403,7 @@ pub enum Answer {
     MarkNotes(Vec<MarkNote>),
     Links(Links),
     Unsent(Vec<Unsent>),
+    Places(Vec<UnsentPlace>),
     Taken(Vec<Taken>),
     Revision(u64),
     ChangeRecords(Vec<ChangeRecord>),
@@ -463,6 +466,7 @@ impl Query {
             Self::AuditRecords { group, .. } => *group,
             Self::Version { bucket, key, .. }
             | Self::Upload { bucket, key, .. }
+            | Self::PlacesOf { bucket, key, .. }
             | Self::Parts { bucket, key, .. } => crate::command::shard_of(*bucket, key, shards),
             Self::Epochs { shard }
             | Self::Epoch { shard, .. }

@@ -149,6 +149,11 @@ impl Blob {
         self.compression.as_ref().map_or(self.unsealed_bytes(), |content| content.size_bytes)
     }
 
+    /// Whether only the client has the key that encrypts it (SSE-C).
+    pub fn has_customer_key(&self) -> bool {
+        self.sealing.as_ref().is_some_and(|sealing| sealing.ring_key == 0)
+    }
+
     /// The CRC-64/NVME of the bytes that the client sent.
     pub fn content_crc64nvme(&self) -> u64 {
         let unsealed = self.sealing.as_ref().map_or(self.crc64nvme, |sealing| sealing.crc64nvme);

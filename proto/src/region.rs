@@ -4,7 +4,7 @@
 use crate::catalog::{ListPage, ListedVersion};
 use crate::id::{BucketId, ClusterId, GroupId, UserId, VersionId};
 use crate::name::{BucketName, ObjectKey};
-use crate::object::guards::{Encryption, Guards, KeyProof};
+use crate::object::guards::{Encryption, Guards};
 use crate::object::replication::ReplicationState;
 use crate::object::{Attributes, Blob, Body, DeleteMarker, Part, Version, VersionEntry};
 use crate::row::link::Taken;
@@ -190,7 +190,8 @@ pub struct FarMark {
 }
 
 /// A version without all that means nothing in another cluster: users, locations, keys and tiers. Its blobs
-/// have the size and the checksum of the plain bytes.
+/// have the size and the checksum of the plain bytes. An SSE-C object cannot be decrypted, so its blobs are
+/// described as they are stored.
 pub fn portable(entry: VersionEntry) -> VersionEntry {
     let version = match entry {
         VersionEntry::Object(version) => version,
@@ -198,10 +199,15 @@ pub fn portable(entry: VersionEntry) -> VersionEntry {
             return VersionEntry::DeleteMarker(DeleteMarker { owner: UserId(0), ..marker });
         }
     };
-    let plain = |blob: &Blob| Blob {
-        size_bytes: blob.content_bytes(),
-        crc64nvme: blob.content_crc64nvme(),
-        ..Blob::default()
+    let plain = |blob: &Blob| {
+        if blob.has_customer_key() {
+            return Blob { copies: Vec::new(), ..blob.clone() };
+        }
+        Blob {
+            size_bytes: blob.content_bytes(),
+            crc64nvme: blob.content_crc64nvme(),
+            ..Blob::default()
+        }
     };
     let body = match version.body {
         Body::Whole(blob) => Body::Whole(plain(&blob)),
@@ -213,9 +219,7 @@ pub fn portable(entry: VersionEntry) -> VersionEntry {
     let Guards { retention, legal_hold, encryption, acl: _ } = version.attributes.guards;
     let encryption = encryption.map(|encryption| match encryption {
         Encryption::Cluster | Encryption::Named { .. } => Encryption::Cluster,
-        Encryption::Customer(_) => {
-            Encryption::Customer(KeyProof { salt: Vec::new(), digest: Vec::new() })
-        }
+        customer @ Encryption::Customer(_) => customer,
     });
     let guards = Guards { acl: None, retention, legal_hold, encryption };
     VersionEntry::Object(Version {

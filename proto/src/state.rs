@@ -37,6 +37,7 @@ pub mod member;
 pub mod move_source;
 pub mod object;
 pub mod order;
+pub mod deletion_guard;
 pub mod origin;
 pub mod custody;
 pub mod original;

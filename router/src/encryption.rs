@@ -63,6 +63,13 @@ pub async fn of_new(
             "Server Side Encryption with Customer provided key is incompatible with the encryption method specified",
         ));
     }
+    check_customer_keys_allowed(ctx, bucket).await?;
+    let kind = Encryption::Customer(customer::proof(&key));
+    Ok(Some(NewEncryption { key, kind }))
+}
+
+/// Fails if the bucket blocks SSE-C.
+pub async fn check_customer_keys_allowed(ctx: &Context, bucket: &Bucket) -> Result<(), Error> {
     if bucket.rules.encrypts
         && rules::of(ctx, bucket).await?.encryption.blocked_types == [CUSTOMER_TYPE]
     {
@@ -71,8 +78,7 @@ pub async fn of_new(
             "Access Denied: this bucket has blocked uploads with customer-provided keys (SSE-C); change that with PutBucketEncryption.",
         ));
     }
-    let kind = Encryption::Customer(customer::proof(&key));
-    Ok(Some(NewEncryption { key, kind }))
+    Ok(())
 }
 
 /// How new objects of a bucket are encrypted if nobody asks for it.

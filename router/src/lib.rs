@@ -50,6 +50,7 @@ pub mod new_version;
 pub mod object_lock;
 pub mod operation;
 pub mod ops;
+pub mod pack_tiers;
 pub mod place;
 pub mod principal;
 pub mod query;

@@ -6,12 +6,14 @@
 
 use http::HeaderMap;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::object::Attributes;
+use vaultaire_proto::command::level::SEALED_REPLICAS_LEVEL;
 use vaultaire_proto::object::guards::{Encryption, Guards};
+use vaultaire_proto::object::{Attributes, Blob};
 use vaultaire_proto::row::{Bucket, Upload};
 use vaultaire_proto::{Consistency, ObjectKey, TimeMs};
+use vaultaire_storage::backend::BlobAttributes;
 use vaultaire_storage::envelope::Envelope;
-use vaultaire_storage::pipeline::seal::MasterKey;
+use vaultaire_storage::pipeline::seal::{self, MasterKey};
 
 use crate::body::store::{self, BlobSource, UncommittedBlob};
 use crate::call::{Call, Context};
@@ -55,9 +57,14 @@ impl<'a> NewVersion<'a> {
     ) -> Result<Self, Error> {
         attributes.storage_class = source.storage_class(&attributes)?;
 
-        let encryption = source.encryption(ctx, bucket, &attributes.guards).await?;
-        let (sealing_key, kind) = encryption.map(|new| (new.key, new.kind)).unzip();
-        attributes.guards.encryption = kind;
+        let mut sealing_key = None;
+        if source.is_sealed(ctx, &attributes.guards) {
+            Box::pin(encryption::check_customer_keys_allowed(ctx, bucket)).await?;
+        } else {
+            let encryption = source.encryption(ctx, bucket, &attributes.guards).await?;
+            (sealing_key, attributes.guards.encryption) =
+                encryption.map(|new| (new.key, new.kind)).unzip();
+        }
 
         source.lock(ctx, bucket, &mut attributes.guards)?;
 
@@ -75,6 +82,23 @@ impl<'a> NewVersion<'a> {
         let attributes = upload.attributes.clone();
 
         Ok(Self { bucket, key, attributes, sealing_key, tier: None, created: None })
+    }
+
+    /// The same for the upload of a replica. The parts of an SSE-C object arrive without their key.
+    pub async fn of_replica_upload(
+        ctx: &Context,
+        call: &Call,
+        (bucket, key): (&'a Bucket, &'a ObjectKey),
+        upload: &Upload,
+    ) -> Result<Self, Error> {
+        let attributes = upload.attributes.clone();
+        let keyless =
+            Self { bucket, key, attributes, sealing_key: None, tier: None, created: None };
+        if keyless.has_customer_key() {
+            return Ok(keyless);
+        }
+
+        Self::of_upload(ctx, call, (bucket, key), upload).await
     }
 
     /// Sends the bytes straight to a tier. `None`: where new objects go.
@@ -108,6 +132,11 @@ impl<'a> NewVersion<'a> {
         self.sealing_key.as_ref().map(|key| key.number)
     }
 
+    /// Whether it is an SSE-C object.
+    pub fn has_customer_key(&self) -> bool {
+        matches!(self.attributes.guards.encryption, Some(Encryption::Customer(_)))
+    }
+
     /// Records a copy that a backend made by itself, which stays encrypted even if nobody asked for it.
     pub fn note_copy(&mut self, copied: &UncommittedBlob) {
         if copied.blob.sealing.is_some() {
@@ -131,16 +160,47 @@ impl<'a> NewVersion<'a> {
         label: String,
         bytes: BlobSource,
     ) -> Result<UncommittedBlob, Error> {
-        let mut copy = describe_copy(self.bucket, self.key, &self.attributes, bytes.size_bytes);
+        let copy = self.describe(ctx, label, bytes.size_bytes);
+        let bytes = bytes.sealed_with(self.sealing_key.clone());
+        store::write_in(ctx, (self.bucket, self.key), self.tier, &copy, bytes).await
+    }
+
+    /// Stores a blob of an SSE-C object unchanged, as another region has encrypted and described it.
+    pub async fn write_sealed(
+        &self,
+        ctx: &Context,
+        label: String,
+        bytes: BlobSource,
+        described: &Blob,
+    ) -> Result<UncommittedBlob, Error> {
+        let is_valid = described.has_customer_key()
+            && described.compression.is_none()
+            && seal::plain_size(described.size_bytes) == Some(described.content_bytes());
+        if !is_valid {
+            let message = "The data of an SSE-C replica must be encrypted with the customer's key.";
+            return Err(Error::with(Code::InvalidArgument, message));
+        }
+
+        let mut copy = self.describe(ctx, label, Some(described.content_bytes()));
+        copy.envelope = copy.envelope.map(|envelope| Envelope { is_encrypted: true, ..envelope });
+        // Only the customer's key could encrypt the object's name, so the blob gets none.
+        copy.sealed_name = Some(Vec::new());
+
+        let mut written =
+            store::write_in(ctx, (self.bucket, self.key), self.tier, &copy, bytes).await?;
+        written.blob.sealing.clone_from(&described.sealing);
+        Ok(written)
+    }
+
+    fn describe(&self, ctx: &Context, label: String, size_bytes: Option<u64>) -> BlobAttributes {
+        let mut copy = describe_copy(self.bucket, self.key, &self.attributes, size_bytes);
         copy.version = label;
         let envelope = match self.created {
             Some(created) => Envelope::new(created),
             None => Envelope { is_upload_start: true, ..Envelope::new(ctx.clock.now()) },
         };
         copy.envelope = Some(envelope.with_settings(&self.attributes));
-
-        let bytes = bytes.sealed_with(self.sealing_key.clone());
-        store::write_in(ctx, (self.bucket, self.key), self.tier, &copy, bytes).await
+        copy
     }
 }
 
@@ -155,6 +215,23 @@ impl Source<'_> {
         };
 
         Ok(class.unwrap_or(&inherited.storage_class).to_owned())
+    }
+
+    /// Whether the bytes arrive encrypted with a customer's key, and stay so. A node of an older
+    /// release could not take the parts of such a replica.
+    fn is_sealed(self, ctx: &Context, inherited: &Guards) -> bool {
+        match (self, &inherited.encryption) {
+            (Self::Replica { .. }, Some(Encryption::Customer(proof))) => {
+                !proof.digest.is_empty() && ctx.catalog.supports(SEALED_REPLICAS_LEVEL)
+            }
+            (
+                Self::Request(_)
+                | Self::Replica { .. }
+                | Self::Migration { .. }
+                | Self::Salvage { .. },
+                _,
+            ) => false,
+        }
     }
 
     /// The rare branches are boxed, so that a PUT does not carry their size.

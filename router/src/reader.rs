@@ -70,7 +70,24 @@ impl ObjectReader {
         Ok(outgoing::stream(&self.0, Excerpt::of_blob(bucket, key, version, place)?))
     }
 
-    pub fn check_readable(&self, version: &Version) -> Result<(), Error> {
+    /// The same bytes for another cluster, which gets those of an SSE-C object encrypted as they are stored.
+    pub fn replica_blob(
+        &self,
+        bucket: BucketId,
+        key: &ObjectKey,
+        version: &Version,
+        place: usize,
+    ) -> Result<ByteStream, Error> {
+        if !matches!(version.attributes.guards.encryption, Some(Encryption::Customer(_))) {
+            return self.blob(bucket, key, version, place);
+        }
+
+        self.check_restored(version)?;
+        Ok(outgoing::stream(&self.0, Excerpt::of_stored_blob(bucket, key, version, place)?))
+    }
+
+    /// Fails if the version is in an archive and has no restored copy.
+    pub fn check_restored(&self, version: &Version) -> Result<(), Error> {
         let now = self.0.clock.now();
         if version.archived.as_ref().is_some_and(|archived| !archived.is_readable(now)) {
             return Err(Error::with(
@@ -78,6 +95,12 @@ impl ObjectReader {
                 "it is in an archive: run `vaultaire archive restore` first",
             ));
         }
+        Ok(())
+    }
+
+    /// Fails unless the plain bytes can be read.
+    pub fn check_readable(&self, version: &Version) -> Result<(), Error> {
+        self.check_restored(version)?;
         match version.attributes.guards.encryption {
             Some(Encryption::Customer(_)) => Err(Error::with(
                 Code::InvalidRequest,

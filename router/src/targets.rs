@@ -140,6 +140,12 @@ impl BackendSelector {
         candidates.iter().any(|one| Some(one.pool) == pool && one.takes == Accepts::NewObjects)
     }
 
+    /// Whether a backend belongs to a tier.
+    pub fn is_in_tier(&self, backend: BackendId, tier: &str) -> bool {
+        let pool = self.pools.read().iter().position(|name| name == tier);
+        self.candidates.read().iter().any(|one| one.backend == backend && Some(one.pool) == pool)
+    }
+
     /// The tier that new objects go to while it is well.
     pub fn hot_tier(&self) -> Option<String> {
         self.tiers().into_iter().find(|tier| self.takes_new_objects(tier))

@@ -1,5 +1,6 @@
 //! `vaultaire replication`: how far buckets have got in other regions.
 
+mod failed;
 mod verify;
 
 use std::time::Duration;
@@ -43,6 +44,13 @@ pub enum Command {
     /// one hour.
     #[command(alias = "release")]
     AllowDeletions { bucket: String },
+    /// List the versions that could not be replicated, with the reason for each.
+    Failed {
+        bucket: String,
+        /// Only this remote.
+        #[arg(long, value_name = "REMOTE")]
+        to: Option<String>,
+    },
     /// Retry failed versions now.
     Retry { bucket: String },
     /// Block writes until the destination has caught up, so that clients can switch regions without
@@ -85,6 +93,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         }
         Command::Verify { bucket, to } => verify::run(&client, &bucket, to, output).await,
         Command::AllowDeletions { bucket } => requeue(&client, &bucket, true, output).await,
+        Command::Failed { bucket, to } => failed::run(&client, &bucket, to, output).await,
         Command::Retry { bucket } => requeue(&client, &bucket, false, output).await,
         Command::Switchover(args) => switchover(&client, args, output).await,
     }

@@ -11,14 +11,16 @@ use crate::command::level::{REGIONS_LEVEL, ROLES_LEVEL};
 use crate::row::identity::{ChangeRecord, Entity, SsoAccount, SsoBinding};
 
 use crate::id::form::{BlobForm, Extent, MEMBERS_MAX};
-use crate::id::{BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId};
+use crate::id::{
+    BackendId, BlobKey, BucketId, EpochId, GroupId, LinkId, NodeId, UploadId, UserId, VersionId,
+};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::{Blob, Location, VersionEntry};
 use crate::row::audit::AuditRecord;
 use crate::row::custody::{Deviation, OriginTotals, Stray};
 use crate::row::events::{Outbox, PendingEvent, Webhook};
 use crate::row::inventory::Inventory;
-use crate::row::link::{Lane, Links, Taken, Unsent};
+use crate::row::link::{Lane, Links, Taken, Unsent, UnsentPlace};
 use crate::row::move_source::{MoveSource, Successor};
 use crate::row::named_key::NamedKey;
 use crate::row::replication::{MarkNote, Remote};
@@ -174,6 +176,8 @@ typed_queries! {
     unsent(shard: GroupId, link: (BucketId, LinkId), lane: Lane, from: u64, limit: usize)
         -> Unsent(Vec<Unsent>)
         = Query::Unsent { shard, bucket: link.0, link: link.1, lane, from, limit };
+    places_of(bucket: BucketId, key: ObjectKey, version: VersionId) -> Places(Vec<UnsentPlace>)
+        = Query::PlacesOf { bucket, key, version };
     /// The last row that a shard has taken from each source in other regions.
     taken(shard: GroupId) -> Taken(Vec<Taken>) = Query::Taken { shard };
     /// The tiering of a bucket as a shard knows it, and what moves have risked there.

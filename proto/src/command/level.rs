@@ -38,6 +38,12 @@ pub const IDENTITY_LEVEL: u32 = 22;
 /// From this level on, shards can record the sources of moves.
 pub const MOVE_SOURCES_LEVEL: u32 = 22;
 
+/// From this level on, a cluster accepts replicas of SSE-C objects.
+pub const SEALED_REPLICAS_LEVEL: u32 = 22;
+
+/// From this level on, shards know which remotes are plain S3 services.
+pub const FOREIGN_CONTACT_LEVEL: u32 = 22;
+
 /// The kinds that every release can apply.
 pub const COMMAND_LEVEL_MIN: u32 = 1;
 

@@ -273,7 +273,7 @@ impl Operation {
             Self::BeginReplica(begin)      => row(level_of_upload(&begin.upload).max(13), ShardOf(&begin.upload.target), Harmless)
                 .with_bytes(object_bytes(&begin.upload.target, &begin.upload.attributes)),
             // Numbers of rows are never used again, so a repeat finds none.
-            Self::ReplicasSent(sent)       => row(13, Shards, Harmless)
+            Self::ReplicasSent(sent)       => row(if sent.contact.is_foreign { 22 } else { 13 }, Shards, Harmless)
                 .with_bytes(sent.links.iter().map(news_bytes).sum()),
             Self::ReserveLinkNumber { .. } => row(21, Shards, Remembered),
             Self::ChangeLink { .. }        => row(13, Shards, Harmless),
@@ -520,6 +520,7 @@ fn level_of_bucket(change: &BucketChange) -> u32 {
         {
             22
         }
+        BucketChange::Replication(new) if new.rules.iter().any(|rule| rule.skips_kms) => 22,
         BucketChange::Packing(_) | BucketChange::SetFunction { .. } => 20,
         BucketChange::Compression(_) => 19,
         BucketChange::Subscribe { .. } => 18,

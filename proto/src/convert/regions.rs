@@ -34,7 +34,7 @@ record!(
     ReplicationRule, "replication rule",
     {
         id, is_enabled, priority, filter, remote, destination, storage_class, sends_markers,
-        sends_existing, restores_archives, sends_replica_changes, xml, key_id,
+        sends_existing, restores_archives, sends_replica_changes, xml, key_id, skips_kms,
     }
 );
 record!(ShardReplication, "replication rules of a shard", { generation, rules });
@@ -61,12 +61,12 @@ record!(
 );
 record!(
     Unsent, "unsent version",
-    { number, key, version, null, size_bytes, is_whole, revision, storage_class, restores, refusal },
+    { number, key, version, null, size_bytes, is_whole, revision, storage_class, restores, refusal, hides },
     renamed { queued_at: queued_at_ms }
 );
 record!(UnsentPlace, "place of an unsent version", { link, lane, number });
 record!(UnsentPlaces, "places of an unsent version", {}, renamed { 0: places });
-record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent }, renamed { lost_at: lost_at_ms });
+record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent, is_foreign }, renamed { lost_at: lost_at_ms });
 record!(Taken, "taken row", { source, number, version });
 record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms, put_back_at: put_back_at_ms });
 record!(LinkProgress, "progress of a link", { link }, renamed { oldest: oldest_ms });

@@ -89,6 +89,12 @@ impl VersionId {
         (KIND.within(self) == TIMED).then(|| TimeMs(TIME.within(self)))
     }
 
+    /// The greatest id that has this time.
+    pub fn last_at(time: TimeMs) -> Self {
+        let below_time = (1 << TIME.0) - 1;
+        Self::from_bytes((KIND.of(TIMED) | TIME.of(time.0) | below_time).to_be_bytes())
+    }
+
     /// The index of the entry that made it, in the log of its own shard.
     pub fn log_index(self) -> u64 {
         self.time().map_or(self.index, |_| INDEX.within(self))

@@ -68,7 +68,7 @@ pub struct Pass {
     pub awaited: u64,
 }
 
-/// How many more objects delete markers may hide over there within this hour.
+/// How many more existing keys may be deleted at the destination within this hour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MarkerBrake {
     pub ends_at: TimeMs,
@@ -140,6 +140,8 @@ pub struct Unsent {
     pub restores: bool,
     /// Why it is parked.
     pub refusal: String,
+    /// From level 22 on: whether sending it may leave the key without a current object at the destination.
+    pub hides: bool,
 }
 
 /// The row with the highest number that a shard has taken from one source. A sender that never had this row
@@ -173,6 +175,8 @@ pub struct Contact {
     pub problem: String,
     /// `gc.brake_percent` of the node that sends.
     pub brake_percent: u32,
+    /// From level 22 on: whether the remote is a plain S3 service.
+    pub is_foreign: bool,
     /// When it last turned out to have rows that this shard has forgotten. 0: never. Only `apply` sets it.
     pub lost_at: TimeMs,
 }

@@ -3,6 +3,8 @@
 
 use crate::id::{BucketId, ClusterId, GroupId, LinkId};
 use crate::name::{BucketName, ObjectKey};
+use crate::object::guards::Encryption;
+use crate::object::{Version, VersionEntry};
 use crate::row::endpoint::EndpointOptions;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::time::TimeMs;
@@ -68,6 +70,8 @@ pub struct ReplicationRule {
     pub xml: String,
     /// The key over there for what a named key encrypts here. Empty: the one with the same id.
     pub key_id: String,
+    /// From level 22 on: whether SSE-KMS objects stay in this region.
+    pub skips_kms: bool,
 }
 
 impl ReplicationRule {
@@ -81,6 +85,16 @@ impl ReplicationRule {
         self.is_enabled
             && self.filter.prefix.as_ref().is_none_or(|prefix| key.as_str().starts_with(prefix))
             && self.filter.tags.iter().all(|tag| tags.contains(tag))
+    }
+
+    /// Whether the rule keeps a version here although its filter selects that version.
+    pub fn excludes(&self, entry: &VersionEntry) -> bool {
+        matches!(entry, VersionEntry::Object(version) if self.excludes_object(version))
+    }
+
+    pub fn excludes_object(&self, version: &Version) -> bool {
+        self.skips_kms
+            && matches!(version.attributes.guards.encryption, Some(Encryption::Named { .. }))
     }
 
     /// The length of all texts together.

@@ -44,7 +44,7 @@ pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> Outcome {
 
 /// Fails while another region waits for a version.
 fn check_sent(context: &Context<'_>, target: &Target, id: VersionId) -> Result<(), Rejection> {
-    match unsent::waits(context.tables, target.bucket, &target.key, id) {
+    match unsent::delays_lifecycle(context.tables, target.bucket, &target.key, id) {
         true => Err(Rejection::Superseded),
         false => Ok(()),
     }

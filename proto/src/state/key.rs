@@ -153,6 +153,8 @@ pub enum Prefix {
     MoveSourceByBlob = 0x50,
     /// One row, in shards that record the sources of moves.
     MoveSourcesTracked = 0x51,
+    /// (bucket, link, end of the hour, key): a deleted key that the mass-deletion guard has counted.
+    GuardedKey = 0x70,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -380,6 +382,11 @@ pub fn unsent_places(bucket: BucketId, key: &ObjectKey, version: VersionId) -> V
 
 pub fn removed_ahead(bucket: BucketId, key: &ObjectKey) -> Vec<u8> {
     joined(Prefix::RemovedAhead, &[&bucket.0.to_be_bytes(), key.as_str().as_bytes()])
+}
+
+pub fn guarded_key(bucket: BucketId, link: LinkId, ends_at: TimeMs, key: &ObjectKey) -> Vec<u8> {
+    let numbers = [bucket.0, link.0, ends_at.0].map(u64::to_be_bytes);
+    joined(Prefix::GuardedKey, &[numbers.as_flattened(), key.as_str().as_bytes()])
 }
 
 pub fn origin_totals(bucket: BucketId) -> Vec<u8> {

@@ -15,7 +15,7 @@ use crate::row::{BucketPhase, ShardBucket};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
-use crate::state::{dedupe, order, pass, rows, shard, unsent, version};
+use crate::state::{dedupe, deletion_guard, order, pass, rows, shard, unsent, version};
 use crate::tables::Reader;
 
 /// The most rows that one command moves or deletes.
@@ -149,7 +149,7 @@ fn widen_brakes(context: &mut Context<'_>, contact: &Contact) {
         let bucket = rows::get::<ShardBucket>(context.tables, &key::shard_bucket(link.bucket));
         if let Some(bucket) = bucket.filter(|_| link.remote == contact.remote) {
             let [least, most] = [0, contact.brake_percent]
-                .map(|percent| unsent::markers_max(context, &bucket, percent));
+                .map(|percent| deletion_guard::allowance(context, &bucket, percent));
             link.brake.left = link.brake.left.saturating_add(most.saturating_sub(least));
             rows::put(context.tables, key::link(link.bucket, link.id), &link);
         }
@@ -196,8 +196,10 @@ pub(crate) fn change(
             }
             LinkChange::ContinuePass => pass::go_on(context, link),
             LinkChange::Release => {
-                link.brake =
-                    MarkerBrake { ends_at: context.now.plus_ms(unsent::HOUR_MS), left: u64::MAX };
+                link.brake = MarkerBrake {
+                    ends_at: context.now.plus_ms(deletion_guard::HOUR_MS),
+                    left: u64::MAX,
+                };
                 requeue(context, link, Lane::Held)
             }
             LinkChange::Retry => requeue(context, link, Lane::Parked),

@@ -66,7 +66,7 @@ pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
 /// What other regions wrote is sent too: they may be lost.
 fn wants(rule: &ReplicationRule, entry: &VersionEntry) -> bool {
     let (can_travel, needs_restore) = match entry {
-        VersionEntry::Object(version) => (true, version.archived.is_some()),
+        VersionEntry::Object(version) => (!rule.excludes(entry), version.archived.is_some()),
         VersionEntry::DeleteMarker(_) => (rule.sends_markers, false),
     };
     can_travel

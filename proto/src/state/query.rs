@@ -121,6 +121,9 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::Unsent { bucket, link, lane, from, limit, .. } => {
             Answer::Unsent(unsent::page(reader, (*bucket, *link), *lane, *from, *limit))
         }
+        Query::PlacesOf { bucket, key, version } => {
+            Answer::Places(unsent::places(reader, *bucket, key, *version))
+        }
         Query::Roles { name } => Answer::Roles(role::named(reader, name.as_deref())),
         Query::Inventories { bucket } => Answer::Inventories(inventory::of(reader, *bucket)),
         Query::Shares { user, id } => Answer::Shares(share::of(reader, *user, id.as_deref())),

@@ -122,6 +122,9 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
         version::remove_entry(context, *bucket, key, newest);
     }
     let newer = newest.filter(|newest| newest.id() > entry.id());
+    if newer.is_none() {
+        unsent::queue_arrived(context, (*bucket, row), key, &entry);
+    }
     rows::put(context.tables, version::row_key(*bucket, key, &entry), &entry);
     version::update_counters(context, *bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_add(entry.size_bytes());

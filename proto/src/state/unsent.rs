@@ -6,21 +6,16 @@ use std::ops::Bound;
 
 use crate::id::{BucketId, LinkId, VersionId};
 use crate::name::ObjectKey;
+use crate::object::guards::Encryption;
 use crate::object::replication::ReplicationStatus;
 use crate::object::{Version, VersionEntry};
 use crate::row::ShardBucket;
-use crate::row::link::{Contact, Lane, Link, MarkerBrake, Unsent, UnsentPlace, UnsentPlaces};
+use crate::row::link::{Contact, Lane, Link, Unsent, UnsentPlace, UnsentPlaces};
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::state::context::Context;
 use crate::state::events::Cause;
-use crate::state::{key, rows};
+use crate::state::{deletion_guard, key, move_source, rows, version};
 use crate::tables::{Reader, Tables, prefix_end};
-
-pub(crate) const HOUR_MS: u64 = 60 * 60 * 1000;
-/// So many objects of a bucket may be deleted within an hour, however small it is.
-const MARKERS_MIN: u64 = 1000;
-/// Keys are not spread evenly, so each shard gets a quarter more than its share of these, and this many.
-const MARKERS_SLACK: u64 = 30;
 
 /// A version that is queued.
 #[derive(Clone, Copy)]
@@ -57,20 +52,60 @@ pub(crate) fn queue_written(
     if matches!(context.cause, Some(Cause::Lifecycle)) {
         return ReplicationStatus::Local;
     }
-    let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
     let rules = rules(context.tables, bucket);
     let mut status = ReplicationStatus::Unasked;
     for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
-        if is_marker && !rule.sends_markers {
-            continue;
-        }
-        with_link(context, bucket, rule.link(), |context, link| {
-            let lane = if is_marker && !admit(context, link, row) { Lane::Held } else { Lane::New };
-            queue(context, link, Wanted { key, entry, rule, lane, is_whole: true });
+        if queue_newest(context, (bucket, row), key, entry, rule) {
             status = ReplicationStatus::Completed;
-        });
+        }
     }
     status
+}
+
+/// Queues a replica that is about to become the newest version of its key, for plain S3 services only.
+/// They order writes by arrival, so this region may just have overwritten there what the replica's region sent.
+pub(crate) fn queue_arrived(
+    context: &mut Context<'_>,
+    (bucket, row): (BucketId, &ShardBucket),
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) {
+    let rules = rules(context.tables, bucket);
+    for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
+        if is_foreign(context.tables, &rule.remote) {
+            queue_newest(context, (bucket, row), key, entry, rule);
+        }
+    }
+}
+
+/// Whether a remote is known to be a plain S3 service. Nothing is sent before the first contact tells that.
+pub(crate) fn is_foreign(reader: &dyn Reader, remote: &str) -> bool {
+    rows::get::<Contact>(reader, &key::contact(remote)).is_some_and(|contact| contact.is_foreign)
+}
+
+/// Returns whether the rule sends the version, which must not have its row yet.
+fn queue_newest(
+    context: &mut Context<'_>,
+    (bucket, row): (BucketId, &ShardBucket),
+    key: &ObjectKey,
+    entry: &VersionEntry,
+    rule: &ReplicationRule,
+) -> bool {
+    let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
+    if is_marker && !rule.sends_markers || rule.excludes(entry) {
+        return false;
+    }
+
+    let queued = with_link(context, bucket, rule.link(), |context, link| {
+        let lane = if is_marker {
+            deletion_guard::admit(context, link, row, key)
+        } else {
+            deletion_guard::note_restored(context, link, key);
+            Lane::New
+        };
+        queue(context, link, Wanted { key, entry, rule, lane, is_whole: true });
+    });
+    queued.is_some()
 }
 
 /// Queues new tags or locks of a version. `former_tags` may have been why it was sent.
@@ -92,31 +127,12 @@ pub(crate) fn queue_changed(
     let selects =
         |rule: &ReplicationRule| rule.selects(key, entry.tags()) || rule.selects(key, former_tags);
     for rule in deciding(&rules, selects).filter(|rule| !is_replica || rule.sends_replica_changes) {
+        if rule.excludes(entry) {
+            continue;
+        }
         with_link(context, bucket, rule.link(), |context, link| {
             queue(context, link, Wanted { key, entry, rule, lane: Lane::New, is_whole: false });
         });
-    }
-}
-
-/// Whether one more marker may go within this hour. One that hides nothing here counts too: over there it may.
-fn admit(context: &Context<'_>, link: &mut Link, bucket: &ShardBucket) -> bool {
-    if link.brake.ends_at <= context.now {
-        let contact: Option<Contact> = rows::get(context.tables, &key::contact(&link.remote));
-        let left = markers_max(context, bucket, contact.map_or(0, |contact| contact.brake_percent));
-        link.brake = MarkerBrake { ends_at: context.now.plus_ms(HOUR_MS), left };
-    }
-    let is_admitted = link.brake.left > 0;
-    link.brake.left = link.brake.left.saturating_sub(1);
-    is_admitted
-}
-
-/// How many markers of a bucket this shard lets go within an hour.
-pub(crate) fn markers_max(context: &Context<'_>, bucket: &ShardBucket, percent: u32) -> u64 {
-    let share = MARKERS_MIN.checked_div(context.shards.into()).unwrap_or(MARKERS_MIN);
-    let floor = share.saturating_add(share / 4).saturating_add(MARKERS_SLACK);
-    match percent {
-        100.. => u64::MAX,
-        _ => floor.max(bucket.objects.saturating_mul(percent.into()) / 100),
     }
 }
 
@@ -164,6 +180,8 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
         storage_class: rule.storage_class.clone(),
         restores: rule.restores_archives,
         refusal: String::new(),
+        hides: matches!(entry, VersionEntry::DeleteMarker(_))
+            && move_source::is_tracked(context.tables),
     };
     insert(context.tables, link, lane, &row);
 }
@@ -249,6 +267,26 @@ pub fn places(
 /// Whether a version waits for some region. Rules and plans leave it alone until it has arrived.
 pub fn waits(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey, version: VersionId) -> bool {
     reader.get(&key::unsent_places(bucket, key, version)).is_some()
+}
+
+/// Whether lifecycle rules must leave a version alone. An SSE-C object that has failed is not waited for:
+/// no plain S3 service can ever take it, and no operator can change that.
+pub(crate) fn delays_lifecycle(
+    reader: &dyn Reader,
+    bucket: BucketId,
+    key: &ObjectKey,
+    id: VersionId,
+) -> bool {
+    let places = places(reader, bucket, key, id);
+    if places.is_empty() {
+        return false;
+    }
+
+    let has_failed = places.iter().all(|place| place.lane == Lane::Parked);
+    let encryption = version::by_id(reader, bucket, key, id)
+        .and_then(|version| version.attributes.guards.encryption);
+    let is_sse_c = matches!(encryption, Some(Encryption::Customer(_)));
+    !(has_failed && is_sse_c && move_source::is_tracked(reader))
 }
 
 /// A version with the status that clients see.

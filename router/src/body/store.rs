@@ -290,7 +290,8 @@ async fn try_write(
     let (stream, slot) = hashed(bounded, checksum::algorithms(Some(algorithm)), check);
     // The length of what is compressed would tell something of what a client keeps from us.
     let is_clients_key = master.as_ref().is_some_and(|master| master.number == 0);
-    let (stream, compressed) = match bucket.rules.compresses && !is_clients_key {
+    let arrives_sealed = attributes.envelope.is_some_and(|given| given.is_encrypted);
+    let (stream, compressed) = match bucket.rules.compresses && !is_clients_key && !arrives_sealed {
         true => Box::pin(compress::compressed(stream)).await,
         false => (stream, None),
     };
@@ -301,7 +302,7 @@ async fn try_write(
     let envelope = attributes.envelope.filter(|_| ctx.catalog.supports(ENVELOPE_LEVEL));
     let envelope = envelope.map(|given| Envelope {
         is_compressed: compressed.is_some(),
-        is_encrypted: master.is_some(),
+        is_encrypted: master.is_some() || arrives_sealed,
         ..given
     });
     let attributes = BlobAttributes { envelope, ..attributes.clone() };

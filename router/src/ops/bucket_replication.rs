@@ -2,6 +2,8 @@
 //! DeleteBucketReplication. The role names a remote, which an operator has set up:
 //! `arn:aws:iam::000000000000:role/NAME`. A destination may name another one, as the region of its ARN.
 
+mod operators;
+
 use std::collections::BTreeSet;
 
 use http::StatusCode;
@@ -36,6 +38,8 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         Operation::PutBucketReplication => {
             let mut new = read(xml::required(ctx, &mut call).await?)?;
             keep_unchanged(&mut new.rules, &former.rules);
+            operators::keep(&mut new, operators::rules(ctx, &former).await?)?;
+            check_limits(&new.rules)?;
             if bucket.versioning != Versioning::Enabled {
                 return Err(Rejection::Unversioned.into());
             }
@@ -43,7 +47,10 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             regions.check_rules(&bucket, &new.rules).await?;
             (new, StatusCode::OK)
         }
-        Operation::DeleteBucketReplication => (Replication::default(), StatusCode::NO_CONTENT),
+        Operation::DeleteBucketReplication => {
+            let kept = operators::rules(ctx, &former).await?;
+            (operators::after_deletion(&bucket, &former, kept)?, StatusCode::NO_CONTENT)
+        }
         _ if former.rules.is_empty() => {
             let error = Error::new(Code::ReplicationConfigurationNotFoundError);
             return Err(error.detail("BucketName", bucket.name.as_str()));
@@ -110,6 +117,15 @@ fn read(asked: dto::ReplicationConfiguration) -> Result<Replication, Error> {
     if rules.is_empty() {
         return Err(Error::new(Code::MalformedXML));
     }
+    check_limits(&rules)?;
+    let ids: BTreeSet<&str> = rules.iter().map(|rule| rule.id.as_str()).collect();
+    match ids.len() == rules.len() {
+        true => Ok(Replication { role, rules }),
+        false => Err(invalid("Rule Id must be unique")),
+    }
+}
+
+fn check_limits(rules: &[ReplicationRule]) -> Result<(), Error> {
     let bytes: usize = rules.iter().map(ReplicationRule::text_bytes).sum();
     if rules.len() > limits::REPLICATION_RULES_MAX || bytes > limits::REPLICATION_BYTES_MAX {
         let (rules, kib) = (limits::REPLICATION_RULES_MAX, limits::REPLICATION_BYTES_MAX / 1024);
@@ -117,11 +133,7 @@ fn read(asked: dto::ReplicationConfiguration) -> Result<Replication, Error> {
             "A replication configuration has at most {rules} rules and {kib} KiB."
         )));
     }
-    let ids: BTreeSet<&str> = rules.iter().map(|rule| rule.id.as_str()).collect();
-    match ids.len() == rules.len() {
-        true => Ok(Replication { role, rules }),
-        false => Err(invalid("Rule Id must be unique")),
-    }
+    Ok(())
 }
 
 fn stored(
@@ -156,6 +168,10 @@ fn stored(
         }
         (Some(_), _) => {}
     }
+    let skips_kms = match selects_kms {
+        Some(kms) => !is_on(Some(kms.status.as_str()))?,
+        None => false,
+    };
     let filter = filter(&rule)?;
     let markers =
         rule.delete_marker_replication.as_ref().and_then(|markers| markers.status.as_ref());
@@ -189,6 +205,7 @@ fn stored(
         sends_replica_changes: is_on(changes.map(|changes| changes.status.as_str()))?,
         xml: String::from_utf8_lossy(&xml).replace('\r', "&#13;"),
         key_id: encryption::key_id(key_id.as_bytes())?.to_owned(),
+        skips_kms,
     })
 }
 

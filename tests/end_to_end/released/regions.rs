@@ -5,10 +5,10 @@ use vaultaire_tests::shown;
 
 use super::recording::assert_same;
 use super::sites::{REGIONS, Site};
-use crate::disk::wait_until;
 use crate::objects::{read, write};
 
 const BUCKET: &str = "photos";
+const PARKED: &str = "parked";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_versions_arrive_and_new_ones_follow() {
@@ -17,6 +17,8 @@ async fn waiting_versions_arrive_and_new_ones_follow() {
         let other = sites.start("other");
         assert_eq!(link(&other, BUCKET)["waiting"], 1);
         assert!(!other.keys(BUCKET).await.contains(&"waiting/small".to_owned()));
+        // The release could not send the SSE-C version. It must stay away until the records are compared.
+        other.run_cli(&["bucket", "quota", PARKED, "--size", "1"]);
         drop(other);
 
         let main = sites.start("main");
@@ -25,11 +27,18 @@ async fn waiting_versions_arrive_and_new_ones_follow() {
         let other = sites.start("other");
         wait_until_sent(&main);
         wait_until_sent(&other);
-        wait_until("parking the SSE-C version", || link(&main, "parked")["parked"] == 1);
+        assert_eq!(link(&main, PARKED)["parked"], 1);
 
         let mut found = shown::everything(&main.client).await;
         found.extend(shown::everything(&other.client).await);
         assert_same(&found, &sites.record);
+
+        other.run_cli(&["bucket", "quota", PARKED, "--none"]);
+        main.run_cli(&["replication", "retry", PARKED]);
+        main.run_cli(&["replication", "wait", PARKED, "--timeout", "2m"]);
+        let replica = shown::get_object(&other.client, PARKED, "sse-c/object").send().await;
+        let replica = replica.expect("the SSE-C replica").body.collect().await.expect("its data");
+        assert_eq!(replica.to_vec().len(), 300);
 
         for (sender, receiver, key) in [(&main, &other, "new/main"), (&other, &main, "new/other")] {
             write(&sender.client, BUCKET, key, key).await;

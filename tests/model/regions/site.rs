@@ -331,6 +331,7 @@ fn rule(to: usize) -> ReplicationRule {
         sends_existing: false,
         restores_archives: false,
         sends_replica_changes: false,
+        skips_kms: false,
         xml: String::new(),
         key_id: String::new(),
     }

@@ -291,6 +291,7 @@ async fn found(proposer: &Proposer, remote: &str) -> BucketId {
         sends_existing: false,
         restores_archives: false,
         sends_replica_changes: true,
+        skips_kms: false,
         xml: String::new(),
         key_id: String::new(),
     };

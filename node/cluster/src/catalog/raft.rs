@@ -207,6 +207,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::NamedKeys { name: Some(_) }
         | Query::Links { bucket: Some(_), .. }
         | Query::Version { .. }
+        | Query::PlacesOf { .. }
         | Query::Upload { .. }
         | Query::Epoch { .. }
         | Query::ShardTiering { .. }

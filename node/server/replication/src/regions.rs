@@ -18,6 +18,7 @@ pub mod transfer;
 pub mod newest;
 
 pub mod status;
+pub mod failed;
 pub mod compare;
 pub mod homecoming;
 

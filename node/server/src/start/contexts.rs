@@ -160,6 +160,7 @@ impl NodeParts<'_> {
             encryption::named::routes(&encryption),
             webhooks::routes(&webhooks),
             regions::compare::routes(&replication),
+            regions::failed::routes(&replication),
             regions::remotes::routes(&replication),
             regions::rules::routes(&replication),
             regions::status::routes(&replication),

@@ -67,6 +67,7 @@ fn replication() -> Replication {
         sends_existing: true,
         restores_archives: true,
         sends_replica_changes: true,
+        skips_kms: false,
         xml: "<Rule/>".to_owned(),
         key_id: String::new(),
     };
@@ -146,6 +147,7 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         heard,
         problem: "cut".to_owned(),
         brake_percent: 10,
+        is_foreign: false,
         lost_at: TimeMs(0),
     };
     let deliveries = vec![Delivery {
@@ -235,6 +237,7 @@ fn rows(golden: &mut Golden) {
         storage_class: "cold".to_owned(),
         restores: true,
         refusal: "no".to_owned(),
+        hides: false,
     };
     golden.check("unsent", &unsent);
     golden.check("taken", &Taken { source: 0x50, number: 9, version: version_id() });

@@ -3,6 +3,7 @@
 //! sequences regions are put back to copies of their files.
 
 mod cases;
+mod deletion_guard;
 mod site;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -29,6 +29,8 @@ pub struct Excerpt {
     segments: Vec<Segment>,
     /// The key of the client that reads, if the version is encrypted with one.
     pub customer_key: Option<MasterKey>,
+    /// The index of a blob that is read as it is stored. Its segment counts stored bytes.
+    stored_place: Option<usize>,
 }
 
 impl Excerpt {
@@ -41,7 +43,7 @@ impl Excerpt {
     ) -> Result<Self, Error> {
         let pinned = PinnedVersion::new(bucket, key, &version);
         let segments = segments(version.body, &range)?;
-        Ok(Self { version: pinned, range, segments, customer_key: None })
+        Ok(Self { version: pinned, range, segments, customer_key: None, stored_place: None })
     }
 
     /// One blob of such a version: the part with this index, or all if it was put whole.
@@ -68,7 +70,20 @@ impl Excerpt {
             range: start..start + size_bytes,
             segments: vec![Segment { blob: blob.clone(), range: 0..size_bytes }],
             customer_key: None,
+            stored_place: None,
         })
+    }
+
+    /// The same blob as it is stored, neither decrypted nor decompressed.
+    pub fn of_stored_blob(
+        bucket: BucketId,
+        key: &ObjectKey,
+        version: &Version,
+        place: usize,
+    ) -> Result<Self, Error> {
+        let segments = vec![stored_segment(&version.body, place)?];
+        let plain = Self::of_blob(bucket, key, version, place)?;
+        Ok(Self { segments, stored_place: Some(place), ..plain })
     }
 
     pub fn opened_with(self, customer_key: Option<MasterKey>) -> Self {
@@ -99,8 +114,26 @@ impl Excerpt {
     /// Looks up the current segments. Returns `None` if the version was overwritten or deleted.
     pub async fn locate(&self, ctx: &Context) -> Result<Option<Vec<Segment>>, Error> {
         let version = self.version.find(ctx).await?;
-        version.map(|version| segments(version.body, &self.range)).transpose()
+        let Some(Version { body, .. }) = version else { return Ok(None) };
+        match self.stored_place {
+            Some(place) => Ok(Some(vec![stored_segment(&body, place)?])),
+            None => segments(body, &self.range).map(Some),
+        }
     }
+}
+
+fn stored_segment(body: &Body, place: usize) -> Result<Segment, Error> {
+    let blob = match body {
+        Body::Whole(blob) => Some(blob).filter(|_| place == 0),
+        Body::Parts(parts) => parts.get(place).map(|part| &part.blob),
+        Body::Manifest { .. } | Body::Original { .. } => {
+            return Err(unexpected("the parts of a version"));
+        }
+    };
+    let blob = blob.ok_or_else(|| Error::new(Code::InvalidPartNumber))?;
+
+    let stored = Blob { sealing: None, compression: None, ..blob.clone() };
+    Ok(Segment { blob: stored, range: 0..blob.size_bytes })
 }
 
 fn segments(body: Body, range: &Range<u64>) -> Result<Vec<Segment>, Error> {

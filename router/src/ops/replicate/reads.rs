@@ -114,7 +114,8 @@ async fn fetch_from(
         return Err(Error::new(Code::NoSuchVersion));
     }
     let place = usize::try_from(*place).unwrap_or(usize::MAX);
-    let mut bytes = ObjectReader::new(Arc::clone(ctx)).blob(of.bucket.id, key, &version, place)?;
+    let mut bytes =
+        ObjectReader::new(Arc::clone(ctx)).replica_blob(of.bucket.id, key, &version, place)?;
     // Bytes that are lost here too are a refusal, and no broken connection.
     let bytes = stream::iter(bytes.try_next().await?.map(Ok)).chain(bytes);
     Ok(Reply::new(s3s::Body::http_body_unsync(StreamBody::new(bytes.map_ok(Frame::data)))))

@@ -1,7 +1,9 @@
 //! The tier that replicas are written to: what it costs, and what an archive needs besides their bytes.
 
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::replication::ReplicaBytes;
 use vaultaire_proto::command::{MoveBlobs, VersionSelector};
+use vaultaire_proto::id::form::MEMBER_BYTES_MAX;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_proto::prices::{Book, Tier};
 use vaultaire_proto::region::TierPrice;
@@ -10,6 +12,7 @@ use vaultaire_proto::{Consistency, ObjectKey, Operation};
 use super::destination::{Destination, unfit};
 use crate::error::Error;
 use crate::lookup::{self, Manifest};
+use crate::pack_tiers::PackTiers;
 use crate::place::tier::TierError;
 use crate::{commit, request_id};
 
@@ -48,6 +51,30 @@ fn of_copies(book: &Book, tier: &Tier, copies: usize) -> Option<TierPrice> {
         billed_bytes_min: tier.billed_bytes_min,
         put: all(book.once(tier.requests.put))?,
     })
+}
+
+/// The class in which a replica that was put whole is stored first. Only the tier mover writes packs,
+/// so a replica that belongs in one begins where new objects do.
+pub async fn first_class<'a>(
+    to: &Destination<'_>,
+    class: &'a str,
+    size_bytes: u64,
+) -> Result<&'a str, Error> {
+    let packing = to.bucket.rules.packing;
+    if packing.since.is_none() || size_bytes > MEMBER_BYTES_MAX {
+        return Ok(class);
+    }
+
+    let Some(tier) = to.tier(class).await? else { return Ok(class) };
+    let pack_tiers = PackTiers::read(&*to.ctx.catalog, &to.ctx.settings.targets).await?;
+    let is_packed = pack_tiers.of(packing).any(|row| row.name == tier);
+    Ok(if is_packed { "" } else { class })
+}
+
+/// Whether the bytes of a replica have still to move to their tier.
+pub fn is_staged(to: &Destination<'_>, bytes: &ReplicaBytes, tier: &str) -> bool {
+    let ReplicaBytes::Whole(blob) = bytes else { return false };
+    blob.copies.iter().all(|copy| !to.ctx.settings.targets.is_in_tier(copy.backend, tier))
 }
 
 /// Notes that a replica needs a restore, if its bytes went to an archive. The mover would do so too, but not

@@ -88,8 +88,8 @@ pub async fn put(
     let (mut version, decided) = new_version(to, &replica).await?;
     let Body::Whole(described) = &version.body else { return Err(malformed()) };
     let decided = decided.created_at(version.modified);
-    let written =
-        store(to, decided, String::new(), &replica.storage_class, described, payload).await?;
+    let class = tiers::first_class(to, &replica.storage_class, described.size_bytes).await?;
+    let written = store(to, decided, String::new(), class, described, payload).await?;
     version.spared_bytes = written.blob.spared_bytes();
     let committed = commit(
         to,
@@ -129,7 +129,7 @@ pub async fn put_part(
     to.allow(OBJECT, key).await?;
     let (ctx, id) = (to.ctx, upload_id(to, key, version));
     let upload = lookup::upload(ctx, &to.bucket, key, id).await?;
-    let decided = NewVersion::of_upload(ctx, to.call, (&to.bucket, key), &upload).await?;
+    let decided = NewVersion::of_replica_upload(ctx, to.call, (&to.bucket, key), &upload).await?;
     let label = format!("part {} of upload {id}", part.number);
     let written =
         store(to, decided, label, &upload.attributes.storage_class, &part.blob, payload).await?;
@@ -230,7 +230,11 @@ async fn store(
     let announced = AnnouncedChecksum::Value(algorithm, described.crc64nvme.to_be_bytes().to_vec());
     let source = BlobSource { announced, ..BlobSource::of_stored(payload, size_bytes, algorithm) };
     let tier = to.tier(class).await?;
-    version.in_tier(tier.as_deref()).write_part(to.ctx, part_label, source).await
+    let version = version.in_tier(tier.as_deref());
+    if version.has_customer_key() {
+        return version.write_sealed(to.ctx, part_label, source, described).await;
+    }
+    version.write_part(to.ctx, part_label, source).await
 }
 
 fn command<'a>(
@@ -279,7 +283,9 @@ async fn commit(
             taken: Some(taken),
         })
     });
-    if matches!(committed.await?, Response::Replicated { is_newest: true, .. }) {
+    let committed = committed.await?;
+    let tier = tier.filter(|tier| !tiers::is_staged(to, &bytes, tier));
+    if matches!(committed, Response::Replicated { is_newest: true, .. }) {
         log_arrival(to, replica, access, tier.as_deref());
     }
     if let Some(tier) = tier.filter(|_| bytes != ReplicaBytes::Absent)

@@ -8,9 +8,9 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::{Bucket, BucketPhase, Tiering};
 use vaultaire_proto::{BucketId, Consistency};
+use vaultaire_router::pack_tiers::PackTiers;
 
 use crate::accesses::objects::InternalBucket;
-use crate::packs::PackTiers;
 use crate::pricing::book;
 
 const FRESH: Consistency = Consistency::Linearizable;

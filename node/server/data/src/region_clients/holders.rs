@@ -89,7 +89,12 @@ impl SharedBlob {
             false => None,
         };
         let mut sources = sources(catalog, *bucket, remotes).await?;
-        sources.retain(|source| source.is_of_rule || source.remote.foreign_region.is_none());
+        // A plain S3 service gets no SSE-C objects.
+        let is_sse_c =
+            matches!(version.attributes.guards.encryption, Some(Encryption::Customer(_)));
+        sources.retain(|source| {
+            source.remote.foreign_region.is_none() || source.is_of_rule && !is_sse_c
+        });
         sources.retain(|source| {
             let hindrance = hindrance(&source.remote);
             let is_open = hindrance.is_none();
@@ -113,15 +118,14 @@ impl SharedBlob {
 }
 
 fn may_have_crossed(version: &Version) -> bool {
-    let is_asked = match version.replication.status {
+    match version.replication.status {
         ReplicationStatus::Unasked | ReplicationStatus::Local => false,
         // It may wait for one region and be in another, or wait with its tags only.
         ReplicationStatus::Pending
         | ReplicationStatus::Failed
         | ReplicationStatus::Completed
         | ReplicationStatus::Replica => true,
-    };
-    is_asked && !matches!(version.attributes.guards.encryption, Some(Encryption::Customer(_)))
+    }
 }
 
 /// The destinations of a bucket's rules, then its own name at every other remote. A region that sends here
@@ -240,7 +244,7 @@ impl Holders {
         doubt.map_or(Holding::Lacks, Holding::Unknown)
     }
 
-    /// The plain bytes, which the caller must check.
+    /// The plain bytes, or the stored ones of an SSE-C object. The caller must check them.
     pub async fn open(&self, blob: &SharedBlob, source: &Source) -> Holding<ByteStream> {
         match self.ask(blob, source, blob.place).await {
             Holding::Has(Some(bytes)) => Holding::Has(bytes),

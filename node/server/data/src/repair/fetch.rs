@@ -1,6 +1,6 @@
 //! Other regions as the last source of a repair: R1 for a blob that has no good copy here. They send the plain
 //! bytes. They are compressed again if the blob is, and sealed with its own key and salt, which gives the very
-//! bytes that its row describes.
+//! bytes that its row describes. An SSE-C object has the same stored bytes in every region, and arrives as those.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -129,8 +129,10 @@ impl BlobRepair<'_> {
         to: BackendId,
     ) -> Result<Holding<KeyLease>, Error> {
         let master = match &blob.sealing {
-            Some(sealing) => Some(fetcher.keys.get(sealing.ring_key).await?),
-            None => None,
+            Some(sealing) if !blob.has_customer_key() => {
+                Some(fetcher.keys.get(sealing.ring_key).await?)
+            }
+            Some(_) | None => None,
         };
         let mut doubt = None;
         for source in &shared.sources {
@@ -205,6 +207,10 @@ fn as_stored(blob: &Blob, master: Option<&MasterKey>, plain: ByteStream) -> Byte
         size_bytes,
         subject: "what has arrived".to_owned(),
     };
+    if blob.has_customer_key() {
+        return verified(plain, expected(blob.size_bytes, blob.crc64nvme));
+    }
+
     let mut plain = verified(plain, expected(blob.content_bytes(), blob.content_crc64nvme()));
     if blob.compression.is_some() {
         let crc64nvme = blob.sealing.as_ref().map_or(blob.crc64nvme, |sealing| sealing.crc64nvme);

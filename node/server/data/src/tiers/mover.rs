@@ -25,6 +25,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, Consistency, GroupId};
 use vaultaire_router::custody::Custodian;
+use vaultaire_router::pack_tiers::PackTiers;
 use vaultaire_runtime::metrics::GaugeShare;
 use vaultaire_storage::backoff::Backoff;
 
@@ -32,7 +33,6 @@ use crate::data::DataContext;
 use crate::data::limits::MoveLimits;
 use crate::data::parking::{self, AttemptError};
 use crate::garbage::successors::track_sources;
-use crate::packs::PackTiers;
 use crate::packs::gathering::{Gathering, PlannedPack};
 use crate::tiers::mover::version_move::{MoveOutcome, ObjectMove};
 

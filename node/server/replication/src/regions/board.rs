@@ -43,6 +43,8 @@ pub enum Outcome {
     Refused(String),
     /// The destination takes no version for now.
     Blocked(String),
+    /// The destination is full. Changes that need no space still go, since deletions may free some.
+    Full(String),
     /// Another attempt may succeed.
     Failed(String),
 }
@@ -59,6 +61,39 @@ impl Rest {
         let length = former.map_or(REST_MIN, |former| BACKOFF.after(former.length));
         Self { until: now + length, length }
     }
+}
+
+/// Paces the writes of one queue while the destination is full.
+#[derive(Clone, Copy, Debug, Default)]
+struct Room {
+    /// None: the destination is not known to be full.
+    full: Option<Rest>,
+}
+
+impl Room {
+    fn is_resting(self, now: Instant) -> bool {
+        self.full.is_some_and(|rest| rest.until > now)
+    }
+
+    /// Whether a write may go. After each pause, one finds out whether the destination is still full.
+    fn admit(&mut self, now: Instant) -> bool {
+        if self.is_resting(now) {
+            return false;
+        }
+        self.full = self.full.map(|former| Rest::after(Some(former), now));
+        true
+    }
+
+    /// A deletion has arrived, so the next write is tried soon.
+    fn expect_space(&mut self, now: Instant) {
+        if let Some(rest) = &mut self.full {
+            *rest = Rest { until: rest.until.min(now + REST_MIN), length: REST_MIN };
+        }
+    }
+}
+
+fn needs_space(row: &Unsent) -> bool {
+    row.is_whole && !row.hides
 }
 
 /// Where a lane is read.
@@ -82,6 +117,8 @@ pub struct Board {
     running: usize,
     /// While the destination is blocked, one row at a time finds out whether it still is.
     blocked: Option<Rest>,
+    room_for_new: Room,
+    room_for_old: Room,
     pub problem: String,
     pub deliveries: Vec<Delivery>,
 }
@@ -97,8 +134,10 @@ impl Board {
         let start = Cursor { next: backlog.first, is_at_end: false, began: now };
         let cursor = self.cursors.entry(lane).or_insert(start);
         let is_parked = lane == Lane::Parked;
-        if cursor.is_at_end && now >= cursor.began + if is_parked { REREAD_PARKED } else { REREAD }
-        {
+        let pause = if is_parked { REREAD_PARKED } else { REREAD };
+        // The rows that were passed over are writes, and none of those may go yet.
+        let is_resting = lane == Lane::New && self.room_for_new.is_resting(now);
+        if cursor.is_at_end && now >= cursor.began + pause && !is_resting {
             *cursor = start;
         }
         let has_more = !cursor.is_at_end || !is_parked && cursor.next < link.next;
@@ -111,10 +150,21 @@ impl Board {
             cursor.next = page.last().map_or(cursor.next, |row| row.number + 1);
             cursor.is_at_end = is_at_end;
         }
-        let is_due =
-            |row: &Unsent| self.resting.get(&row.number).is_none_or(|rest| rest.until <= now);
-        let due = page.into_iter().filter(is_due).filter(|row| self.busy.insert(row.number));
-        let parcels: Vec<Parcel> = due.map(|row| Parcel { lane, row }).collect();
+
+        let mut parcels = Vec::new();
+        for row in page {
+            let is_resting = self.resting.get(&row.number).is_some_and(|rest| rest.until > now);
+            if is_resting || self.busy.contains(&row.number) {
+                continue;
+            }
+            // Writes that cannot go are passed over, so that the deletions behind them are found.
+            if lane == Lane::New && needs_space(&row) && !self.room_for_new.admit(now) {
+                continue;
+            }
+            self.busy.insert(row.number);
+            parcels.push(Parcel { lane, row });
+        }
+
         match lane {
             Lane::New => self.new.extend(parcels.into_iter().map(Job::Send)),
             _ if parcels.is_empty() => {}
@@ -125,6 +175,9 @@ impl Board {
     /// The next job of new versions, or else of the others.
     pub fn start(&mut self, of_new: bool, now: Instant) -> Option<Job> {
         if self.blocked.is_some_and(|rest| rest.until > now || self.running > 0) {
+            return None;
+        }
+        if !of_new && (self.old.is_empty() || !self.room_for_old.admit(now)) {
             return None;
         }
         let job = if of_new { self.new.pop_front() } else { self.old.pop_front() }?;
@@ -140,7 +193,7 @@ impl Board {
             let refusal = match outcome {
                 Outcome::Failed(_) if planted::is(PlantedFault::SentBeforeTaken) => None,
                 Outcome::Arrived => {
-                    self.recover(number);
+                    self.recover(&parcel.row, now);
                     None
                 }
                 Outcome::Refused(why) => Some(why),
@@ -157,6 +210,11 @@ impl Board {
                     self.busy.remove(&number);
                     continue;
                 }
+                Outcome::Full(why) => {
+                    self.note_full(&parcel, now);
+                    self.problem = why;
+                    continue;
+                }
                 Outcome::Failed(why) => {
                     self.rest(number, now);
                     self.problem = why;
@@ -167,10 +225,43 @@ impl Board {
         }
     }
 
-    fn recover(&mut self, number: u64) {
-        self.resting.remove(&number);
+    fn recover(&mut self, row: &Unsent, now: Instant) {
+        self.resting.remove(&row.number);
         self.blocked = None;
-        self.problem.clear();
+
+        let mut is_full = false;
+        for room in [&mut self.room_for_new, &mut self.room_for_old] {
+            if needs_space(row) {
+                *room = Room::default();
+            } else if row.hides {
+                room.expect_space(now);
+            }
+            is_full |= room.full.is_some();
+        }
+        if !is_full {
+            self.problem.clear();
+        }
+    }
+
+    fn note_full(&mut self, Parcel { lane, row }: &Parcel, now: Instant) {
+        // A plain S3 service may get a newer version of the key in the place of a deletion.
+        if !needs_space(row) {
+            return self.rest(row.number, now);
+        }
+
+        self.busy.remove(&row.number);
+        let room = if *lane == Lane::New { &mut self.room_for_new } else { &mut self.room_for_old };
+        room.full.get_or_insert_with(|| Rest::after(None, now));
+
+        if *lane == Lane::New {
+            self.new.retain(|job| match job {
+                Job::Send(Parcel { row, .. }) if needs_space(row) => {
+                    self.busy.remove(&row.number);
+                    false
+                }
+                Job::Send(_) | Job::Offer(_) => true,
+            });
+        }
     }
 
     fn rest(&mut self, number: u64, now: Instant) {
@@ -230,6 +321,7 @@ mod tests {
             storage_class: String::new(),
             restores: false,
             refusal: String::new(),
+            hides: false,
         }
     }
 
@@ -256,6 +348,38 @@ mod tests {
         assert_eq!(started(&mut board, at(2)), []);
         assert_eq!(started(&mut board, at(3)), [first]);
         assert_eq!(board.deliveries.iter().map(|one| one.number).collect::<Vec<_>>(), [1]);
+    }
+
+    #[test]
+    fn deletions_pass_the_writes_that_a_full_destination_refuses() {
+        let (mut board, start) = (Board::default(), Instant::now());
+        let numbers = |board: &mut Board, count: u64, now| {
+            if let Some(from) = board.wants(&link(count), Lane::New, now) {
+                let page = (from..count).map(|number| Unsent { hides: number == 5, ..row(number) });
+                board.take(Lane::New, page.collect(), true, now);
+            }
+            let numbers = std::iter::from_fn(|| match board.start(true, now)? {
+                Job::Send(parcel) => Some(parcel.row.number),
+                Job::Offer(_) => None,
+            });
+            numbers.collect::<Vec<_>>()
+        };
+        let finish = |board: &mut Board, row, outcome, now| {
+            board.finish(vec![(Parcel { lane: Lane::New, row }, outcome)], now);
+        };
+        let full = || Outcome::Full("full".to_owned());
+
+        for number in numbers(&mut board, 3, start) {
+            finish(&mut board, row(number), full(), start);
+        }
+        assert_eq!(numbers(&mut board, 7, start), [5]);
+        finish(&mut board, Unsent { hides: true, ..row(5) }, Outcome::Arrived, start);
+        assert_eq!((numbers(&mut board, 7, start).len(), board.problem.as_str()), (0, "full"));
+
+        assert_eq!(numbers(&mut board, 7, start + REST_MIN), [0]);
+        finish(&mut board, row(0), Outcome::Arrived, start + REST_MIN);
+        assert_eq!(numbers(&mut board, 7, start + 2 * REST_MIN), [1, 2, 3, 4, 6]);
+        assert_eq!(board.problem, "");
     }
 
     #[test]

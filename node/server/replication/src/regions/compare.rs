@@ -210,7 +210,7 @@ impl Comparison<'_> {
         let is_marker = matches!(entry, VersionEntry::DeleteMarker(_));
         let rule = self.rules.iter().find(|rule| rule.selects(key, entry.tags()));
         entry.replication() != ReplicationStatus::Local
-            && rule.is_some_and(|rule| rule.sends_markers || !is_marker)
+            && rule.is_some_and(|rule| (rule.sends_markers || !is_marker) && !rule.excludes(entry))
     }
 
     async fn waits(&self, ListedVersion { key, entry, .. }: &ListedVersion) -> Result<bool, Error> {

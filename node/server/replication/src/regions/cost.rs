@@ -197,6 +197,7 @@ impl Survey {
     fn add(&mut self, key: &ObjectKey, version: &Version) {
         let mut rules = self.planned.rules.iter().enumerate();
         let found = rules.find(|(_, rule)| rule.selects(key, &version.attributes.tags));
+        let found = found.filter(|(_, rule)| !rule.excludes_object(version));
         let Some((place, rule)) = found else { return };
         let price = self.there.prices.iter().flatten().nth(place);
         let billed_bytes_min = price.map_or(0, |price| price.billed_bytes_min);

@@ -189,6 +189,7 @@ pub fn new_rule(remote: String, destination: BucketName) -> ReplicationRule {
         sends_existing: false,
         restores_archives: false,
         sends_replica_changes: true,
+        skips_kms: false,
         xml: String::new(),
         key_id: String::new(),
     }

@@ -21,6 +21,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
 use vaultaire_data::region_clients::pace::UNLIMITED;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::level::FOREIGN_CONTACT_LEVEL;
 use vaultaire_proto::command::replication::{
     DELIVERIES_MAX, Delivery, LinkChange, LinkNews, ReplicasSent,
 };
@@ -452,7 +453,10 @@ impl Shipment {
         links: Vec<LinkNews>,
     ) -> Result<(), Error> {
         let (remote, brake_percent) = (self.remote.clone(), self.context.garbage.brake_percent);
-        let contact = Contact { remote, heard, problem, brake_percent, ..Contact::default() };
+        let is_foreign = self.region.foreign().is_some()
+            && self.context.proposer.catalog().supports(FOREIGN_CONTACT_LEVEL);
+        let contact =
+            Contact { remote, heard, problem, brake_percent, is_foreign, ..Contact::default() };
         let sent = ReplicasSent { contact, links };
         self.context
             .proposer

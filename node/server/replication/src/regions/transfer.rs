@@ -132,7 +132,7 @@ impl Transfer {
         }
         if version.archived.is_some()
             && parcel.row.restores
-            && self.reader.check_readable(&version).is_err()
+            && self.reader.check_restored(&version).is_err()
         {
             self.restore(&parcel.row).await?;
             return Ok(Outcome::Refused("it is being restored from its archive".to_owned()));
@@ -142,8 +142,14 @@ impl Transfer {
             VersionEntry::Object(Version { body: Body::Parts(parts), .. }) => {
                 self.send_parts(&replica, &version, parts).await?;
             }
-            _ => {
-                let payload = self.payload(&replica, &version, 0, version.size_bytes)?;
+            entry => {
+                let size_bytes = match entry {
+                    VersionEntry::Object(Version { body: Body::Whole(blob), .. }) => {
+                        blob.size_bytes
+                    }
+                    _ => version.size_bytes,
+                };
+                let payload = self.payload(&replica, &version, 0, size_bytes)?;
                 self.deliver(RegionRequest::Put { to: self.to().await?, replica }, Some(payload))
                     .await?;
             }
@@ -159,7 +165,7 @@ impl Transfer {
         parts: &[Part],
     ) -> Result<(), Outcome> {
         self.reader
-            .check_readable(version)
+            .check_restored(version)
             .map_err(|error| Outcome::Refused(error.message().to_owned()))?;
         let begin = RegionRequest::Begin { to: self.to().await?, replica: replica.clone() };
         let arrived = match self.ask(begin, None).await? {
@@ -197,7 +203,7 @@ impl Transfer {
         place: usize,
         size_bytes: u64,
     ) -> Result<Payload, Outcome> {
-        let stream = self.reader.blob(self.bucket, &replica.key, version, place);
+        let stream = self.reader.replica_blob(self.bucket, &replica.key, version, place);
         let stream = stream.map_err(|error| Outcome::Refused(error.message().to_owned()))?;
         let sent_bytes = self.sent_bytes.clone();
         let counted = paced(stream, Arc::clone(&self.limit)).inspect_ok(move |chunk| {
@@ -255,8 +261,10 @@ impl Transfer {
         let kind = match &error {
             RegionError::Refused { code, .. } => match code.as_str() {
                 "AccessDenied" | "BadDigest" | "InvalidArgument" => Outcome::Refused,
-                "InvalidBucketState" | "InvalidRequest" | "NoSuchBucket" | "QuotaExceeded"
-                | "SlowDown" => Outcome::Blocked,
+                "InvalidBucketState" | "InvalidRequest" | "NoSuchBucket" | "SlowDown" => {
+                    Outcome::Blocked
+                }
+                "QuotaExceeded" => Outcome::Full,
                 _ => Outcome::Failed,
             },
             RegionError::Unreadable(error) => match error.class() {

@@ -69,6 +69,7 @@ pub fn rule(remote: &str) -> ReplicationRule {
         sends_existing: false,
         restores_archives: false,
         sends_replica_changes: true,
+        skips_kms: false,
         xml: String::new(),
         key_id: String::new(),
     }

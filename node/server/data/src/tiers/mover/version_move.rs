@@ -19,13 +19,13 @@ use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Rejection, Res
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::custody::fetch::Fetch;
 use vaultaire_router::epochs::KeyLease;
+use vaultaire_router::pack_tiers::PackTiers;
 use vaultaire_storage::backend::BlobAttributes;
 
 use crate::backends::blob_copy::{self, CopySource};
 use crate::data::limits::MoveLimits;
 use crate::data::parking::{self, AttemptError};
 use crate::data::{DataContext, source_buckets};
-use crate::packs::PackTiers;
 use crate::packs::gathering::Destination;
 use crate::packs::writer::NewMember;
 

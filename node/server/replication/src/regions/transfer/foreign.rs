@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::object::{Body, Part, VersionEntry};
 use vaultaire_proto::row::link::{Link, Unsent};
 use vaultaire_proto::{BucketId, CatalogError, Consistency, GroupId, LinkId, ObjectKey, VersionId};
@@ -37,6 +38,8 @@ use crate::regions::newest::Search;
 const LANDING: Duration = Duration::from_secs(5);
 /// A row waits so long for another one of its key. Then it leaves its place to other keys.
 const TURN_MAX: Duration = Duration::from_secs(2);
+/// How long a replica waits for the region that wrote it.
+const HEAD_START: Duration = Duration::from_secs(2);
 /// A write is refused because the key has changed, is refused for its condition as such, and goes without one.
 const ATTEMPTS_MAX: usize = 3;
 
@@ -180,6 +183,7 @@ impl Transfer {
 
     async fn take_turn(&self, store: &ForeignStore, parcel: &Parcel) -> Result<(), Setback> {
         sleep_until(self.order.quiet_at).await;
+        self.let_writer_go_first(&parcel.row).await?;
         let (row, turn) = (&parcel.row, self.order.turn(&parcel.row.key));
         let busy = |_| {
             Outcome::Failed(format!(
@@ -202,6 +206,19 @@ impl Transfer {
         Ok(())
     }
 
+    /// The region that wrote a replica may be sending it to the same store. With a head start for that
+    /// region, a HEAD usually suffices here.
+    async fn let_writer_go_first(&self, row: &Unsent) -> Result<(), CatalogError> {
+        let waited = Duration::from_millis(self.proposer.clock().now().since_ms(row.queued_at));
+        let Some(left) = HEAD_START.checked_sub(waited) else { return Ok(()) };
+
+        let entry = self.find(row, false).await?;
+        if entry.is_some_and(|entry| entry.replication() == ReplicationStatus::Replica) {
+            sleep(left).await;
+        }
+        Ok(())
+    }
+
     /// Stores have many codes of their own. What is not known to be about the bucket or the moment parks one
     /// version, so that it holds up no other.
     fn foreign_outcome(&self, error: RegionError) -> Outcome {
@@ -212,11 +229,10 @@ impl Transfer {
             | "InvalidAccessKeyId"
             | "InvalidStorageClass"
             | "NoSuchBucket"
-            | "QuotaExceeded"
             | "RequestTimeTooSkewed"
             | "SlowDown"
-            | "XMinioAdminBucketQuotaExceeded"
             | "XMinioStorageFull" => Outcome::Blocked,
+            "QuotaExceeded" | "XMinioAdminBucketQuotaExceeded" => Outcome::Full,
             "ConditionalRequestConflict"
             | "IncompleteBody"
             | "NoSuchKey"

@@ -89,6 +89,7 @@ mod tests {
             sends_existing: false,
             restores_archives: false,
             sends_replica_changes: true,
+            skips_kms: false,
             xml: String::new(),
             key_id: String::new(),
         };

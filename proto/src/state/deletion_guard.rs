@@ -1,0 +1,137 @@
+//! The mass-deletion guard of a link. Within one hour, only a limited number of the keys that existed at
+//! the start of that hour may be deleted at the destination. Further deletions wait for an operator.
+//!
+//! A key counts once, and only while it stays deleted. Keys that were created during the hour neither count
+//! nor make up for others. Each counted key has a row that expires with the hour, so the limit also bounds
+//! the rows. A decision takes a few lookups, however many versions the key has.
+
+use std::ops::Bound;
+
+use crate::command::VersionSelector;
+use crate::id::VersionId;
+use crate::name::ObjectKey;
+use crate::object::VersionEntry;
+use crate::object::replication::ReplicationStatus;
+use crate::row::ShardBucket;
+use crate::row::link::{Contact, Lane, Link, MarkerBrake};
+use crate::state::context::Context;
+use crate::state::key::{self, Prefix};
+use crate::state::{move_source, rows, unsent, version};
+use crate::tables::{Reader, prefix_end};
+use crate::time::TimeMs;
+
+pub(crate) const HOUR_MS: u64 = 60 * 60 * 1000;
+/// So many objects of a bucket may be deleted within an hour, however small it is.
+const DELETIONS_MIN: u64 = 1000;
+/// Keys are not spread evenly, so each shard gets a quarter more than its share of these, and this many.
+const DELETIONS_SLACK: u64 = 30;
+/// The allowance while the guard is suspended or switched off.
+const UNLIMITED: u64 = u64::MAX;
+
+/// The lane for a change that deletes a key at the destination. Call it before a marker gets its row.
+pub(crate) fn admit(
+    context: &mut Context<'_>,
+    link: &mut Link,
+    bucket: &ShardBucket,
+    key: &ObjectKey,
+) -> Lane {
+    if link.brake.ends_at <= context.now {
+        let contact: Option<Contact> = rows::get(context.tables, &key::contact(&link.remote));
+        let left = allowance(context, bucket, contact.map_or(0, |contact| contact.brake_percent));
+        link.brake = MarkerBrake { ends_at: context.now.plus_ms(HOUR_MS), left };
+    }
+
+    // Nodes of an older release count every marker, and all replicas of a shard must decide alike.
+    if !move_source::is_tracked(context.tables) {
+        return spend(link);
+    }
+
+    let row_key = key::guarded_key(link.bucket, link.id, link.brake.ends_at, key);
+    let is_free = link.brake.left == UNLIMITED
+        || context.tables.get(&row_key).is_some()
+        || !existed_before(context, link, key);
+    if is_free {
+        return Lane::New;
+    }
+
+    let lane = spend(link);
+    if lane == Lane::New {
+        context.tables.put(key::expiry(link.brake.ends_at, &row_key), Vec::new());
+        context.tables.put(row_key, Vec::new());
+    }
+    lane
+}
+
+/// A key that has an object again no longer counts as deleted.
+pub(crate) fn note_restored(context: &mut Context<'_>, link: &mut Link, key: &ObjectKey) {
+    if link.brake.ends_at <= context.now {
+        return;
+    }
+
+    let row_key = key::guarded_key(link.bucket, link.id, link.brake.ends_at, key);
+    if context.tables.get(&row_key).is_some() {
+        context.tables.delete(&key::expiry(link.brake.ends_at, &row_key));
+        context.tables.delete(&row_key);
+        link.brake.left = link.brake.left.saturating_add(1);
+    }
+}
+
+/// How many keys of a bucket this shard lets be deleted within an hour.
+pub(crate) fn allowance(context: &Context<'_>, bucket: &ShardBucket, percent: u32) -> u64 {
+    let share = DELETIONS_MIN.checked_div(context.shards.into()).unwrap_or(DELETIONS_MIN);
+    let floor = share.saturating_add(share / 4).saturating_add(DELETIONS_SLACK);
+    match percent {
+        100.. => UNLIMITED,
+        _ => floor.max(bucket.objects.saturating_mul(percent.into()) / 100),
+    }
+}
+
+fn spend(link: &mut Link) -> Lane {
+    let Some(left) = link.brake.left.checked_sub(1) else { return Lane::Held };
+    link.brake.left = left;
+    Lane::New
+}
+
+/// Whether the destination may have had an object under this key at the start of the hour.
+fn existed_before(context: &Context<'_>, link: &Link, key: &ObjectKey) -> bool {
+    let start = TimeMs(link.brake.ends_at.0.saturating_sub(HOUR_MS));
+
+    // A replica from a clock that is ahead may be of any age.
+    let head = version::head(context.tables, link.bucket, key);
+    if head.is_some_and(|head| head.modified <= start || head.modified > context.now) {
+        return true;
+    }
+
+    let last_id = VersionId::last_at(TimeMs(start.0.saturating_sub(1)));
+    match newest_until(context.tables, link, key, last_id) {
+        Some(VersionEntry::Object(_)) => true,
+        Some(VersionEntry::DeleteMarker(marker)) => {
+            let places = unsent::places(context.tables, link.bucket, key, marker.id);
+            let is_held = places.iter().any(|one| one.link == link.id && one.lane == Lane::Held);
+            let has_crossed = matches!(
+                marker.replication,
+                ReplicationStatus::Completed | ReplicationStatus::Replica
+            );
+            is_held || !has_crossed
+        }
+        None => false,
+    }
+}
+
+/// The newest version of a key whose id is at most `last_id`.
+fn newest_until(
+    reader: &dyn Reader,
+    link: &Link,
+    key: &ObjectKey,
+    last_id: VersionId,
+) -> Option<VersionEntry> {
+    let from = key::version(link.bucket, key, last_id);
+    let end = prefix_end(&key::rows_of_key(Prefix::Version, link.bucket, key.as_str()))?;
+    let first = reader.range(Bound::Included(&from), Bound::Excluded(&end)).next();
+    let first = first.map(|(row_key, value)| rows::decode::<VersionEntry>(&row_key, &value));
+
+    // The null version has the last row, whatever its age.
+    let null = version::find(reader, link.bucket, key, VersionSelector::Null);
+    let candidates = first.into_iter().chain(null);
+    candidates.filter(|entry| entry.id() <= last_id).max_by_key(VersionEntry::id)
+}

@@ -1,0 +1,118 @@
+//! Which deletions the mass-deletion guard counts.
+
+use super::site::{Site, rule};
+use crate::command::Operation;
+use crate::command::replication::{LinkChange, ReplicasSent};
+use crate::row::link::{Contact, Lane};
+use crate::state::deletion_guard::HOUR_MS;
+use crate::state::key::{self, Prefix};
+use crate::tables::scan;
+
+/// Deletions per hour in a small bucket of one shard.
+const ALLOWED: usize = 1280;
+const MANY: usize = ALLOWED + 20;
+
+fn keys(prefix: &str) -> Vec<String> {
+    (0..MANY).map(|number| format!("{prefix}/{number}")).collect()
+}
+
+/// A region with the objects `old/*` and `lock`, in which an hour of the guard has just begun.
+fn guarded() -> Site {
+    let mut eu = Site::with_rules("eu", vec![rule("us")]);
+    eu.shard.done(Operation::TrackMoveSources);
+    for key in keys("old") {
+        eu.put(&key);
+    }
+    eu.put("lock");
+    eu.wait_ms(10);
+    eu.hide("never written");
+    eu.wait_ms(10);
+    eu
+}
+
+fn delete_old(site: &mut Site) {
+    for key in keys("old") {
+        site.hide(&key);
+    }
+}
+
+fn held(site: &Site) -> usize {
+    site.link("us").held.count as usize
+}
+
+fn counted(site: &Site) -> usize {
+    scan(&site.shard.tables, &key::all(Prefix::GuardedKey)).count()
+}
+
+#[test]
+fn a_key_counts_once_and_only_while_it_is_deleted() {
+    let mut eu = guarded();
+    for _ in 0..MANY {
+        eu.put("lock");
+        eu.hide("lock");
+        eu.hide("lock");
+    }
+    for key in keys("old") {
+        eu.hide(&key);
+        eu.put(&key);
+    }
+    assert_eq!((held(&eu), counted(&eu)), (0, 1));
+
+    // They existed before, although their current versions are new.
+    delete_old(&mut eu);
+    assert_eq!((held(&eu), counted(&eu)), (MANY + 1 - ALLOWED, ALLOWED));
+    eu.check();
+}
+
+#[test]
+fn new_keys_neither_count_nor_offset_deletions() {
+    let mut eu = guarded();
+    for key in keys("temporary") {
+        eu.put(&key);
+        eu.hide(&key);
+    }
+    assert_eq!((held(&eu), counted(&eu)), (0, 0));
+
+    for (old, new) in keys("old").iter().zip(keys("new")) {
+        eu.put(&new);
+        eu.hide(old);
+    }
+    assert_eq!(held(&eu), MANY - ALLOWED);
+
+    eu.hide("new/0");
+    assert_eq!(held(&eu), MANY - ALLOWED, "a new key passes a guard that has tripped");
+}
+
+#[test]
+fn the_next_hour_counts_only_keys_that_the_destination_still_has() {
+    let mut eu = guarded();
+    delete_old(&mut eu);
+    eu.wait_ms(HOUR_MS + 1);
+
+    delete_old(&mut eu);
+    assert_eq!(
+        counted(&eu),
+        MANY - ALLOWED,
+        "those with held markers; the other rows have expired"
+    );
+}
+
+#[test]
+fn a_plain_service_gets_replicas_under_the_same_guard() {
+    let mut eu = guarded();
+    let mut us = Site::with_rules("us", vec![rule("s3"), rule("ap")]);
+    us.shard.done(Operation::TrackMoveSources);
+    let contact = Contact { remote: "s3".to_owned(), is_foreign: true, ..Contact::default() };
+    us.shard.done(Operation::ReplicasSent(ReplicasSent { contact, links: Vec::new() }));
+    eu.send_all(&mut us);
+
+    // The deletions fall into the next hour for us, and an operator allows them in eu only.
+    eu.wait_ms(HOUR_MS);
+    us.wait_ms(2 * HOUR_MS);
+    eu.change("us", LinkChange::Release);
+    delete_old(&mut eu);
+    eu.send_all(&mut us);
+
+    assert_eq!(us.parcels("s3", Lane::Held).len(), MANY - ALLOWED);
+    assert_eq!(us.parcels("ap", Lane::New).len(), 0, "clusters get no replicas");
+}

@@ -1,0 +1,45 @@
+//! Which tiers receive packs of small objects.
+
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::prices::Book;
+use vaultaire_proto::row::Tier;
+use vaultaire_proto::row::pack::Packing;
+use vaultaire_proto::{Catalog, CatalogError, Consistency};
+
+use crate::targets::BackendSelector;
+
+/// Azure's archive gives a blob up while it can be read, and in AWS's automatic class one read would make all
+/// neighbours dear.
+const CLASSES_WITHOUT_PACKS: [&str; 2] = ["Archive", "INTELLIGENT_TIERING"];
+
+/// The tiers that can have packs: not that of new objects, and none that moves blobs by itself.
+#[derive(Debug)]
+pub struct PackTiers(Vec<Tier>);
+
+impl PackTiers {
+    pub async fn read(
+        catalog: &dyn Catalog,
+        targets: &BackendSelector,
+    ) -> Result<Self, CatalogError> {
+        let (book, rows) = queries::tiers(catalog, Consistency::Stale).await?;
+        let (book, hot) = (Book::parse(&book).ok(), targets.hot_tier());
+        let moves_blobs = |tier: &Tier| {
+            let mut priced = book.iter().flat_map(|book| &book.tiers);
+            CLASSES_WITHOUT_PACKS.contains(&tier.storage_class.as_str())
+                || priced.any(|priced| priced.name == tier.price && priced.native.is_some())
+        };
+        let row_of = |name: String| {
+            let row = rows.iter().find(|row| row.name == name).cloned();
+            row.unwrap_or(Tier { name, storage_class: String::new(), price: String::new() })
+        };
+        let others = targets.tiers().into_iter().filter(|name| Some(name) != hot.as_ref());
+        Ok(Self(others.map(row_of).filter(|tier| !moves_blobs(tier)).collect()))
+    }
+
+    /// Those that get packs of a bucket.
+    pub fn of(&self, packing: Packing) -> impl Iterator<Item = &Tier> {
+        let can_erase =
+            move |tier: &Tier| packing.erase_within_ms.is_none() || tier.archive_class().is_none();
+        self.0.iter().filter(move |tier| packing.since.is_some() && can_erase(tier))
+    }
+}
