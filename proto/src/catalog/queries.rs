@@ -27,6 +27,7 @@ use crate::row::replication::{MarkNote, Remote};
 use crate::row::role::Role;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::share::Share;
+use crate::row::tombstone::Tombstone;
 use crate::row::{
     AccessKey, BackendRow, BlobRow, Bucket, BucketExtras, ClusterStatus, Epoch, Garbage, NodeRow,
     RestoreRow, RingKey, ShardBackend, ShardBucket, ShardTiering, Tier, Tiering, Transition,
@@ -180,6 +181,9 @@ typed_queries! {
         = Query::PlacesOf { bucket, key, version };
     /// The last row that a shard has taken from each source in other regions.
     taken(shard: GroupId) -> Taken(Vec<Taken>) = Query::Taken { shard };
+    /// The record of a replicated version that was removed.
+    tombstone(shard: GroupId, bucket: BucketId, key: ObjectKey, version: VersionId)
+        -> Tombstone(Option<Tombstone>) = Query::TombstoneOf { shard, bucket, key, version };
     /// The tiering of a bucket as a shard knows it, and what moves have risked there.
     shard_tiering(shard: GroupId, bucket: BucketId) -> ShardTiering(Option<ShardTiering>)
         = Query::ShardTiering { shard, bucket };

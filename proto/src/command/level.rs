@@ -38,6 +38,9 @@ pub const IDENTITY_LEVEL: u32 = 22;
 /// From this level on, shards can record the sources of moves.
 pub const MOVE_SOURCES_LEVEL: u32 = 22;
 
+/// From this level on, removals and changes of locks replicate between regions.
+pub const TOMBSTONES_LEVEL: u32 = 22;
+
 /// From this level on, a cluster accepts replicas of SSE-C objects.
 pub const SEALED_REPLICAS_LEVEL: u32 = 22;
 

@@ -162,6 +162,7 @@ impl NodeParts<'_> {
             regions::compare::routes(&replication),
             regions::failed::routes(&replication),
             regions::remotes::routes(&replication),
+            regions::rejoin::routes(&replication),
             regions::rules::routes(&replication),
             regions::status::routes(&replication),
             learning::routes(&planning),

@@ -4,6 +4,8 @@
 
 mod cases;
 mod deletion_guard;
+mod locks;
+mod removals;
 mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
