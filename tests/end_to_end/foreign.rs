@@ -224,7 +224,8 @@ async fn any_client_reads_the_newest_versions(sites: &Sites) {
     sites.run(&["replication", "hand-over", BUCKET, "--to", "s3", "--hold", "0s"]).done();
     assert_eq!(tags().await, [tag("new", "yes")]);
     let keys = sites.keys_there().await;
-    assert!(!keys.contains("gone") && keys.contains("empty"), "{keys:?}");
+    assert!(!keys.contains("gone") && !keys.contains("empty"), "{keys:?}");
+    assert_eq!(sites.history("empty").await, [""]);
     assert_eq!(sites.history("gone").await, ["gone"]);
     assert_eq!(sites.history("before").await, ["second", "third"]);
     assert_eq!(line.count("versionId"), line.count("?tagging=&versionId"));

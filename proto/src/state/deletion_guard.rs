@@ -14,9 +14,10 @@ use crate::object::VersionEntry;
 use crate::object::replication::ReplicationStatus;
 use crate::row::ShardBucket;
 use crate::row::link::{Contact, Lane, Link, MarkerBrake};
+use crate::row::tombstone::{RETENTION_MS, Removal, Tombstone};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
-use crate::state::{move_source, rows, unsent, version};
+use crate::state::{rows, tombstone, unsent, upgrade, version};
 use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
 
@@ -29,20 +30,18 @@ const DELETIONS_SLACK: u64 = 30;
 const UNLIMITED: u64 = u64::MAX;
 
 /// The lane for a change that deletes a key at the destination. Call it before a marker gets its row.
-pub(crate) fn admit(
-    context: &mut Context<'_>,
-    link: &mut Link,
-    bucket: &ShardBucket,
-    key: &ObjectKey,
-) -> Lane {
+pub(crate) fn admit(context: &mut Context<'_>, link: &mut Link, key: &ObjectKey) -> Lane {
     if link.brake.ends_at <= context.now {
         let contact: Option<Contact> = rows::get(context.tables, &key::contact(&link.remote));
-        let left = allowance(context, bucket, contact.map_or(0, |contact| contact.brake_percent));
+        let percent = contact.map_or(0, |contact| contact.brake_percent);
+        let bucket: Option<ShardBucket> =
+            rows::get(context.tables, &key::shard_bucket(link.bucket));
+        let left = allowance(context, bucket.map_or(0, |bucket| bucket.objects), percent);
         link.brake = MarkerBrake { ends_at: context.now.plus_ms(HOUR_MS), left };
     }
 
     // Nodes of an older release count every marker, and all replicas of a shard must decide alike.
-    if !move_source::is_tracked(context.tables) {
+    if !upgrade::is_complete(context.tables) {
         return spend(link);
     }
 
@@ -77,12 +76,12 @@ pub(crate) fn note_restored(context: &mut Context<'_>, link: &mut Link, key: &Ob
 }
 
 /// How many keys of a bucket this shard lets be deleted within an hour.
-pub(crate) fn allowance(context: &Context<'_>, bucket: &ShardBucket, percent: u32) -> u64 {
+pub(crate) fn allowance(context: &Context<'_>, objects: u64, percent: u32) -> u64 {
     let share = DELETIONS_MIN.checked_div(context.shards.into()).unwrap_or(DELETIONS_MIN);
     let floor = share.saturating_add(share / 4).saturating_add(DELETIONS_SLACK);
     match percent {
         100.. => UNLIMITED,
-        _ => floor.max(bucket.objects.saturating_mul(percent.into()) / 100),
+        _ => floor.max(objects.saturating_mul(percent.into()) / 100),
     }
 }
 
@@ -103,7 +102,15 @@ fn existed_before(context: &Context<'_>, link: &Link, key: &ObjectKey) -> bool {
     }
 
     let last_id = VersionId::last_at(TimeMs(start.0.saturating_sub(1)));
-    match newest_until(context.tables, link, key, last_id) {
+    let entry = newest_until(context.tables, link, key, last_id);
+    let removed = tombstone::of_key(context.tables, link.bucket, key, Some(last_id), 1).pop();
+    if let Some(removed) =
+        removed.filter(|row| Some(row.version) > entry.as_ref().map(VersionEntry::id))
+    {
+        return !was_deleted_at(&removed, start);
+    }
+
+    match entry {
         Some(VersionEntry::Object(_)) => true,
         Some(VersionEntry::DeleteMarker(marker)) => {
             let places = unsent::places(context.tables, link.bucket, key, marker.id);
@@ -115,6 +122,19 @@ fn existed_before(context: &Context<'_>, link: &Link, key: &ObjectKey) -> bool {
             is_held || !has_crossed
         }
         None => false,
+    }
+}
+
+/// Whether the newest entry of a key, which has been removed since, hid the key at the destination at that time.
+/// The destination keeps a data version that is removed here.
+fn was_deleted_at(removed: &Tombstone, time: TimeMs) -> bool {
+    match removed.removal {
+        Removal::Erased | Removal::Expired => false,
+        Removal::Purged => true,
+        // A marker that the guard held has never arrived, and cannot be purged.
+        Removal::Undeleted => {
+            removed.purge_until != TimeMs(0) && removed.expires_at >= time.plus_ms(RETENTION_MS)
+        }
     }
 }
 

@@ -16,7 +16,9 @@ use crate::row::{BucketPhase, ShardBucket};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
-use crate::state::{dedupe, deletion_guard, order, pass, rejoin, removal, rows, shard, unsent, version};
+use crate::state::{
+    dedupe, deletion_guard, order, pass, rejoin, removal, rows, shard, unsent, version,
+};
 use crate::tables::Reader;
 
 /// The most rows that one command moves or deletes.
@@ -162,7 +164,7 @@ fn widen_brakes(context: &mut Context<'_>, contact: &Contact) {
         let bucket = rows::get::<ShardBucket>(context.tables, &key::shard_bucket(link.bucket));
         if let Some(bucket) = bucket.filter(|_| link.remote == contact.remote) {
             let [least, most] = [0, contact.brake_percent]
-                .map(|percent| deletion_guard::allowance(context, &bucket, percent));
+                .map(|percent| deletion_guard::allowance(context, bucket.objects, percent));
             link.brake.left = link.brake.left.saturating_add(most.saturating_sub(least));
             rows::put(context.tables, key::link(link.bucket, link.id), &link);
         }

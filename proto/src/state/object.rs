@@ -56,7 +56,7 @@ pub(crate) fn install(
     let Target { bucket, key, .. } = target;
     if row.shared.is_some() {
         let entry = VersionEntry::Object(new.clone());
-        new.replication.status = unsent::queue_written(context, (*bucket, row), key, &entry);
+        new.replication.status = unsent::queue_written(context, *bucket, key, &entry);
     }
     let mut replaced = None;
     match row.versioning {
@@ -162,7 +162,7 @@ fn add_marker(context: &mut Context<'_>, delete: &DeleteVersion, row: &ShardBuck
     let marker = DeleteMarker { id, null, owner: delete.owner, modified: context.now, replication };
     let mut entry = VersionEntry::DeleteMarker(marker);
     if row.shared.is_some() {
-        let status = unsent::queue_written(context, (*bucket, row), key, &entry);
+        let status = unsent::queue_written(context, *bucket, key, &entry);
         entry = entry.with_replication(status);
     }
     if null {

@@ -23,7 +23,7 @@ use crate::state::context::{Context, Outcome};
 use crate::state::events::Cause;
 use crate::state::key::{self, Prefix};
 use crate::state::unsent::{self, Wanted};
-use crate::state::{object, replica, rows, tombstone, upgrade, version};
+use crate::state::{deletion_guard, object, replica, rows, tombstone, upgrade, version};
 use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
 
@@ -163,7 +163,17 @@ pub(crate) fn queue(
         return;
     }
 
+    // A pass only repeats removals, and hides nothing by them.
+    let is_new = lane == Lane::New;
+    let hides = is_new && may_hide(context, link, rule, tombstone);
+    let lane = if hides { deletion_guard::admit(context, link, &tombstone.key) } else { lane };
+    let is_undelete = is_new && tombstone.removal == Removal::Undeleted;
+    if is_undelete && version::head(context.tables, link.bucket, &tombstone.key).is_some() {
+        deletion_guard::note_restored(context, link, &tombstone.key);
+    }
+
     let row = Unsent {
+        hides,
         number: unsent::next_number(link),
         key: tombstone.key.clone(),
         version: tombstone.version,
@@ -180,6 +190,27 @@ pub(crate) fn queue(
         has_lock_history: true,
     };
     unsent::insert(context.tables, link, lane, &row);
+}
+
+/// Whether a removal may leave its key without a current object at the destination. A plain S3 service
+/// follows the current version, so it gets a delete marker if no replicated object remains.
+fn may_hide(
+    context: &Context<'_>,
+    link: &Link,
+    rule: &ReplicationRule,
+    tombstone: &Tombstone,
+) -> bool {
+    match tombstone.removal {
+        Removal::Purged => true,
+        Removal::Undeleted | Removal::Expired => false,
+        Removal::Erased
+            if rule.sends_markers && unsent::is_foreign(context.tables, &link.remote) =>
+        {
+            let head = version::head(context.tables, link.bucket, &tombstone.key);
+            head.is_none_or(|head| head.replication.status == ReplicationStatus::Unasked)
+        }
+        Removal::Erased => false,
+    }
 }
 
 /// After an undelete was delivered, offers the version that it uncovered: a lifecycle rule may have
@@ -200,7 +231,7 @@ pub(crate) fn offer_uncovered(
 
     let rules = unsent::rules(context.tables, link.bucket);
     let rule = rules.iter().find(|rule| rule.link() == link.id && rule.selects(key, entry.tags()));
-    let Some(rule) = rule else { return };
+    let Some(rule) = rule.filter(|rule| !rule.excludes(&entry)) else { return };
 
     let places = unsent::places(context.tables, link.bucket, key, entry.id());
     if places.iter().any(|place| place.link == link.id) {
@@ -292,6 +323,21 @@ fn receive_undelete(
         record(context, *bucket, &row, &[]);
     } else {
         tombstone::put(context.tables, *bucket, &row);
+        if marker.is_some() {
+            queue_for_services(context, *bucket, &row);
+        }
+    }
+}
+
+/// Plain S3 services follow the current version, whichever region has changed it.
+fn queue_for_services(context: &mut Context<'_>, bucket: BucketId, row: &Tombstone) {
+    let rules = unsent::rules(context.tables, bucket);
+    for rule in unsent::deciding(&rules, |rule| rule.selects(&row.key, &[])) {
+        if unsent::is_foreign(context.tables, &rule.remote) {
+            unsent::with_link(context, bucket, rule.link(), |context, link| {
+                queue(context, link, rule, Lane::New, row);
+            });
+        }
     }
 }
 

@@ -9,7 +9,6 @@ use crate::name::ObjectKey;
 use crate::object::guards::Encryption;
 use crate::object::replication::ReplicationStatus;
 use crate::object::{Version, VersionEntry};
-use crate::row::ShardBucket;
 use crate::row::link::{Contact, Lane, Link, Unsent, UnsentPlace, UnsentPlaces};
 use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::tombstone::Revival;
@@ -46,7 +45,7 @@ pub(crate) fn deciding(
 /// Queues a version that is being written, and returns the status for its row.
 pub(crate) fn queue_written(
     context: &mut Context<'_>,
-    (bucket, row): (BucketId, &ShardBucket),
+    bucket: BucketId,
     key: &ObjectKey,
     entry: &VersionEntry,
 ) -> ReplicationStatus {
@@ -56,7 +55,7 @@ pub(crate) fn queue_written(
     let rules = rules(context.tables, bucket);
     let mut status = ReplicationStatus::Unasked;
     for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
-        if queue_newest(context, (bucket, row), key, entry, rule) {
+        if queue_newest(context, bucket, key, entry, rule) {
             status = ReplicationStatus::Completed;
         }
     }
@@ -67,14 +66,14 @@ pub(crate) fn queue_written(
 /// They order writes by arrival, so this region may just have overwritten there what the replica's region sent.
 pub(crate) fn queue_arrived(
     context: &mut Context<'_>,
-    (bucket, row): (BucketId, &ShardBucket),
+    bucket: BucketId,
     key: &ObjectKey,
     entry: &VersionEntry,
 ) {
     let rules = rules(context.tables, bucket);
     for rule in deciding(&rules, |rule| rule.selects(key, entry.tags())) {
         if is_foreign(context.tables, &rule.remote) {
-            queue_newest(context, (bucket, row), key, entry, rule);
+            queue_newest(context, bucket, key, entry, rule);
         }
     }
 }
@@ -87,7 +86,7 @@ pub(crate) fn is_foreign(reader: &dyn Reader, remote: &str) -> bool {
 /// Returns whether the rule sends the version, which must not have its row yet.
 fn queue_newest(
     context: &mut Context<'_>,
-    (bucket, row): (BucketId, &ShardBucket),
+    bucket: BucketId,
     key: &ObjectKey,
     entry: &VersionEntry,
     rule: &ReplicationRule,
@@ -99,7 +98,7 @@ fn queue_newest(
 
     let queued = with_link(context, bucket, rule.link(), |context, link| {
         let lane = if is_marker {
-            deletion_guard::admit(context, link, row, key)
+            deletion_guard::admit(context, link, key)
         } else {
             deletion_guard::note_restored(context, link, key);
             Lane::New
@@ -185,7 +184,7 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
         revival: Revival::Never,
         has_lock_history: upgrade::is_complete(context.tables),
         hides: matches!(entry, VersionEntry::DeleteMarker(_))
-            && move_source::is_tracked(context.tables),
+            && upgrade::is_complete(context.tables),
     };
     insert(context.tables, link, lane, &row);
 }
@@ -290,7 +289,7 @@ pub(crate) fn delays_lifecycle(
     let encryption = version::by_id(reader, bucket, key, id)
         .and_then(|version| version.attributes.guards.encryption);
     let is_sse_c = matches!(encryption, Some(Encryption::Customer(_)));
-    !(has_failed && is_sse_c && move_source::is_tracked(reader))
+    !(has_failed && is_sse_c && upgrade::is_complete(reader))
 }
 
 /// A version with the status that clients see.

@@ -3,11 +3,13 @@
 from botocore.exceptions import ClientError
 
 import servers
-from case import equal, eventually, put, refused, rules, set_rules
+from case import each, equal, eventually, fill, put, refused, rules, set_rules
 from cluster import BUCKET, REGION
 from harness import check
 
 CUSTOMER_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+# The mass-deletion guard allows 655 deletions per hour in each of two shards.
+MASS_DELETION = 1500
 
 
 def new_target(case):
@@ -82,7 +84,7 @@ def minio_two_senders(case):
     for one in (line, eu.line, us.line):
         one.cut()
     put(eu, "key", b"second")
-    delete(us, "key")
+    marker = delete(us, "key")
     eventually(lambda: current(target, "key") is None, "the deletion")
     line.heal()
     eventually(lambda: current(target, "key") == b"second", "the late write")
@@ -93,6 +95,9 @@ def minio_two_senders(case):
     equal(current(target, "key"), None, "the deleted key at MinIO")
 
     us.cli("bucket", "replicate", BUCKET, "--to", "minio", "--stop")
+    delete(us, "key", marker)
+    settle()
+    equal(current(target, "key"), b"second", "an undelete in a region without a rule for MinIO")
     put(us, "key", b"third")
     settle()
     equal(current(target, "key"), b"third", "a write of a region without a rule for MinIO")
@@ -140,3 +145,64 @@ def minio_customer_key(case):
     delete(here, "own")
     here.cli("replication", "retry", BUCKET)
     here.cli("replication", "switchover", BUCKET, "--to", "minio", "--hold", "0s")
+
+
+def minio_removals(case):
+    """After a version or marker is removed by its ID, MinIO serves the current version, and keeps all others."""
+    here, target = one_sender(case)
+
+    def write(key, *contents):
+        ids = []
+        for content in contents:
+            ids.append(put(here, key, content)[1])
+            here.wait()
+        return ids
+
+    _, bad = write("rolled-back", b"good", b"bad")
+    old, _ = write("pruned", b"old", b"new")
+    write("undeleted", b"content")
+    marker = delete(here, "undeleted")
+    write("deleted-again", b"first")
+    delete(here, "deleted-again")
+    (above_marker,) = write("deleted-again", b"second")
+    purged = write("purged", b"first", b"second")
+
+    # All removals of a key are then waiting at the same time.
+    here.cli("remote", "pause", "minio")
+    removed = [("rolled-back", bad), ("pruned", old), ("undeleted", marker), ("deleted-again", above_marker)]
+    for key, version_id in [*removed, ("purged", purged[1]), ("purged", purged[0])]:
+        delete(here, key, version_id)
+    here.cli("remote", "resume", "minio")
+    here.wait()
+
+    for key, expected, versions in (
+        ("rolled-back", b"good", [b"good", b"bad", b"good"]),
+        ("pruned", b"new", [b"old", b"new"]),
+        ("undeleted", b"content", [b"content", b"content"]),
+        ("deleted-again", None, [b"first", b"second"]),
+        ("purged", None, [b"first", b"second"]),
+    ):
+        equal((current(target, key), history(target, key)), (expected, versions), f"{key} at MinIO")
+    here.cli("replication", "verify", BUCKET)
+
+
+def minio_mass_removal(case):
+    """Removing many versions by ID hides only a part of them at MinIO, until an operator allows the rest."""
+    here, target = one_sender(case)
+    written = fill(here, "photos", MASS_DELETION)
+    here.wait()
+
+    each(lambda version: delete(here, *version), written)
+    eventually(lambda: not here.sending()["waiting"], "the deletions that are allowed")
+    left = len(target.sizes())
+    check(0 < left < MASS_DELETION, f"MinIO lists {left} of {MASS_DELETION} objects")
+    equal(here.sending()["held"], left, "the blocked deletions")
+
+    here.cli("replication", "allow-deletions", BUCKET)
+    here.wait()
+    equal(target.sizes(), {}, "the objects at MinIO")
+    equal(
+        sum(len(page.get("Versions", [])) for page in target.pages("list_object_versions")),
+        MASS_DELETION,
+        "its versions",
+    )

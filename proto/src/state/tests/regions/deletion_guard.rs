@@ -1,8 +1,8 @@
 //! Which deletions the mass-deletion guard counts.
 
 use super::site::{Site, rule};
-use crate::command::Operation;
 use crate::command::replication::{LinkChange, ReplicasSent};
+use crate::command::{Operation, VersionSelector};
 use crate::row::link::{Contact, Lane};
 use crate::state::deletion_guard::HOUR_MS;
 use crate::state::key::{self, Prefix};
@@ -115,4 +115,43 @@ fn a_plain_service_gets_replicas_under_the_same_guard() {
 
     assert_eq!(us.parcels("s3", Lane::Held).len(), MANY - ALLOWED);
     assert_eq!(us.parcels("ap", Lane::New).len(), 0, "clusters get no replicas");
+}
+
+#[test]
+fn an_undelete_frees_its_count_and_a_purge_takes_it_again() {
+    let mut eu = guarded();
+    let version = eu.head("lock").unwrap();
+    let marker = eu.hide("lock");
+    assert_eq!(counted(&eu), 1);
+
+    eu.delete("lock", Some(VersionSelector::Id(marker)));
+    assert_eq!(counted(&eu), 0);
+
+    delete_old(&mut eu);
+    eu.delete("lock", Some(VersionSelector::Id(version)));
+    assert_eq!(held(&eu), MANY + 1 - ALLOWED);
+    eu.check();
+}
+
+#[test]
+fn a_key_counts_although_its_old_versions_were_erased_first() {
+    let mut eu = guarded();
+    let version = eu.head("lock").unwrap();
+    eu.delete("lock", Some(VersionSelector::Id(version)));
+    eu.put("lock");
+    eu.hide("lock");
+    assert_eq!(counted(&eu), 1);
+}
+
+#[test]
+fn purging_keys_that_were_deleted_long_ago_counts_nothing() {
+    let mut eu = guarded();
+    let version = eu.head("lock").unwrap();
+    let marker = eu.hide("lock");
+    eu.wait_ms(HOUR_MS + 1);
+
+    for id in [marker, version] {
+        eu.delete("lock", Some(VersionSelector::Id(id)));
+    }
+    assert_eq!(counted(&eu), 0);
 }

@@ -1,5 +1,6 @@
 //! Sends to an S3 service of another maker, which takes what arrives last for the newest. So a row does not
-//! send its own version: it is done once its key has that version there, or a later one.
+//! send its own version: it is done once its key has that version there, or a later one. The row of
+//! a removal takes the key back to the version that remains.
 //!
 //! These keep an older version from landing above a newer one, and a repeat from landing at all:
 //!
@@ -7,6 +8,8 @@
 //! 2. A write is conditional on what HEAD has shown, where the store can do that.
 //! 3. Its last bytes leave only after a majority has confirmed that this node leads the shard.
 //! 4. A write that got no answer, or that a former leader may have sent, is given time to land.
+
+mod step;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -21,6 +24,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::object::{Body, Part, VersionEntry};
 use vaultaire_proto::row::link::{Link, Unsent};
+use vaultaire_proto::row::tombstone::Removal;
 use vaultaire_proto::{BucketId, CatalogError, Consistency, GroupId, LinkId, ObjectKey, VersionId};
 use vaultaire_runtime::workers::{Leads, WorkerContext};
 use vaultaire_storage::error::Error as StorageError;
@@ -30,9 +34,9 @@ use vaultaire_storage::region::foreign::objects::{Condition, FarKey};
 use vaultaire_storage::region::foreign::{ForeignStore, UNFIT};
 use vaultaire_storage::region::{Payload, RegionError};
 
+use self::step::{Change, Step};
 use super::{PARTS_AT_ONCE, Transfer};
 use crate::regions::board::{Job, Outcome, Parcel};
-use crate::regions::newest::Search;
 
 /// How long a write may take to land after its last byte has left.
 const LANDING: Duration = Duration::from_secs(5);
@@ -171,9 +175,6 @@ impl Transfer {
             Job::Offer(parcels) => {
                 return parcels.into_iter().map(|parcel| (parcel, Outcome::Wanted)).collect();
             }
-            Job::Send(parcel) if parcel.row.removal.is_some() => {
-                return vec![(parcel, Outcome::Arrived)];
-            }
             Job::Send(parcel) => parcel,
         };
         let outcome = match self.take_turn(store, &parcel).await {
@@ -195,6 +196,13 @@ impl Transfer {
             ))
         };
         let mut reached = timeout(TURN_MAX, turn.lock()).await.map_err(busy)?;
+        if row.removal.is_some() {
+            *reached = None;
+        }
+        // A lifecycle rule stays in its region. After an undelete, the shard queues the uncovered version.
+        if matches!(row.removal, Some(Removal::Expired | Removal::Undeleted)) {
+            return Ok(());
+        }
         // So a key that is written all the time takes one transfer for many rows.
         if *reached > Some(row.version) {
             return Ok(());
@@ -202,9 +210,10 @@ impl Transfer {
         store.check_versioning(&self.destination).await?;
         let far = store.key(&self.destination, &row.key).await?;
         let errand = Errand { transfer: self, parcel, store, far };
-        match row.is_whole {
-            true => *reached = errand.bring_up_to_date().await?.max(*reached),
-            false => errand.update_attributes().await?,
+        if row.is_whole || row.removal.is_some() {
+            *reached = errand.bring_up_to_date().await?.max(*reached);
+        } else {
+            errand.update_attributes().await?;
         }
         Ok(())
     }
@@ -251,40 +260,26 @@ impl Transfer {
 }
 
 impl Errand<'_> {
-    /// Returns the version that the key has reached there. None: that of the row was removed here.
+    /// Returns the version that the key has reached there. None: that is not known.
     async fn bring_up_to_date(&self) -> Result<Option<VersionId>, Setback> {
-        let Transfer { proposer, reader, bucket, order, remote, .. } = self.transfer;
-        let search =
-            Search { catalog: proposer.catalog(), reader, bucket: *bucket, link: order.link };
         // What HEAD had shown before a write that was refused for its condition, and the code of that.
         let mut refused: Option<(Option<FarObject>, String)> = None;
         for _ in 0..ATTEMPTS_MAX {
             let current = self.far.head().await?;
-            let row = search.successor(&self.parcel.row).await?;
-            let Some(entry) = self.transfer.find(&row, true).await? else {
-                if row.version == self.parcel.row.version {
-                    return Ok(None);
-                }
-                continue;
+            let step = match self.parcel.row.removal {
+                None => self.step_forward(current.as_ref()).await?,
+                Some(_) => self.step_back(current.as_ref()).await?,
             };
-            let why = match Standing::of(current.as_ref(), &entry) {
-                Standing::Behind => None,
-                Standing::Same if row.version == self.parcel.row.version => {
-                    return self.update(current.as_ref(), &entry).await.map(|()| Some(row.version));
-                }
-                Standing::Same | Standing::Ahead => return Ok(Some(row.version)),
-                Standing::Overwritten => Some(
-                    "a later object under this key, which somebody else has written; delete that, or write the key here again",
-                ),
-                Standing::Itself => Some("this version: it is this cluster, or one of its regions"),
+            let (reached, change) = match step {
+                Step::Done(reached) => return Ok(reached),
+                Step::Write(reached, change) => (reached, change),
+                Step::Repeat => continue,
             };
-            if let Some(why) = why {
-                return Err(Outcome::Refused(format!("{remote} has {why}")).into());
-            }
+
             let known = self.store.profile().capabilities();
-            let takes_conditions = match entry {
-                VersionEntry::Object(_) => known.conditional_writes,
-                VersionEntry::DeleteMarker(_) => known.conditional_deletes,
+            let takes_conditions = match change {
+                Change::Put(_) => known.conditional_writes,
+                Change::AddMarker => known.conditional_deletes,
             };
             // If the key has not changed, the store has refused a condition that held.
             let needless =
@@ -294,17 +289,15 @@ impl Errand<'_> {
                 true => current.as_ref().map_or(Condition::Nothing, Condition::Object),
                 false => Condition::Anything,
             };
-            match self.write(&row, &entry, current.as_ref(), condition).await {
+            match self.write(&change, current.as_ref(), condition).await {
                 Ok(()) => {
                     if needless.as_deref() == Some("NotImplemented") {
-                        self.store.profile().record(|known| match entry {
-                            VersionEntry::Object(_) => known.conditional_writes = Support::No,
-                            VersionEntry::DeleteMarker(_) => {
-                                known.conditional_deletes = Support::No
-                            }
+                        self.store.profile().record(|known| match change {
+                            Change::Put(_) => known.conditional_writes = Support::No,
+                            Change::AddMarker => known.conditional_deletes = Support::No,
                         });
                     }
-                    return Ok(Some(row.version));
+                    return Ok(reached);
                 }
                 Err(Setback::There(RegionError::Refused { code, .. }))
                     if is_conditional
@@ -316,6 +309,8 @@ impl Errand<'_> {
                 Err(setback) => return Err(self.after(setback).await),
             }
         }
+
+        let remote = &self.transfer.remote;
         Err(Outcome::Failed(format!("{:?} keeps changing in {remote}", self.parcel.row.key)).into())
     }
 
@@ -360,16 +355,16 @@ impl Errand<'_> {
 
     async fn write(
         &self,
-        row: &Unsent,
-        entry: &VersionEntry,
+        change: &Change,
         current: Option<&FarObject>,
         condition: Condition<'_>,
     ) -> Result<(), Setback> {
         let transfer = self.transfer;
-        let VersionEntry::Object(version) = entry else {
+        let Change::Put(put) = change else {
             self.confirm_lead().await?;
             return self.far.add_marker(condition).await.map_err(Setback::There);
         };
+        let (row, version) = &**put;
         match transfer.reader.check_readable(version) {
             Ok(()) => {}
             Err(_) if version.archived.is_some() && row.restores => {
@@ -380,7 +375,9 @@ impl Errand<'_> {
             }
             Err(error) => return Err(Outcome::Refused(error.message().to_owned()).into()),
         }
-        let replica = transfer.replica(self.parcel, entry.clone()).await?;
+        let entry = VersionEntry::Object(version.clone());
+        let mut replica = transfer.replica(self.parcel, entry).await?;
+        replica.storage_class.clone_from(&row.storage_class);
         let headers = self.far.headers(version, &replica, transfer.proposer.clock().now()).await?;
         let Body::Parts(parts) = &version.body else {
             if version.size_bytes == 0 {
