@@ -2,6 +2,7 @@
 
 mod comparison;
 mod switchover;
+mod failed;
 mod verify;
 
 use std::time::Duration;
@@ -46,6 +47,13 @@ pub enum Command {
     /// one hour.
     #[command(alias = "release")]
     AllowDeletions { bucket: String },
+    /// List the versions that could not be replicated, with the reason for each.
+    Failed {
+        bucket: String,
+        /// Only this remote.
+        #[arg(long, value_name = "REMOTE")]
+        to: Option<String>,
+    },
     /// Retry failed versions now.
     Retry { bucket: String },
     /// Stop reporting skipped versions, and writes that were lost in a restore. Replicates nothing.
@@ -81,6 +89,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         }
         Command::Verify { bucket, to } => verify::run(&client, &bucket, to, output).await,
         Command::AllowDeletions { bucket } => requeue(&client, &bucket, true, output).await,
+        Command::Failed { bucket, to } => failed::run(&client, &bucket, to, output).await,
         Command::Retry { bucket } => requeue(&client, &bucket, false, output).await,
         Command::Acknowledge { bucket, to } => acknowledge(&client, &bucket, to, output).await,
         Command::AllowStaleReads { bucket, duration } => {

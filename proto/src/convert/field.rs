@@ -274,7 +274,7 @@ plain_enum! {
     ShareStanding { Legacy, Authorized, Restored };
     Lane { New, Existing, Parked, Held };
     LinkChange { BeginPass, ContinuePass, Release, Retry, Purge, BeginRestoringPass, Acknowledge, ForgetLoss } or Unspecified;
-    Removal { Undeleted, Purged, Erased, Expired } or Unspecified;
+    Removal { Undeleted, Purged, Cleared, Erased, Expired } or Unspecified;
     Revival { Never, IfExpired, Always };
 }
 

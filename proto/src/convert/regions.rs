@@ -57,7 +57,7 @@ record!(
     ReplicationRule, "replication rule",
     {
         id, is_enabled, priority, filter, remote, destination, storage_class, sends_markers,
-        sends_existing, restores_archives, sends_replica_changes, xml, key_id,
+        sends_existing, restores_archives, sends_replica_changes, xml, key_id, skips_kms,
     }
 );
 record!(ShardReplication, "replication rules of a shard", { generation, rules });
@@ -87,13 +87,13 @@ record!(
     Unsent, "unsent version",
     {
         number, key, version, null, size_bytes, is_whole, revision, storage_class, restores, refusal,
-        removal, revival, has_lock_history,
+        removal, revival, has_lock_history, hides,
     },
     renamed { queued_at: queued_at_ms }
 );
 record!(UnsentPlace, "place of an unsent version", { link, lane, number });
 record!(UnsentPlaces, "places of an unsent version", {}, renamed { 0: places });
-record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent, presence }, renamed { lost_at: lost_at_ms });
+record!(Contact, "contact with a remote", { remote, heard, problem, brake_percent, presence, is_foreign }, renamed { lost_at: lost_at_ms });
 record!(
     Presence, "presence", { must_rejoin }, renamed { tried_at: tried_at_ms },
     absent Some(Self::default())

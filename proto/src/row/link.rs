@@ -82,7 +82,7 @@ pub struct Pass {
     pub restores_removed: bool,
 }
 
-/// How many more objects delete markers may hide over there within this hour.
+/// How many more existing keys may be deleted at the destination within this hour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MarkerBrake {
     pub ends_at: TimeMs,
@@ -178,6 +178,8 @@ pub struct Unsent {
     pub revival: Revival,
     /// Whether it was queued at command level 22 or later, so that changes of locks have IDs.
     pub has_lock_history: bool,
+    /// From level 22 on: whether sending it may leave the key without a current object at the destination.
+    pub hides: bool,
 }
 
 /// The row with the highest number that a shard has taken from one source. A sender that never had this row
@@ -211,6 +213,8 @@ pub struct Contact {
     pub problem: String,
     /// `gc.brake_percent` of the node that sends.
     pub brake_percent: u32,
+    /// From level 22 on: whether the remote is a plain S3 service.
+    pub is_foreign: bool,
     /// When it last turned out to have rows that this shard has forgotten. 0: never. Only `apply` sets it.
     pub lost_at: TimeMs,
     /// Only `apply` sets it.

@@ -18,6 +18,9 @@ pub enum Removal {
     /// A client removed a delete marker, and soon afterwards all versions behind it. Other regions
     /// keep those versions, so they replace the marker and the object stays deleted.
     Purged,
+    /// A delete marker that hid nothing here was removed. Only refills send this, and a destination
+    /// that has lost the marker adds it again.
+    Cleared,
     /// A client removed a data version. Other regions keep it, but do not send it back.
     Erased,
     /// The same, by a lifecycle rule.
@@ -27,7 +30,7 @@ pub enum Removal {
 impl Removal {
     /// Whether a delete marker was removed, and not a data version.
     pub fn is_of_marker(self) -> bool {
-        matches!(self, Self::Undeleted | Self::Purged)
+        matches!(self, Self::Undeleted | Self::Purged | Self::Cleared)
     }
 }
 
@@ -59,6 +62,8 @@ impl Tombstone {
     pub fn blocks(&self, revival: Revival) -> bool {
         match self.removal {
             Removal::Undeleted | Removal::Purged => true,
+            // A resynchronization must not deliver the versions behind a marker without the marker.
+            Removal::Cleared => false,
             Removal::Erased => revival != Revival::Always,
             Removal::Expired => revival == Revival::Never,
         }

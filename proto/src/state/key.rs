@@ -166,6 +166,8 @@ pub enum Prefix {
     Tombstone = 0x52,
     /// (bucket, version, key) -> the other regions that have removed this version.
     RemovedElsewhere = 0x53,
+    /// (bucket, link, end of the hour, key): a deleted key that the mass-deletion guard has counted.
+    GuardedKey = 0x70,
 }
 
 /// Ends an escaped object key inside a longer row key. Sorts below every continuation.
@@ -427,6 +429,11 @@ pub fn removed_elsewhere(bucket: BucketId, key: &ObjectKey, version: VersionId) 
 
 pub fn removed_ahead(bucket: BucketId, key: &ObjectKey) -> Vec<u8> {
     joined(Prefix::RemovedAhead, &[&bucket.0.to_be_bytes(), key.as_str().as_bytes()])
+}
+
+pub fn guarded_key(bucket: BucketId, link: LinkId, ends_at: TimeMs, key: &ObjectKey) -> Vec<u8> {
+    let numbers = [bucket.0, link.0, ends_at.0].map(u64::to_be_bytes);
+    joined(Prefix::GuardedKey, &[numbers.as_flattened(), key.as_str().as_bytes()])
 }
 
 pub fn origin_totals(bucket: BucketId) -> Vec<u8> {

@@ -7,7 +7,7 @@ use crate::object::VersionEntry;
 use crate::object::replication::ReplicationStatus;
 use crate::row::link::{Contact, Lane, Link, Pass};
 use crate::row::replication::ReplicationRule;
-use crate::row::tombstone::{Revival, far_bucket_id};
+use crate::row::tombstone::{Removal, Revival, far_bucket_id};
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
@@ -122,7 +122,7 @@ fn destination_of(context: &Context<'_>, link: &Link) -> Option<u64> {
 }
 
 /// Returns whether more tombstones may follow. Only a destination that lost data has forgotten
-/// which data versions were removed here.
+/// the other removals.
 fn queue_tombstones(
     context: &mut Context<'_>,
     link: &mut Link,
@@ -132,7 +132,8 @@ fn queue_tombstones(
     let page = tombstone::page(context.tables, link.bucket, pass.after.as_ref(), PAGE);
     for row in &page {
         let rule = rules.iter().find(|rule| rule.selects(&row.key, &[]));
-        if let Some(rule) = rule.filter(|_| pass.is_refill || row.removal.is_of_marker()) {
+        let is_undelete = matches!(row.removal, Removal::Undeleted | Removal::Purged);
+        if let Some(rule) = rule.filter(|_| pass.is_refill || is_undelete) {
             removal::queue(context, link, rule, Lane::Existing, row);
         }
         pass.after = Some((row.key.clone(), row.version));
@@ -143,7 +144,7 @@ fn queue_tombstones(
 /// What other regions wrote is sent too: they may be lost.
 fn wants(rule: &ReplicationRule, entry: &VersionEntry) -> bool {
     let (can_travel, needs_restore) = match entry {
-        VersionEntry::Object(version) => (true, version.archived.is_some()),
+        VersionEntry::Object(version) => (!rule.excludes(entry), version.archived.is_some()),
         VersionEntry::DeleteMarker(_) => (rule.sends_markers, false),
     };
     can_travel

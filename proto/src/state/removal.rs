@@ -4,8 +4,8 @@
 //! unsent row on each link. Other regions remove a delete marker too. They keep a data version, and
 //! only record that it must not be sent back.
 //!
-//! A delete marker that uncovers nothing leaves no tombstone. If it did, a resynchronization could
-//! deliver the versions behind the marker without the marker, and revive a deleted object.
+//! The removal of a delete marker that uncovers nothing stays local. Its tombstone only lets a refill
+//! restore the marker in a region that was rolled back to a time before the deletion.
 
 use std::ops::Bound;
 
@@ -23,7 +23,7 @@ use crate::state::context::{Context, Outcome};
 use crate::state::events::Cause;
 use crate::state::key::{self, Prefix};
 use crate::state::unsent::{self, Wanted};
-use crate::state::{object, replica, rows, skipped, tombstone, upgrade, version};
+use crate::state::{deletion_guard, object, replica, rows, skipped, tombstone, upgrade, version};
 use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
 
@@ -44,11 +44,17 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
     let was_held = places.iter().any(|place| place.lane == Lane::Held);
 
     object::remove(context, target, entry);
-    let Some(removal) = classify(context, target, entry) else { return };
+    let removal = classify(context, target, entry);
+    let row = new_tombstone(context, key, (entry.id(), entry.null()), removal);
+    if removal == Removal::Cleared {
+        if !was_held && version::head(context.tables, *bucket, key).is_none() {
+            tombstone::put(context.tables, *bucket, &row);
+        }
+        return;
+    }
 
     let may_purge = removal == Removal::Undeleted && !was_held;
     let purge_until = if may_purge { context.now.plus_ms(PURGE_MS) } else { TimeMs(0) };
-    let row = new_tombstone(context, key, (entry.id(), entry.null()), removal);
     record(context, *bucket, &Tombstone { purge_until, ..row }, entry.tags());
 
     if removal == Removal::Erased {
@@ -61,16 +67,17 @@ fn is_replicated(entry: &VersionEntry) -> bool {
     !matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Local)
 }
 
-/// None: the removal stays in this region.
-fn classify(context: &Context<'_>, target: &Target, entry: &VersionEntry) -> Option<Removal> {
+fn classify(context: &Context<'_>, target: &Target, entry: &VersionEntry) -> Removal {
     let is_by_rule = matches!(context.cause, Some(Cause::Lifecycle));
     match entry {
-        VersionEntry::Object(_) if is_by_rule => Some(Removal::Expired),
-        VersionEntry::Object(_) => Some(Removal::Erased),
-        VersionEntry::DeleteMarker(_) if is_by_rule => None,
-        VersionEntry::DeleteMarker(marker) => {
-            is_undelete(context, target, marker).then_some(Removal::Undeleted)
+        VersionEntry::Object(_) if is_by_rule => Removal::Expired,
+        VersionEntry::Object(_) => Removal::Erased,
+        VersionEntry::DeleteMarker(marker)
+            if !is_by_rule && is_undelete(context, target, marker) =>
+        {
+            Removal::Undeleted
         }
+        VersionEntry::DeleteMarker(_) => Removal::Cleared,
     }
 }
 
@@ -166,7 +173,17 @@ pub(crate) fn queue(
         return;
     }
 
+    // A pass only repeats removals, and hides nothing by them.
+    let is_new = lane == Lane::New;
+    let hides = is_new && may_hide(context, link, rule, tombstone);
+    let lane = if hides { deletion_guard::admit(context, link, &tombstone.key) } else { lane };
+    let is_undelete = is_new && tombstone.removal == Removal::Undeleted;
+    if is_undelete && version::head(context.tables, link.bucket, &tombstone.key).is_some() {
+        deletion_guard::note_restored(context, link, &tombstone.key);
+    }
+
     let row = Unsent {
+        hides,
         number: unsent::next_number(link),
         key: tombstone.key.clone(),
         version: tombstone.version,
@@ -183,6 +200,27 @@ pub(crate) fn queue(
         has_lock_history: true,
     };
     unsent::insert(context.tables, link, lane, &row);
+}
+
+/// Whether a removal may leave its key without a current object at the destination. A plain S3 service
+/// follows the current version, so it gets a delete marker if no replicated object remains.
+fn may_hide(
+    context: &Context<'_>,
+    link: &Link,
+    rule: &ReplicationRule,
+    tombstone: &Tombstone,
+) -> bool {
+    match tombstone.removal {
+        Removal::Purged => true,
+        Removal::Undeleted | Removal::Cleared | Removal::Expired => false,
+        Removal::Erased
+            if rule.sends_markers && unsent::is_foreign(context.tables, &link.remote) =>
+        {
+            let head = version::head(context.tables, link.bucket, &tombstone.key);
+            head.is_none_or(|head| head.replication.status == ReplicationStatus::Unasked)
+        }
+        Removal::Erased => false,
+    }
 }
 
 /// After an undelete was delivered, offers the version that it uncovered: a lifecycle rule may have
@@ -203,7 +241,7 @@ pub(crate) fn offer_uncovered(
 
     let rules = unsent::rules(context.tables, link.bucket);
     let rule = rules.iter().find(|rule| rule.link() == link.id && rule.selects(key, entry.tags()));
-    let Some(rule) = rule else { return };
+    let Some(rule) = rule.filter(|rule| !rule.excludes(&entry)) else { return };
 
     let places = unsent::places(context.tables, link.bucket, key, entry.id());
     if places.iter().any(|place| place.link == link.id) {
@@ -254,6 +292,11 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outc
     let found = found.filter(|entry| entry.id() == remove.version);
 
     match (&found, remove.removal.is_of_marker()) {
+        _ if remove.removal == Removal::Cleared => {
+            if found.is_none() && has_data_below(context.tables, &remove.target, remove.version) {
+                add_marker(context, remove, remove.version);
+            }
+        }
         (Some(entry @ VersionEntry::Object(_)), false) if is_replicated(entry) => {
             let version = (*bucket, key, remove.version);
             tombstone::set_removed_in(context.tables, version, remove.sender, true);
@@ -281,9 +324,10 @@ fn receive_undelete(
         return;
     }
 
-    // The replacement comes first, so that no event reports the object as visible.
+    // The replacement has the same ID in all regions, and commutes with the undelete, which may
+    // arrive earlier or later. It comes first, so that the object is never current.
     if remove.removal == Removal::Purged {
-        replace_marker(context, remove);
+        add_marker(context, remove, remove.version.of_expiry());
     }
     if let Some(marker) = marker {
         object::remove(context, &remove.target, marker);
@@ -295,14 +339,27 @@ fn receive_undelete(
         record(context, *bucket, &row, &[]);
     } else {
         tombstone::put(context.tables, *bucket, &row);
+        if marker.is_some() {
+            queue_for_services(context, *bucket, &row);
+        }
     }
 }
 
-/// Adds a delete marker directly above a purged one. It has the same ID in all regions, and it
-/// commutes with the undelete, which may arrive earlier or later.
-fn replace_marker(context: &mut Context<'_>, remove: &RemoveReplica) {
+/// Plain S3 services follow the current version, whichever region has changed it.
+fn queue_for_services(context: &mut Context<'_>, bucket: BucketId, row: &Tombstone) {
+    let rules = unsent::rules(context.tables, bucket);
+    for rule in unsent::deciding(&rules, |rule| rule.selects(&row.key, &[])) {
+        if unsent::is_foreign(context.tables, &rule.remote) {
+            unsent::with_link(context, bucket, rule.link(), |context, link| {
+                queue(context, link, rule, Lane::New, row);
+            });
+        }
+    }
+}
+
+/// Adds a delete marker that the sender no longer has, unless it exists or was removed here.
+fn add_marker(context: &mut Context<'_>, remove: &RemoveReplica, id: VersionId) {
     let Target { bucket, key, .. } = &remove.target;
-    let id = remove.version.of_expiry();
     let is_known = version::find(context.tables, *bucket, key, VersionSelector::Id(id)).is_some()
         || tombstone::find(context.tables, *bucket, key, id).is_some();
     if is_known {

@@ -87,8 +87,9 @@ fn known(context: &Context<'_>, put: &PutReplica) -> Result<Option<VersionEntry>
     let is_same = match (&found, &put.entry) {
         (VersionEntry::Object(own), VersionEntry::Object(other)) => own.is_same(other),
         (VersionEntry::DeleteMarker(own), VersionEntry::DeleteMarker(other)) => {
-            // Each region dates the marker that replaces a purged one.
-            own.id == other.id && (own.modified == other.modified || own.id == own.id.of_expiry())
+            // Each region dates the markers that it adds for removals. Only ordinary IDs can collide.
+            let is_unique = own.id.time().is_some() || own.id == own.id.of_expiry();
+            own.id == other.id && (is_unique || own.modified == other.modified)
         }
         (VersionEntry::Object(_) | VersionEntry::DeleteMarker(_), _) => false,
     };
@@ -154,7 +155,8 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
     };
     let entry = entry.with_replication(ReplicationStatus::Replica);
 
-    if put.revival != Revival::Never {
+    if upgrade::is_complete(context.tables) || put.revival != Revival::Never {
+        // This replica has overridden any tombstone that it has.
         tombstone::delete(context.tables, *bucket, key, entry.id());
         unsent::forget(context, *bucket, key, entry.id());
     }
@@ -194,6 +196,9 @@ pub(crate) fn sort_in(
     }
 
     let newer = newest.filter(|newest| newest.id() > entry.id());
+    if newer.is_none() {
+        unsent::queue_arrived(context, *bucket, key, entry);
+    }
     rows::put(context.tables, version::row_key(*bucket, key, entry), entry);
     version::update_counters(context, *bucket, |row| {
         row.size_bytes = row.size_bytes.saturating_add(entry.size_bytes());

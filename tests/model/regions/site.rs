@@ -477,6 +477,7 @@ fn rule(to: usize) -> ReplicationRule {
         sends_existing: false,
         restores_archives: false,
         sends_replica_changes: true,
+        skips_kms: false,
         xml: String::new(),
         key_id: String::new(),
     }

@@ -210,6 +210,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::Links { bucket: Some(_), .. }
         | Query::Version { .. }
         | Query::TombstoneOf { .. }
+        | Query::PlacesOf { .. }
         | Query::Upload { .. }
         | Query::Epoch { .. }
         | Query::ShardTiering { .. }

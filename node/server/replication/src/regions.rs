@@ -21,6 +21,7 @@ pub mod newest;
 pub mod status;
 pub mod gaps;
 mod directions;
+pub mod failed;
 pub mod compare;
 pub mod moving;
 pub mod homecoming;

@@ -163,6 +163,7 @@ impl NodeParts<'_> {
             regions::compare::routes(&replication),
             regions::gaps::routes(&replication),
             regions::moving::routes(&replication),
+            regions::failed::routes(&replication),
             regions::remotes::routes(&replication),
             regions::rejoin::routes(&replication),
             regions::rules::routes(&replication),

@@ -69,6 +69,7 @@ fn replication() -> Replication {
         sends_existing: true,
         restores_archives: true,
         sends_replica_changes: true,
+        skips_kms: false,
         xml: "<Rule/>".to_owned(),
         key_id: String::new(),
     };
@@ -262,6 +263,7 @@ fn rows(golden: &mut Golden) {
         removal: None,
         revival: Revival::Never,
         has_lock_history: false,
+        hides: false,
     };
     golden.check("unsent", &unsent);
     let tombstone = Tombstone {

@@ -69,6 +69,7 @@ fn rule(remote: String, bucket: &Bucket, current: &[ReplicationRule]) -> Replica
         sends_existing: true,
         restores_archives: former.is_some_and(|rule| rule.restores_archives),
         sends_replica_changes: true,
+        skips_kms: false,
         xml: String::new(),
         key_id: String::new(),
     }

@@ -4,6 +4,7 @@
 
 mod cases;
 mod gaps;
+mod deletion_guard;
 mod locks;
 mod removals;
 mod site;

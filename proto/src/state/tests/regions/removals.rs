@@ -196,6 +196,24 @@ fn the_expiry_of_a_marker_stays_local() {
 }
 
 #[test]
+fn a_deleted_object_stays_deleted_after_a_rollback_although_its_marker_has_expired() {
+    let (mut eu, mut us) = pair();
+    let version = eu.put(K);
+    exchange(&mut eu, &mut us);
+    let backup = eu.clone();
+    let marker = eu.hide(K);
+    exchange(&mut eu, &mut us);
+    us.expire(K, Expiring::Noncurrent(version)).unwrap();
+    us.expire(K, Expiring::Marker(marker)).unwrap();
+    exchange(&mut eu, &mut us);
+
+    eu.put_back(&backup);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.ids(K), us.head(K)), (vec![marker, version], None));
+}
+
+#[test]
 fn the_removals_of_a_deleted_bucket_are_purged() {
     let (mut eu, mut us) = pair();
     let version = eu.put(K);
