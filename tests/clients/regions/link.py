@@ -41,6 +41,9 @@ class Proxy:
         # The line is cut once it has carried this many bytes to the target.
         self.cut_at_bytes = None
         self.carried_bytes = 0
+        # While the line drops packets, no connection carries anything, and none of them ever will again.
+        self.drops_packets = False
+        self.stalled = set()
 
     def is_cut(self):
         return self.cut_at_bytes is not None and self.carried_bytes >= self.cut_at_bytes
@@ -53,6 +56,8 @@ class Proxy:
     async def connection(self, near_reader, near):
         ends = [near]
         self.writers.add(near)
+        if self.drops_packets:
+            self.stalled.add(near)
         try:
             if self.is_cut():
                 return
@@ -61,12 +66,15 @@ class Proxy:
             far_reader, far = await asyncio.open_connection("127.0.0.1", self.port, limit=CHUNK_BYTES)
             ends.append(far)
             self.writers.add(far)
+            if near in self.stalled:
+                self.stalled.add(far)
             await asyncio.gather(self.carry(near_reader, far, self.there), self.carry(far_reader, near, self.back))
         except OSError:
             pass
         finally:
             for end in ends:
                 self.writers.discard(end)
+                self.stalled.discard(end)
                 end.close()
 
     async def carry(self, reader, writer, direction):
@@ -84,6 +92,8 @@ class Proxy:
                 await asyncio.sleep(entry[0] - time.monotonic())
                 if self.is_cut() or writer.is_closing():
                     break
+                if writer in self.stalled:
+                    continue
                 writer.write(entry[1])
                 if direction is self.there:
                     self.carried_bytes += len(entry[1])
@@ -104,6 +114,10 @@ class Proxy:
                 after = order["cut_after_bytes"]
                 self.cut_at_bytes = None if after is None else self.carried_bytes + after
                 self.reset_if_cut()
+            if "drops_packets" in order:
+                self.drops_packets = order["drops_packets"]
+                if self.drops_packets:
+                    self.stalled |= self.writers
             print(json.dumps({"carried_bytes": self.carried_bytes, "is_cut": self.is_cut()}), flush=True)
         # Connections that are still open have nobody left to serve.
         os._exit(0)
@@ -127,8 +141,12 @@ class Link:
         """Resets all connections and refuses new ones: at once, or after so many more bytes."""
         self.order(cut_after_bytes=after_bytes)
 
+    def drop_packets(self):
+        """Silences all connections without closing them, and new ones too until `heal`."""
+        self.order(drops_packets=True)
+
     def heal(self):
-        self.order(cut_after_bytes=None)
+        self.order(cut_after_bytes=None, drops_packets=False)
 
     def is_cut(self):
         return self.order()["is_cut"]

@@ -198,15 +198,16 @@ def site_revocations(case):
         revoke()
         seconds[name] = round(seconds_until_refused(clients), 2)
 
-    cut_off = reader(eu, "cut-off")
+    cut_off = {name: reader(eu, name) for name in ("after-resets", "after-silence")}
     settled(*sites)
-    clients = [signed(site, cut_off) for site in others]
-    eu.line.cut()
-    eu.cli("access-key", "delete", cut_off["access_key"])
-    time.sleep(3)
-    check(all(map(reads, clients)), "the revocation has crossed a cut line")
-    eu.line.heal()
-    seconds["after a partition"] = round(seconds_until_refused(clients), 2)
+    for name, partition in (("after-resets", eu.line.cut), ("after-silence", eu.line.drop_packets)):
+        clients = [signed(site, cut_off[name]) for site in others]
+        partition()
+        eu.cli("access-key", "delete", cut_off[name]["access_key"])
+        time.sleep(3)
+        check(all(map(reads, clients)), "the revocation has crossed a partition")
+        eu.line.heal()
+        seconds[name] = round(seconds_until_refused(clients), 2)
 
     print(f"      seconds until a revocation holds everywhere: {seconds}", flush=True)
     check(max(seconds.values()) <= REVOCATION_MAX_S, seconds)

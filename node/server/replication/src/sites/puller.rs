@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use tokio::time::{sleep, timeout};
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::region::RegionRequest;
 use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
@@ -19,6 +21,10 @@ use crate::sites::client::{SiteClient, SiteError};
 use crate::sites::entries::{self, STALE};
 
 const ANSWER_MAX: Duration = Duration::from_secs(15);
+
+/// Longer than the other site delays an empty page.
+const OVERDUE_AFTER: Duration = Duration::from_millis(1500);
+const PROBE_MAX: Duration = Duration::from_millis(700);
 
 /// It does not grow, since it delays revocations after a partition has healed.
 const RETRY_PAUSE: Duration = Duration::from_millis(400);
@@ -67,7 +73,7 @@ impl Puller {
                     }
                     is_failing = true;
                     self.audited = (self.pulled > 0).then_some(0);
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    sleep(RETRY_PAUSE).await;
                 }
             }
         }
@@ -106,7 +112,7 @@ impl Puller {
 
     async fn pull(&self, request: SiteRequest) -> Result<Progress, Error> {
         let failed = |error: SiteError| Error::Unmet(format!("site {} {error}", self.peer.name));
-        let answer = self.client.ask(request, ANSWER_MAX).await.map_err(failed)?;
+        let answer = self.ask(request).await.map_err(failed)?;
         let SiteAnswer::Entries { mut entries, until, has_more } = answer else {
             return Err(failed(SiteError::unexpected()));
         };
@@ -118,6 +124,27 @@ impl Puller {
             try_join_all(of_kind.iter().map(|entry| self.merge(entry))).await?;
         }
         Ok(Progress { until, has_more })
+    }
+
+    /// A request that a partition has dropped gets no answer, and TCP retransmits it only slowly. It is
+    /// sent once more as soon as the site is reachable. The first attempt continues, since it may only be slow.
+    async fn ask(&self, request: SiteRequest) -> Result<SiteAnswer, SiteError> {
+        let repeated = async {
+            self.wait_for_reconnection().await;
+            self.client.ask(request.clone(), ANSWER_MAX).await
+        };
+        tokio::select! {
+            answer = self.client.ask(request.clone(), ANSWER_MAX) => answer,
+            answer = repeated => answer,
+        }
+    }
+
+    /// Returns when a request is overdue and the site answers a probe. The request's timeout ends it.
+    async fn wait_for_reconnection(&self) {
+        sleep(OVERDUE_AFTER).await;
+
+        let probe = || self.client.region().ask(RegionRequest::Greet, None);
+        while timeout(PROBE_MAX, probe()).await.is_err() {}
     }
 
     async fn merge(&self, entry: &SiteEntry) -> Result<(), Error> {
