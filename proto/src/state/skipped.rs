@@ -44,4 +44,5 @@ pub(crate) fn is_left_in_archive(rule: &ReplicationRule, entry: &VersionEntry) -
         && entry.replication() == ReplicationStatus::Unasked
         && rule.sends_existing
         && !rule.restores_archives
+        && !rule.excludes(entry)
 }

@@ -5,7 +5,7 @@ import http.client
 import threading
 import time
 
-from case import equal, eventually, fill, put, refused
+from case import client, equal, eventually, fill, put, refused
 from cluster import BUCKET
 from harness import check
 from load import at_work
@@ -46,13 +46,15 @@ def checked(region, has_clients=False):
     """Checks a region as a load balancer does. Yields the list of all answers."""
     answers, stop = [], threading.Event()
 
-    def work():
+    def balance():
         while not stop.wait(CHECK_EVERY_S):
             answers.append(home(region)[0])
-            if has_clients:
-                region.s3.list_objects_v2(Bucket=BUCKET, MaxKeys=1)
 
-    with at_work([work], stop):
+    def use():
+        while has_clients and not stop.wait(CHECK_EVERY_S):
+            region.s3.list_objects_v2(Bucket=BUCKET, MaxKeys=1)
+
+    with at_work([balance, use], stop):
         yield answers
 
 
@@ -71,6 +73,9 @@ def partition(case):
         sender.wait()
 
     def outage(state):
+        # On a busy machine, the nodes may just be closing the idle connections of the last outage.
+        for region in (eu, us):
+            region.s3 = client(region.endpoint)
         for line in lines:
             line.cut()
         fill(eu, f"unsent/{state}", 50)
