@@ -23,7 +23,9 @@ def test_faults_on_regions(job):
 
 
 def test_recovery_of_regions(job):
-    job.faults("--clusters 2 --changes", durations_s=[1, 120])
+    # The soak tier runs all scenarios.
+    scenarios = "--scenario days-pass --scenario disable-rules --scenario restore --scenario rebuild"
+    job.faults(f"--clusters 2 --changes {scenarios}", durations_s=[1, 120])
 
 
 def test_kill_under_load(job):
