@@ -130,7 +130,9 @@ fn existed_before(context: &Context<'_>, link: &Link, key: &ObjectKey) -> bool {
 fn was_deleted_at(removed: &Tombstone, time: TimeMs) -> bool {
     match removed.removal {
         Removal::Erased | Removal::Expired => false,
-        Removal::Purged | Removal::Cleared => true,
+        Removal::Purged => true,
+        // The guard may have held that marker until it was removed.
+        Removal::Cleared => false,
         // A marker that the guard held has never arrived, and cannot be purged.
         Removal::Undeleted => {
             removed.purge_until != TimeMs(0) && removed.expires_at >= time.plus_ms(RETENTION_MS)
