@@ -76,7 +76,8 @@ impl World {
 
         while let Err(error) = site.run_cli(0, &line).await {
             if began.elapsed() > limit {
-                let status = site.run_cli(0, &["replication", "status", bucket]).await?;
+                let status = site.run_cli(0, &["replication", "status", bucket]).await;
+                let status = status.map_or_else(|error| error.to_string(), |json| json.to_string());
                 let what = format!("sending everything from {}", name(region));
                 return Err(Error::command(what, format!("{error}; {status}")));
             }

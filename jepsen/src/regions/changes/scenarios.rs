@@ -31,7 +31,7 @@ const KILL_AFTER: Duration = Duration::from_millis(200);
 
 /// The timeouts of a switchover during a fault, and after it.
 const HOPELESS_TIMEOUT: &str = "2s";
-const TIMEOUT: &str = "5s";
+const TIMEOUT: &str = "50s";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Scenario {
