@@ -82,10 +82,11 @@ def found_by_a_move(case):
 
 
 def redirected_move(case):
-    """`tier move --wait` fails if another command sends one of its objects elsewhere."""
+    """`tier move --wait` fails if another command sends one of its versions elsewhere, even a noncurrent one."""
     here = case.region("here")
     add_cloud(case, here)
-    put(here, "object", CONTENT)
+    here.make_versioned()
+    _, version_id = put(here, "object", CONTENT)
     put(here, "object-kept", CONTENT)
     here.cli("tier", "pause")
 
@@ -94,7 +95,8 @@ def redirected_move(case):
         waiting = pool.submit(here.refuses, *line, "--wait", saying=["1 object(s) are not in cloud", "to hot"])
         eventually(lambda: here.cli(*line, "--dry-run")["there_objects"] == 2, "the queued moves")
 
-        here.cli("tier", "move", URL, "--to", "hot")
+        put(here, "object", CONTENT)
+        here.cli("tier", "move", URL, "--version-id", version_id, "--to", "hot")
         here.cli("tier", "resume")
         waiting.result()
 

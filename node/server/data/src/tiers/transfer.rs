@@ -17,7 +17,7 @@ use vaultaire_proto::object::{Blob, Body, Version, VersionEntry};
 use vaultaire_proto::row::custody::OriginTotals;
 use vaultaire_proto::row::{Bucket, CopyPolicy};
 use vaultaire_proto::{
-    BackendId, Consistency, GroupId, ObjectKey, Operation, Rejection, Response, TimeMs, VersionId,
+    BackendId, Consistency, GroupId, ObjectKey, Operation, Rejection, Response, VersionId,
 };
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::grpc::method::Answers;
@@ -156,8 +156,10 @@ struct Tally {
     counts: admin::SendToTierResponse,
     /// The first and the last transition, by shard.
     ranges: BTreeMap<GroupId, (u64, u64)>,
-    /// Objects that were written later are not part of this request.
-    newest_modified: TimeMs,
+    /// Whether the caller waits for the moves.
+    waits: bool,
+    /// Only then: the fingerprint of each selected version.
+    selected: Vec<u64>,
 }
 
 impl TierTransfer {
@@ -172,19 +174,19 @@ impl TierTransfer {
         wait: bool,
         progress: &ProgressSender,
     ) -> Result<(), Error> {
-        let mut tally = Tally::default();
+        let mut tally = Tally { waits: wait && !self.dry_run, ..Tally::default() };
         let refusals = self.check_origin().await?.refusals;
         match &selection {
             Selection::One(key, version) => {
                 let version = self.version(key, *version).await?;
                 let size_bytes = version.size_bytes;
-                tally.newest_modified = version.modified;
+                tally.select(key, &version);
                 let sent = self.send(key.clone(), version).await?;
                 tally.count(size_bytes, &sent);
             }
             Selection::Many(prefix) => self.walk(prefix.clone(), &mut tally, progress).await?,
         }
-        if wait && !self.dry_run {
+        if tally.waits {
             self.wait(&selection, &mut tally, progress).await?;
             let OriginTotals { refusals: now, refusal, .. } = self.check_origin().await?;
             if now > refusals {
@@ -208,8 +210,7 @@ impl TierTransfer {
     ) -> Result<(), Error> {
         let mut pages = ObjectPages::new(self.bucket.id, prefix);
         while let Some(objects) = pages.next(self.ctx.proposer.catalog()).await? {
-            let modified = objects.iter().map(|object| object.version.modified);
-            tally.newest_modified = modified.fold(tally.newest_modified, TimeMs::max);
+            objects.iter().for_each(|object| tally.select(&object.key, &object.version));
 
             let sends = objects.into_iter().map(|object| async move {
                 let size_bytes = object.version.size_bytes;
@@ -369,6 +370,12 @@ pub async fn find_version(
 }
 
 impl Tally {
+    fn select(&mut self, key: &ObjectKey, version: &Version) {
+        if self.waits {
+            self.selected.push(arrival::fingerprint(key, version.id));
+        }
+    }
+
     fn count(&mut self, size_bytes: u64, sent: &SendOutcome) {
         let counts = &mut self.counts;
         match sent {

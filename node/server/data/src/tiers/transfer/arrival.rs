@@ -1,20 +1,25 @@
 //! `tier move --wait`: waits for the moves of a request, and checks where the objects went.
 
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::shard_of;
+use vaultaire_proto::catalog::{ListItem, ListVersions, queries};
+use vaultaire_proto::command::{VersionSelector, shard_of};
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::row::Transition;
-use vaultaire_proto::{GroupId, ObjectKey};
+use vaultaire_proto::row::origin::AdoptionMode;
+use vaultaire_proto::{GroupId, ObjectKey, VersionId};
 
 use super::{ATTEMPTS_MAX, FRESH, POLL_INTERVAL, ProgressSender, Selection, Tally, TierTransfer};
-use crate::buckets::object_pages::ObjectPages;
 use crate::data::parking;
 
-/// How many transitions are counted at once.
+/// How many transitions or versions are read at once.
 const PAGE: usize = 1000;
 
-/// The selected objects that other requests have moved since this one.
+/// Identifies a selected version in eight bytes, since a prefix can select millions.
+pub(super) fn fingerprint(key: &ObjectKey, version: VersionId) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(&[&version.to_bytes(), key.as_str().as_bytes()].concat())
+}
+
+/// The selected versions that other requests have moved since this one.
 #[derive(Default)]
 struct Redirected {
     count: u64,
@@ -33,6 +38,8 @@ impl TierTransfer {
         tally: &mut Tally,
         progress: &ProgressSender,
     ) -> Result<(), Error> {
+        tally.selected.sort_unstable();
+
         for _ in 0..ATTEMPTS_MAX {
             self.wait_for_ranges(selection, tally, progress).await?;
             if progress.is_closed() {
@@ -41,11 +48,12 @@ impl TierTransfer {
 
             let Redirected { count, example, has_new_moves } =
                 self.find_redirected(selection, tally).await?;
+            self.ensure_not_rolled_back().await?;
             if let Some((key, tier)) = example {
                 return Err(Error::Unmet(format!(
                     "{count} object(s) are not in {}, because another command, a lifecycle rule or \
                      a tiering plan moved them elsewhere, such as {:?} to {tier}; run the \
-                     command again to override that",
+                     command again to override that, with --version-id for a noncurrent version",
                     self.tier,
                     key.as_str()
                 )));
@@ -58,32 +66,60 @@ impl TierTransfer {
         Err(Error::Unmet("other requests keep moving these objects; try again later".to_owned()))
     }
 
+    /// The rollback of a migration removes the bucket's rows, and its moves with them.
+    async fn ensure_not_rolled_back(&self) -> Result<(), Error> {
+        if self.bucket.rules.adoption.is_none() {
+            return Ok(());
+        }
+
+        let bucket = queries::bucket_by_id(self.ctx.proposer.catalog(), FRESH, self.bucket.id);
+        match bucket.await?.map(|bucket| bucket.rules.adoption) {
+            Some(
+                None | Some(AdoptionMode::Owned | AdoptionMode::Parting | AdoptionMode::Parted),
+            ) => Ok(()),
+            Some(Some(_)) | None => Err(Error::Unmet(format!(
+                "the migration of {} was rolled back, so its objects stay in the source bucket; \
+                 `vaultaire adopt status` shows its state",
+                self.bucket.name
+            ))),
+        }
+    }
+
+    /// Reads noncurrent versions too, because a selected version may have been overwritten.
     async fn find_redirected(
         &self,
         selection: &Selection,
         tally: &mut Tally,
     ) -> Result<Redirected, Error> {
-        let catalog = self.ctx.proposer.catalog();
+        let prefix = match selection {
+            Selection::One(key, _) => key.to_string(),
+            Selection::Many(prefix) => prefix.clone(),
+        };
+        let mut list =
+            ListVersions { bucket: self.bucket.id, prefix, limit: PAGE, ..ListVersions::default() };
         let mut found = Redirected::default();
 
-        match selection {
-            Selection::One(key, selector) => {
-                let entry =
-                    queries::version(catalog, FRESH, self.bucket.id, key.clone(), *selector);
-                if let Some(version) = entry.await?.and_then(VersionEntry::object) {
-                    self.check_destination(key, &version, tally, &mut found);
+        loop {
+            let page = queries::list_versions(self.ctx.proposer.catalog(), FRESH, list.clone());
+            let page = page.await?;
+            let is_last = !page.truncated || page.items.is_empty();
+
+            for item in page.items {
+                let ListItem::Entry(listed) = item else { continue };
+                if matches!(selection, Selection::One(key, _) if *key != listed.key) {
+                    return Ok(found);
+                }
+
+                list.key_marker = listed.key.to_string();
+                list.version_marker = Some(VersionSelector::Id(listed.entry.id()));
+                if let VersionEntry::Object(version) = &listed.entry {
+                    self.check_destination(&listed.key, version, tally, &mut found);
                 }
             }
-            Selection::Many(prefix) => {
-                let mut pages = ObjectPages::new(self.bucket.id, prefix.clone());
-                while let Some(objects) = pages.next(catalog).await? {
-                    for object in objects {
-                        self.check_destination(&object.key, &object.version, tally, &mut found);
-                    }
-                }
+            if is_last {
+                return Ok(found);
             }
         }
-        Ok(found)
     }
 
     fn check_destination(
@@ -93,7 +129,7 @@ impl TierTransfer {
         tally: &mut Tally,
         found: &mut Redirected,
     ) {
-        let is_selected = version.modified <= tally.newest_modified;
+        let is_selected = tally.selected.binary_search(&fingerprint(key, version.id)).is_ok();
         let Some(tiered) = version.tiered.as_ref().filter(|_| is_selected) else { return };
 
         if tiered.tier == self.tier {
