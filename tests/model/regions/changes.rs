@@ -148,7 +148,9 @@ impl Model for Changes {
             let may_lock = left.locks > 0 && site.head.is_some();
             let is_lone = is_deleted && site.versions.len() == 1 && world.has_received_all(at);
             let may_edit = left.edits > 0 && *is_replicating;
-            let may_lose = left.disasters > 0 && *is_replicating && site.unsent.is_empty();
+            let has_sent_all = *is_replicating && site.unsent.is_empty();
+            let may_lose = left.disasters > 0 && has_sent_all;
+            let may_restore = may_lose || left.restores > 0 && has_sent_all;
 
             let possible = [
                 (left.writes > 0, Action::Put { at }),
@@ -163,7 +165,7 @@ impl Model for Changes {
                 (may_edit, Action::EditRules { at }),
                 (may_edit, Action::DisableRules { at }),
                 (!is_replicating, Action::EnableRules { at }),
-                (may_lose, Action::Lose { at, disaster: Disaster::Restore }),
+                (may_restore, Action::Lose { at, disaster: Disaster::Restore }),
                 (may_lose, Action::Lose { at, disaster: Disaster::RecreateBucket }),
                 (may_lose, Action::Lose { at, disaster: Disaster::Rebuild }),
             ];
@@ -342,7 +344,12 @@ impl Changes {
         for other in (0..count).filter(|other| *other != at) {
             self.change(world, other, Change::Heard { to: at, losses, bucket });
         }
-        world.left.disasters -= 1;
+
+        if world.left.disasters > 0 {
+            world.left.disasters -= 1;
+        } else {
+            world.left.restores -= 1;
+        }
     }
 
     fn request(&self, world: &mut World, at: usize, change: Change) -> Option<VersionId> {

@@ -15,10 +15,12 @@ pub struct Budget {
     pub edits: u8,
     /// A region is restored or rebuilt, or its bucket is recreated.
     pub disasters: u8,
+    /// A region is restored.
+    pub restores: u8,
 }
 
 pub const NOTHING: Budget =
-    Budget { writes: 0, undeletes: 0, locks: 0, expiries: 0, edits: 0, disasters: 0 };
+    Budget { writes: 0, undeletes: 0, locks: 0, expiries: 0, edits: 0, disasters: 0, restores: 0 };
 
 #[derive(Clone, Copy, Debug)]
 pub struct Size {
@@ -60,10 +62,10 @@ pub const SMALL: [Size; 6] = [
         budget: Budget { writes: 1, undeletes: 1, disasters: 1, ..NOTHING },
     },
     Size {
-        name: "lost-lifecycle",
-        about: "two regions write once, rules expire two things, and one loses its data",
+        name: "restored-lifecycle",
+        about: "two regions write once, rules expire two things, and one is restored",
         regions: 2,
-        budget: Budget { writes: 1, expiries: 2, disasters: 1, ..NOTHING },
+        budget: Budget { writes: 1, expiries: 2, restores: 1, ..NOTHING },
     },
 ];
 
