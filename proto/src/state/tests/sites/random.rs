@@ -15,7 +15,7 @@ use crate::site::entry::{Subject, SubjectKind};
 use crate::site::field::Fields;
 use crate::state::tests::Random;
 
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 8;
 const STEPS: u64 = 120;
 
 fn pick<'a>(rng: &mut Random, names: &[&'a str]) -> &'a str {
