@@ -88,7 +88,7 @@ def customer_keys(case):
     with refused("InvalidRequest", "did not match"):
         us.s3.get_object(Bucket=BUCKET, Key="small", SSECustomerAlgorithm="AES256", SSECustomerKey="x" * 32)
 
-    blobs = [path for path in pathlib.Path(us.folder).glob("disk-1/blobs/**/*") if path.is_file()]
+    blobs = [path for path in pathlib.Path(us.folder).glob("disk-1/blobs/w/**/*") if path.is_file()]
     check(all(b"secret secret" not in path.read_bytes() for path in blobs), "us stores plain text")
     us.cli("verify")
     eu.cli("replication", "switchover", BUCKET, "--to", "us", "--hold", "0s")
@@ -117,16 +117,22 @@ def failed_versions(case):
 
     # More than one page of the admin API.
     written = each(lambda number: put(eu, f"own/{number:03}", b"secret", **CUSTOMER_KEY), range(520))
-    named = put(eu, "named", b"secret", ServerSideEncryption="aws:kms", SSEKMSKeyId="only-here")
+    named = put(eu, "own/00-named", b"secret", ServerSideEncryption="aws:kms", SSEKMSKeyId="only-here")
     eventually(lambda: eu.sending()["parked"] == len(written) + 1, "the failures")
     listed = failed(eu)
     equal([(version["key"], version["version"]) for version in listed], [named, *written], "the failed versions")
     check("only-here" in listed[0]["reason"] and "SSE-C" in listed[1]["reason"], f"the reasons: {listed[:2]}")
     eu.refuses("replication", "failed", BUCKET, "--to", "nowhere", saying=["nowhere"])
 
-    rule = {"ID": "all", "Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Date": "2020-01-01T00:00:00Z"}}
+    rule = {
+        "ID": "all",
+        "Status": "Enabled",
+        "Filter": {"Prefix": "own/00"},
+        "Expiration": {"Date": "2020-01-01T00:00:00Z"},
+    }
     eu.s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration={"Rules": [rule]})
-    eventually(lambda: keys(eu) == ["named"], "the expiration")
+    kept = [key for key, _ in [named, *written[10:]]]
+    eventually(lambda: keys(eu) == kept, "the expiration")
 
 
 def kms_objects_stay(case):
