@@ -7,7 +7,7 @@ COPY . .
 RUN cargo build --profile dist --locked --features graphql \
     && cargo build --profile dist --locked -p vaultaire-functions
 
-# The server links glibc, and runs the `credential_process` of an AWS profile with sh.
+# The server tunes the allocator of glibc, and runs the `credential_process` of an AWS profile with sh.
 FROM debian:bookworm-slim
 # Certificates of the public authorities, for backends on https.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt

@@ -3,10 +3,6 @@
 
 use std::process::ExitCode;
 
-/// With glibc's allocator, a small GET spends a tenth of its processor time on allocations.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> ExitCode {
     // Without this variable, candle reads /proc/cpuinfo for every matrix product: a third of all
     // training time, and more with more cores. Each network is trained on one thread.
@@ -19,8 +15,8 @@ fn main() -> ExitCode {
     vaultaire::main()
 }
 
-/// C libraries such as zstd still use glibc's allocator. By default, it raises both limits with each
-/// large block that is freed, until each thread may keep 64 MiB.
+/// By itself, glibc raises both limits with each large block that is freed, until each thread may keep
+/// 64 MiB of a plan that is over. The buffers of requests stay below these limits.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn return_freed_memory() {
     #[allow(unsafe_code, reason = "it takes numbers only, and no other thread allocates yet")]
