@@ -24,7 +24,7 @@ def test_faults_on_regions(job):
 
 def test_recovery_of_regions(job):
     # The soak tier runs all scenarios.
-    scenarios = "--scenario partition --scenario disable-rules --scenario restore --scenario rebuild"
+    scenarios = "--scenario days-pass --scenario disable-rules --scenario restore --scenario rebuild"
     job.faults(f"--clusters 2 --changes {scenarios}", durations_s=[1, 120])
 
 

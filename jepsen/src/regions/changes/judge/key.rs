@@ -101,6 +101,7 @@ impl<'a> KeyHistory<'a> {
                 && Class::of(self.key) != Class::Expiring
                 && !has(version)
                 && !self.may_be_removed(version)
+                && !self.may_expire_alone(operation)
             {
                 let detail = format!("{} does not list {}", name(region), describe(operation));
                 violations.push(self.violation(ViolationKind::Lost, detail));
@@ -245,6 +246,17 @@ impl<'a> KeyHistory<'a> {
                     && expired_at.is_none_or(|days| days.latest.contains(version))
             })
         })
+    }
+
+    /// As at AWS, a rule that expires current objects also removes delete markers that hide nothing.
+    fn may_expire_alone(&self, write: &Operation) -> bool {
+        let is_hidden =
+            |put: &Operation| matches!(put.request, Request::Put(_)) && self.precedes(put, write);
+
+        Class::of(self.key) == Class::Temporary
+            && self.aged_at().is_some()
+            && write.request == Request::Delete
+            && !self.durable().any(is_hidden)
     }
 
     fn may_be_removed(&self, id: &str) -> bool {

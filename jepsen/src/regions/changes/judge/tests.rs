@@ -127,6 +127,16 @@ fn a_deleted_object_does_not_return_when_its_marker_expires() {
 }
 
 #[test]
+fn a_rule_for_current_objects_removes_only_markers_that_hide_nothing() {
+    let lone = Story { key: "temporary/k", events: Vec::new() }.delete();
+    let hiding = Story::of("temporary/k").delete();
+
+    assert_eq!(lone.ends_alike(&[], None), [Lost]);
+    assert_eq!(lone.pass_days(&[]).ends_alike(&[], None), []);
+    assert_eq!(hiding.pass_days(&[]).ends_alike(&["1"], None), [Lost]);
+}
+
+#[test]
 fn a_write_in_a_rebuilt_region_is_newer_than_the_versions_that_return() {
     let story = Story::of("plain/k").lose(0, 2 * SECOND_NS).put(0, 2);
 
