@@ -107,6 +107,12 @@ impl VersionId {
         Self { sub: self.sub | bit, ..self }
     }
 
+    /// Whether delete markers with this ID are the same marker, whatever their times. Each region
+    /// dates the markers that it adds for removals, and only ordinary IDs can collide.
+    pub fn identifies_marker(self) -> bool {
+        self.time().is_some() || self == self.of_expiry()
+    }
+
     /// Whether a release of this kind can have given it to a version.
     pub fn is_of_version(self) -> bool {
         match self.time() {

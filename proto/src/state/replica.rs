@@ -87,8 +87,8 @@ fn known(context: &Context<'_>, put: &PutReplica) -> Result<Option<VersionEntry>
     let is_same = match (&found, &put.entry) {
         (VersionEntry::Object(own), VersionEntry::Object(other)) => own.is_same(other),
         (VersionEntry::DeleteMarker(own), VersionEntry::DeleteMarker(other)) => {
-            // Each region dates the markers that it adds for removals. Only ordinary IDs can collide.
-            let is_unique = own.id.time().is_some() || own.id == own.id.of_expiry();
+            // Nodes of an older release compare the times, and all replicas of a shard must decide alike.
+            let is_unique = own.id.identifies_marker() && upgrade::is_complete(context.tables);
             own.id == other.id && (is_unique || own.modified == other.modified)
         }
         (VersionEntry::Object(_) | VersionEntry::DeleteMarker(_), _) => false,

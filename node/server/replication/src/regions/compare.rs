@@ -350,5 +350,7 @@ fn facts(entry: &VersionEntry) -> impl PartialEq + use<> {
         VersionEntry::Object(version) => Some(version.etag),
         VersionEntry::DeleteMarker(_) => None,
     };
-    (etag, entry.null(), entry.size_bytes(), entry.modified())
+    let has_shared_time = etag.is_some() || !entry.id().identifies_marker();
+    let modified = has_shared_time.then(|| entry.modified());
+    (etag, entry.null(), entry.size_bytes(), modified)
 }

@@ -3,6 +3,9 @@
 use crate::command::replication::LinkChange;
 use crate::command::{Expiring, Operation, VersionSelector};
 use crate::id::VersionId;
+use crate::object::VersionEntry;
+use crate::rejection::Rejection;
+use crate::response::Response;
 use crate::row::link::Lane;
 use crate::row::tombstone::RETENTION_MS;
 use crate::row::{BucketPhase, Versioning};
@@ -263,4 +266,21 @@ fn only_a_region_that_made_no_attempt_must_rejoin() {
     eu.shard.done(Operation::RejoinRemote { remote: "us".to_owned() });
     eu.fail_to_reach("us");
     assert!(!must_rejoin(&eu));
+}
+
+#[test]
+fn a_known_marker_with_another_time_is_accepted_only_after_the_upgrade() {
+    let mut eu = upgraded("eu", &["us"]);
+    let mut us = Site::new("us", Versioning::Enabled);
+    eu.hide(K);
+    let mut parcel = eu.parcels("us", Lane::New).remove(0);
+    parcel.row.has_lock_history = false;
+    us.accept(&parcel);
+
+    let VersionEntry::DeleteMarker(marker) = &mut parcel.entry else { panic!("{parcel:?}") };
+    marker.modified = marker.modified.plus_ms(1);
+    assert_eq!(us.take(&parcel), Response::Rejected(Rejection::OtherVersion));
+
+    us.shard.done(Operation::TrackMoveSources);
+    us.accept(&parcel);
 }
