@@ -27,6 +27,8 @@ pub struct PutReplica {
     pub revival: Revival,
     /// Whether every change of its locks has an ID.
     pub has_lock_history: bool,
+    /// Whether it is refused if it would lift a legal hold or shorten an active retention.
+    pub keeps_locks: bool,
 }
 
 /// Applies a removal in another region. It removes a delete marker, and never data.

@@ -111,7 +111,7 @@ tuple! {
     (ObjectKey: key, VersionId: version) => wire::VersionOfKey, "version of a key";
 }
 
-record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest, taken, revival, has_lock_history });
+record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest, taken, revival, has_lock_history, keeps_locks });
 record!(RemoveReplica, "removal of a replica", { target, version, null, removal, sender, owner, taken });
 choice!(
     ReplicaBytes => BytesOneof in put_replica, "bytes of a replica",

@@ -58,6 +58,9 @@ impl Version {
             merged.attributes.tags.clone_from(&other.attributes.tags);
         }
 
+        // No other region can have changed the locks of a version that was never replicated.
+        let is_unreplicated = self.replication.status == ReplicationStatus::Unasked;
+        let rule = if is_unreplicated { LockRule::Released } else { rule };
         match rule {
             LockRule::Released => merged.take_stronger_locks(other),
             LockRule::WithoutHistory => merged.merge_locks(other, false, now)?,
@@ -82,7 +85,7 @@ impl Version {
 /// How the locks of another region's copy are merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockRule {
-    /// As below command level 22, which some replica of this shard may still have.
+    /// Only stronger locks count, as below command level 22.
     Released,
     /// The sender may have changed a lock without a change ID.
     WithoutHistory,

@@ -129,6 +129,11 @@ fn merge(
     let mut other = other.clone();
     other.strip_local_retention();
     let merged = own.merged_with(&other, rule, context.now)?;
+    let is_weakened =
+        merged.as_ref().is_some_and(|new| new.has_weaker_locks_than(own, context.now));
+    if is_weakened && put.keeps_locks {
+        return Err(Rejection::ObjectLocked);
+    }
     discard_bytes(context, put);
 
     let Target { bucket, key, .. } = &put.target;

@@ -5,6 +5,7 @@ use vaultaire_proto::command::changes::UserRulesChange;
 use vaultaire_proto::command::level::REGIONS_LEVEL;
 use vaultaire_proto::convert::Stored;
 use vaultaire_proto::id::order::Writer;
+use vaultaire_proto::object::lock_history::LockHistory;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::region::{
     self, FarBucket, FarNote, RegionAnswer, RegionCall, RegionRequest, Replica,
@@ -164,6 +165,29 @@ async fn a_late_repeat_does_not_bring_back_what_was_removed() {
     us.world.delete(&format!("/photos/k?versionId={}", version.id)).await.expect(204);
     us.put(&version, "x").await.expect(200);
     assert_eq!(us.versions().await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_bucket_policy_can_deny_other_regions_to_lift_a_legal_hold() {
+    let us = Receiver::new().await;
+    let lock = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>";
+    us.world.put("/photos?object-lock").body(lock).await.expect(200);
+    let policy = r#"{"Statement": [{"Effect": "Deny", "Principal": "*",
+        "Action": "s3:BypassGovernanceRetention", "Resource": "arn:aws:s3:::photos/*"}]}"#;
+    us.world.put("/photos?policy").body(policy).await.expect(204);
+
+    let mut lifted = written("x", TimeMs(1000)).await;
+    let mut held = lifted.clone();
+    held.attributes.guards.legal_hold = true;
+    us.put(&held, "x").await.expect(200);
+
+    let hold_changed = Some(vaultaire_proto::VersionId::last_at(TimeMs(2000)));
+    lifted.set_lock_history(LockHistory { hold_changed, ..LockHistory::default() });
+    us.put(&lifted, "x").await.refused(403, "AccessDenied");
+
+    us.world.delete("/photos?policy").await.expect(204);
+    us.put(&lifted, "x").await.expect(200);
+    us.world.delete(&format!("/photos/k?versionId={}", held.id)).await.expect(204);
 }
 
 #[tokio::test]

@@ -391,6 +391,7 @@ impl Site {
                     taken: None,
                     revival: row.revival,
                     has_lock_history: row.has_lock_history,
+                    keeps_locks: false,
                 })
             }
             &Change::Sent { to, is_new, number, revision } => {

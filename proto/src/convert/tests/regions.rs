@@ -135,6 +135,7 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
             taken: None,
             revival: Revival::Never,
             has_lock_history: false,
+            keeps_locks: false,
         })
     };
     let upload = CreateUpload {

@@ -21,6 +21,7 @@ use vaultaire_storage::backend::ByteStream;
 
 use super::destination::Destination;
 use super::tiers;
+use crate::access::Refusal;
 use crate::accesses::{AccessKind, Arrival};
 use crate::body::store::{BlobSource, UncommittedBlob};
 use crate::checksum::AnnouncedChecksum;
@@ -35,6 +36,7 @@ use crate::{access, limits, lookup};
 pub(super) const OBJECT: &[&str] = &["s3:ReplicateObject"];
 pub(super) const MARKER: &[&str] = &["s3:ReplicateDelete"];
 const TAGS: &[&str] = &["s3:ReplicateObject", "s3:ReplicateTags"];
+const WEAKEN_LOCKS: &[&str] = &["s3:BypassGovernanceRetention"];
 /// Versions of one offer that are looked up or committed at a time.
 const OFFERED_AT_ONCE: usize = 64;
 
@@ -281,17 +283,35 @@ pub(super) fn command<'a>(
     ObjectCommand { bucket: &to.bucket, key, wanted, request, adds_bytes: 0 }
 }
 
+/// Whether the sender must not lift legal holds or shorten retention. The stored policy of remotes
+/// predates such changes and does not name the action, so they are allowed unless a policy forbids them.
+async fn must_keep_locks(to: &Destination<'_>, replica: &Replica) -> Result<bool, Error> {
+    if to.bucket.rules.lock.is_none() || matches!(replica.entry, VersionEntry::DeleteMarker(_)) {
+        return Ok(false);
+    }
+
+    let wanted = access::Wanted::of(to.call).with(WEAKEN_LOCKS, &replica.key);
+    let refusal = access::refusal(to.ctx, &to.bucket, wanted).await?;
+    Ok(matches!(refusal, Some(Refusal::Denied { .. } | Refusal::BySession)))
+}
+
 async fn commit(
     to: &Destination<'_>,
     replica: &Replica,
     mut entry: VersionEntry,
     bytes: ReplicaBytes,
 ) -> Result<(), Error> {
+    let keeps_locks = must_keep_locks(to, replica).await?;
+
     // A late repeat gets the remembered answer, and does not bring back what was removed meanwhile.
     let mut fields = FieldHasher::default();
     fields.number(to.bucket.id.0);
     fields.number(u64::from(bytes == ReplicaBytes::Absent));
     fields.bytes(&replica.encode());
+    if keeps_locks {
+        // The refusal must not be remembered beyond a change of the policy.
+        fields.number(1);
+    }
     let digest = fields.digest();
     let access = match &mut entry {
         VersionEntry::DeleteMarker(_) => AccessKind::Delete,
@@ -308,6 +328,9 @@ async fn commit(
         command(to, &replica.key, actions(&entry), RequestId(digest)).adding(entry.size_bytes());
     let committed = commit::on_object(to.ctx, command, |target| {
         let (entry, bytes, tier) = (entry.clone(), bytes.clone(), tier.clone());
+        // The policy may have changed while the data was arriving.
+        let is_outdated =
+            bytes != ReplicaBytes::Absent && target.bucket_generation != to.bucket.generation;
         Operation::PutReplica(PutReplica {
             target,
             entry,
@@ -318,6 +341,7 @@ async fn commit(
             taken: Some(taken),
             revival: if is_upgraded { replica.revival } else { Revival::Never },
             has_lock_history: is_upgraded && replica.has_lock_history,
+            keeps_locks: is_upgraded && (keeps_locks || is_outdated),
         })
     });
     let committed = committed.await?;

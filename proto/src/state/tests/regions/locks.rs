@@ -2,6 +2,7 @@
 
 use crate::command::changes::{Guard, SetGuard};
 use crate::command::{Operation, VersionSelector};
+use crate::id::VersionId;
 use crate::object::guards::{Retention, RetentionMode};
 use crate::object::lock_history::LockHistory;
 use crate::object::{Version, VersionEntry};
@@ -118,6 +119,55 @@ fn a_hold_from_an_earlier_release_counts_without_a_change_id() {
     eu.accept(&parcel);
 
     assert!(locks(&eu).1);
+}
+
+#[test]
+fn no_replica_weakens_the_locks_of_a_version_that_was_never_replicated() {
+    let mut us = upgraded("us", &[]);
+    us.put(K);
+    let governance = retention(&us, RetentionMode::Governance, DAY_MS);
+    set(&mut us, Guard::Retention(governance));
+    set(&mut us, Guard::LegalHold(true));
+
+    let mut unlocked = version(&us);
+    unlocked.attributes.guards.retention = None;
+    unlocked.attributes.guards.legal_hold = false;
+    let changed = Some(VersionId::last_at(us.shard.now.plus_ms(DAY_MS)));
+    unlocked.set_lock_history(LockHistory {
+        retention_changed: changed,
+        hold_changed: changed,
+        ..LockHistory::default()
+    });
+
+    let mut eu = upgraded("eu", &["us"]);
+    eu.put(K);
+    let mut parcel = eu.parcels("us", Lane::New).remove(0);
+    parcel.row.is_whole = false;
+    parcel.entry = VersionEntry::Object(unlocked);
+    us.accept(&parcel);
+
+    assert_eq!(locks(&us), (governance, true));
+}
+
+#[test]
+fn a_destination_that_keeps_its_locks_accepts_only_stronger_ones() {
+    for weaker in [Guard::LegalHold(false), Guard::Retention(None)] {
+        let (mut eu, mut us) = pair();
+        us.keeps_locks = true;
+        let governance = retention(&eu, RetentionMode::Governance, DAY_MS);
+        set(&mut eu, Guard::Retention(governance));
+        set(&mut eu, Guard::LegalHold(true));
+        exchange(&mut eu, &mut us);
+
+        set(&mut eu, weaker);
+        let change = eu.parcels("us", Lane::New).remove(0);
+        assert_eq!(us.take(&change), Response::Rejected(Rejection::ObjectLocked));
+        assert_eq!(locks(&us), (governance, true));
+
+        us.keeps_locks = false;
+        us.accept(&change);
+        assert_eq!(locks(&us), locks(&eu));
+    }
 }
 
 #[test]

@@ -35,6 +35,8 @@ pub struct Site {
     pub control: Control,
     /// The id that it tells others its bucket has.
     pub bucket: BucketId,
+    /// Whether its bucket policy denies other regions to weaken locks.
+    pub keeps_locks: bool,
     cluster: ClusterId,
 }
 
@@ -89,7 +91,7 @@ impl Site {
     pub fn new(name: &'static str, versioning: Versioning) -> Self {
         let cluster = ClusterId([name.as_bytes()[0]; 16]);
         let shard = Shard::of_cluster(cluster, versioning);
-        Self { name, shard, control: Control::new(), bucket: BUCKET, cluster }
+        Self { name, shard, control: Control::new(), bucket: BUCKET, keeps_locks: false, cluster }
     }
 
     pub fn with_rules(name: &'static str, rules: Vec<ReplicationRule>) -> Self {
@@ -260,6 +262,7 @@ impl Site {
             taken,
             revival,
             has_lock_history,
+            keeps_locks: self.keeps_locks,
         };
         self.shard.apply(Operation::PutReplica(put))
     }
