@@ -35,8 +35,11 @@ const SEARCH_MAX: usize = 100;
 /// Removes an entry for a client or a lifecycle rule, and queues the removal for other regions.
 pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
     let Target { bucket, key, .. } = target;
-    if !is_replicated(entry) || !upgrade::is_complete(context.tables) {
+    if !upgrade::is_complete(context.tables) {
         return object::remove(context, target, entry);
+    }
+    if !is_replicated(entry) {
+        return remove_unreplicated(context, target, entry);
     }
 
     // A purge deletes the object elsewhere, so it must not replace a marker that the guard holds.
@@ -58,6 +61,15 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
     record(context, *bucket, &Tombstone { purge_until, ..row }, entry.tags());
 
     if removal == Removal::Erased {
+        complete_purge(context, target);
+    }
+}
+
+/// No other region has the entry, but they may have other versions of its key.
+fn remove_unreplicated(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
+    object::remove(context, target, entry);
+
+    if classify(context, target, entry) == Removal::Erased {
         complete_purge(context, target);
     }
 }

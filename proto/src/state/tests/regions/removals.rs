@@ -284,3 +284,21 @@ fn a_known_marker_with_another_time_is_accepted_only_after_the_upgrade() {
     us.shard.done(Operation::TrackMoveSources);
     us.accept(&parcel);
 }
+
+#[test]
+fn a_purged_key_stays_deleted_although_its_oldest_version_predates_the_rule() {
+    let mut eu = upgraded("eu", &[]);
+    let mut us = upgraded("us", &[]);
+    let unreplicated = eu.put(K);
+    eu.set_rules(vec![rule("us")]);
+    let version = eu.put(K);
+    let marker = eu.hide(K);
+    eu.send_all(&mut us);
+
+    for id in [marker, version, unreplicated] {
+        remove(&mut eu, id);
+    }
+    eu.send_all(&mut us);
+
+    assert_eq!((us.head(K), us.ids(K)), (None, vec![marker.of_expiry(), version]));
+}
