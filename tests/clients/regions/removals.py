@@ -123,6 +123,23 @@ def write_before_rule(case):
     same_object(eu, us, "report", b"new")
 
 
+def unversioned_write(case):
+    """Buckets are not merged while a write from before versioning would sink below an older one."""
+    eu, us = case.pair(versioned=False)
+    eu.make_versioned()
+    put(eu, "report", b"old")
+    us.s3.put_object(Bucket=BUCKET, Key="report", Body=b"new")
+    us.make_versioned()
+
+    for sender, receiver in ((eu, us), (us, eu)):
+        sender.refuses("bucket", "replicate", BUCKET, "--to", receiver.name, "--existing", saying=["report"])
+
+    put(eu, "report", b"newest")
+    eu.replicate(us, "--existing")
+    eu.wait()
+    same_object(eu, us, "report", b"newest")
+
+
 def rejoin(case):
     """A region that was stopped for longer than tombstones last sends nothing until it rejoins."""
     eu, us = case.both_ways()

@@ -25,6 +25,7 @@ use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::region::RegionError;
 
 use crate::regions;
+use crate::regions::mixing::NewestEntries;
 use crate::regions::{ReplicationContext, cost, status};
 
 const FRESH: Consistency = Consistency::Linearizable;
@@ -79,8 +80,11 @@ async fn inspect(
     let to =
         region_clients::far_bucket(catalog, bucket.id, destination.clone()).await.map_err(to_s3)?;
     let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
-    let request =
-        RegionRequest::Inspect { to, storage_classes, needs_lock: bucket.rules.lock.is_some() };
+    let request = RegionRequest::Inspect {
+        to: to.clone(),
+        storage_classes,
+        needs_lock: bucket.rules.lock.is_some(),
+    };
     let (sends_back, has_own) = match region_clients::ask(&*region, request).await {
         Ok(RegionAnswer::Greeting { sends_back, had_versions, .. }) => (sends_back, had_versions),
         // The versions wait until it was upgraded.
@@ -92,11 +96,34 @@ async fn inspect(
         Err(error) => return Err(unchecked(remote, &error)),
     };
     let would_mix = sends_back || rules.iter().any(|rule| rule.sends_existing);
-    if would_mix && has_own && had_versions(catalog, bucket.id).await? {
+    if !would_mix || region.foreign().is_some() {
+        return Ok(());
+    }
+
+    let has_untimed_here = had_versions(catalog, bucket.id).await?;
+    if has_own && has_untimed_here {
         return Err(S3Error::with(
             Code::InvalidRequest,
             "Both buckets hold versions from before replication, and their order is unknown. Copy the objects of one into the other with `aws s3 sync`, then begin with one of them empty.",
         ));
+    }
+    if !has_own && !has_untimed_here {
+        return Ok(());
+    }
+
+    // A rebuilt region has only newer writes, and must be accepted.
+    let here = NewestEntries::here(catalog, bucket.id).await?;
+    if here.is_empty() {
+        return Ok(());
+    }
+    let there = NewestEntries::there(&*region, &to).await;
+    let there = there.map_err(|error| unchecked(remote, &error))?;
+    if let Some(key) = here.first_misordered(&there) {
+        let message = format!(
+            "Both buckets have the key {:?}, and replication would make its older version current. Copy the objects of one bucket into the other with `aws s3 sync`, then begin with one of them empty.",
+            key.as_str()
+        );
+        return Err(S3Error::with(Code::InvalidRequest, message));
     }
     Ok(())
 }
