@@ -18,8 +18,8 @@ pub enum Removal {
     /// A client removed a delete marker, and soon afterwards all versions behind it. Other regions
     /// keep those versions, so they replace the marker and the object stays deleted.
     Purged,
-    /// A delete marker that hid nothing here was removed. Only refills send this, and a destination
-    /// that has lost the marker adds it again.
+    /// A delete marker that hid nothing here was removed. A destination that has lost the marker,
+    /// or has never received it, adds it.
     Cleared,
     /// A client removed a data version. Other regions keep it, but do not send it back.
     Erased,

@@ -4,8 +4,8 @@
 //! unsent row on each link. Other regions remove a delete marker too. They keep a data version, and
 //! only record that it must not be sent back.
 //!
-//! The removal of a delete marker that uncovers nothing stays local. Its tombstone only lets a refill
-//! restore the marker in a region that was rolled back to a time before the deletion.
+//! The removal of a delete marker that uncovers nothing stays local. Its tombstone only delivers the
+//! marker to a region that lacks it.
 
 use std::ops::Bound;
 
@@ -16,7 +16,7 @@ use crate::name::ObjectKey;
 use crate::object::replication::ReplicationStatus;
 use crate::object::{DeleteMarker, VersionEntry};
 use crate::response::Response;
-use crate::row::link::{Lane, Link, Unsent};
+use crate::row::link::{Lane, Link, Unsent, UnsentPlace};
 use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
 use crate::state::context::{Context, Outcome};
@@ -45,13 +45,20 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
     // A purge deletes the object elsewhere, so it must not replace a marker that the guard holds.
     let places = unsent::places(context.tables, *bucket, key, entry.id());
     let was_held = places.iter().any(|place| place.lane == Lane::Held);
+    let undelivered: Vec<(UnsentPlace, Unsent)> = places
+        .into_iter()
+        .filter(|place| place.lane != Lane::Held)
+        .filter_map(|place| Some((place, rows::get(context.tables, &key::unsent(*bucket, place))?)))
+        .collect();
 
     object::remove(context, target, entry);
     let removal = classify(context, target, entry);
     let row = new_tombstone(context, key, (entry.id(), entry.null()), removal);
     if removal == Removal::Cleared {
-        if !was_held && version::head(context.tables, *bucket, key).is_none() {
+        let has_passed_guard = !was_held || !undelivered.is_empty();
+        if has_passed_guard && version::head(context.tables, *bucket, key).is_none() {
             tombstone::put(context.tables, *bucket, &row);
+            keep_deletions(context, *bucket, undelivered);
         }
         return;
     }
@@ -62,6 +69,27 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
 
     if removal == Removal::Erased {
         complete_purge(context, target);
+    }
+}
+
+/// Puts the removal of a marker in the place of that marker's undelivered rows. Those destinations
+/// still serve the versions behind it, and add the marker themselves.
+fn keep_deletions(
+    context: &mut Context<'_>,
+    bucket: BucketId,
+    undelivered: Vec<(UnsentPlace, Unsent)>,
+) {
+    for (place, former) in undelivered {
+        let row = Unsent {
+            is_whole: false,
+            revision: former.revision.saturating_add(1),
+            removal: Some(Removal::Cleared),
+            hides: true,
+            ..former
+        };
+        unsent::with_link(context, bucket, place.link, |context, link| {
+            unsent::insert(context.tables, link, place.lane, &row);
+        });
     }
 }
 

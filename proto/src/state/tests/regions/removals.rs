@@ -302,3 +302,18 @@ fn a_purged_key_stays_deleted_although_its_oldest_version_predates_the_rule() {
 
     assert_eq!((us.head(K), us.ids(K)), (None, vec![marker.of_expiry(), version]));
 }
+
+#[test]
+fn a_purge_keeps_a_deletion_that_is_still_queued() {
+    let (mut eu, mut us) = pair();
+    let version = eu.put(K);
+    exchange(&mut eu, &mut us);
+
+    let marker = eu.hide(K);
+    remove(&mut eu, version);
+    remove(&mut eu, marker);
+    eu.check();
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.ids(K), us.ids(K)), (Vec::new(), vec![marker, version]));
+}

@@ -26,7 +26,10 @@ impl Transfer {
         let outcome = match self.region.ask(request, None).await {
             Ok(RegionAnswer::Done) => Outcome::Arrived,
             Ok(other) => self.outcome(RegionError::unexpected(&other)),
-            Err(RegionError::OlderRelease) if removal == Removal::Cleared => Outcome::Arrived,
+            // Only a row that replaces an undelivered marker is known to be needed there.
+            Err(RegionError::OlderRelease) if removal == Removal::Cleared && !row.hides => {
+                Outcome::Arrived
+            }
             // Only this row fails, so objects continue to replicate.
             Err(RegionError::OlderRelease) => Outcome::Refused(format!(
                 "{} must be upgraded before the removal of a delete marker can be replicated",
