@@ -122,7 +122,7 @@ fn destination_of(context: &Context<'_>, link: &Link) -> Option<u64> {
 }
 
 /// Returns whether more tombstones may follow. Only a destination that lost data has forgotten
-/// the other removals.
+/// the removals of data versions.
 fn queue_tombstones(
     context: &mut Context<'_>,
     link: &mut Link,
@@ -132,8 +132,13 @@ fn queue_tombstones(
     let page = tombstone::page(context.tables, link.bucket, pass.after.as_ref(), PAGE);
     for row in &page {
         let rule = rules.iter().find(|rule| rule.selects(&row.key, &[]));
-        let is_undelete = matches!(row.removal, Removal::Undeleted | Removal::Purged);
-        if let Some(rule) = rule.filter(|_| pass.is_refill || is_undelete) {
+        let is_wanted = |rule: &&ReplicationRule| match row.removal {
+            Removal::Undeleted | Removal::Purged => true,
+            // The marker may have been removed before any rule asked for it.
+            Removal::Cleared => pass.is_refill || rule.sends_existing,
+            Removal::Erased | Removal::Expired => pass.is_refill,
+        };
+        if let Some(rule) = rule.filter(is_wanted) {
             removal::queue(context, link, rule, Lane::Existing, row);
         }
         pass.after = Some((row.key.clone(), row.version));

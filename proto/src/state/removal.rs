@@ -16,6 +16,7 @@ use crate::name::ObjectKey;
 use crate::object::replication::ReplicationStatus;
 use crate::object::{DeleteMarker, VersionEntry};
 use crate::response::Response;
+use crate::row::ShardBucket;
 use crate::row::link::{Lane, Link, Unsent, UnsentPlace};
 use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone};
@@ -97,9 +98,26 @@ fn keep_deletions(
 fn remove_unreplicated(context: &mut Context<'_>, target: &Target, entry: &VersionEntry) {
     object::remove(context, target, entry);
 
-    if classify(context, target, entry) == Removal::Erased {
-        complete_purge(context, target);
+    match classify(context, target, entry) {
+        Removal::Erased => complete_purge(context, target),
+        Removal::Cleared if is_unsent_deletion(context.tables, target, entry) => {
+            let version = (entry.id(), entry.null());
+            let row = new_tombstone(context, &target.key, version, Removal::Cleared);
+            tombstone::put(context.tables, target.bucket, &row);
+        }
+        Removal::Cleared | Removal::Expired | Removal::Purged | Removal::Undeleted => {}
     }
+}
+
+/// Whether a removed marker was a client's deletion that a later pass would have sent. Buckets that
+/// never took part in replication get no tombstones.
+fn is_unsent_deletion(reader: &dyn Reader, target: &Target, marker: &VersionEntry) -> bool {
+    let bucket: Option<ShardBucket> = rows::get(reader, &key::shard_bucket(target.bucket));
+
+    bucket.is_some_and(|bucket| bucket.shared.is_some())
+        && marker.replication() == ReplicationStatus::Unasked
+        && marker.id().time().is_some()
+        && version::head(reader, target.bucket, &target.key).is_none()
 }
 
 /// Whether another region may have the entry.

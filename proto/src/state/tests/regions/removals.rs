@@ -317,3 +317,20 @@ fn a_purge_keeps_a_deletion_that_is_still_queued() {
 
     assert_eq!((eu.ids(K), us.ids(K)), (Vec::new(), vec![marker, version]));
 }
+
+#[test]
+fn a_deletion_reaches_the_other_region_although_its_marker_expired_before_the_rule() {
+    let mut eu = upgraded("eu", &["us"]);
+    let mut us = upgraded("us", &[]);
+    let version = eu.put(K);
+    us.shard.now = eu.shard.now.plus_ms(1000);
+    let marker = us.hide(K);
+    eu.send_all(&mut us);
+
+    us.expire(K, Expiring::Noncurrent(version)).unwrap();
+    us.expire(K, Expiring::Marker(marker)).unwrap();
+    us.set_rules(vec![with_existing("eu")]);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.ids(K), us.head(K)), (vec![marker, version], None));
+}
