@@ -281,8 +281,8 @@ pub fn waits(reader: &dyn Reader, bucket: BucketId, key: &ObjectKey, version: Ve
     reader.get(&key::unsent_places(bucket, key, version)).is_some()
 }
 
-/// Whether lifecycle rules must leave a version alone. An SSE-C object that has failed is not waited for:
-/// no plain S3 service can ever take it, and no operator can change that.
+/// Whether lifecycle rules must leave a version alone. An SSE-C object that has failed only for plain S3
+/// services is not waited for: none can ever take it, and no operator can change that.
 pub(crate) fn delays_lifecycle(
     reader: &dyn Reader,
     bucket: BucketId,
@@ -294,7 +294,10 @@ pub(crate) fn delays_lifecycle(
         return false;
     }
 
-    let has_failed = places.iter().all(|place| place.lane == Lane::Parked);
+    let has_failed = places.iter().all(|place| {
+        let link: Option<Link> = rows::get(reader, &key::link(bucket, place.link));
+        place.lane == Lane::Parked && link.is_some_and(|link| is_foreign(reader, &link.remote))
+    });
     let encryption = version::by_id(reader, bucket, key, id)
         .and_then(|version| version.attributes.guards.encryption);
     let is_sse_c = matches!(encryption, Some(Encryption::Customer(_)));

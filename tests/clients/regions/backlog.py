@@ -107,7 +107,7 @@ def customer_keys(case):
 
 
 def failed_versions(case):
-    """Failed versions are listed with their reasons. An SSE-C object among them still expires, and no other does."""
+    """Failed versions are listed with their reasons. None of them expires while a region may still accept it."""
     eu, us = case.one_way()
     default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
     blocking = {**default, "BlockedEncryptionTypes": {"EncryptionType": ["SSE-C"]}}
@@ -130,9 +130,12 @@ def failed_versions(case):
         "Filter": {"Prefix": "own/00"},
         "Expiration": {"Date": "2020-01-01T00:00:00Z"},
     }
+    put(eu, "own/00-plain", b"x")
+    eventually(lambda: status_of(eu, "own/00-plain") == "COMPLETED", "the replication of the plain object")
     eu.s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration={"Rules": [rule]})
-    kept = [key for key, _ in [named, *written[10:]]]
-    eventually(lambda: keys(eu) == kept, "the expiration")
+    eventually(lambda: "own/00-plain" not in keys(eu), "the expiration")
+    eu.run_worker("lifecycle")
+    equal(keys(eu), [key for key, _ in [named, *written]], "the objects that remain")
 
 
 def kms_objects_stay(case):

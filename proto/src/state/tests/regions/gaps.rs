@@ -1,9 +1,10 @@
 //! What a link reports when rules are disabled or removed, and when its own shard loses writes.
 
-use crate::command::Operation;
-use crate::command::replication::LinkChange;
+use crate::command::replication::{LinkChange, ReplicasSent};
+use crate::command::{Expiring, Operation};
+use crate::object::guards::{Encryption, KeyProof};
 use crate::row::Versioning;
-use crate::row::link::Lane;
+use crate::row::link::{Contact, Lane};
 use crate::row::replication::ReplicationRule;
 use crate::state::link;
 use crate::state::tests::regions::site::{Site, rule, with_existing};
@@ -73,4 +74,23 @@ fn a_shard_that_was_rolled_back_records_the_loss_in_its_link() {
     eu.put_back(&copy);
     eu.make_contact(&mut us);
     assert!(eu.link("us").lost_at > TimeMs(0));
+}
+
+#[test]
+fn a_failed_sse_c_version_expires_only_if_its_destination_is_a_plain_service() {
+    for is_foreign in [false, true] {
+        let (mut eu, mut us) = eu_and_us();
+        let mut put = eu.shard.put_of("sealed");
+        let proof = KeyProof { salt: vec![1; 8], digest: vec![2; 8] };
+        put.attributes.guards.encryption = Some(Encryption::Customer(proof));
+        eu.shard.apply(Operation::PutVersion(put));
+        let version = eu.head("sealed").unwrap();
+
+        let refusal = eu.parcels("us", Lane::New)[0].refused();
+        eu.note(&mut us, vec![refusal]);
+        let contact = Contact { remote: "us".to_owned(), is_foreign, ..Contact::default() };
+        eu.shard.done(Operation::ReplicasSent(ReplicasSent { contact, links: Vec::new() }));
+
+        assert_eq!(eu.expire("sealed", Expiring::Current(version)).is_ok(), is_foreign);
+    }
 }
