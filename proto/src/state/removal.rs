@@ -382,6 +382,17 @@ fn receive_undelete(
         return;
     }
 
+    // No ID follows that of a replacement, so a purged replacement stays, or returns after its undelete.
+    if remove.removal == Removal::Purged && remove.version == remove.version.of_expiry() {
+        if marker.is_none() {
+            tombstone::delete(context.tables, *bucket, key, remove.version);
+            unsent::forget(context, *bucket, key, remove.version);
+            add_marker(context, remove, remove.version);
+        }
+        let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+        return tombstone::put(context.tables, *bucket, &row);
+    }
+
     // The replacement has the same ID in all regions, and commutes with the undelete, which may
     // arrive earlier or later. It comes first, so that the object is never current.
     if remove.removal == Removal::Purged {

@@ -334,3 +334,35 @@ fn a_deletion_reaches_the_other_region_although_its_marker_expired_before_the_ru
 
     assert_eq!((eu.ids(K), us.head(K)), (vec![marker, version], None));
 }
+
+#[test]
+fn a_key_that_is_purged_in_two_regions_stays_deleted_in_the_third() {
+    for order in ["quick", "slow", "undelete is late"] {
+        let mut eu = upgraded("eu", &["us", "ap"]);
+        let mut us = upgraded("us", &["ap"]);
+        let mut ap = upgraded("ap", &[]);
+        let version = eu.put(K);
+        let marker = eu.hide(K);
+        for removed in [Vec::new(), vec![marker, version]] {
+            for id in removed {
+                remove(&mut eu, id);
+            }
+            eu.send_all(&mut us);
+            eu.send_all(&mut ap);
+        }
+
+        let replacement = marker.of_expiry();
+        remove(&mut us, replacement);
+        let early = us.parcels("ap", Lane::New);
+        if order == "slow" {
+            us.send_all(&mut ap);
+        }
+        remove(&mut us, version);
+        us.send_all(&mut ap);
+        if order == "undelete is late" {
+            ap.accept(&early[0]);
+        }
+
+        assert_eq!((ap.head(K), ap.ids(K)), (None, vec![replacement, version]), "{order}");
+    }
+}
