@@ -102,7 +102,7 @@ record!(
     Tombstone, "tombstone", { key, version, null, removal },
     renamed { expires_at: expires_at_ms, purge_until: purge_until_ms }
 );
-record!(RemovedElsewhere, "removals in other regions", {}, renamed { 0: buckets });
+record!(RemovedElsewhere, "removals in other regions", { buckets, erased_in });
 record!(Taken, "taken row", { source, number, version });
 record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms, put_back_at: put_back_at_ms });
 record!(LinkProgress, "progress of a link", { link }, renamed { oldest: oldest_ms });

@@ -73,7 +73,11 @@ impl Tombstone {
 /// The buckets of other regions that have removed their copy of a version. Passes do not offer the
 /// version to them. The row lasts as long as the version, so their tombstones can expire.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RemovedElsewhere(pub Vec<u64>);
+pub struct RemovedElsewhere {
+    pub buckets: Vec<u64>,
+    /// Those of them in which a client removed it. An undelete does not offer it to them either.
+    pub erased_in: Vec<u64>,
+}
 
 /// Identifies a bucket in [`RemovedElsewhere`]. A recreated bucket has another ID, and is refilled.
 pub fn far_bucket_id(cluster: ClusterId, bucket: BucketId) -> u64 {

@@ -102,7 +102,7 @@ fn queue_versions(
             }
             if let Some(far) = removed_in {
                 let version = (link.bucket, &key, entry.id());
-                tombstone::set_removed_in(context.tables, version, far, false);
+                tombstone::set_removed_in(context.tables, version, far, None);
             }
             if matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Failed)
             {
@@ -116,7 +116,7 @@ fn queue_versions(
 }
 
 /// The destination as it is named in records of its removals. None: it has not answered yet.
-fn destination_of(context: &Context<'_>, link: &Link) -> Option<u64> {
+pub(super) fn destination_of(context: &Context<'_>, link: &Link) -> Option<u64> {
     let contact: Contact = rows::get(context.tables, &key::contact(&link.remote))?;
     Some(far_bucket_id(contact.heard?.cluster, link.destination_id?))
 }

@@ -24,7 +24,9 @@ use crate::state::context::{Context, Outcome};
 use crate::state::events::Cause;
 use crate::state::key::{self, Prefix};
 use crate::state::unsent::{self, Wanted};
-use crate::state::{deletion_guard, object, replica, rows, skipped, tombstone, upgrade, version};
+use crate::state::{
+    deletion_guard, object, pass, replica, rows, skipped, tombstone, upgrade, version,
+};
 use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
 
@@ -297,6 +299,13 @@ pub(crate) fn offer_uncovered(
         return;
     }
 
+    // The destination's own tombstone may have expired.
+    let uncovered = (link.bucket, key, entry.id());
+    let far = pass::destination_of(context, link);
+    if far.is_some_and(|far| tombstone::is_erased_in(context.tables, uncovered, far)) {
+        return;
+    }
+
     let rules = unsent::rules(context.tables, link.bucket);
     let rule = rules.iter().find(|rule| rule.link() == link.id && rule.selects(key, entry.tags()));
     let Some(rule) = rule.filter(|rule| !rule.excludes(&entry)) else { return };
@@ -357,7 +366,7 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outc
         }
         (Some(entry @ VersionEntry::Object(_)), false) if is_replicated(entry) => {
             let version = (*bucket, key, remove.version);
-            tombstone::set_removed_in(context.tables, version, remove.sender, true);
+            tombstone::set_removed_in(context.tables, version, remove.sender, Some(remove.removal));
         }
         (Some(entry @ VersionEntry::DeleteMarker(_)), true) if is_replicated(entry) => {
             receive_undelete(context, remove, Some(entry));

@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
-use crate::row::tombstone::{RemovedElsewhere, Tombstone};
+use crate::row::tombstone::{Removal, RemovedElsewhere, Tombstone};
 use crate::state::key::{self, Prefix};
 use crate::state::{rows, unsent};
 use crate::tables::{Reader, Tables, prefix_end};
@@ -100,23 +100,39 @@ pub fn is_removed_in(
 ) -> bool {
     let row: Option<RemovedElsewhere> =
         rows::get(reader, &key::removed_elsewhere(bucket, key, version));
-    row.is_some_and(|row| row.0.contains(&far))
+    row.is_some_and(|row| row.buckets.contains(&far))
 }
 
+/// The same, by a client and not by a lifecycle rule.
+pub(crate) fn is_erased_in(
+    reader: &dyn Reader,
+    (bucket, key, version): (BucketId, &ObjectKey, VersionId),
+    far: u64,
+) -> bool {
+    let row: Option<RemovedElsewhere> =
+        rows::get(reader, &key::removed_elsewhere(bucket, key, version));
+    row.is_some_and(|row| row.erased_in.contains(&far))
+}
+
+/// Records how the bucket `far` has removed its copy. None: it is offered the version again.
 pub(crate) fn set_removed_in(
     tables: &mut dyn Tables,
     (bucket, key, version): (BucketId, &ObjectKey, VersionId),
     far: u64,
-    is_removed: bool,
+    removal: Option<Removal>,
 ) {
     let row_key = key::removed_elsewhere(bucket, key, version);
     let mut row: RemovedElsewhere = rows::get(tables, &row_key).unwrap_or_default();
-    row.0.retain(|other| *other != far);
-    if is_removed {
-        row.0.push(far);
+    row.buckets.retain(|other| *other != far);
+    row.erased_in.retain(|other| *other != far);
+    if removal.is_some() {
+        row.buckets.push(far);
+    }
+    if removal == Some(Removal::Erased) {
+        row.erased_in.push(far);
     }
 
-    if row.0.is_empty() {
+    if row.buckets.is_empty() {
         tables.delete(&row_key);
     } else {
         rows::put(tables, row_key, &row);

@@ -276,7 +276,10 @@ fn rows(golden: &mut Golden) {
         purge_until: NOW,
     };
     golden.check("tombstone", &tombstone);
-    golden.check("removed_elsewhere", &RemovedElsewhere(vec![0x51]));
+    golden.check(
+        "removed_elsewhere",
+        &RemovedElsewhere { buckets: vec![0x51], erased_in: Vec::new() },
+    );
     golden.check("taken", &Taken { source: 0x50, number: 9, version: version_id() });
     golden.check(
         "contact.after_a_loss",

@@ -366,3 +366,16 @@ fn a_key_that_is_purged_in_two_regions_stays_deleted_in_the_third() {
         assert_eq!((ap.head(K), ap.ids(K)), (None, vec![replacement, version]), "{order}");
     }
 }
+
+#[test]
+fn an_undelete_does_not_restore_an_erased_version_after_its_tombstone_expired() {
+    let (mut eu, mut us, version, marker) = deleted();
+    remove(&mut us, version);
+    exchange(&mut eu, &mut us);
+    assert_eq!(tombstones_after(&mut us, RETENTION_MS + 1), 0);
+
+    remove(&mut eu, marker);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.ids(K), us.ids(K)), (vec![version], Vec::new()));
+}
