@@ -80,6 +80,8 @@ pub struct Pass {
     pub is_at_tombstones: bool,
     /// Whether it also sends the data versions that the destination has removed.
     pub restores_removed: bool,
+    /// Whether it sends versions that the link has stopped counting as skipped.
+    pub sends_skipped: bool,
 }
 
 /// How many more existing keys may be deleted at the destination within this hour.
@@ -132,6 +134,11 @@ impl Link {
 
     pub fn is_refilling(&self) -> bool {
         self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.is_refill)
+    }
+
+    /// Whether skipped versions are still to arrive, which [`Self::except`] no longer counts.
+    pub fn is_sending_skipped(&self) -> bool {
+        self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.sends_skipped)
     }
 
     /// The versions that the mark passes over.
@@ -290,7 +297,8 @@ impl Links {
     /// is withdrawn.
     pub fn mark(&self, LinkProgress { link, oldest }: &LinkProgress) -> Option<TimeMs> {
         let heard = self.heard(&link.remote).filter(|heard| !heard.is_mending)?;
-        link.destination_id.filter(|id| id.0 != 0 && !link.is_refilling())?;
+        link.destination_id
+            .filter(|id| id.0 != 0 && !link.is_refilling() && !link.is_sending_skipped())?;
         // Another change may come within the same millisecond.
         let before = oldest.unwrap_or(self.clock).0.checked_sub(1)?;
         Some(TimeMs(before).min(heard.at))

@@ -22,7 +22,8 @@ pub const AHEAD_MAX: u64 = 10_000;
 pub(crate) fn begin(link: &mut Link) {
     let was_refill = link.pass.as_ref().is_some_and(|pass| pass.is_refill);
     let is_refill = was_refill && (link.is_copying() || link.parked.count > 0);
-    link.pass = Some(Pass { is_refill, ..Pass::default() });
+    let sends_skipped = link.is_sending_skipped();
+    link.pass = Some(Pass { is_refill, sends_skipped, ..Pass::default() });
 }
 
 /// Like [`begin`], and also sends the data versions that the destination has removed.
@@ -50,6 +51,7 @@ pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
     let is_at_start = pass.after.is_none() && !pass.is_at_tombstones;
     if is_at_start && !link.is_removed && rules.iter().all(|rule| rule.sends_existing) {
         // This pass queues every skipped version, or counts it again.
+        pass.sends_skipped |= link.skipped > 0;
         link.skipped = 0;
     }
 

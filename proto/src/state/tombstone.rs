@@ -7,7 +7,7 @@ use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::row::tombstone::{Removal, RemovedElsewhere, Tombstone};
 use crate::state::key::{self, Prefix};
-use crate::state::{rows, unsent};
+use crate::state::{link, rows, unsent};
 use crate::tables::{Reader, Tables, prefix_end};
 use crate::time::TimeMs;
 
@@ -45,12 +45,20 @@ pub(crate) fn delete(tables: &mut dyn Tables, bucket: BucketId, key: &ObjectKey,
 pub(crate) fn postpone_expiry(tables: &mut dyn Tables, row_key: &[u8], now: TimeMs) -> bool {
     let Some(bucket) = key::bucket_of_tombstone(row_key) else { return false };
     let Some(row) = rows::get::<Tombstone>(tables, row_key) else { return false };
-    if !unsent::waits(tables, bucket, &row.key, row.version) {
+    let is_undelivered = unsent::waits(tables, bucket, &row.key, row.version)
+        || row.removal.is_of_marker() && awaits_pass(tables, bucket);
+    if !is_undelivered {
         return false;
     }
 
     put(tables, bucket, &Tombstone { expires_at: now.plus_ms(POSTPONEMENT_MS), ..row });
     true
+}
+
+/// Whether a link may have skipped a removal, which only a pass over the tombstones can deliver.
+fn awaits_pass(reader: &dyn Reader, bucket: BucketId) -> bool {
+    let links = link::of_bucket(reader, Some(bucket));
+    links.iter().any(|link| !link.is_removed && (link.skipped > 0 || link.is_passing()))
 }
 
 /// Up to `limit` tombstones of one key, newest first, that are older than `below`.

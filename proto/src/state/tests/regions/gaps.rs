@@ -94,3 +94,17 @@ fn a_failed_sse_c_version_expires_only_if_its_destination_is_a_plain_service() {
         assert_eq!(eu.expire("sealed", Expiring::Current(version)).is_ok(), is_foreign);
     }
 }
+
+#[test]
+fn the_recovery_point_is_withdrawn_until_skipped_versions_have_arrived() {
+    let (mut eu, mut us) = eu_and_us();
+    eu.set_rules(vec![disabled()]);
+    eu.put("skipped");
+
+    eu.set_rules(vec![with_existing("us")]);
+    eu.change("us", LinkChange::ContinuePass);
+    assert_eq!((eu.link("us").except(), eu.mark("us")), (0, None));
+
+    eu.send_all(&mut us);
+    assert!(eu.mark("us").is_some());
+}

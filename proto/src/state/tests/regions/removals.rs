@@ -7,6 +7,7 @@ use crate::object::VersionEntry;
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::Lane;
+use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::RETENTION_MS;
 use crate::row::{BucketPhase, Versioning};
 use crate::state::key::{self, Prefix};
@@ -378,4 +379,18 @@ fn an_undelete_does_not_restore_an_erased_version_after_its_tombstone_expired() 
     exchange(&mut eu, &mut us);
 
     assert_eq!((eu.ids(K), us.ids(K)), (vec![version], Vec::new()));
+}
+
+#[test]
+fn the_tombstone_of_a_skipped_undelete_stays_until_a_pass_delivers_it() {
+    let (mut eu, mut us, version, marker) = deleted();
+    eu.set_rules(vec![ReplicationRule { is_enabled: false, ..rule("us") }]);
+    remove(&mut eu, marker);
+    assert_eq!(tombstones_after(&mut eu, 2 * RETENTION_MS), 1);
+
+    eu.set_rules(vec![with_existing("us")]);
+    eu.send_all(&mut us);
+
+    assert_eq!(us.head(K), Some(version));
+    assert_eq!(tombstones_after(&mut eu, RETENTION_MS), 0);
 }
