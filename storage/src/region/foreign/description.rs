@@ -117,7 +117,7 @@ pub(super) fn headers(
     now: TimeMs,
 ) -> Result<HeaderMap, RegionError> {
     let (guards, mut headers) = (&version.attributes.guards, of_attributes(&version.attributes)?);
-    let retention = guards.retention.filter(|retention| retention.until > now);
+    let retention = version.shared_retention().filter(|retention| retention.until > now);
     let algorithm = if replica.key_id.is_some() { "aws:kms" } else { "AES256" };
     set_all(
         &mut headers,
@@ -203,11 +203,54 @@ fn time_of(time: DateTime<chrono::FixedOffset>) -> Option<TimeMs> {
 
 #[cfg(test)]
 mod tests {
-    use vaultaire_proto::UserId;
-    use vaultaire_proto::object::DeleteMarker;
-    use vaultaire_proto::object::replication::ReplicationStatus;
+    use vaultaire_proto::object::lock_history::LockHistory;
+    use vaultaire_proto::object::replication::{ReplicationState, ReplicationStatus};
+    use vaultaire_proto::object::{Blob, Body, DeleteMarker};
+    use vaultaire_proto::row::tombstone::Revival;
+    use vaultaire_proto::{ObjectKey, UserId};
 
     use super::*;
+
+    #[test]
+    fn a_default_retention_of_this_region_is_not_sent() {
+        let retention = Some(Retention { mode: RetentionMode::Compliance, until: TimeMs(9000) });
+        let mut version = Version {
+            id: VersionId { generation: 1, index: 1, sub: 0 },
+            null: false,
+            owner: UserId(1),
+            size_bytes: 0,
+            etag: ETag::whole([1; 16]),
+            checksum: None,
+            modified: TimeMs(1000),
+            spared_bytes: 0,
+            place_epoch: 1,
+            tiered: None,
+            archived: None,
+            replication: ReplicationState::default(),
+            attributes: Attributes::default(),
+            body: Body::Whole(Blob::default()),
+        };
+        version.attributes.guards.retention = retention;
+        let replica = Replica {
+            key: ObjectKey::parse("k").unwrap(),
+            entry: VersionEntry::Object(version.clone()),
+            number: 1,
+            storage_class: String::new(),
+            is_new: true,
+            source: 0,
+            key_id: None,
+            revival: Revival::Never,
+            has_lock_history: true,
+        };
+        let is_locked = |version: &Version| {
+            headers(version, &replica, TimeMs(2000)).unwrap().contains_key(LOCK_MODE)
+        };
+        assert!(is_locked(&version));
+
+        version
+            .set_lock_history(LockHistory { local_retention: retention, ..LockHistory::default() });
+        assert!(!is_locked(&version));
+    }
 
     #[test]
     fn a_marker_hides_only_what_is_older() {

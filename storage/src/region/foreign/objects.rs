@@ -261,7 +261,9 @@ impl FarKey<'_> {
             let tags = format!("<TagSet>{}</TagSet>", tags.iter().map(tag).collect::<String>());
             self.put_document(far, "tagging", document("Tagging", &tags)?).await?;
         }
-        if let Some(mut retention) = guards.retention.filter(|retention| retention.until > now) {
+        if let Some(mut retention) =
+            version.shared_retention().filter(|retention| retention.until > now)
+        {
             if let Some(theirs) = far.retention.filter(|theirs| theirs.until > now) {
                 retention.until = retention.until.max(theirs.until);
                 if theirs.mode == RetentionMode::Compliance {
