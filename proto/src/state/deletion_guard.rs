@@ -75,6 +75,30 @@ pub(crate) fn note_restored(context: &mut Context<'_>, link: &mut Link, key: &Ob
     }
 }
 
+/// Counts a key again if the write that had restored it was erased before it was sent, and its
+/// delete marker is still queued. That marker then waits for an operator if the limit is reached.
+pub(crate) fn note_write_erased(
+    context: &mut Context<'_>,
+    link: &mut Link,
+    key: &ObjectKey,
+    erased: VersionId,
+) {
+    let newest = version::newest(context.tables, link.bucket, key);
+    let Some(VersionEntry::DeleteMarker(marker)) = newest.filter(|entry| entry.id() < erased)
+    else {
+        return;
+    };
+    let places = unsent::places(context.tables, link.bucket, key, marker.id);
+    let queued = places.into_iter().find(|one| one.link == link.id && one.lane == Lane::New);
+    let Some(place) = queued else { return };
+
+    if admit(context, link, key) == Lane::Held
+        && let Some(row) = unsent::take(context.tables, link, place.lane, place.number)
+    {
+        unsent::insert(context.tables, link, Lane::Held, &row);
+    }
+}
+
 /// How many keys of a bucket this shard lets be deleted within an hour.
 pub(crate) fn allowance(context: &Context<'_>, objects: u64, percent: u32) -> u64 {
     let share = DELETIONS_MIN.checked_div(context.shards.into()).unwrap_or(DELETIONS_MIN);

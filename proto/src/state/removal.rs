@@ -71,6 +71,11 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
     record(context, *bucket, &Tombstone { purge_until, ..row }, entry.tags());
 
     if removal == Removal::Erased {
+        for (place, _) in undelivered {
+            unsent::with_link(context, *bucket, place.link, |context, link| {
+                deletion_guard::note_write_erased(context, link, key, entry.id());
+            });
+        }
         complete_purge(context, target);
     }
 }

@@ -155,3 +155,20 @@ fn purging_keys_that_were_deleted_long_ago_counts_nothing() {
     }
     assert_eq!(eu.link("us").brake.left, ALLOWED as u64);
 }
+
+#[test]
+fn a_write_that_is_erased_before_it_was_sent_frees_no_count() {
+    let mut eu = guarded();
+    let mut written = Vec::new();
+    for key in keys("old") {
+        eu.hide(&key);
+        written.push((eu.put(&key), key));
+    }
+    assert_eq!(held(&eu), 0);
+
+    for (version, key) in written {
+        eu.delete(&key, Some(VersionSelector::Id(version)));
+    }
+    assert_eq!(held(&eu), MANY - ALLOWED);
+    eu.check();
+}
