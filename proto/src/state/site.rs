@@ -52,8 +52,14 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
             store::put_membership(context, &SiteMembership { phase: row.phase.max(*phase), ..row });
         }
         SiteChange::Publish { subjects } => context.touched.extend(subjects.iter().cloned()),
-        SiteChange::Merge { entry } => merge::merge(context, entry),
-        SiteChange::Retry { subject } => merge::retry(context, subject),
+        SiteChange::Merge { entry } => {
+            merge::merge(context, entry);
+            capture::ignore_side_effects(context);
+        }
+        SiteChange::Retry { subject } => {
+            merge::retry(context, subject);
+            capture::ignore_side_effects(context);
+        }
         SiteChange::NoteProgress { access_key, pulled, acknowledged } => {
             members::note_progress(context, membership?, access_key, *pulled, *acknowledged);
         }

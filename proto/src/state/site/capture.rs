@@ -29,6 +29,20 @@ pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
     store::put(context, entry);
 }
 
+/// A merge can change other subjects: the deletion of a group removes its members. Every site derives
+/// that itself. As a local write, it would conflict with the later changes of the original site.
+pub(super) fn ignore_side_effects(context: &mut Context<'_>) {
+    for subject in context.touched.clone() {
+        let entry = store::get(context.tables, &subject).filter(|entry| entry.local.epoch > 0);
+        let Some(mut entry) = entry else { continue };
+
+        if let Some(fields) = export::fields(context.tables, &entry) {
+            entry.local.digests = digests(&fields);
+            store::put(context, entry);
+        }
+    }
+}
+
 /// Compares the local subject with what the entry last saw of it.
 pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
     if entry.is_excluded() {

@@ -1,6 +1,7 @@
 //! Site replication between control groups: concurrent changes, rollbacks, and random histories.
 
 mod world;
+mod identities;
 mod random;
 
 use self::world::{Site, allow, exchange, joined};

@@ -111,7 +111,8 @@ impl Comparison<'_> {
         let subject = &here.subject;
         let name = &subject.name;
         let own_fields = here.fields();
-        let other_fields = there.fields();
+        let mut other_fields = there.fields();
+        other_fields.0.retain(|name, value| !self.refers_to_deleted(name, value));
         let differences = own_fields.differences(&other_fields).join(", ");
 
         if !differences.is_empty() {
@@ -137,6 +138,14 @@ impl Comparison<'_> {
             SubjectKind::Bucket => self.bucket_collision(name),
             SubjectKind::Member | SubjectKind::Group | SubjectKind::Key | SubjectKind::Role => None,
         }
+    }
+
+    /// An entry keeps an element that was added concurrently with the deletion of its group or user.
+    fn refers_to_deleted(&self, name: &str, value: &[u8]) -> bool {
+        let group = name.strip_prefix(field::GROUP_PREFIX).map(|one| SubjectKind::Group.named(one));
+        let user = name.strip_prefix(field::TRUST_PREFIX).map(|one| SubjectKind::User.named(one));
+        let referent = group.or(user).and_then(|subject| self.there.get(&subject));
+        referent.zip(field::to_number(value)).is_some_and(|(entry, epoch)| entry.epoch > epoch)
     }
 
     /// Whoever has a key of a user on both sides is that user on both sides.

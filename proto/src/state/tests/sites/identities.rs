@@ -1,0 +1,42 @@
+//! Identities that are replaced, created twice or disabled again.
+
+use super::pair;
+use super::world::{Site, allow, exchange};
+use crate::command::Operation;
+use crate::command::changes::UserRulesChange;
+use crate::state::user_rules;
+
+fn put_group(site: &mut Site, name: &str) {
+    let change = UserRulesChange::PutGroup { name: name.into(), policy: allow(&["s3:GetObject"]) };
+    site.accepts(Operation::ChangeUserRules(change));
+}
+
+fn set_groups(site: &mut Site, user: &str, groups: &[&str]) {
+    let user = site.user(user).unwrap();
+    let groups = groups.iter().map(|group| (*group).to_owned()).collect();
+    site.accepts(Operation::ChangeUserRules(UserRulesChange::UserGroups { user, groups }));
+}
+
+fn groups(site: &Site, user: &str) -> Vec<String> {
+    user_rules::of(&site.control.tables, site.user(user).unwrap()).groups
+}
+
+#[test]
+fn a_group_that_one_site_replaces_keeps_its_new_members() {
+    let mut sites = pair();
+    put_group(&mut sites[0], "guard");
+    set_groups(&mut sites[0], "ann", &["guard"]);
+    exchange(&mut sites);
+
+    let eu = &mut sites[0];
+    set_groups(eu, "ann", &[]);
+    eu.accepts(Operation::ChangeUserRules(UserRulesChange::DeleteGroup { name: "guard".into() }));
+    put_group(eu, "guard");
+    set_groups(eu, "ann", &["guard"]);
+    exchange(&mut sites);
+
+    for site in &sites {
+        assert_eq!(groups(site, "ann"), ["guard"]);
+        assert!(site.attention().is_empty());
+    }
+}
