@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use crate::policy::NO_RIGHTS;
 use crate::row::role;
 
-/// The `Id` of a document that lost a condition, or a statement with one, in [`portable`].
+/// The `Id` of a document that [`portable`] has made stricter.
 pub const NARROWED_ID: &str = "NarrowedForOtherSites";
 
 const VERSION: &str = "2012-10-17";
@@ -44,15 +44,18 @@ pub fn or_no_rights(policy: String) -> String {
 }
 
 /// A document without IDs of users, which belong to other users at other sites. Principals get their
-/// names. A condition on an ID cannot be translated: its Allow is dropped, and its Deny always applies.
+/// names. A condition or resource that depends on an ID cannot be translated: its Allow is dropped, and
+/// its Deny applies to every ID.
 pub fn portable(text: &str, name_of: &dyn Fn(u64) -> Option<String>) -> String {
     let original = statements(text.as_bytes());
     let mut is_narrowed = false;
     let mut kept = Vec::new();
     for mut statement in original.iter().cloned() {
         let had_condition = remove_id_conditions(&mut statement);
-        is_narrowed |= had_condition;
-        if (is_deny(&statement) || !had_condition) && name_principals(&mut statement, name_of) {
+        let had_resource = widen_id_resources(&mut statement);
+        let had_id = had_condition || had_resource;
+        is_narrowed |= had_id;
+        if (is_deny(&statement) || !had_id) && name_principals(&mut statement, name_of) {
             kept.push(statement);
         }
     }
@@ -87,19 +90,79 @@ fn is_deny(statement: &Statement) -> bool {
     statement.get("Effect").is_some_and(|effect| effect == "Deny")
 }
 
-/// Returns whether there was one. A comparison with a variable means the same at every site.
+/// The text with a wildcard for each variable whose value is an ID.
+fn without_id_variables(text: &str) -> String {
+    let mut result = String::new();
+    let mut rest = text;
+    while let Some((start, tail)) = rest.split_once("${")
+        && let Some((variable, end)) = tail.split_once('}')
+    {
+        let name = variable.split(',').next().unwrap_or_default();
+        result.push_str(start);
+        if is_id_key(name.trim()) {
+            result.push('*');
+        } else {
+            result.extend(["${", variable, "}"]);
+        }
+        rest = end;
+    }
+    result + rest
+}
+
+fn is_id_key(key: &str) -> bool {
+    ID_KEYS.contains(&key.to_ascii_lowercase().as_str())
+}
+
+fn has_id_variable(value: &Value) -> bool {
+    value.as_str().is_some_and(|text| without_id_variables(text) != text)
+}
+
+/// Object keys replicate, so a key that contains an ID would belong to another user at another site.
+/// Makes the statement cover the resources of every ID. Returns whether it has changed.
+fn widen_id_resources(statement: &mut Statement) -> bool {
+    let is_negated = statement.contains_key("NotResource");
+    let element = if is_negated { "NotResource" } else { "Resource" };
+    let resources = statement.get(element).map(elements).unwrap_or_default();
+    let (with_id, mut kept): (Vec<Value>, Vec<Value>) =
+        resources.into_iter().partition(has_id_variable);
+    let widened: Vec<String> =
+        with_id.iter().filter_map(Value::as_str).map(without_id_variables).collect();
+    let Some(first) = widened.first() else { return false };
+
+    if !is_negated {
+        kept.extend(widened.iter().map(|resource| json!(resource)));
+    }
+    if !kept.is_empty() {
+        statement.insert(element.to_owned(), Value::Array(kept));
+        return true;
+    }
+
+    // No exception remains. A bucket policy, which has principals, may name only its own bucket.
+    let has_principal =
+        statement.contains_key("Principal") || statement.contains_key("NotPrincipal");
+    let bucket = first.split('/').next().unwrap_or_default();
+    let all = if has_principal { json!([bucket, format!("{bucket}/*")]) } else { json!("*") };
+    statement.remove(element);
+    statement.insert("Resource".to_owned(), all);
+    true
+}
+
+/// Returns whether there was one. A comparison of two IDs of a request means the same at every site.
 fn remove_id_conditions(statement: &mut Statement) -> bool {
     let Some(Value::Object(operators)) = statement.get_mut("Condition") else { return false };
     let is_id = |value: &Value| {
-        let text = value.to_string();
-        !text.contains("${") && text.contains(|letter: char| letter.is_ascii_digit())
+        let text = without_id_variables(&value.to_string());
+        text.contains("${") || text.contains(|letter: char| letter.is_ascii_digit())
     };
 
     let mut has_removed = false;
     for keys in operators.values_mut().filter_map(Value::as_object_mut) {
         keys.retain(|key, values| {
-            let compares_id = ID_KEYS.contains(&key.to_ascii_lowercase().as_str())
-                && elements(values).iter().any(is_id);
+            let compares_id = if is_id_key(key) {
+                elements(values).iter().any(is_id)
+            } else {
+                elements(values).iter().any(has_id_variable)
+            };
             has_removed |= compares_id;
             !compares_id
         });
@@ -215,5 +278,35 @@ mod tests {
         let text = portable(&document(&[&allow, &deny]), &ann);
         assert_eq!(json!(statements(text.as_bytes())), json!([always]));
         assert!(text.contains(NARROWED_ID) && Policy::parse(&text, "photos").is_ok());
+    }
+
+    #[test]
+    fn an_id_variable_only_narrows() {
+        let home = json!("arn:aws:s3:::photos/home/${ AWS:UserId }/*");
+        let mut by_resource = statement("Allow", "s3:GetObject", json!("*"));
+        by_resource["Resource"] = home.clone();
+        let mut by_prefix = statement("Allow", "s3:ListBucket", json!("*"));
+        by_prefix["Condition"] = json!({ "StringLike": { "s3:prefix": "home/${aws:userid}/*" } });
+        let mut inside = statement("Deny", "s3:DeleteObject", json!("*"));
+        inside["Resource"] = home.clone();
+        let outside = json!({ "Effect": "Deny", "Action": "s3:PutObject", "Principal": "*", "NotResource": home });
+
+        let text = portable(&document(&[&by_resource, &by_prefix, &inside, &outside]), &ann);
+        let resources: Vec<Value> =
+            statements(text.as_bytes()).iter().map(|one| one["Resource"].clone()).collect();
+        let whole_bucket = json!(["arn:aws:s3:::photos", "arn:aws:s3:::photos/*"]);
+        assert_eq!(resources, [json!(["arn:aws:s3:::photos/home/*/*"]), whole_bucket]);
+        assert!(text.contains(NARROWED_ID) && Policy::parse(&text, "photos").is_ok());
+    }
+
+    #[test]
+    fn names_and_comparisons_of_two_ids_are_portable() {
+        let mut own = statement("Allow", "s3:GetObject", json!("*"));
+        own["Resource"] = json!("arn:aws:s3:::photos/${aws:username}/*");
+        own["Condition"] =
+            json!({ "StringEquals": { "aws:PrincipalAccount": "${s3:ResourceAccount}" } });
+
+        let text = document(&[&own]);
+        assert_eq!(portable(&text, &ann), text);
     }
 }

@@ -243,7 +243,7 @@ impl Comparison<'_> {
 
 pub fn narrowed_note(subject: &Subject) -> String {
     format!(
-        "{subject} has a policy with a condition on a user ID; IDs differ between sites, so the policy is stricter at the others. Use aws:username instead"
+        "{subject} has a policy with a condition on a user ID, or with an ID in a resource; IDs differ between sites, so the policy is stricter at the others. Use aws:username instead"
     )
 }
 
