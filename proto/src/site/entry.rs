@@ -245,10 +245,33 @@ impl SiteEntry {
         }
 
         let before = self.registers.clone();
-        for register in &other.registers {
+        let omissions = [self.omitted_by(other), other.omitted_by(self)].concat();
+        for register in other.registers.iter().chain(&omissions) {
             self.register_mut(&register.field).merge(register);
         }
         self.registers != before
+    }
+
+    /// A creation cannot write the elements that its sets lack. These are its empty values for the
+    /// elements that this copy has added without knowledge of that creation.
+    fn omitted_by(&self, other: &Self) -> Vec<Register> {
+        let known = self.register(field::CREATED);
+        let creations = other.register(field::CREATED).into_iter().flat_map(|one| &one.values);
+        let unknown = creations.filter(|one| known.is_none_or(|known| !known.has_seen(one.stamp)));
+
+        let mut omissions = Vec::new();
+        for creation in unknown {
+            for Register { field: name, .. } in &self.registers {
+                if field::is_element(name) && other.register(name).is_none() {
+                    omissions.push(Register {
+                        field: name.clone(),
+                        seen: vec![creation.stamp],
+                        values: vec![StampedValue { stamp: creation.stamp, value: Vec::new() }],
+                    });
+                }
+            }
+        }
+        omissions
     }
 
     /// Whether the other copy has a write of this field that is new here.

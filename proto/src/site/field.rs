@@ -48,6 +48,7 @@ pub const SHARES_RETENTION: &str = "retention option";
 // Events. Their values mean nothing at another site: each new write is one occurrence.
 pub const SESSIONS_REVOKED: &str = "sessions revoked";
 pub const STATUS_CHANGED: &str = "status changed";
+pub const CREATED: &str = "created";
 
 // Sets have one field for each element, so that changes of different elements do not conflict. The
 // value is the epoch of the group or user that the rest of the field's name refers to.
@@ -139,7 +140,7 @@ pub fn to_number(value: &[u8]) -> Option<u64> {
 }
 
 pub fn is_event(field: &str) -> bool {
-    [SESSIONS_REVOKED, STATUS_CHANGED].contains(&field)
+    [SESSIONS_REVOKED, STATUS_CHANGED, CREATED].contains(&field)
 }
 
 /// Whether the field is an option of a bucket's entry, or replicates only with such an option.
@@ -147,7 +148,7 @@ pub fn is_optional(field: &str) -> bool {
     [EXCLUDED, SHARES_EXPIRATION, SHARES_RETENTION, EXPIRATION, RETENTION].contains(&field)
 }
 
-fn is_element(field: &str) -> bool {
+pub fn is_element(field: &str) -> bool {
     [GROUP_PREFIX, TRUST_PREFIX, GRANT_PREFIX].iter().any(|prefix| field.starts_with(prefix))
 }
 

@@ -107,6 +107,7 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
 
     if !entry.exists() {
         entry.create();
+        entry.write(field::CREATED, stamp, Vec::new());
         // Defaults are written too, so that they conflict with the values of a concurrent creation.
         for (name, value) in fields.0.iter().filter(|(name, _)| !field::is_event(name)) {
             entry.write(name, stamp, value.clone());

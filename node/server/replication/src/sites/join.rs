@@ -1,8 +1,8 @@
 //! Joins this cluster to the sites of a token.
 //!
 //! The plan reads every site and changes none. The site of the token then admits this cluster as a
-//! pending site, which has no effect on any bucket or identity. One local command commits the join, and
-//! the others learn of it as of any other change.
+//! pending site, which has no effect on any bucket or identity. If no other join has begun meanwhile, one
+//! local command commits the join, and the others learn of it as of any other change.
 
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ async fn join(
     let token = Credentials { access_key, secret_key: Secret::new(secret_key) };
     let address =
         Remote { url: remotes::checked_url(&url, false)?, authority, ..Remote::default() };
-    let sponsor = Sponsor { client: SiteClient::new(ctx, address, &token)?, url };
+    let sponsor = Sponsor { client: SiteClient::new(ctx, address.clone(), &token)?, url };
 
     let there = sponsor.describe().await?;
     let mut plan = plan(ctx, &request, &own, &token, &there).await?;
@@ -68,6 +68,14 @@ async fn join(
     }
 
     let admitted = sponsor.admit(&own, &credentials).await?;
+    if let Err(error) = refuse_parallel_join(ctx, &own, &token, &there).await {
+        // If this fails, the pending site stays in `site status`, with the next step.
+        let withdrawal = SiteRequest::Remove { name: own.name.clone() };
+        let client = SiteClient::new(ctx, address, &credentials)?;
+        let _ = client.ask(withdrawal, ANSWER_MAX).await;
+        return Err(error);
+    }
+
     let is_needed = |entry: &SiteEntry| match entry.subject.kind {
         SubjectKind::Member => entry.subject.name != own.name,
         SubjectKind::Bucket => request.excluded_buckets.contains(&entry.subject.name),
@@ -87,7 +95,45 @@ async fn join(
     Ok(plan)
 }
 
-/// The site that has made the token.
+/// The plan has not compared this cluster with a site that was admitted later. Each joining cluster
+/// reads all sites after its own admission, so of two parallel joins at least one sees the other.
+async fn refuse_parallel_join(
+    ctx: &ReplicationContext,
+    own: &SiteMember,
+    token: &Credentials,
+    planned: &Entries,
+) -> Result<(), Error> {
+    let remotes = region_clients::all(ctx.proposer.catalog(), FRESH).await?;
+    for site in joined_sites(planned) {
+        let route = client::route_to(&site, &remotes);
+        let url = route.url.clone();
+        let asked = Sponsor { client: SiteClient::new(ctx, route, token)?, url };
+
+        // The entries of sites come first.
+        let page = asked.entries(SiteRequest::Describe { after: None }).await?;
+        if let Some(name) = unplanned_site(planned, &page, &own.name) {
+            return Err(Error::Unmet(format!(
+                "nothing was joined: site {name} is joining at the same time; repeat the command when that join has ended"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn joined_sites(entries: &Entries) -> Vec<SiteMember> {
+    entries.values().filter_map(SiteEntry::member).filter(|site| !site.is_pending).collect()
+}
+
+fn unplanned_site(planned: &Entries, current: &[SiteEntry], own_name: &str) -> Option<String> {
+    let mut sites = current.iter().filter(|entry| entry.subject.kind == SubjectKind::Member);
+    let unplanned = sites.find(|entry| {
+        let is_new = planned.get(&entry.subject).is_none_or(|known| known.epoch < entry.epoch);
+        is_new && entry.exists() && entry.subject.name != own_name
+    });
+    unplanned.map(|entry| entry.subject.name.clone())
+}
+
+/// A site that is called with the token, usually the one that has made it.
 struct Sponsor {
     client: SiteClient,
     url: String,
@@ -142,8 +188,7 @@ async fn plan(
     token: &Credentials,
     there: &Entries,
 ) -> Result<admin::JoinSitesResponse, Error> {
-    let members = there.values().filter_map(SiteEntry::member);
-    let sites: Vec<SiteMember> = members.filter(|site| !site.is_pending).collect();
+    let sites = joined_sites(there);
     let names = sites.iter().map(|site| site.name.clone()).collect();
     let mut plan = admin::JoinSitesResponse { sites: names, ..Default::default() };
 
@@ -160,6 +205,14 @@ async fn plan(
             "site {name} {why}; if this cluster replaces it, first run `vaultaire site remove {name} --force` at another site"
         ));
         return Ok(plan);
+    }
+
+    for SiteMember { name, is_pending, .. } in there.values().filter_map(SiteEntry::member) {
+        if is_pending && name != own.name {
+            plan.conflicts.push(format!(
+                "site {name} has not completed its join; wait for it, or run `vaultaire site remove {name}` at another site"
+            ));
+        }
     }
 
     let mut buckets_there = Vec::new();
@@ -238,4 +291,27 @@ async fn wait_for_exchange(ctx: &ReplicationContext) -> bool {
         sleep(WAIT_PAUSE).await;
     }
     false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn site(name: &str, epoch: u64) -> SiteEntry {
+        SiteEntry { epoch, ..SiteEntry::new(SubjectKind::Member.named(name)) }
+    }
+
+    #[test]
+    fn a_site_that_was_admitted_after_the_plan_stops_the_join() {
+        let planned: Entries = [site("eu", 1), site("ap", 2)]
+            .into_iter()
+            .map(|one| (one.subject.clone(), one))
+            .collect();
+        let unplanned =
+            |other| unplanned_site(&planned, &[site("eu", 1), site("us", 1), other], "us");
+
+        assert_eq!(unplanned(site("ap", 1)), None);
+        assert_eq!(unplanned(site("ap", 3)).as_deref(), Some("ap"));
+        assert_eq!(unplanned(site("sa", 1)).as_deref(), Some("sa"));
+    }
 }

@@ -40,3 +40,26 @@ fn a_group_that_one_site_replaces_keeps_its_new_members() {
         assert!(site.attention().is_empty());
     }
 }
+
+#[test]
+fn namesakes_keep_only_their_common_groups() {
+    let mut sites = pair();
+    for group in ["admins", "readers", "staff"] {
+        put_group(&mut sites[0], group);
+    }
+    exchange(&mut sites);
+
+    for (site, group) in sites.iter_mut().zip(["admins", "readers"]) {
+        site.add_user("ci");
+        set_groups(site, "ci", &[group, "staff"]);
+    }
+    exchange(&mut sites);
+    for site in &sites {
+        assert_eq!(groups(site, "ci"), ["staff"]);
+        assert_eq!(site.attention()[0].conflicts(), ["group/admins", "group/readers"]);
+    }
+
+    set_groups(&mut sites[1], "ci", &["staff", "admins"]);
+    exchange(&mut sites);
+    assert_eq!(groups(&sites[0], "ci"), ["staff", "admins"]);
+}
