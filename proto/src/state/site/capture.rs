@@ -73,16 +73,16 @@ pub(super) fn detach(entry: &mut SiteEntry) {
     entry.local.digests.clear();
 }
 
-/// Whether this cluster has revoked a user or key that has no entry.
+/// Whether this cluster has revoked a user, key or role that has no entry.
 pub(super) fn was_deleted(reader: &dyn Reader, Subject { kind, name }: &Subject) -> bool {
     let entity = match kind {
         SubjectKind::User if !is_local_user(name) => Entity::User(name.clone()),
         SubjectKind::Key if !name.starts_with(KEY_PREFIX) => Entity::Key(name.clone()),
+        SubjectKind::Role => Entity::Role(name.clone()),
         SubjectKind::User
         | SubjectKind::Key
         | SubjectKind::Member
         | SubjectKind::Group
-        | SubjectKind::Role
         | SubjectKind::Bucket => return false,
     };
     let is_deleted = revision::record(reader, &entity).is_some_and(|row| row.deleted.is_some());

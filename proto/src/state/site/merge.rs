@@ -42,17 +42,17 @@ pub(super) fn retry(context: &mut Context<'_>, subject: &Subject) {
     }
 }
 
-/// A user or key can be deleted on one side while a join is in progress. The deletion wins.
+/// A user, key or role can be deleted on one side while a join is in progress. The deletion wins.
 fn keep_revocations(context: &Context<'_>, entry: &mut SiteEntry) {
     let kind = entry.subject.kind;
     if entry.exists() {
         let is_receiving = store::is_receiving(context.tables);
         let is_revoked =
-            kind == SubjectKind::Key && capture::was_deleted(context.tables, &entry.subject);
+            kind != SubjectKind::User && capture::was_deleted(context.tables, &entry.subject);
         if is_receiving && is_revoked {
             entry.delete();
         }
-    } else if [SubjectKind::User, SubjectKind::Key].contains(&kind)
+    } else if [SubjectKind::User, SubjectKind::Key, SubjectKind::Role].contains(&kind)
         && export::fields(context.tables, entry).is_some()
     {
         entry.local.epoch = entry.epoch.saturating_sub(1);

@@ -1,5 +1,5 @@
 //! Compares a joining cluster with the sites. A join never chooses between two different things of one
-//! name, and never revives a key or user that either side has deleted.
+//! name, and never revives a key, user or role that either side has deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +48,10 @@ impl Comparison<'_> {
         for entry in here.values() {
             let conflict = match self.there.get(&entry.subject) {
                 Some(other) if other.exists() => self.collision(entry, other, &same_users),
-                Some(_) => deleted_there(entry),
+                Some(_) => {
+                    plan.notes.extend(revival_note(entry));
+                    deleted_there(entry)
+                }
                 None => None,
             };
             plan.conflicts.extend(conflict);
@@ -56,7 +59,7 @@ impl Comparison<'_> {
         for subject in self.deleted_here.iter().filter(|subject| !here.contains_key(subject)) {
             match subject.kind {
                 _ if !there.contains_key(subject) => {}
-                SubjectKind::Key => plan.conflicts.push(format!(
+                SubjectKind::Key | SubjectKind::Role => plan.conflicts.push(format!(
                     "{subject} was deleted here, but exists at the other sites; delete it there"
                 )),
                 _ => plan.notes.push(format!(
@@ -258,8 +261,15 @@ fn is_internal(entry: &SiteEntry) -> bool {
 
 fn deleted_there(entry: &SiteEntry) -> Option<String> {
     let subject = &entry.subject;
-    [SubjectKind::User, SubjectKind::Key].contains(&subject.kind).then(|| {
+    [SubjectKind::User, SubjectKind::Key, SubjectKind::Role].contains(&subject.kind).then(|| {
         format!("{subject} was deleted at the other sites, but exists here; delete it here")
+    })
+}
+
+fn revival_note(entry: &SiteEntry) -> Option<String> {
+    let subject = &entry.subject;
+    [SubjectKind::Group, SubjectKind::Bucket].contains(&subject.kind).then(|| {
+        format!("{subject} was deleted at the other sites, and the join creates it there again, with the policy that it has here")
     })
 }
 
@@ -291,4 +301,18 @@ fn account_conflicts<'a>(
         }
     }
     conflicts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_join_revives_nothing_silently() {
+        let [role, group, bucket] = [SubjectKind::Role, SubjectKind::Group, SubjectKind::Bucket]
+            .map(|kind| SiteEntry::new(kind.named("deploy")));
+
+        assert!(deleted_there(&role).is_some());
+        assert!(revival_note(&group).is_some() && revival_note(&bucket).is_some());
+    }
 }

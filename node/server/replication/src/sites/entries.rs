@@ -109,7 +109,7 @@ pub fn stored(after: Option<Subject>) -> SiteQuery {
     SiteQuery::Entries { after, limit: PAGE }
 }
 
-/// The users and keys that this cluster has deleted. Some may exist again.
+/// The users, keys and roles that this cluster has deleted. Some may exist again.
 pub async fn deleted(ctx: &ReplicationContext) -> Result<Vec<Subject>, Error> {
     let mut subjects = Vec::new();
     let mut after = None;
@@ -122,6 +122,7 @@ pub async fn deleted(ctx: &ReplicationContext) -> Result<Vec<Subject>, Error> {
             match record.entity {
                 Entity::User(name) => subjects.push(SubjectKind::User.named(&name)),
                 Entity::Key(id) => subjects.push(SubjectKind::Key.named(&id)),
+                Entity::Role(name) => subjects.push(SubjectKind::Role.named(&name)),
                 _ => {}
             }
         }
