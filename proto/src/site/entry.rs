@@ -159,6 +159,11 @@ impl SiteEntry {
         !self.exists() && self.is_set(field::EXCLUDED)
     }
 
+    /// Whether this site's bucket is the one that all sites have under this name.
+    pub fn is_shared_here(&self) -> bool {
+        self.exists() && self.local.epoch == self.epoch && !self.has_conflict(field::OWNER)
+    }
+
     pub fn register(&self, field: &str) -> Option<&Register> {
         self.registers.iter().find(|register| register.field == field)
     }

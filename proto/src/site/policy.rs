@@ -75,6 +75,12 @@ pub fn portable(text: &str, name_of: &dyn Fn(u64) -> Option<String>) -> String {
     Value::Object(document).to_string()
 }
 
+/// Whether a bucket policy may refer to a user by name. `apply` uses this, so the result must not depend
+/// on the policy parser of a release.
+pub fn mentions_user(text: &str, name: &str) -> bool {
+    text.contains(&format!("/{name}\"")) || text.contains(&format!("\"{name}\""))
+}
+
 fn statements(text: &[u8]) -> Vec<Statement> {
     let document: Value = serde_json::from_slice(text).unwrap_or_default();
     let all = document.get("Statement").map(elements).unwrap_or_default();

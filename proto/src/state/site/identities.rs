@@ -5,11 +5,11 @@ use crate::id::UserId;
 use crate::row::identity::{Entity, SsoAccount};
 use crate::row::role::{Role, TrustedTokens};
 use crate::row::rules::UserRules;
-use crate::row::{AccessKey, User};
+use crate::row::{AccessKey, Bucket, User};
 use crate::site::entry::{SiteEntry, Subject, SubjectKind};
 use crate::site::field::{self, Fields, SiteReference, SiteSecret};
 use crate::site::membership::is_local_user;
-use crate::site::policy::or_no_rights;
+use crate::site::policy::{mentions_user, or_no_rights};
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
@@ -91,7 +91,10 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
         (Some(user), _) => user.id,
         // The group may deny something.
         (None, Some(group)) => return Err(awaiting(group)),
-        (None, None) => user::add(context, &name).id,
+        (None, None) => {
+            refuse_inheritance(context.tables, &name)?;
+            user::add(context, &name).id
+        }
     };
     entry.local.epoch = entry.epoch;
 
@@ -104,6 +107,26 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
         sso::link(context, id, account.as_ref())?;
     }
     groups.awaited.map_or(Ok(()), |group| Err(awaiting(&group)))
+}
+
+/// A new user must not get what a policy has granted to a deleted namesake. The site that created the
+/// user has checked the shared buckets, but does not know the others.
+fn refuse_inheritance(reader: &dyn Reader, name: &str) -> Effect {
+    if !capture::was_deleted(reader, &SubjectKind::User.named(name)) {
+        return Ok(());
+    }
+
+    for row in rows::all::<Bucket>(reader, &key::all(Prefix::Bucket)) {
+        let entry = store::get(reader, &SubjectKind::Bucket.named(row.name.as_str()));
+        let is_shared = entry.is_some_and(|entry| entry.is_shared_here());
+        if !is_shared && mentions_user(&bucket::extras(reader, row.id).policy, name) {
+            return Err(Problem(format!(
+                "is not created here, because the policy of bucket {} names a deleted user of that name; remove the name from the policy",
+                row.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn update_user(

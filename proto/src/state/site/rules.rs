@@ -5,7 +5,6 @@ use crate::row::lifecycle::LifecycleFilter;
 use crate::row::replication::{Replication, ReplicationRule};
 use crate::row::{Bucket, BucketPhase, Versioning};
 use crate::site::entry::{SiteEntry, SubjectKind};
-use crate::site::field;
 use crate::site::membership::RULE_PREFIX;
 use crate::state::context::Context;
 use crate::state::site::{export, store};
@@ -13,8 +12,7 @@ use crate::state::{bucket, key};
 
 pub(super) fn maintain(context: &mut Context<'_>, entry: &SiteEntry) {
     let Some(row) = export::find_bucket(context.tables, &entry.subject.name) else { return };
-    let is_shared =
-        entry.exists() && entry.local.epoch == entry.epoch && !entry.has_conflict(field::OWNER);
+    let is_shared = entry.is_shared_here();
 
     let mut peers = if is_shared { store::peers(context.tables) } else { Vec::new() };
     peers.retain(|peer| !peer.is_pending && context.tables.get(&key::remote(&peer.name)).is_some());

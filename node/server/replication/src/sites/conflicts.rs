@@ -9,6 +9,7 @@ use vaultaire_proto::site::call::BucketSurvey;
 use vaultaire_proto::site::entry::{SiteEntry, Subject, SubjectKind};
 use vaultaire_proto::site::field::{self, SiteReference};
 use vaultaire_proto::site::membership::{INVITATION_USER, SiteMember};
+use vaultaire_proto::site::policy::mentions_user;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::settings::is_well_known;
 
@@ -62,9 +63,12 @@ impl Comparison<'_> {
                 SubjectKind::Key | SubjectKind::Role => plan.conflicts.push(format!(
                     "{subject} was deleted here, but exists at the other sites; delete it there"
                 )),
-                _ => plan.notes.push(format!(
-                    "{subject} was deleted here, and the join creates the user of the other sites"
-                )),
+                _ => {
+                    plan.conflicts.extend(inheritance_conflicts(subject, self.here));
+                    plan.notes.push(format!(
+                        "{subject} was deleted here, and the join creates the user of the other sites"
+                    ));
+                }
             }
         }
 
@@ -264,6 +268,20 @@ fn deleted_there(entry: &SiteEntry) -> Option<String> {
     [SubjectKind::User, SubjectKind::Key, SubjectKind::Role].contains(&subject.kind).then(|| {
         format!("{subject} was deleted at the other sites, but exists here; delete it here")
     })
+}
+
+/// Bucket policies name users, so the user of the other sites would get the grants of the deleted one.
+fn inheritance_conflicts(user: &Subject, here: &Entries) -> Vec<String> {
+    let buckets = here.values().filter(|entry| entry.subject.kind == SubjectKind::Bucket);
+    let naming =
+        buckets.filter(|entry| mentions_user(&entry.fields().text(field::POLICY), &user.name));
+    let conflict = |bucket: &SiteEntry| {
+        format!(
+            "the policy of {} names the deleted {user}, and the other sites have a user of that name; remove the name from the policy",
+            bucket.subject
+        )
+    };
+    naming.map(conflict).collect()
 }
 
 fn revival_note(entry: &SiteEntry) -> Option<String> {

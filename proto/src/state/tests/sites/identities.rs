@@ -4,6 +4,8 @@ use super::pair;
 use super::world::{Site, allow, exchange};
 use crate::command::Operation;
 use crate::command::changes::UserRulesChange;
+use crate::command::identity::IdentityChange;
+use crate::site::change::SiteChange;
 use crate::state::user_rules;
 
 fn put_group(site: &mut Site, name: &str) {
@@ -62,4 +64,25 @@ fn namesakes_keep_only_their_common_groups() {
     set_groups(&mut sites[1], "ci", &["staff", "admins"]);
     exchange(&mut sites);
     assert_eq!(groups(&sites[0], "ci"), ["staff", "admins"]);
+}
+
+#[test]
+fn a_namesake_waits_while_a_local_policy_names_the_deleted_user() {
+    let mut sites = pair();
+    sites[0].add_user("bob");
+    sites[0].change(SiteChange::Exclude { bucket: "photos".into() });
+    exchange(&mut sites);
+
+    let [eu, us] = &mut sites;
+    let policy = r#"{"Statement": {"Principal": {"AWS": "arn:aws:iam:::user/bob"}}}"#;
+    us.set_bucket_policy("photos", policy);
+    eu.accepts(IdentityChange::DeleteUser { user: eu.user("bob").unwrap() });
+    eu.add_user("bob");
+    exchange(&mut sites);
+    assert!(sites[1].user("bob").is_none());
+    assert!(sites[1].attention()[0].local.problem.contains("bucket photos"));
+
+    sites[1].set_bucket_policy("photos", "");
+    exchange(&mut sites);
+    assert!(sites[1].user("bob").is_some());
 }

@@ -186,6 +186,11 @@ impl Site {
         self.accepts(new_bucket(self.user(owner).unwrap(), name));
     }
 
+    pub fn set_bucket_policy(&mut self, name: &str, policy: &str) {
+        let bucket = self.bucket(name).unwrap().id;
+        self.accepts(Operation::SetPolicy { bucket, policy: policy.into() });
+    }
+
     pub fn set_policy(&mut self, user: &str, policy: &str) {
         let change =
             UserRulesChange::UserPolicy { user: self.user(user).unwrap(), policy: policy.into() };
