@@ -114,6 +114,13 @@ pub(crate) fn holder(reader: &dyn Reader, account: &SsoAccount) -> Option<UserId
     reader.get(&key::user(bound.id)).map(|_| bound.id)
 }
 
+/// The account that the last deleted user of this name blocks.
+pub(crate) fn blocked_by(reader: &dyn Reader, name: &str) -> Option<SsoAccount> {
+    let deleted = user::last_deleted(reader, name)?;
+    let mut bindings = page(reader, None, usize::MAX).into_iter();
+    bindings.find(|binding| binding.user == deleted.id).map(|binding| binding.account)
+}
+
 fn key_of(account: &SsoAccount) -> Vec<u8> {
     key::account(&account.issuer, &account.subject)
 }

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
+use crate::convert::Stored;
 use crate::row::identity::Entity;
 use crate::site::entry::{FieldDigest, SiteEntry, Stamp, Subject, SubjectKind};
 use crate::site::field::{self, Fields};
 use crate::site::membership::{KEY_PREFIX, is_local_user};
 use crate::state::context::Context;
-use crate::state::revision;
 use crate::state::site::{export, rules, store};
+use crate::state::{revision, sso};
 use crate::tables::Reader;
 
 pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
@@ -51,8 +52,10 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
 
     let Some(fields) = export::fields(context.tables, entry) else {
         let is_deleted_now = entry.exists() && entry.local.epoch == entry.epoch;
-        if is_deleted_now || entry.epoch == 0 && was_deleted(context.tables, &entry.subject) {
+        if is_deleted_now {
             entry.delete();
+        } else if entry.epoch == 0 && was_deleted(context.tables, &entry.subject) {
+            record_earlier_deletion(context, entry);
         }
         detach(entry);
         return;
@@ -64,6 +67,16 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
         record_changes(store::stamp(context), entry, &fields);
     }
     entry.local.digests = digests(&fields);
+}
+
+/// The subject was deleted before the join. The SSO account of a user stays blocked at all sites.
+fn record_earlier_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
+    entry.delete();
+    if entry.subject.kind == SubjectKind::User
+        && let Some(account) = sso::blocked_by(context.tables, &entry.subject.name)
+    {
+        entry.write(field::ACCOUNT, store::stamp(context), account.encode());
+    }
 }
 
 /// Records that no local subject belongs to the entry.

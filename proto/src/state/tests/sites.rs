@@ -2,6 +2,7 @@
 
 mod world;
 mod identities;
+mod joins;
 mod random;
 
 use self::world::{Site, allow, exchange, joined};

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
+use vaultaire_proto::convert::Stored;
 use vaultaire_proto::row::identity::SsoAccount;
 use vaultaire_proto::site::call::BucketSurvey;
 use vaultaire_proto::site::entry::{SiteEntry, Subject, SubjectKind};
@@ -26,6 +27,7 @@ pub struct Comparison<'a> {
     pub here: &'a Entries,
     pub there: &'a Entries,
     pub deleted_here: &'a [Subject],
+    pub accounts_here: &'a [SsoAccount],
     pub buckets_here: &'a [BucketSurvey],
     /// In the order of `sites`.
     pub buckets_there: &'a [Vec<BucketSurvey>],
@@ -77,6 +79,7 @@ impl Comparison<'_> {
         plan.conflicts.extend(all.values().filter_map(|entry| self.unusable(entry)));
         plan.conflicts
             .extend(account_conflicts(here.values().chain(there.values()).copied(), self.there));
+        plan.conflicts.extend(blocked_here(self.accounts_here, self.here, self.there));
         plan.conflicts.extend(self.exclusion_conflicts());
         let narrowed = here.values().filter(|entry| entry.is_narrowed());
         plan.notes.extend(narrowed.map(|entry| narrowed_note(&entry.subject)));
@@ -291,6 +294,24 @@ fn revival_note(entry: &SiteEntry) -> Option<String> {
     })
 }
 
+/// The users of the other sites whose SSO account belongs to a user that was deleted here.
+fn blocked_here(accounts: &[SsoAccount], here: &Entries, there: &Entries) -> Vec<String> {
+    let mut blocked: BTreeSet<Vec<u8>> = accounts.iter().map(Stored::encode).collect();
+    for entry in here.values() {
+        blocked.remove(&entry.value(field::ACCOUNT));
+    }
+
+    let existing = there.values().filter(|entry| entry.exists());
+    let holders = existing.filter(|entry| blocked.contains(&entry.value(field::ACCOUNT)));
+    let conflict = |holder: &SiteEntry| {
+        format!(
+            "{} has the SSO account of a user who was deleted here; delete or unlink the user at the other sites",
+            holder.subject
+        )
+    };
+    holders.map(conflict).collect()
+}
+
 /// An SSO account has one user, and stays blocked after the deletion of that user.
 fn account_conflicts<'a>(
     existing: impl Iterator<Item = &'a SiteEntry>,
@@ -323,6 +344,8 @@ fn account_conflicts<'a>(
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::site::entry::Stamp;
+
     use super::*;
 
     #[test]
@@ -332,5 +355,18 @@ mod tests {
 
         assert!(deleted_there(&role).is_some());
         assert!(revival_note(&group).is_some() && revival_note(&bucket).is_some());
+    }
+
+    #[test]
+    fn an_account_that_is_blocked_here_stops_the_join() {
+        let account = SsoAccount { issuer: "https://id.example.com".into(), subject: "7".into() };
+        let mut robert = SiteEntry::new(SubjectKind::User.named("robert"));
+        robert.create();
+        robert.write(field::ACCOUNT, Stamp { sequence: 1, writer: 1 }, account.encode());
+        let with_robert = Entries::from([(robert.subject.clone(), robert)]);
+
+        let accounts = [account];
+        assert_eq!(blocked_here(&accounts, &Entries::new(), &with_robert).len(), 1);
+        assert!(blocked_here(&accounts, &with_robert, &with_robert).is_empty());
     }
 }

@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::SITES_LEVEL;
 use vaultaire_proto::convert::Stored;
-use vaultaire_proto::row::identity::Entity;
+use vaultaire_proto::row::identity::{Entity, SsoAccount};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::site::change::{SiteChange, SiteQuery};
 use vaultaire_proto::site::entry::{LocalState, SiteEntry, Subject, SubjectKind};
@@ -126,6 +126,20 @@ pub async fn deleted(ctx: &ReplicationContext) -> Result<Vec<Subject>, Error> {
                 _ => {}
             }
         }
+    }
+    Err(too_many())
+}
+
+/// The SSO accounts that this cluster knows, including those that a deleted user blocks.
+pub async fn accounts(ctx: &ReplicationContext) -> Result<Vec<SsoAccount>, Error> {
+    let mut accounts: Vec<SsoAccount> = Vec::new();
+    while accounts.len() < ENTRIES_MAX {
+        let after = accounts.last().cloned();
+        let page = queries::sso_bindings(ctx.proposer.catalog(), FRESH, after, PAGE).await?;
+        if page.is_empty() {
+            return Ok(accounts);
+        }
+        accounts.extend(page.into_iter().map(|binding| binding.account));
     }
     Err(too_many())
 }

@@ -229,6 +229,7 @@ async fn plan(
         here.insert(entry.subject.clone(), entries::opened(&ctx.sealer, entry)?);
     }
     let deleted_here = entries::deleted(ctx).await?;
+    let accounts_here = entries::accounts(ctx).await?;
     let buckets_here = survey::buckets(ctx, &sites).await?;
 
     let comparison = Comparison {
@@ -238,6 +239,7 @@ async fn plan(
         here: &here,
         there,
         deleted_here: &deleted_here,
+        accounts_here: &accounts_here,
         buckets_here: &buckets_here,
         buckets_there: &buckets_there,
     };

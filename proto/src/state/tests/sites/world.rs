@@ -34,30 +34,26 @@ pub fn allow(actions: &[&str]) -> String {
     json!({ "Version": "2012-10-17", "Statement": actions.iter().map(statement).collect::<Vec<_>>() }).to_string()
 }
 
+pub fn member(name: &str) -> SiteMember {
+    SiteMember {
+        name: name.into(),
+        cluster: ClusterId([name.as_bytes()[0]; 16]),
+        url: format!("https://{name}.example.com"),
+        authority: String::new(),
+        access_key: format!("{KEY_PREFIX}{name}"),
+        is_pending: false,
+    }
+}
+
 pub fn joined<const COUNT: usize>(names: [&'static str; COUNT]) -> [Site; COUNT] {
-    let mut sites = names.map(|name| Site { name, control: Control::new(), has_data: false });
+    let mut sites = names.map(Site::alone);
     for index in 0..COUNT {
-        let name = names[index];
-        let member = SiteMember {
-            name: name.into(),
-            cluster: ClusterId([index as u8; 16]),
-            url: format!("https://{name}.example.com"),
-            authority: String::new(),
-            access_key: format!("{KEY_PREFIX}{name}"),
-            is_pending: false,
-        };
         if index > 0 {
-            sites[0].change(SiteChange::Admit { member: member.clone(), sealed_secret: vec![1] });
+            sites[0].admit(member(names[index]));
         }
 
         let known = sites[0].view(SiteQuery::Members).entries;
-        sites[index].accepts(Operation::RaiseKinds { kinds: SITES_LEVEL });
-        sites[index].change(SiteChange::Begin {
-            member,
-            sealed_secret: vec![1],
-            known,
-            excluded: Vec::new(),
-        });
+        sites[index].begin(known);
         exchange(&mut sites[..=index]);
         sites[index].change(SiteChange::Advance { phase: JoinPhase::Joined });
     }
@@ -86,6 +82,27 @@ pub fn exchange(sites: &mut [Site]) {
 }
 
 impl Site {
+    /// A cluster that is not a site yet.
+    pub fn alone(name: &'static str) -> Self {
+        let mut site = Self { name, control: Control::new(), has_data: false };
+        site.accepts(Operation::RaiseKinds { kinds: SITES_LEVEL });
+        site
+    }
+
+    pub fn admit(&mut self, member: SiteMember) {
+        self.change(SiteChange::Admit { member, sealed_secret: vec![1] });
+    }
+
+    pub fn begin(&mut self, known: Vec<SiteEntry>) {
+        let member = member(self.name);
+        self.change(SiteChange::Begin {
+            member,
+            sealed_secret: vec![1],
+            known,
+            excluded: Vec::new(),
+        });
+    }
+
     #[track_caller]
     pub fn accepts(&mut self, operation: impl Into<Operation>) {
         let response = self.run(operation.into());

@@ -1,0 +1,25 @@
+//! Revocations before and during a join, and sites that are pending or restored.
+
+use super::world::Site;
+use crate::command::identity::IdentityChange;
+use crate::row::identity::SsoAccount;
+use crate::site::change::SiteChange;
+use crate::site::entry::SubjectKind;
+use crate::site::field;
+
+#[test]
+fn a_user_who_was_deleted_before_the_join_blocks_its_account() {
+    let account = SsoAccount { issuer: "https://id.example.com".into(), subject: "7".into() };
+    let mut eu = Site::alone("eu");
+    eu.add_user("bob");
+    let user = eu.user("bob").unwrap();
+    eu.accepts(IdentityChange::LinkAccount { user, account: Some(account.clone()) });
+    eu.accepts(IdentityChange::DeleteUser { user });
+
+    let subject = SubjectKind::User.named("bob");
+    eu.begin(Vec::new());
+    eu.change(SiteChange::Publish { subjects: vec![subject.clone()] });
+
+    let fields = eu.entry(&subject).unwrap().fields();
+    assert_eq!(fields.decoded::<SsoAccount>(field::ACCOUNT), Some(account));
+}
