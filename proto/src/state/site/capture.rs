@@ -160,6 +160,11 @@ fn record_changes(stamp: Stamp, entry: &mut SiteEntry, fields: &Fields) {
         return;
     }
 
+    // Disabling ends all sessions. A repetition is a new write, and so wins over a concurrent enabling.
+    if fields.is_set(field::DISABLED) && changed.contains(field::SESSIONS_REVOKED) {
+        changed.insert(field::DISABLED.to_owned());
+    }
+
     // A conflict can also have restricted or disabled the subject. The change confirms that state,
     // except that only a transfer decides between the owners of a bucket.
     let shared = entry.fields();

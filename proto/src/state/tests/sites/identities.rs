@@ -1,7 +1,7 @@
 //! Identities that are replaced, created twice or disabled again.
 
-use super::pair;
 use super::world::{Site, allow, exchange};
+use super::{pair, set_key_status};
 use crate::command::Operation;
 use crate::command::changes::UserRulesChange;
 use crate::command::identity::IdentityChange;
@@ -85,4 +85,23 @@ fn a_namesake_waits_while_a_local_policy_names_the_deleted_user() {
     sites[1].set_bucket_policy("photos", "");
     exchange(&mut sites);
     assert!(sites[1].user("bob").is_some());
+}
+
+#[test]
+fn a_repeated_disabling_wins_over_a_concurrent_enabling() {
+    for is_of_key in [false, true] {
+        let set_status = |site: &mut Site, is_disabled: bool| {
+            let user = site.user("ann").unwrap();
+            let of_user = IdentityChange::SetUserStatus { user, is_disabled };
+            site.accepts(if is_of_key { set_key_status(is_disabled) } else { of_user });
+        };
+        let mut sites = pair();
+        set_status(&mut sites[0], true);
+        exchange(&mut sites);
+
+        set_status(&mut sites[1], false);
+        set_status(&mut sites[0], true);
+        exchange(&mut sites);
+        assert!(sites.iter().all(|site| !site.can_sign("ANN")));
+    }
 }
