@@ -66,6 +66,13 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
 /// There is one attempt, since each blocks writes briefly, and a later success would be a surprise.
 fn delete_if_empty(context: &mut Context<'_>, entry: &mut SiteEntry, row: Bucket) -> Problem {
     let name = row.name.clone();
+    if !has_owner_of(context.tables, entry, &row) {
+        entry.local.is_kept = true;
+        return Problem(format!(
+            "is kept here and does not replicate, because the bucket that another site has deleted may be another user's; delete it, exclude the name, or run `vaultaire site bucket {name} --include` here"
+        ));
+    }
+
     if !entry.local.is_kept {
         entry.local.is_kept = true;
         bucket::begin_deletion(context, row);
@@ -73,6 +80,12 @@ fn delete_if_empty(context: &mut Context<'_>, entry: &mut SiteEntry, row: Bucket
     Problem(format!(
         "was deleted at another site, but is not empty here, and no longer replicates; empty and delete it, or run `vaultaire site bucket {name} --include` here"
     ))
+}
+
+fn has_owner_of(reader: &dyn Reader, entry: &SiteEntry, row: &Bucket) -> bool {
+    let Ok(owner) = user::get(reader, row.owner) else { return false };
+    let mut owners = entry.register(field::OWNER).into_iter().flat_map(|register| &register.values);
+    owners.any(|one| field::comparable(field::OWNER, &one.value) == owner.name.as_bytes())
 }
 
 fn owner(reader: &dyn Reader, wanted: &Fields) -> Result<crate::id::UserId, Problem> {

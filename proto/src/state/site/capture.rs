@@ -53,7 +53,7 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
     let Some(fields) = export::fields(context.tables, entry) else {
         let is_deleted_now = entry.exists() && entry.local.epoch == entry.epoch;
         if is_deleted_now {
-            entry.delete();
+            record_deletion(context, entry);
         } else if entry.epoch == 0 && was_deleted(context.tables, &entry.subject) {
             record_earlier_deletion(context, entry);
         }
@@ -67,6 +67,20 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
         record_changes(store::stamp(context), entry, &fields);
     }
     entry.local.digests = digests(&fields);
+}
+
+/// The deletion of a bucket names its owner, since another site can have another user's bucket of that name.
+fn record_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
+    let mut owners = entry.register(field::OWNER).into_iter().flat_map(|register| &register.values);
+    let owner = owners.find(|one| entry.local.digests.contains(&digest(field::OWNER, &one.value)));
+    let owner = owner.map(|one| one.value.clone());
+
+    entry.delete();
+    if entry.subject.kind == SubjectKind::Bucket
+        && let Some(owner) = owner
+    {
+        entry.write(field::OWNER, store::stamp(context), owner);
+    }
 }
 
 /// The subject was deleted before the join. The SSO account of a user stays blocked at all sites.
@@ -104,11 +118,12 @@ pub(super) fn was_deleted(reader: &dyn Reader, Subject { kind, name }: &Subject)
 
 pub(super) fn digests(fields: &Fields) -> Vec<FieldDigest> {
     let set = fields.0.iter().filter(|(_, value)| !value.is_empty());
-    let digest = |(name, value): (&String, &Vec<u8>)| FieldDigest {
-        field: name.clone(),
-        digest: xxh3_128(&field::comparable(name, value)).to_be_bytes(),
-    };
-    set.map(digest).collect()
+    set.map(|(name, value)| digest(name, value)).collect()
+}
+
+fn digest(name: &str, value: &[u8]) -> FieldDigest {
+    let digest = xxh3_128(&field::comparable(name, value)).to_be_bytes();
+    FieldDigest { field: name.to_owned(), digest }
 }
 
 /// The subject is new here. If another site has it too, neither version replaces the other.

@@ -3,6 +3,7 @@
 mod world;
 mod identities;
 mod joins;
+mod buckets;
 mod random;
 
 use self::world::{Site, allow, exchange, joined};

@@ -1,0 +1,32 @@
+//! Buckets whose name is used again, or by different owners.
+
+use super::pair;
+use super::world::{Site, exchange};
+use crate::command::Operation;
+use crate::site::change::SiteChange;
+
+fn delete(site: &mut Site, name: &str) {
+    let bucket = site.bucket(name).unwrap().id;
+    site.accepts(Operation::DeleteBucket { bucket });
+}
+
+#[test]
+fn a_deletion_spares_the_bucket_of_another_owner() {
+    for is_conflict_known in [false, true] {
+        let mut sites = pair();
+        sites[1].add_user("bob");
+        sites[0].add_bucket("ann", "logs");
+        sites[1].add_bucket("bob", "logs");
+        if is_conflict_known {
+            exchange(&mut sites);
+        }
+
+        delete(&mut sites[0], "logs");
+        exchange(&mut sites);
+        assert!(sites[0].bucket("logs").is_none() && sites[1].bucket("logs").is_some());
+
+        sites[1].change(SiteChange::Include { bucket: "logs".into() });
+        exchange(&mut sites);
+        assert_eq!(Some(sites[0].bucket("logs").unwrap().owner), sites[0].user("bob"));
+    }
+}
