@@ -164,6 +164,11 @@ impl SiteEntry {
         self.exists() && self.local.epoch == self.epoch && !self.has_conflict(field::OWNER)
     }
 
+    /// Whether the local subject belongs to an earlier epoch, and so was deleted at another site.
+    pub fn is_outdated(&self) -> bool {
+        self.local.epoch != 0 && self.local.epoch != self.epoch
+    }
+
     pub fn register(&self, field: &str) -> Option<&Register> {
         self.registers.iter().find(|register| register.field == field)
     }

@@ -423,6 +423,19 @@ def site_buckets(case):
         "the included buckets",
     )
 
+    # A kept bucket has its former policy, so it takes no object of a new bucket with its name.
+    settled(*sites)
+    eu.s3.delete_object(Bucket="kept", Key=key, VersionId=version)
+    eu.s3.delete_bucket(Bucket="kept")
+    eventually(lambda: "bucket kept: was deleted at another site" in notes(us), "the second note")
+    eu.s3.create_bucket(Bucket="kept")
+    put(eu, "new", b"x", "kept")
+    eventually(
+        lambda: any("bucket kept" in one["note"] for one in eu.cli("site", "status")["directions"]),
+        "the refusal",
+    )
+    equal(keys(us, "kept"), ["k"], "the objects of the kept bucket")
+
 
 def restored_site(case):
     """A site that is restored from an old backup revives no key, and gets back its users and buckets."""

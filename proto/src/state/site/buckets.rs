@@ -37,7 +37,7 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
                     .to_owned(),
             ));
         }
-        Some(row) if entry.local.epoch != 0 && entry.local.epoch != entry.epoch => {
+        Some(row) if entry.is_outdated() => {
             return Err(delete_if_empty(context, entry, row.clone()));
         }
         Some(_) => {}

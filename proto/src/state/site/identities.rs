@@ -26,18 +26,13 @@ struct Elements {
     awaited: Option<Subject>,
 }
 
-/// Whether the local subject belongs to an earlier epoch, and so was deleted at another site.
-fn is_outdated(entry: &SiteEntry) -> bool {
-    entry.local.epoch != 0 && entry.local.epoch != entry.epoch
-}
-
 pub(super) fn awaiting(subject: &Subject) -> Problem {
     Problem(format!("waits for {subject}"))
 }
 
 pub(super) fn apply_group(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
     let name = entry.subject.name.clone();
-    if is_outdated(entry) {
+    if entry.is_outdated() {
         delete_group(context, &name)?;
         capture::detach(entry);
     }
@@ -73,7 +68,7 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     if is_local_user(&name) {
         return Ok(());
     }
-    if is_outdated(entry) {
+    if entry.is_outdated() {
         delete_user(context, &name)?;
         capture::detach(entry);
     }
@@ -219,7 +214,7 @@ pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Eff
     if entry.exists() && referent == Referent::Deleted {
         entry.delete();
     }
-    if is_outdated(entry) {
+    if entry.is_outdated() {
         access_key::delete(context, &id)?;
         capture::detach(entry);
     }
@@ -260,7 +255,7 @@ pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Eff
 
 pub(super) fn apply_role(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
     let name = entry.subject.name.clone();
-    if is_outdated(entry) {
+    if entry.is_outdated() {
         role::delete(context, &name)?;
         capture::detach(entry);
     }

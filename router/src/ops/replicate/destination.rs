@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::TOMBSTONES_LEVEL;
+use vaultaire_proto::command::level::{SITES_LEVEL, TOMBSTONES_LEVEL};
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::region::{FarBucket, TierPrice};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
+use vaultaire_proto::site::change::SiteQuery;
+use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
 use vaultaire_proto::{Consistency, ObjectKey};
 
 use super::tiers;
@@ -30,6 +32,24 @@ pub fn unfit(message: impl Into<String>) -> Error {
     Error::with(Code::InvalidBucketState, message.into())
 }
 
+/// A bucket that was kept after its deletion at another site has its former policy, which must not apply
+/// to the objects of a new bucket with that name.
+async fn refuse_outdated(ctx: &Context, bucket: &Bucket) -> Result<(), Error> {
+    if queries::cluster_status(&*ctx.catalog, Consistency::Stale).await?.kinds < SITES_LEVEL {
+        return Ok(());
+    }
+
+    let name = &bucket.name;
+    let query = SiteQuery::Entry { subject: SubjectKind::Bucket.named(name.as_str()) };
+    let view = queries::sites(&*ctx.catalog, Consistency::Stale, query).await?;
+    if view.entries.iter().any(SiteEntry::is_outdated) {
+        return Err(unfit(format!(
+            "Destination bucket {name} was deleted at another site; see `vaultaire site status`."
+        )));
+    }
+    Ok(())
+}
+
 impl<'a> Destination<'a> {
     pub async fn open(
         ctx: &'a Arc<Context>,
@@ -47,6 +67,7 @@ impl<'a> Destination<'a> {
                 "Destination bucket {name} belongs to another user than {owner}."
             )));
         }
+        refuse_outdated(ctx, &bucket).await?;
         match bucket.versioning {
             Versioning::Enabled => Ok(Self { ctx, call, bucket }),
             Versioning::Off | Versioning::Suspended => {
