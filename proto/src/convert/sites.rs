@@ -30,7 +30,7 @@ record!(SiteReference, "reference to a user", { name, epoch });
 record!(SiteMember, "site", { name, cluster, url, authority, access_key, is_pending });
 record!(PeerProgress, "progress of a site", { access_key, pulled, acknowledged });
 record!(
-    SiteMembership, "site membership", { name, access_key, phase, sequence, peers },
+    SiteMembership, "site membership", { name, access_key, phase, sequence, peers, is_restored },
     renamed { joined_at: joined_at_ms }
 );
 record!(SiteView, "view of sites", { membership, entries });

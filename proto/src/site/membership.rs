@@ -41,6 +41,9 @@ pub struct SiteMembership {
     /// The sequence number of the latest change of an entry.
     pub sequence: u64,
     pub peers: Vec<PeerProgress>,
+    /// The cluster was restored, and no remote has been resumed since. It may be a test copy, which must
+    /// not acknowledge changes for the real site.
+    pub is_restored: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

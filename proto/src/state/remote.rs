@@ -6,7 +6,7 @@ use crate::row::BucketExtras;
 use crate::row::replication::{MarkNote, Receipt, Remote};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
-use crate::state::rows;
+use crate::state::{rows, site};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -46,6 +46,9 @@ pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> O
     let row: Remote =
         rows::get(context.tables, &key::remote(name)).ok_or(Rejection::NoSuchRemote)?;
     rows::put(context.tables, key::remote(name), &Remote { is_paused, ..row });
+    if !is_paused {
+        site::set_restored(context, false);
+    }
     Ok(Response::Done)
 }
 
@@ -53,6 +56,7 @@ pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> O
 pub(crate) fn pause_all(context: &mut Context<'_>) {
     for row in all(context.tables) {
         rows::put(context.tables, key::remote(&row.name), &Remote { is_paused: true, ..row });
+        site::set_restored(context, true);
     }
 }
 

@@ -81,6 +81,12 @@ pub(crate) fn capture_touched(context: &mut Context<'_>) {
     }
 }
 
+pub(crate) fn set_restored(context: &mut Context<'_>, is_restored: bool) {
+    if let Some(row) = store::membership(context.tables) {
+        store::put_membership(context, &SiteMembership { is_restored, ..row });
+    }
+}
+
 fn touch(context: &mut Context<'_>, subject: Subject) {
     if store::is_member(context.tables) {
         context.touched.insert(subject);

@@ -28,6 +28,7 @@ pub fn check(golden: &mut Golden) {
         phase: JoinPhase::Joined,
         sequence: 8,
         peers: vec![PeerProgress { access_key: access_key.clone(), pulled: 5, acknowledged: 6 }],
+        is_restored: false,
     };
     golden.check("site.membership", &membership);
 

@@ -31,6 +31,7 @@ pub(super) fn begin(
         phase: if known.is_empty() { JoinPhase::Publishing } else { JoinPhase::Receiving },
         sequence: 0,
         peers: Vec::new(),
+        is_restored: false,
     };
     store::put_membership(context, &membership);
 

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::region::RegionRequest;
 use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
-use vaultaire_proto::site::change::SiteChange;
+use vaultaire_proto::site::change::{SiteChange, SiteQuery};
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember, SiteMembership};
 
@@ -81,8 +81,11 @@ impl Puller {
 
     async fn round(&mut self) -> Result<(), Error> {
         let waits = self.audited.is_none() && !self.is_receiving;
-        let progress =
-            self.pull(SiteRequest::Pull { after: self.pulled, is_audit: false, waits }).await?;
+
+        // An audit acknowledges nothing.
+        let membership = entries::view(&self.ctx, STALE, SiteQuery::Members).await?.membership;
+        let is_audit = membership.is_none_or(|membership| membership.is_restored);
+        let progress = self.pull(SiteRequest::Pull { after: self.pulled, is_audit, waits }).await?;
         if progress.until != self.pulled {
             let access_key = self.peer.access_key.clone();
             let note = SiteChange::NoteProgress {

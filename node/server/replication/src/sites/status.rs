@@ -162,6 +162,11 @@ pub(super) async fn notes(ctx: &ReplicationContext, roster: &Roster) -> Result<V
         notes.push("the first exchange of identities and settings is in progress".to_owned());
     }
 
+    if roster.membership.is_restored {
+        let note = "the site was restored, and acknowledges no change until you run `vaultaire remote resume SITE`";
+        notes.push(note.to_owned());
+    }
+
     let view = entries::view(ctx, STALE, SiteQuery::Attention { limit: NOTES_MAX }).await?;
     notes.extend(view.entries.iter().map(note_of));
     Ok(notes)

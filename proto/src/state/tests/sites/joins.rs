@@ -1,9 +1,12 @@
 //! Revocations before and during a join, and sites that are pending or restored.
 
+use super::pair;
 use super::world::Site;
+use crate::command::Operation;
 use crate::command::identity::IdentityChange;
+use crate::id::NodeId;
 use crate::row::identity::SsoAccount;
-use crate::site::change::SiteChange;
+use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::entry::SubjectKind;
 use crate::site::field;
 
@@ -22,4 +25,17 @@ fn a_user_who_was_deleted_before_the_join_blocks_its_account() {
 
     let fields = eu.entry(&subject).unwrap().fields();
     assert_eq!(fields.decoded::<SsoAccount>(field::ACCOUNT), Some(account));
+}
+
+#[test]
+fn a_restored_site_is_marked_until_a_remote_is_resumed() {
+    let is_restored = |site: &Site| site.view(SiteQuery::Members).membership.unwrap().is_restored;
+    let [mut eu, _] = pair();
+    eu.accepts(Operation::PauseRemote { name: "us".into(), paused: true });
+    assert!(!is_restored(&eu));
+
+    eu.accepts(Operation::BeginGeneration { generation: 2, survivor: NodeId(1) });
+    assert!(is_restored(&eu));
+    eu.accepts(Operation::PauseRemote { name: "us".into(), paused: false });
+    assert!(!is_restored(&eu));
 }
