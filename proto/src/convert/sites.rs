@@ -27,7 +27,7 @@ record!(SiteEntry, "site entry", { subject, epoch, registers, local });
 record!(SiteSecret, "secret of an entry", { purpose, bytes });
 record!(SiteReference, "reference to a user", { name, epoch });
 
-record!(SiteMember, "site", { name, cluster, url, authority, access_key, is_pending });
+record!(SiteMember, "site", { name, cluster, url, authority, access_key, is_pending, token });
 record!(PeerProgress, "progress of a site", { access_key, pulled, acknowledged });
 record!(
     SiteMembership, "site membership", { name, access_key, phase, sequence, peers, is_restored },

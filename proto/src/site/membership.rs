@@ -29,6 +29,8 @@ pub struct SiteMember {
     pub access_key: String,
     /// It was admitted, but has not committed its join. No bucket replicates to it.
     pub is_pending: bool,
+    /// The access key of the token that has admitted a pending site. Its own key ends with that token.
+    pub token: String,
 }
 
 /// This cluster's own row. Without it, the cluster is not a site.

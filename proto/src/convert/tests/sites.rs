@@ -39,6 +39,7 @@ pub fn check(golden: &mut Golden) {
         authority: String::new(),
         access_key,
         is_pending: true,
+        token: String::new(),
     };
     for (name, change) in [
         ("admit", SiteChange::Admit { member, sealed_secret: vec![3] }),

@@ -10,11 +10,15 @@ use crate::site::entry::{FieldDigest, SiteEntry, Stamp, Subject, SubjectKind};
 use crate::site::field::{self, Fields};
 use crate::site::membership::{KEY_PREFIX, is_local_user};
 use crate::state::context::Context;
-use crate::state::site::{export, rules, store};
+use crate::state::site::{export, members, rules, store};
 use crate::state::{revision, sso};
 use crate::tables::Reader;
 
 pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
+    if subject.kind == SubjectKind::Key {
+        members::follow_token(context, &subject.name);
+    }
+
     let known = store::get(context.tables, subject);
     // A joining site does not know yet whether the others have the subject, and in which epoch.
     let must_wait = known.is_none() && store::is_receiving(context.tables);

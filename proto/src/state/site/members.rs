@@ -16,6 +16,10 @@ use crate::state::context::Context;
 use crate::state::site::merge::Effect;
 use crate::state::site::{rules, store};
 use crate::state::{access_key, key, remote, rows, user, user_rules};
+use crate::time::TimeMs;
+
+/// The expiry of a key whose token was revoked.
+const EXPIRED: TimeMs = TimeMs(1);
 
 pub(super) fn begin(
     context: &mut Context<'_>,
@@ -143,6 +147,9 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     entry.local.problem = effect.err().map(|problem| problem.0).unwrap_or_default();
     store::put(context, entry);
 
+    if let Some(member) = &member {
+        set_expiry(context, member);
+    }
     rules::maintain_all(context);
     if member.is_none() {
         delete_remote(context, &name);
@@ -171,6 +178,29 @@ fn accept_key(context: &mut Context<'_>, member: &SiteMember, entry: &SiteEntry)
     };
     access_key::create(context, row)?;
     Ok(())
+}
+
+/// Passes a change of a token on to the pending sites that it has admitted.
+pub(super) fn follow_token(context: &mut Context<'_>, token: &str) {
+    for peer in store::peers(context.tables) {
+        if peer.is_pending && peer.token == token {
+            set_expiry(context, &peer);
+        }
+    }
+}
+
+/// The key of a pending site works only as long as its token. The site is not removed, since it may
+/// have completed its join at a site whose changes have not arrived.
+fn set_expiry(context: &mut Context<'_>, member: &SiteMember) {
+    let expires = if member.is_pending {
+        let token = user_rules::access_key(context.tables, &member.token);
+        token.map_or(Some(EXPIRED), |token| token.limits.expires)
+    } else {
+        None
+    };
+    rows::update(context.tables, key::access_key(&member.access_key), |row: &mut AccessKey| {
+        row.limits.expires = expires;
+    });
 }
 
 /// All buckets, objects and identities stay.

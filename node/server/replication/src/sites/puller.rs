@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use tokio::time::{sleep, timeout};
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::RegionRequest;
 use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
 use vaultaire_proto::site::change::{SiteChange, SiteQuery};
@@ -80,6 +81,10 @@ impl Puller {
     }
 
     async fn round(&mut self) -> Result<(), Error> {
+        if self.peer.is_pending {
+            self.check_token().await?;
+        }
+
         let waits = self.audited.is_none() && !self.is_receiving;
 
         // An audit acknowledges nothing.
@@ -109,6 +114,16 @@ impl Puller {
             let progress =
                 self.pull(SiteRequest::Pull { after, is_audit: true, waits: false }).await?;
             self.audited = progress.has_more.then_some(progress.until);
+        }
+        Ok(())
+    }
+
+    /// Nothing is merged from a pending site whose token has ended. Its key expires with the token.
+    async fn check_token(&self) -> Result<(), Error> {
+        let access_key = self.peer.access_key.clone();
+        let key = queries::stored_key(self.ctx.proposer.catalog(), STALE, access_key).await?;
+        if key.is_none_or(|key| key.is_expired(self.ctx.proposer.clock().now())) {
+            return Err(Error::Unmet(format!("the token of site {} has ended", self.peer.name)));
         }
         Ok(())
     }

@@ -115,6 +115,7 @@ async fn dispatch(
             survey::check_joining(ctx, &member, credentials).await
         }
         (Caller::TokenHolder, SiteRequest::Admit { member, secret_key }) => {
+            let member = SiteMember { token: credentials.access_key.clone(), ..member };
             admit(ctx, member, Secret::new(secret_key)).await
         }
         // Another joining site must not take its incomplete entries for all.
@@ -138,6 +139,11 @@ async fn dispatch(
         (Caller::Site(_), SiteRequest::Status) => {
             let directions = status::outgoing(ctx, roster).await?;
             Ok(SiteAnswer::Status { directions, notes: status::notes(ctx, roster).await? })
+        }
+        (Caller::Site(site), SiteRequest::Remove { name })
+            if site.is_pending && name != site.name =>
+        {
+            Ok(refused("lets a site remove others only after its join"))
         }
         (Caller::Site(site), SiteRequest::Remove { name }) => {
             tracing::info!(site = name, by = site.name, "removing a site");

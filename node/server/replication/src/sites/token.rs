@@ -108,6 +108,7 @@ pub(super) fn new_member(
         authority,
         access_key: credentials.access_key.clone(),
         is_pending: false,
+        token: String::new(),
     };
 
     // This fails for certificates that the other sites could not use.

@@ -1,7 +1,7 @@
 //! Revocations before and during a join, and sites that are pending or restored.
 
 use super::pair;
-use super::world::Site;
+use super::world::{Site, member};
 use crate::command::Operation;
 use crate::command::identity::IdentityChange;
 use crate::id::NodeId;
@@ -9,6 +9,9 @@ use crate::row::identity::SsoAccount;
 use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::entry::SubjectKind;
 use crate::site::field;
+use crate::site::membership::SiteMember;
+use crate::state::user_rules;
+use crate::time::TimeMs;
 
 #[test]
 fn a_user_who_was_deleted_before_the_join_blocks_its_account() {
@@ -38,4 +41,20 @@ fn a_restored_site_is_marked_until_a_remote_is_resumed() {
     assert!(is_restored(&eu));
     eu.accepts(Operation::PauseRemote { name: "us".into(), paused: false });
     assert!(!is_restored(&eu));
+}
+
+#[test]
+fn the_key_of_a_pending_site_ends_with_its_token() {
+    let is_expired = |site: &Site, id: &str| {
+        user_rules::access_key(&site.control.tables, id)
+            .unwrap()
+            .is_expired(TimeMs(site.control.now))
+    };
+    let [mut eu, _] = pair();
+    eu.add_key("ann", "TOKEN");
+    eu.admit(SiteMember { token: "TOKEN".into(), ..member("ap") });
+    assert!(!is_expired(&eu, "VTSITEap"));
+
+    eu.accepts(Operation::DeleteAccessKey { access_key: "TOKEN".into() });
+    assert!(is_expired(&eu, "VTSITEap") && !is_expired(&eu, "VTSITEus"));
 }

@@ -42,6 +42,7 @@ pub fn member(name: &str) -> SiteMember {
         authority: String::new(),
         access_key: format!("{KEY_PREFIX}{name}"),
         is_pending: false,
+        token: String::new(),
     }
 }
 
