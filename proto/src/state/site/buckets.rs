@@ -18,6 +18,10 @@ use crate::state::site::{capture, export, identities, store};
 use crate::state::{bucket, named_key, user};
 use crate::tables::Reader;
 
+/// An exclusion advances the epoch to the next multiple of this, which no number of concurrent deletions
+/// and creations reaches.
+const EXCLUSION_STEP: u64 = 1 << 32;
+
 pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
     if entry.is_excluded() {
         capture::detach(entry);
@@ -242,6 +246,7 @@ pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
     let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
     if !entry.is_excluded() {
         entry.delete();
+        entry.epoch = (entry.epoch / EXCLUSION_STEP + 1).saturating_mul(EXCLUSION_STEP);
         entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
         merge::put_into_effect(context, entry);
     }

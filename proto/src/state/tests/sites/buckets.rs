@@ -30,3 +30,18 @@ fn a_deletion_spares_the_bucket_of_another_owner() {
         assert_eq!(Some(sites[0].bucket("logs").unwrap().owner), sites[0].user("bob"));
     }
 }
+
+#[test]
+fn an_exclusion_wins_over_a_bucket_that_was_created_again() {
+    let mut sites = pair();
+    sites[0].has_data = true;
+    sites[0].change(SiteChange::Exclude { bucket: "photos".into() });
+    delete(&mut sites[1], "photos");
+    sites[1].add_bucket("ann", "photos");
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| site.destinations("photos").is_empty()));
+
+    sites[1].change(SiteChange::Include { bucket: "photos".into() });
+    exchange(&mut sites);
+    assert_eq!(sites[0].destinations("photos"), ["us"]);
+}
