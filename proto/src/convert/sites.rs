@@ -98,6 +98,6 @@ record!(
     SiteDirection, "direction between sites",
     {
         to, pending_changes, change_lag_ms, pending_versions, version_lag_ms, blocked_versions,
-        copying_buckets, note,
+        copying_buckets, note, has_unsent_buckets,
     }
 );

@@ -93,4 +93,6 @@ pub struct SiteDirection {
     /// Buckets whose existing objects are being copied.
     pub copying_buckets: u64,
     pub note: String,
+    /// Some bucket has no rule for the destination, so its versions are not counted.
+    pub has_unsent_buckets: bool,
 }

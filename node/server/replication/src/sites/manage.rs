@@ -80,10 +80,6 @@ fn not_removed(why: &str) -> Error {
 
 /// Waits until a site has sent all its changes and versions.
 async fn drain(ctx: &ReplicationContext, site: &SiteMember) -> Result<(), Error> {
-    let has_backlog = |one: &SiteDirection| {
-        one.pending_changes + one.pending_versions + one.blocked_versions + one.copying_buckets > 0
-    };
-
     let deadline = Instant::now() + DRAIN_MAX;
     loop {
         let report = status::report_of(ctx, &Roster::require(ctx).await?, site).await?;
@@ -98,6 +94,12 @@ async fn drain(ctx: &ReplicationContext, site: &SiteMember) -> Result<(), Error>
         }
         sleep(DRAIN_PAUSE).await;
     }
+}
+
+fn has_backlog(one: &SiteDirection) -> bool {
+    let counted =
+        one.pending_changes + one.pending_versions + one.blocked_versions + one.copying_buckets;
+    counted > 0 || one.has_unsent_buckets
 }
 
 async fn tell(
@@ -152,4 +154,18 @@ async fn set_bucket(
 
 async fn propose(ctx: &ReplicationContext, change: SiteChange) -> Result<(), Error> {
     ctx.control.propose("site replication", Operation::ChangeSites(change)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bucket_without_a_rule_holds_back_a_removal() {
+        assert!(!has_backlog(&SiteDirection::default()));
+        assert!(has_backlog(&SiteDirection {
+            has_unsent_buckets: true,
+            ..SiteDirection::default()
+        }));
+    }
 }

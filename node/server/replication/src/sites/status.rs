@@ -93,6 +93,9 @@ pub(super) async fn outgoing(
     let links = regions::status::links(ctx, None).await?.0;
     let remotes = region_clients::all(ctx.proposer.catalog(), STALE).await?;
 
+    let attention = entries::view(ctx, STALE, SiteQuery::Attention { limit: COUNTED_MAX }).await?;
+    let has_unsent_buckets = attention.entries.iter().any(is_unsent_bucket);
+
     let mut directions = Vec::new();
     for peer in roster.peers().filter(|peer| !peer.is_pending) {
         let pending = unacknowledged(ctx, roster, &peer, COUNTED_MAX).await?;
@@ -100,10 +103,12 @@ pub(super) async fn outgoing(
             pending_changes: pending.len() as u64,
             change_lag_ms: lag_ms(ctx, &pending),
             to: peer.name,
+            has_unsent_buckets,
             ..SiteDirection::default()
         };
 
         if remotes.iter().all(|remote| remote.name != direction.to) {
+            direction.has_unsent_buckets = true;
             "the site has no remote yet, so no object is sent; a role must not have its name"
                 .clone_into(&mut direction.note);
         }
@@ -121,6 +126,11 @@ pub(super) async fn outgoing(
         directions.push(direction);
     }
     Ok(directions)
+}
+
+/// A bucket that this site has, but does not replicate because of a conflict.
+fn is_unsent_bucket(entry: &SiteEntry) -> bool {
+    entry.subject.kind == SubjectKind::Bucket && entry.local.epoch != 0 && !entry.is_shared_here()
 }
 
 /// For each other site, the age of the oldest change of an identity or setting that it lacks.
