@@ -63,6 +63,9 @@ pub fn portable(text: &str, name_of: &dyn Fn(u64) -> Option<String>) -> String {
     if kept == original {
         return text.to_owned();
     }
+    if kept.is_empty() && is_narrowed {
+        kept.extend(original.first().map(without_effect));
+    }
     if kept.is_empty() {
         return String::new();
     }
@@ -73,6 +76,21 @@ pub fn portable(text: &str, name_of: &dyn Fn(u64) -> Option<String>) -> String {
         document.insert("Id".to_owned(), json!(NARROWED_ID));
     }
     Value::Object(document).to_string()
+}
+
+/// A statement that applies to no request. A document needs one, and other sites need the document to
+/// report it and to delete it.
+fn without_effect(original: &Statement) -> Statement {
+    let mut statement = original.clone();
+    widen_id_resources(&mut statement);
+    if statement.remove("NotPrincipal").is_some() || statement.contains_key("Principal") {
+        statement.insert("Principal".to_owned(), json!("*"));
+    }
+
+    let never = json!({ "NumericLessThan": { "aws:EpochTime": "0" } });
+    statement.insert("Effect".to_owned(), json!("Deny"));
+    statement.insert("Condition".to_owned(), never);
+    statement
 }
 
 /// Whether a bucket policy may refer to a user by name. `apply` uses this, so the result must not depend
@@ -313,6 +331,17 @@ mod tests {
             json!({ "StringEquals": { "aws:PrincipalAccount": "${s3:ResourceAccount}" } });
 
         let text = document(&[&own]);
+        assert_eq!(portable(&text, &ann), text);
+    }
+
+    #[test]
+    fn a_policy_that_loses_all_statements_remains_a_policy() {
+        let mut allow = statement("Allow", "s3:GetObject", json!("*"));
+        allow["Condition"] = json!({ "StringEquals": { "aws:userid": "7" } });
+
+        let text = portable(&document(&[&allow]), &ann);
+        assert!(text.contains(NARROWED_ID) && !text.contains("Allow"));
+        assert!(Policy::parse(&text, "photos").is_ok());
         assert_eq!(portable(&text, &ann), text);
     }
 }
