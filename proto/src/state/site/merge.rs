@@ -1,8 +1,10 @@
 //! Merges the entry of another site, and puts the result into effect.
 
+use crate::row::identity::Entity;
 use crate::site::entry::{SiteEntry, Subject, SubjectKind};
 use crate::site::field;
 use crate::state::context::Context;
+use crate::state::revision;
 use crate::state::site::{buckets, capture, export, identities, members, store};
 
 /// Why an entry is not fully in effect. The text follows the name of the subject.
@@ -47,8 +49,8 @@ fn keep_revocations(context: &Context<'_>, entry: &mut SiteEntry) {
     let kind = entry.subject.kind;
     if entry.exists() {
         let is_receiving = store::is_receiving(context.tables);
-        let is_revoked =
-            kind != SubjectKind::User && capture::was_deleted(context.tables, &entry.subject);
+        let is_revoked = capture::was_deleted(context.tables, &entry.subject)
+            && (kind != SubjectKind::User || was_deleted_since_join(context, &entry.subject.name));
         if is_receiving && is_revoked {
             entry.delete();
         }
@@ -57,6 +59,13 @@ fn keep_revocations(context: &Context<'_>, entry: &mut SiteEntry) {
     {
         entry.local.epoch = entry.epoch.saturating_sub(1);
     }
+}
+
+/// The plan of the join has announced that it creates a user who was deleted earlier.
+fn was_deleted_since_join(context: &Context<'_>, user: &str) -> bool {
+    let record = revision::record(context.tables, &Entity::User(user.to_owned()));
+    let joined_at = store::membership(context.tables).map(|row| row.joined_at);
+    record.and_then(|record| record.deleted).zip(joined_at).is_some_and(|(at, joined)| at >= joined)
 }
 
 /// Makes the local subject agree with the entry, and stores the entry.

@@ -1,7 +1,7 @@
 //! Revocations before and during a join, and sites that are pending or restored.
 
 use super::pair;
-use super::world::{Site, member};
+use super::world::{Site, exchange, joined, member};
 use crate::command::Operation;
 use crate::command::identity::IdentityChange;
 use crate::id::NodeId;
@@ -57,4 +57,23 @@ fn the_key_of_a_pending_site_ends_with_its_token() {
 
     eu.accepts(Operation::DeleteAccessKey { access_key: "TOKEN".into() });
     assert!(is_expired(&eu, "VTSITEap") && !is_expired(&eu, "VTSITEus"));
+}
+
+#[test]
+fn a_user_who_is_deleted_during_the_join_stays_deleted() {
+    let [mut eu] = joined(["eu"]);
+    let mut us = Site::alone("us");
+    for name in ["early", "late"] {
+        eu.add_user(name);
+        us.add_user(name);
+    }
+
+    us.accepts(IdentityChange::DeleteUser { user: us.user("early").unwrap() });
+    eu.admit(member("us"));
+    us.begin(eu.view(SiteQuery::Members).entries);
+    us.accepts(IdentityChange::DeleteUser { user: us.user("late").unwrap() });
+
+    let mut sites = [eu, us];
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| site.user("early").is_some() && site.user("late").is_none()));
 }
