@@ -13,6 +13,7 @@ use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::row::Versioning;
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::replication::{Replication, ReplicationRule};
+use vaultaire_proto::site::membership::RULE_PREFIX;
 use vaultaire_proto::{BucketName, Operation as Command, Rejection};
 
 use crate::access::{self, rules};
@@ -37,6 +38,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let (new, status) = match call.operation {
         Operation::PutBucketReplication => {
             let mut new = read(xml::required(ctx, &mut call).await?)?;
+            refuse_reserved_ids(&new.rules, &former.rules)?;
             keep_unchanged(&mut new.rules, &former.rules);
             operators::keep(&mut new, operators::rules(ctx, &former).await?)?;
             check_limits(&new.rules)?;
@@ -64,6 +66,17 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
         bucket_policy::set_access(ctx, &call, change).await?;
     }
     Ok(reply::empty(status))
+}
+
+/// Clients may send back the rules of site replication, but add none with such an ID.
+fn refuse_reserved_ids(new: &[ReplicationRule], former: &[ReplicationRule]) -> Result<(), Error> {
+    let is_added = |rule: &ReplicationRule| former.iter().all(|one| one.id != rule.id);
+    if new.iter().any(|rule| rule.id.starts_with(RULE_PREFIX) && is_added(rule)) {
+        return Err(invalid(format!(
+            "Rule IDs that start with {RULE_PREFIX} are reserved; choose another ID."
+        )));
+    }
+    Ok(())
 }
 
 /// Clients change one rule by sending all of them back. The others must keep the state that only

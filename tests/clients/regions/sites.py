@@ -396,6 +396,8 @@ def site_buckets(case):
     # The owner can add rules, and write back what it has read, but cannot end site replication.
     set_rules(eu, eu.s3.get_bucket_replication(Bucket=BUCKET)["ReplicationConfiguration"])
     set_rules(eu, rules(Filter={"Prefix": "some/"}))
+    with refused("InvalidArgument"):
+        set_rules(eu, rules(ID="vaultaire-site:x"))
     eu.s3.delete_bucket_replication(Bucket=BUCKET)
     eu.refuses("bucket", "replicate", BUCKET, "--to", "us", "--stop", saying=["--exclude"])
     with refused("InvalidBucketState"):

@@ -229,7 +229,7 @@ fn with_rule(
     }
     for rule in all.rules.iter_mut().filter(|rule| rule.link() == link) {
         let admin::ReplicateBucketRequest { prefix, tier, deletions, .. } = request.clone();
-        if rule.id.starts_with(RULE_PREFIX) && (prefix.is_some() || deletions == Some(false)) {
+        if is_of_site(rule) && (prefix.is_some() || deletions == Some(false)) {
             return Err(of_site(rule));
         }
         if !rule.xml.is_empty() && (prefix.is_some() || tier.is_some() || deletions.is_some()) {
@@ -245,6 +245,11 @@ fn with_rule(
         rule.restores_archives |= request.with_archives;
     }
     Ok(all)
+}
+
+/// A rule that was set over S3 can have such an ID from an earlier release.
+fn is_of_site(rule: &ReplicationRule) -> bool {
+    rule.id.starts_with(RULE_PREFIX) && rule.xml.is_empty()
 }
 
 fn of_site(rule: &ReplicationRule) -> Error {
@@ -274,7 +279,7 @@ async fn stop(
             bucket.name
         )));
     }
-    if stopped.iter().all(|rule| rule.id.starts_with(RULE_PREFIX)) {
+    if stopped.iter().all(is_of_site) {
         return Err(of_site(&stopped[0]));
     }
     let links = status::links(ctx, Some(bucket.id)).await?.0;
