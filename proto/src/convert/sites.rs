@@ -27,10 +27,10 @@ record!(SiteEntry, "site entry", { subject, epoch, registers, local });
 record!(SiteSecret, "secret of an entry", { purpose, bytes });
 record!(SiteReference, "reference to a user", { name, epoch });
 
-record!(SiteMember, "site", { name, cluster, url, authority, access_key, is_pending });
+record!(SiteMember, "site", { name, cluster, url, authority, access_key, is_pending, token });
 record!(PeerProgress, "progress of a site", { access_key, pulled, acknowledged });
 record!(
-    SiteMembership, "site membership", { name, access_key, phase, sequence, peers },
+    SiteMembership, "site membership", { name, access_key, phase, sequence, peers, is_restored },
     renamed { joined_at: joined_at_ms }
 );
 record!(SiteView, "view of sites", { membership, entries });
@@ -98,6 +98,6 @@ record!(
     SiteDirection, "direction between sites",
     {
         to, pending_changes, change_lag_ms, pending_versions, version_lag_ms, blocked_versions,
-        copying_buckets, note,
+        copying_buckets, note, has_unsent_buckets,
     }
 );

@@ -159,6 +159,16 @@ impl SiteEntry {
         !self.exists() && self.is_set(field::EXCLUDED)
     }
 
+    /// Whether this site's bucket is the one that all sites have under this name.
+    pub fn is_shared_here(&self) -> bool {
+        self.exists() && self.local.epoch == self.epoch && !self.has_conflict(field::OWNER)
+    }
+
+    /// Whether the local subject belongs to an earlier epoch, and so was deleted at another site.
+    pub fn is_outdated(&self) -> bool {
+        self.local.epoch != 0 && self.local.epoch != self.epoch
+    }
+
     pub fn register(&self, field: &str) -> Option<&Register> {
         self.registers.iter().find(|register| register.field == field)
     }
@@ -245,10 +255,33 @@ impl SiteEntry {
         }
 
         let before = self.registers.clone();
-        for register in &other.registers {
+        let omissions = [self.omitted_by(other), other.omitted_by(self)].concat();
+        for register in other.registers.iter().chain(&omissions) {
             self.register_mut(&register.field).merge(register);
         }
         self.registers != before
+    }
+
+    /// A creation cannot write the elements that its sets lack. These are its empty values for the
+    /// elements that this copy has added without knowledge of that creation.
+    fn omitted_by(&self, other: &Self) -> Vec<Register> {
+        let known = self.register(field::CREATED);
+        let creations = other.register(field::CREATED).into_iter().flat_map(|one| &one.values);
+        let unknown = creations.filter(|one| known.is_none_or(|known| !known.has_seen(one.stamp)));
+
+        let mut omissions = Vec::new();
+        for creation in unknown {
+            for Register { field: name, .. } in &self.registers {
+                if field::is_element(name) && other.register(name).is_none() {
+                    omissions.push(Register {
+                        field: name.clone(),
+                        seen: vec![creation.stamp],
+                        values: vec![StampedValue { stamp: creation.stamp, value: Vec::new() }],
+                    });
+                }
+            }
+        }
+        omissions
     }
 
     /// Whether the other copy has a write of this field that is new here.

@@ -29,6 +29,8 @@ pub struct SiteMember {
     pub access_key: String,
     /// It was admitted, but has not committed its join. No bucket replicates to it.
     pub is_pending: bool,
+    /// The access key of the token that has admitted a pending site. Its own key ends with that token.
+    pub token: String,
 }
 
 /// This cluster's own row. Without it, the cluster is not a site.
@@ -41,6 +43,9 @@ pub struct SiteMembership {
     /// The sequence number of the latest change of an entry.
     pub sequence: u64,
     pub peers: Vec<PeerProgress>,
+    /// The cluster was restored, and no remote has been resumed since. It may be a test copy, which must
+    /// not acknowledge changes for the real site.
+    pub is_restored: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

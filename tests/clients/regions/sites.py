@@ -396,6 +396,8 @@ def site_buckets(case):
     # The owner can add rules, and write back what it has read, but cannot end site replication.
     set_rules(eu, eu.s3.get_bucket_replication(Bucket=BUCKET)["ReplicationConfiguration"])
     set_rules(eu, rules(Filter={"Prefix": "some/"}))
+    with refused("InvalidArgument"):
+        set_rules(eu, rules(ID="vaultaire-site:x"))
     eu.s3.delete_bucket_replication(Bucket=BUCKET)
     eu.refuses("bucket", "replicate", BUCKET, "--to", "us", "--stop", saying=["--exclude"])
     with refused("InvalidBucketState"):
@@ -422,6 +424,19 @@ def site_buckets(case):
         lambda: "kept" in buckets(eu) and keys(eu, "kept") == ["k"] and keys(us, "private") == ["secret"],
         "the included buckets",
     )
+
+    # A kept bucket has its former policy, so it takes no object of a new bucket with its name.
+    settled(*sites)
+    eu.s3.delete_object(Bucket="kept", Key=key, VersionId=version)
+    eu.s3.delete_bucket(Bucket="kept")
+    eventually(lambda: "bucket kept: was deleted at another site" in notes(us), "the second note")
+    eu.s3.create_bucket(Bucket="kept")
+    put(eu, "new", b"x", "kept")
+    eventually(
+        lambda: any("bucket kept" in one["note"] for one in eu.cli("site", "status")["directions"]),
+        "the refusal",
+    )
+    equal(keys(us, "kept"), ["k"], "the objects of the kept bucket")
 
 
 def restored_site(case):

@@ -28,6 +28,7 @@ pub fn check(golden: &mut Golden) {
         phase: JoinPhase::Joined,
         sequence: 8,
         peers: vec![PeerProgress { access_key: access_key.clone(), pulled: 5, acknowledged: 6 }],
+        is_restored: false,
     };
     golden.check("site.membership", &membership);
 
@@ -38,6 +39,7 @@ pub fn check(golden: &mut Golden) {
         authority: String::new(),
         access_key,
         is_pending: true,
+        token: String::new(),
     };
     for (name, change) in [
         ("admit", SiteChange::Admit { member, sealed_secret: vec![3] }),

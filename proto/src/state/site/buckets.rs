@@ -18,6 +18,10 @@ use crate::state::site::{capture, export, identities, store};
 use crate::state::{bucket, named_key, user};
 use crate::tables::Reader;
 
+/// An exclusion advances the epoch to the next multiple of this, which no number of concurrent deletions
+/// and creations reaches.
+const EXCLUSION_STEP: u64 = 1 << 32;
+
 pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
     if entry.is_excluded() {
         capture::detach(entry);
@@ -37,7 +41,7 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
                     .to_owned(),
             ));
         }
-        Some(row) if entry.local.epoch != 0 && entry.local.epoch != entry.epoch => {
+        Some(row) if entry.is_outdated() => {
             return Err(delete_if_empty(context, entry, row.clone()));
         }
         Some(_) => {}
@@ -66,6 +70,13 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
 /// There is one attempt, since each blocks writes briefly, and a later success would be a surprise.
 fn delete_if_empty(context: &mut Context<'_>, entry: &mut SiteEntry, row: Bucket) -> Problem {
     let name = row.name.clone();
+    if !has_owner_of(context.tables, entry, &row) {
+        entry.local.is_kept = true;
+        return Problem(format!(
+            "is kept here and does not replicate, because the bucket that another site has deleted may be another user's; delete it, exclude the name, or run `vaultaire site bucket {name} --include` here"
+        ));
+    }
+
     if !entry.local.is_kept {
         entry.local.is_kept = true;
         bucket::begin_deletion(context, row);
@@ -73,6 +84,12 @@ fn delete_if_empty(context: &mut Context<'_>, entry: &mut SiteEntry, row: Bucket
     Problem(format!(
         "was deleted at another site, but is not empty here, and no longer replicates; empty and delete it, or run `vaultaire site bucket {name} --include` here"
     ))
+}
+
+fn has_owner_of(reader: &dyn Reader, entry: &SiteEntry, row: &Bucket) -> bool {
+    let Ok(owner) = user::get(reader, row.owner) else { return false };
+    let mut owners = entry.register(field::OWNER).into_iter().flat_map(|register| &register.values);
+    owners.any(|one| field::comparable(field::OWNER, &one.value) == owner.name.as_bytes())
 }
 
 fn owner(reader: &dyn Reader, wanted: &Fields) -> Result<crate::id::UserId, Problem> {
@@ -229,6 +246,7 @@ pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
     let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
     if !entry.is_excluded() {
         entry.delete();
+        entry.epoch = (entry.epoch / EXCLUSION_STEP + 1).saturating_mul(EXCLUSION_STEP);
         entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
         merge::put_into_effect(context, entry);
     }

@@ -4,16 +4,21 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
+use crate::convert::Stored;
 use crate::row::identity::Entity;
 use crate::site::entry::{FieldDigest, SiteEntry, Stamp, Subject, SubjectKind};
 use crate::site::field::{self, Fields};
 use crate::site::membership::{KEY_PREFIX, is_local_user};
 use crate::state::context::Context;
-use crate::state::revision;
-use crate::state::site::{export, rules, store};
+use crate::state::site::{export, members, rules, store};
+use crate::state::{revision, sso};
 use crate::tables::Reader;
 
 pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
+    if subject.kind == SubjectKind::Key {
+        members::follow_token(context, &subject.name);
+    }
+
     let known = store::get(context.tables, subject);
     // A joining site does not know yet whether the others have the subject, and in which epoch.
     let must_wait = known.is_none() && store::is_receiving(context.tables);
@@ -29,6 +34,20 @@ pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
     store::put(context, entry);
 }
 
+/// A merge can change other subjects: the deletion of a group removes its members. Every site derives
+/// that itself. As a local write, it would conflict with the later changes of the original site.
+pub(super) fn ignore_side_effects(context: &mut Context<'_>) {
+    for subject in context.touched.clone() {
+        let entry = store::get(context.tables, &subject).filter(|entry| entry.local.epoch > 0);
+        let Some(mut entry) = entry else { continue };
+
+        if let Some(fields) = export::fields(context.tables, &entry) {
+            entry.local.digests = digests(&fields);
+            store::put(context, entry);
+        }
+    }
+}
+
 /// Compares the local subject with what the entry last saw of it.
 pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
     if entry.is_excluded() {
@@ -37,8 +56,10 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
 
     let Some(fields) = export::fields(context.tables, entry) else {
         let is_deleted_now = entry.exists() && entry.local.epoch == entry.epoch;
-        if is_deleted_now || entry.epoch == 0 && was_deleted(context.tables, &entry.subject) {
-            entry.delete();
+        if is_deleted_now {
+            record_deletion(context, entry);
+        } else if entry.epoch == 0 && was_deleted(context.tables, &entry.subject) {
+            record_earlier_deletion(context, entry);
         }
         detach(entry);
         return;
@@ -52,6 +73,30 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
     entry.local.digests = digests(&fields);
 }
 
+/// The deletion of a bucket names its owner, since another site can have another user's bucket of that name.
+fn record_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
+    let mut owners = entry.register(field::OWNER).into_iter().flat_map(|register| &register.values);
+    let owner = owners.find(|one| entry.local.digests.contains(&digest(field::OWNER, &one.value)));
+    let owner = owner.map(|one| one.value.clone());
+
+    entry.delete();
+    if entry.subject.kind == SubjectKind::Bucket
+        && let Some(owner) = owner
+    {
+        entry.write(field::OWNER, store::stamp(context), owner);
+    }
+}
+
+/// The subject was deleted before the join. The SSO account of a user stays blocked at all sites.
+fn record_earlier_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
+    entry.delete();
+    if entry.subject.kind == SubjectKind::User
+        && let Some(account) = sso::blocked_by(context.tables, &entry.subject.name)
+    {
+        entry.write(field::ACCOUNT, store::stamp(context), account.encode());
+    }
+}
+
 /// Records that no local subject belongs to the entry.
 pub(super) fn detach(entry: &mut SiteEntry) {
     entry.local.epoch = 0;
@@ -59,16 +104,16 @@ pub(super) fn detach(entry: &mut SiteEntry) {
     entry.local.digests.clear();
 }
 
-/// Whether this cluster has revoked a user or key that has no entry.
+/// Whether this cluster has revoked a user, key or role that has no entry.
 pub(super) fn was_deleted(reader: &dyn Reader, Subject { kind, name }: &Subject) -> bool {
     let entity = match kind {
         SubjectKind::User if !is_local_user(name) => Entity::User(name.clone()),
         SubjectKind::Key if !name.starts_with(KEY_PREFIX) => Entity::Key(name.clone()),
+        SubjectKind::Role => Entity::Role(name.clone()),
         SubjectKind::User
         | SubjectKind::Key
         | SubjectKind::Member
         | SubjectKind::Group
-        | SubjectKind::Role
         | SubjectKind::Bucket => return false,
     };
     let is_deleted = revision::record(reader, &entity).is_some_and(|row| row.deleted.is_some());
@@ -77,11 +122,12 @@ pub(super) fn was_deleted(reader: &dyn Reader, Subject { kind, name }: &Subject)
 
 pub(super) fn digests(fields: &Fields) -> Vec<FieldDigest> {
     let set = fields.0.iter().filter(|(_, value)| !value.is_empty());
-    let digest = |(name, value): (&String, &Vec<u8>)| FieldDigest {
-        field: name.clone(),
-        digest: xxh3_128(&field::comparable(name, value)).to_be_bytes(),
-    };
-    set.map(digest).collect()
+    set.map(|(name, value)| digest(name, value)).collect()
+}
+
+fn digest(name: &str, value: &[u8]) -> FieldDigest {
+    let digest = xxh3_128(&field::comparable(name, value)).to_be_bytes();
+    FieldDigest { field: name.to_owned(), digest }
 }
 
 /// The subject is new here. If another site has it too, neither version replaces the other.
@@ -93,6 +139,7 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
 
     if !entry.exists() {
         entry.create();
+        entry.write(field::CREATED, stamp, Vec::new());
         // Defaults are written too, so that they conflict with the values of a concurrent creation.
         for (name, value) in fields.0.iter().filter(|(name, _)| !field::is_event(name)) {
             entry.write(name, stamp, value.clone());
@@ -130,6 +177,11 @@ fn record_changes(stamp: Stamp, entry: &mut SiteEntry, fields: &Fields) {
     let mut changed: BTreeSet<String> = added.chain(removed).map(|one| one.field.clone()).collect();
     if changed.is_empty() {
         return;
+    }
+
+    // Disabling ends all sessions. A repetition is a new write, and so wins over a concurrent enabling.
+    if fields.is_set(field::DISABLED) && changed.contains(field::SESSIONS_REVOKED) {
+        changed.insert(field::DISABLED.to_owned());
     }
 
     // A conflict can also have restricted or disabled the subject. The change confirms that state,

@@ -1,6 +1,9 @@
 //! Site replication between control groups: concurrent changes, rollbacks, and random histories.
 
 mod world;
+mod identities;
+mod joins;
+mod buckets;
 mod random;
 
 use self::world::{Site, allow, exchange, joined};

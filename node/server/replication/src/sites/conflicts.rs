@@ -1,14 +1,16 @@
 //! Compares a joining cluster with the sites. A join never chooses between two different things of one
-//! name, and never revives a key or user that either side has deleted.
+//! name, and never revives a key, user or role that either side has deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
+use vaultaire_proto::convert::Stored;
 use vaultaire_proto::row::identity::SsoAccount;
 use vaultaire_proto::site::call::BucketSurvey;
 use vaultaire_proto::site::entry::{SiteEntry, Subject, SubjectKind};
 use vaultaire_proto::site::field::{self, SiteReference};
 use vaultaire_proto::site::membership::{INVITATION_USER, SiteMember};
+use vaultaire_proto::site::policy::mentions_user;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::settings::is_well_known;
 
@@ -25,6 +27,7 @@ pub struct Comparison<'a> {
     pub here: &'a Entries,
     pub there: &'a Entries,
     pub deleted_here: &'a [Subject],
+    pub accounts_here: &'a [SsoAccount],
     pub buckets_here: &'a [BucketSurvey],
     /// In the order of `sites`.
     pub buckets_there: &'a [Vec<BucketSurvey>],
@@ -48,7 +51,10 @@ impl Comparison<'_> {
         for entry in here.values() {
             let conflict = match self.there.get(&entry.subject) {
                 Some(other) if other.exists() => self.collision(entry, other, &same_users),
-                Some(_) => deleted_there(entry),
+                Some(_) => {
+                    plan.notes.extend(revival_note(entry));
+                    deleted_there(entry)
+                }
                 None => None,
             };
             plan.conflicts.extend(conflict);
@@ -56,12 +62,15 @@ impl Comparison<'_> {
         for subject in self.deleted_here.iter().filter(|subject| !here.contains_key(subject)) {
             match subject.kind {
                 _ if !there.contains_key(subject) => {}
-                SubjectKind::Key => plan.conflicts.push(format!(
+                SubjectKind::Key | SubjectKind::Role => plan.conflicts.push(format!(
                     "{subject} was deleted here, but exists at the other sites; delete it there"
                 )),
-                _ => plan.notes.push(format!(
-                    "{subject} was deleted here, and the join creates the user of the other sites"
-                )),
+                _ => {
+                    plan.conflicts.extend(inheritance_conflicts(subject, self.here));
+                    plan.notes.push(format!(
+                        "{subject} was deleted here, and the join creates the user of the other sites"
+                    ));
+                }
             }
         }
 
@@ -70,6 +79,7 @@ impl Comparison<'_> {
         plan.conflicts.extend(all.values().filter_map(|entry| self.unusable(entry)));
         plan.conflicts
             .extend(account_conflicts(here.values().chain(there.values()).copied(), self.there));
+        plan.conflicts.extend(blocked_here(self.accounts_here, self.here, self.there));
         plan.conflicts.extend(self.exclusion_conflicts());
         let narrowed = here.values().filter(|entry| entry.is_narrowed());
         plan.notes.extend(narrowed.map(|entry| narrowed_note(&entry.subject)));
@@ -111,7 +121,8 @@ impl Comparison<'_> {
         let subject = &here.subject;
         let name = &subject.name;
         let own_fields = here.fields();
-        let other_fields = there.fields();
+        let mut other_fields = there.fields();
+        other_fields.0.retain(|name, value| !self.refers_to_deleted(name, value));
         let differences = own_fields.differences(&other_fields).join(", ");
 
         if !differences.is_empty() {
@@ -137,6 +148,14 @@ impl Comparison<'_> {
             SubjectKind::Bucket => self.bucket_collision(name),
             SubjectKind::Member | SubjectKind::Group | SubjectKind::Key | SubjectKind::Role => None,
         }
+    }
+
+    /// An entry keeps an element that was added concurrently with the deletion of its group or user.
+    fn refers_to_deleted(&self, name: &str, value: &[u8]) -> bool {
+        let group = name.strip_prefix(field::GROUP_PREFIX).map(|one| SubjectKind::Group.named(one));
+        let user = name.strip_prefix(field::TRUST_PREFIX).map(|one| SubjectKind::User.named(one));
+        let referent = group.or(user).and_then(|subject| self.there.get(&subject));
+        referent.zip(field::to_number(value)).is_some_and(|(entry, epoch)| entry.epoch > epoch)
     }
 
     /// Whoever has a key of a user on both sides is that user on both sides.
@@ -234,7 +253,7 @@ impl Comparison<'_> {
 
 pub fn narrowed_note(subject: &Subject) -> String {
     format!(
-        "{subject} has a policy with a condition on a user ID; IDs differ between sites, so the policy is stricter at the others. Use aws:username instead"
+        "{subject} has a policy with a condition on a user ID, or with an ID in a resource; IDs differ between sites, so the policy is stricter at the others. Use aws:username instead"
     )
 }
 
@@ -249,9 +268,48 @@ fn is_internal(entry: &SiteEntry) -> bool {
 
 fn deleted_there(entry: &SiteEntry) -> Option<String> {
     let subject = &entry.subject;
-    [SubjectKind::User, SubjectKind::Key].contains(&subject.kind).then(|| {
+    [SubjectKind::User, SubjectKind::Key, SubjectKind::Role].contains(&subject.kind).then(|| {
         format!("{subject} was deleted at the other sites, but exists here; delete it here")
     })
+}
+
+/// Bucket policies name users, so the user of the other sites would get the grants of the deleted one.
+fn inheritance_conflicts(user: &Subject, here: &Entries) -> Vec<String> {
+    let buckets = here.values().filter(|entry| entry.subject.kind == SubjectKind::Bucket);
+    let naming =
+        buckets.filter(|entry| mentions_user(&entry.fields().text(field::POLICY), &user.name));
+    let conflict = |bucket: &SiteEntry| {
+        format!(
+            "the policy of {} names the deleted {user}, and the other sites have a user of that name; remove the name from the policy",
+            bucket.subject
+        )
+    };
+    naming.map(conflict).collect()
+}
+
+fn revival_note(entry: &SiteEntry) -> Option<String> {
+    let subject = &entry.subject;
+    [SubjectKind::Group, SubjectKind::Bucket].contains(&subject.kind).then(|| {
+        format!("{subject} was deleted at the other sites, and the join creates it there again, with the policy that it has here")
+    })
+}
+
+/// The users of the other sites whose SSO account belongs to a user that was deleted here.
+fn blocked_here(accounts: &[SsoAccount], here: &Entries, there: &Entries) -> Vec<String> {
+    let mut blocked: BTreeSet<Vec<u8>> = accounts.iter().map(Stored::encode).collect();
+    for entry in here.values() {
+        blocked.remove(&entry.value(field::ACCOUNT));
+    }
+
+    let existing = there.values().filter(|entry| entry.exists());
+    let holders = existing.filter(|entry| blocked.contains(&entry.value(field::ACCOUNT)));
+    let conflict = |holder: &SiteEntry| {
+        format!(
+            "{} has the SSO account of a user who was deleted here; delete or unlink the user at the other sites",
+            holder.subject
+        )
+    };
+    holders.map(conflict).collect()
 }
 
 /// An SSO account has one user, and stays blocked after the deletion of that user.
@@ -282,4 +340,33 @@ fn account_conflicts<'a>(
         }
     }
     conflicts
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_proto::site::entry::Stamp;
+
+    use super::*;
+
+    #[test]
+    fn a_join_revives_nothing_silently() {
+        let [role, group, bucket] = [SubjectKind::Role, SubjectKind::Group, SubjectKind::Bucket]
+            .map(|kind| SiteEntry::new(kind.named("deploy")));
+
+        assert!(deleted_there(&role).is_some());
+        assert!(revival_note(&group).is_some() && revival_note(&bucket).is_some());
+    }
+
+    #[test]
+    fn an_account_that_is_blocked_here_stops_the_join() {
+        let account = SsoAccount { issuer: "https://id.example.com".into(), subject: "7".into() };
+        let mut robert = SiteEntry::new(SubjectKind::User.named("robert"));
+        robert.create();
+        robert.write(field::ACCOUNT, Stamp { sequence: 1, writer: 1 }, account.encode());
+        let with_robert = Entries::from([(robert.subject.clone(), robert)]);
+
+        let accounts = [account];
+        assert_eq!(blocked_here(&accounts, &Entries::new(), &with_robert).len(), 1);
+        assert!(blocked_here(&accounts, &with_robert, &with_robert).is_empty());
+    }
 }

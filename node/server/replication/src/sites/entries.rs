@@ -6,7 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::SITES_LEVEL;
 use vaultaire_proto::convert::Stored;
-use vaultaire_proto::row::identity::Entity;
+use vaultaire_proto::row::identity::{Entity, SsoAccount};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::site::change::{SiteChange, SiteQuery};
 use vaultaire_proto::site::entry::{LocalState, SiteEntry, Subject, SubjectKind};
@@ -109,7 +109,7 @@ pub fn stored(after: Option<Subject>) -> SiteQuery {
     SiteQuery::Entries { after, limit: PAGE }
 }
 
-/// The users and keys that this cluster has deleted. Some may exist again.
+/// The users, keys and roles that this cluster has deleted. Some may exist again.
 pub async fn deleted(ctx: &ReplicationContext) -> Result<Vec<Subject>, Error> {
     let mut subjects = Vec::new();
     let mut after = None;
@@ -122,9 +122,24 @@ pub async fn deleted(ctx: &ReplicationContext) -> Result<Vec<Subject>, Error> {
             match record.entity {
                 Entity::User(name) => subjects.push(SubjectKind::User.named(&name)),
                 Entity::Key(id) => subjects.push(SubjectKind::Key.named(&id)),
+                Entity::Role(name) => subjects.push(SubjectKind::Role.named(&name)),
                 _ => {}
             }
         }
+    }
+    Err(too_many())
+}
+
+/// The SSO accounts that this cluster knows, including those that a deleted user blocks.
+pub async fn accounts(ctx: &ReplicationContext) -> Result<Vec<SsoAccount>, Error> {
+    let mut accounts: Vec<SsoAccount> = Vec::new();
+    while accounts.len() < ENTRIES_MAX {
+        let after = accounts.last().cloned();
+        let page = queries::sso_bindings(ctx.proposer.catalog(), FRESH, after, PAGE).await?;
+        if page.is_empty() {
+            return Ok(accounts);
+        }
+        accounts.extend(page.into_iter().map(|binding| binding.account));
     }
     Err(too_many())
 }

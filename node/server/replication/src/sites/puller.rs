@@ -10,9 +10,10 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use tokio::time::{sleep, timeout};
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::RegionRequest;
 use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
-use vaultaire_proto::site::change::SiteChange;
+use vaultaire_proto::site::change::{SiteChange, SiteQuery};
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember, SiteMembership};
 
@@ -80,9 +81,16 @@ impl Puller {
     }
 
     async fn round(&mut self) -> Result<(), Error> {
+        if self.peer.is_pending {
+            self.check_token().await?;
+        }
+
         let waits = self.audited.is_none() && !self.is_receiving;
-        let progress =
-            self.pull(SiteRequest::Pull { after: self.pulled, is_audit: false, waits }).await?;
+
+        // An audit acknowledges nothing.
+        let membership = entries::view(&self.ctx, STALE, SiteQuery::Members).await?.membership;
+        let is_audit = membership.is_none_or(|membership| membership.is_restored);
+        let progress = self.pull(SiteRequest::Pull { after: self.pulled, is_audit, waits }).await?;
         if progress.until != self.pulled {
             let access_key = self.peer.access_key.clone();
             let note = SiteChange::NoteProgress {
@@ -106,6 +114,16 @@ impl Puller {
             let progress =
                 self.pull(SiteRequest::Pull { after, is_audit: true, waits: false }).await?;
             self.audited = progress.has_more.then_some(progress.until);
+        }
+        Ok(())
+    }
+
+    /// Nothing is merged from a pending site whose token has ended. Its key expires with the token.
+    async fn check_token(&self) -> Result<(), Error> {
+        let access_key = self.peer.access_key.clone();
+        let key = queries::stored_key(self.ctx.proposer.catalog(), STALE, access_key).await?;
+        if key.is_none_or(|key| key.is_expired(self.ctx.proposer.clock().now())) {
+            return Err(Error::Unmet(format!("the token of site {} has ended", self.peer.name)));
         }
         Ok(())
     }

@@ -1,0 +1,79 @@
+//! Revocations before and during a join, and sites that are pending or restored.
+
+use super::pair;
+use super::world::{Site, exchange, joined, member};
+use crate::command::Operation;
+use crate::command::identity::IdentityChange;
+use crate::id::NodeId;
+use crate::row::identity::SsoAccount;
+use crate::site::change::{SiteChange, SiteQuery};
+use crate::site::entry::SubjectKind;
+use crate::site::field;
+use crate::site::membership::SiteMember;
+use crate::state::user_rules;
+use crate::time::TimeMs;
+
+#[test]
+fn a_user_who_was_deleted_before_the_join_blocks_its_account() {
+    let account = SsoAccount { issuer: "https://id.example.com".into(), subject: "7".into() };
+    let mut eu = Site::alone("eu");
+    eu.add_user("bob");
+    let user = eu.user("bob").unwrap();
+    eu.accepts(IdentityChange::LinkAccount { user, account: Some(account.clone()) });
+    eu.accepts(IdentityChange::DeleteUser { user });
+
+    let subject = SubjectKind::User.named("bob");
+    eu.begin(Vec::new());
+    eu.change(SiteChange::Publish { subjects: vec![subject.clone()] });
+
+    let fields = eu.entry(&subject).unwrap().fields();
+    assert_eq!(fields.decoded::<SsoAccount>(field::ACCOUNT), Some(account));
+}
+
+#[test]
+fn a_restored_site_is_marked_until_a_remote_is_resumed() {
+    let is_restored = |site: &Site| site.view(SiteQuery::Members).membership.unwrap().is_restored;
+    let [mut eu, _] = pair();
+    eu.accepts(Operation::PauseRemote { name: "us".into(), paused: true });
+    assert!(!is_restored(&eu));
+
+    eu.accepts(Operation::BeginGeneration { generation: 2, survivor: NodeId(1) });
+    assert!(is_restored(&eu));
+    eu.accepts(Operation::PauseRemote { name: "us".into(), paused: false });
+    assert!(!is_restored(&eu));
+}
+
+#[test]
+fn the_key_of_a_pending_site_ends_with_its_token() {
+    let is_expired = |site: &Site, id: &str| {
+        user_rules::access_key(&site.control.tables, id)
+            .unwrap()
+            .is_expired(TimeMs(site.control.now))
+    };
+    let [mut eu, _] = pair();
+    eu.add_key("ann", "TOKEN");
+    eu.admit(SiteMember { token: "TOKEN".into(), ..member("ap") });
+    assert!(!is_expired(&eu, "VTSITEap"));
+
+    eu.accepts(Operation::DeleteAccessKey { access_key: "TOKEN".into() });
+    assert!(is_expired(&eu, "VTSITEap") && !is_expired(&eu, "VTSITEus"));
+}
+
+#[test]
+fn a_user_who_is_deleted_during_the_join_stays_deleted() {
+    let [mut eu] = joined(["eu"]);
+    let mut us = Site::alone("us");
+    for name in ["early", "late"] {
+        eu.add_user(name);
+        us.add_user(name);
+    }
+
+    us.accepts(IdentityChange::DeleteUser { user: us.user("early").unwrap() });
+    eu.admit(member("us"));
+    us.begin(eu.view(SiteQuery::Members).entries);
+    us.accepts(IdentityChange::DeleteUser { user: us.user("late").unwrap() });
+
+    let mut sites = [eu, us];
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| site.user("early").is_some() && site.user("late").is_none()));
+}
