@@ -518,7 +518,7 @@ def pruned_import(case):
     ended = carry(eu, us)
     kept = [line["subject"] for line in json.loads(ended.stdout)["differences"] if "--prune" in line["note"]]
     check(
-        ended.returncode == 0
+        ended.returncode == 1
         and {"user cay", "policy of user bob", f"access key {held[0]['access_key']}"} <= set(kept),
         ended,
     )

@@ -1,10 +1,10 @@
 //! An import without `--prune` deletes nothing. It is planned as if the export had no record of the
 //! deletions, so the checks of a plan see the entries that remain.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use vaultaire_cluster::error::Error;
-use vaultaire_runtime::admin::import_users_response::Outcome;
+use vaultaire_runtime::admin::import_users_response::{Difference, Outcome};
 
 use super::{Plan, Step, refuse};
 use crate::users::export::Rights;
@@ -36,10 +36,22 @@ impl Plan {
             advice,
         )?;
 
-        for line in &mut plan.differences {
-            if line.outcome() == Outcome::OnlyHere && removals.contains(&line.subject) {
-                NOT_PRUNED.clone_into(&mut line.note);
-            }
+        // A revocation that is skipped leaves the import incomplete.
+        let mut skipped: BTreeMap<String, String> = BTreeMap::new();
+        for line in complete.differences.iter().filter(|line| line.needs_action) {
+            skipped.insert(line.subject.clone(), line.note.clone());
+        }
+        for line in plan.differences.iter().filter(|line| line.needs_action) {
+            skipped.remove(&line.subject);
+        }
+        skipped.extend(removals.into_iter().map(|subject| (subject, NOT_PRUNED.to_owned())));
+
+        plan.differences.retain(|line| {
+            line.outcome() != Outcome::OnlyHere || !skipped.contains_key(&line.subject)
+        });
+        for (subject, note) in skipped {
+            let outcome = Outcome::LeftOut.into();
+            plan.differences.push(Difference { subject, outcome, note, needs_action: true });
         }
         Ok(plan)
     }
