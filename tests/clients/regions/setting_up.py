@@ -180,7 +180,10 @@ def versioning(case):
 
 def bad_rules(case):
     """A rule that cannot work is refused with its reason, and nothing of it is stored."""
-    eu, us = case.pair()
+    eu, us = case.pair(versioned=False)
+    for region in (eu, us):
+        region.s3.put_object(Bucket=BUCKET, Key="before", Body=region.name.encode())
+        region.make_versioned()
     with refused("InvalidArgument", "uss", "there are: us"):
         set_rules(eu, rules(remote="uss"))
     eu.make_versioned("only-here")
@@ -192,8 +195,6 @@ def bad_rules(case):
     us.make_versioned("locked")
     with refused("InvalidRequest", "Object Lock"):
         set_rules(eu, rules(bucket="locked"), "locked")
-    for region in (eu, us):
-        put(region, "before", region.name.encode())
     with refused("InvalidRequest", "aws s3 sync"):
         set_rules(eu, rules(ExistingObjectReplication={"Status": "Enabled"}))
     for bucket in (BUCKET, "only-here", "locked"):
