@@ -31,7 +31,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarLag, RegionRequest};
 use vaultaire_proto::row::replication::{MarkNote, Remote, ReplicationRule};
 use vaultaire_proto::row::{Bucket, BucketPhase};
-use vaultaire_proto::{BucketId, Consistency};
+use vaultaire_proto::{BucketId, Consistency, TimeMs};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::regions::Regions;
@@ -53,6 +53,7 @@ pub struct Homecoming {
     proposer: Proposer,
     clients: Arc<RegionClients>,
     requires_remote: bool,
+    started: TimeMs,
     state: Mutex<State>,
 }
 
@@ -67,7 +68,8 @@ struct Return {
 
 impl Homecoming {
     pub fn new(proposer: Proposer, clients: Arc<RegionClients>, requires_remote: bool) -> Self {
-        Self { proposer, clients, requires_remote, state: Mutex::default() }
+        let started = proposer.clock().now();
+        Self { proposer, clients, requires_remote, started, state: Mutex::default() }
     }
 
     /// Answers the health check. The first yes begins the return.
@@ -140,13 +142,20 @@ impl Homecoming {
         match senders::ask(self.proposer.catalog(), remote, &region, old_notes).await? {
             Report::Unreachable => return Ok(sender),
             Report::Unknown(why) => sender.unknown = Some(why),
-            Report::Known(Backlogs { buckets, has_lost_data, are_from_notes }) => {
+            Report::Known(Backlogs { buckets, has_lost_data, are_from_notes, noted_at }) => {
                 sender.has_lost_data = has_lost_data && !buckets.is_empty();
                 sender.is_from_notes = are_from_notes;
                 sender.region = (!buckets.is_empty()).then_some(region);
+
+                // A short backlog does not shrink if the sender cannot reach this region.
+                let now = self.proposer.clock().now();
+                let is_silent = noted_at
+                    .is_some_and(|at| at < self.started || now.since_ms(at) >= BEHIND_MAX_MS);
                 for lag in buckets {
-                    let is_behind =
-                        has_lost_data || lag.is_refilling || lag.lag_ms >= BEHIND_MAX_MS;
+                    let is_behind = has_lost_data
+                        || lag.is_refilling
+                        || lag.lag_ms >= BEHIND_MAX_MS
+                        || is_silent && lag.lag_ms > 0;
                     if is_behind {
                         sender.lagging.extend(self.unless_allowed(lag).await?);
                     }

@@ -7,7 +7,7 @@ use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarLag, RegionAnswer, RegionRequest, ShardReceipt};
 use vaultaire_proto::row::replication::{MarkNote, Remote};
-use vaultaire_proto::{Catalog, ClusterId, Consistency};
+use vaultaire_proto::{Catalog, ClusterId, Consistency, TimeMs};
 use vaultaire_storage::region::{Region, RegionError};
 
 /// The errors of a region that runs, and does not accept this region's access key.
@@ -31,6 +31,8 @@ pub struct Backlogs {
     pub has_lost_data: bool,
     /// They were read from the sender's notes, since it could not be asked.
     pub are_from_notes: bool,
+    /// The last time by which each of its shards had sent a note. None: that is not needed or known.
+    pub noted_at: Option<TimeMs>,
 }
 
 /// `old_notes` were here before the absence ended, and tell nothing of what was written meanwhile.
@@ -46,8 +48,10 @@ pub async fn ask(
 
     match answer {
         Ok(RegionAnswer::Lagging { receipts, buckets }) => {
-            let has_lost_data = !receipts.iter().all(|one| is_remembered(&notes, one));
-            Ok(Report::Known(Backlogs { buckets, has_lost_data, are_from_notes: false }))
+            let has_lost_data = !receipts.iter().all(|one| note_of(&notes, one).is_some());
+            let noted = receipts.iter().filter_map(|one| note_of(&notes, one));
+            let noted_at = noted.map(|note| note.noted_at).min();
+            Ok(Report::Known(Backlogs { buckets, has_lost_data, are_from_notes: false, noted_at }))
         }
         Err(RegionError::OlderRelease) => {
             match region_clients::ask(&**region, RegionRequest::Greet).await {
@@ -81,8 +85,8 @@ pub async fn ask(
 
 /// The history identifies the note. Its cluster does not: a rebuilt sender continues the note of its
 /// predecessor.
-fn is_remembered(notes: &[MarkNote], shown: &ShardReceipt) -> bool {
-    notes.iter().any(|note| {
+fn note_of<'a>(notes: &'a [MarkNote], shown: &ShardReceipt) -> Option<&'a MarkNote> {
+    notes.iter().find(|note| {
         note.shard == shown.shard
             && note.receipt.history == shown.receipt.history
             && note.receipt.round >= shown.receipt.round
@@ -118,5 +122,5 @@ async fn from_notes(
             }));
         }
     }
-    Ok(Report::Known(Backlogs { buckets, has_lost_data: false, are_from_notes: true }))
+    Ok(Report::Known(Backlogs { buckets, are_from_notes: true, ..Backlogs::default() }))
 }
