@@ -69,7 +69,13 @@ pub const SMALL: [Size; 6] = [
     },
 ];
 
-pub const FULL: [Size; 5] = [
+pub const FULL: [Size; 6] = [
+    Size {
+        name: "lost-lifecycle",
+        about: "two regions write once, rules expire two things, and one loses its data",
+        regions: 2,
+        budget: Budget { writes: 1, expiries: 2, disasters: 1, ..NOTHING },
+    },
     Size {
         name: "three-undeletes",
         about: "three regions write, undelete and expire once",
