@@ -75,8 +75,8 @@ pub(crate) fn note_restored(context: &mut Context<'_>, link: &mut Link, key: &Ob
     }
 }
 
-/// Counts a key again if the write that had restored it was erased before it was sent, and its
-/// delete marker is still queued. That marker then waits for an operator if the limit is reached.
+/// Counts a key again if the write that had restored it was erased before it was sent. If the limit is
+/// reached and the key's delete marker is still queued, that marker waits for an operator.
 pub(crate) fn note_write_erased(
     context: &mut Context<'_>,
     link: &mut Link,
@@ -90,9 +90,9 @@ pub(crate) fn note_write_erased(
     };
     let places = unsent::places(context.tables, link.bucket, key, marker.id);
     let queued = places.into_iter().find(|one| one.link == link.id && one.lane == Lane::New);
-    let Some(place) = queued else { return };
 
     if admit(context, link, key) == Lane::Held
+        && let Some(place) = queued
         && let Some(row) = unsent::take(context.tables, link, place.lane, place.number)
     {
         unsent::insert(context.tables, link, Lane::Held, &row);

@@ -280,8 +280,10 @@ fn purge(context: &mut Context<'_>, link: &mut Link) -> bool {
     }
     let has_bucket = context.tables.get(&key::shard_replication(link.bucket)).is_some();
     for row in take_page(context, link, lane) {
-        // The removal of a data version changes nothing that clients see at the destination.
-        if has_bucket && row.removal.is_none_or(Removal::is_of_marker) {
+        let is_visible = row
+            .removal
+            .is_none_or(|removal| skipped::is_visible_there(context.tables, &link.remote, removal));
+        if has_bucket && is_visible {
             skipped::count(context, link);
         }
         let selector = VersionSelector::of(row.version, row.null);

@@ -123,8 +123,8 @@ pub(super) fn destination_of(context: &Context<'_>, link: &Link) -> Option<u64> 
     Some(far_bucket_id(contact.heard?.cluster, link.destination_id?))
 }
 
-/// Returns whether more tombstones may follow. Only a destination that lost data has forgotten
-/// the removals of data versions.
+/// Returns whether more tombstones may follow. Another region needs the removals of data versions
+/// again only if it has lost data.
 fn queue_tombstones(
     context: &mut Context<'_>,
     link: &mut Link,
@@ -132,12 +132,14 @@ fn queue_tombstones(
     rules: &[ReplicationRule],
 ) -> bool {
     let page = tombstone::page(context.tables, link.bucket, pass.after.as_ref(), PAGE);
+    let is_foreign = unsent::is_foreign(context.tables, &link.remote);
     for row in &page {
         let rule = rules.iter().find(|rule| rule.selects(&row.key, &[]));
         let is_wanted = |rule: &&ReplicationRule| match row.removal {
             Removal::Undeleted | Removal::Purged => true,
             // The marker may have been removed before any rule asked for it.
             Removal::Cleared => pass.is_refill || rule.sends_existing,
+            Removal::Erased if is_foreign => pass.is_refill || rule.sends_existing,
             Removal::Erased | Removal::Expired => pass.is_refill,
         };
         if let Some(rule) = rule.filter(is_wanted) {

@@ -214,9 +214,12 @@ fn record(context: &mut Context<'_>, bucket: BucketId, row: &Tombstone, tags: &[
     unsent::forget(context, bucket, &row.key, row.version);
 
     let rules = unsent::rules(context.tables, bucket);
-    skipped::count_while_disabled(context, bucket, &rules, |rule| {
-        row.removal.is_of_marker() && rule.sends_markers && rule.matches(&row.key, tags)
+    let mut affected = rules.clone();
+    affected.retain(|rule| skipped::is_visible_there(context.tables, &rule.remote, row.removal));
+    skipped::count_while_disabled(context, bucket, &affected, |rule| {
+        (rule.sends_markers || !row.removal.is_of_marker()) && rule.matches(&row.key, tags)
     });
+
     for rule in unsent::deciding(&rules, |rule| rule.selects(&row.key, tags)) {
         unsent::with_link(context, bucket, rule.link(), |context, link| {
             queue(context, link, rule, Lane::New, row);

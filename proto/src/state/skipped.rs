@@ -6,8 +6,10 @@ use crate::object::VersionEntry;
 use crate::object::replication::ReplicationStatus;
 use crate::row::link::Link;
 use crate::row::replication::ReplicationRule;
+use crate::row::tombstone::Removal;
 use crate::state::context::Context;
 use crate::state::{unsent, upgrade};
+use crate::tables::Reader;
 
 /// Counts one version. Replicas of older releases would not.
 pub(crate) fn count(context: &Context<'_>, link: &mut Link) {
@@ -35,6 +37,12 @@ pub(crate) fn count_while_disabled(
             }
         });
     }
+}
+
+/// Whether the destination serves another object if it misses this removal. Other regions keep a data
+/// version that is removed here, but a plain S3 service follows the current version.
+pub(crate) fn is_visible_there(reader: &dyn Reader, remote: &str, removal: Removal) -> bool {
+    removal.is_of_marker() || removal == Removal::Erased && unsent::is_foreign(reader, remote)
 }
 
 /// Whether a pass was asked for a version, and leaves it out since it is in an archive.

@@ -5,9 +5,9 @@ use std::ops::Bound;
 
 use crate::id::{BucketId, VersionId};
 use crate::name::ObjectKey;
-use crate::row::tombstone::{Removal, RemovedElsewhere, Tombstone};
+use crate::row::tombstone::{RETENTION_MS, Removal, RemovedElsewhere, Tombstone};
 use crate::state::key::{self, Prefix};
-use crate::state::{link, rows, unsent};
+use crate::state::{link, rows, unsent, version};
 use crate::tables::{Reader, Tables, prefix_end};
 use crate::time::TimeMs;
 
@@ -40,19 +40,33 @@ pub(crate) fn delete(tables: &mut dyn Tables, bucket: BucketId, key: &ObjectKey,
     tables.delete(&row_key);
 }
 
-/// Keeps an expired row if it is a tombstone that some link has not delivered, and returns whether
-/// it did.
+/// Keeps an expired row if it is a tombstone that is still needed, and returns whether it did.
 pub(crate) fn postpone_expiry(tables: &mut dyn Tables, row_key: &[u8], now: TimeMs) -> bool {
     let Some(bucket) = key::bucket_of_tombstone(row_key) else { return false };
     let Some(row) = rows::get::<Tombstone>(tables, row_key) else { return false };
     let is_undelivered = unsent::waits(tables, bucket, &row.key, row.version)
-        || row.removal.is_of_marker() && awaits_pass(tables, bucket);
-    if !is_undelivered {
-        return false;
-    }
+        || row.removal != Removal::Expired && awaits_pass(tables, bucket);
 
-    put(tables, bucket, &Tombstone { expires_at: now.plus_ms(POSTPONEMENT_MS), ..row });
+    let postponement_ms = if is_undelivered {
+        POSTPONEMENT_MS
+    } else if protects_current_version(tables, bucket, &row) {
+        RETENTION_MS
+    } else {
+        return false;
+    };
+
+    // The mass-deletion guard derives the time of an undelete from a row that may still be purged.
+    let kept =
+        Tombstone { expires_at: now.plus_ms(postponement_ms), purge_until: TimeMs(0), ..row };
+    put(tables, bucket, &kept);
     true
+}
+
+/// Whether the return of an undeleted marker would hide the key's object. A region whose rule was
+/// removed may still have that marker, and nothing records which regions those are.
+fn protects_current_version(reader: &dyn Reader, bucket: BucketId, row: &Tombstone) -> bool {
+    row.removal == Removal::Undeleted
+        && version::head(reader, bucket, &row.key).is_some_and(|head| head.id < row.version)
 }
 
 /// Whether a link may have skipped a removal, which only a pass over the tombstones can deliver.

@@ -246,7 +246,8 @@ pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
     let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
     if !entry.is_excluded() {
         entry.delete();
-        entry.epoch = (entry.epoch / EXCLUSION_STEP).saturating_add(1).saturating_mul(EXCLUSION_STEP);
+        entry.epoch =
+            (entry.epoch / EXCLUSION_STEP).saturating_add(1).saturating_mul(EXCLUSION_STEP);
         entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
         merge::put_into_effect(context, entry);
     }

@@ -1,5 +1,6 @@
 //! Which deletions the mass-deletion guard counts.
 
+use super::removals::upgraded;
 use super::site::{Site, rule};
 use crate::command::replication::{LinkChange, ReplicasSent};
 use crate::command::{Operation, VersionSelector};
@@ -171,4 +172,17 @@ fn a_write_that_is_erased_before_it_was_sent_frees_no_count() {
     }
     assert_eq!(held(&eu), MANY - ALLOWED);
     eu.check();
+}
+
+#[test]
+fn an_erased_write_frees_no_count_after_the_marker_was_delivered() {
+    let mut eu = guarded();
+    let mut us = upgraded("us", &[]);
+    eu.hide("lock");
+    eu.send_all(&mut us);
+
+    let version = eu.put("lock");
+    assert_eq!(counted(&eu), 0);
+    eu.delete("lock", Some(VersionSelector::Id(version)));
+    assert_eq!(counted(&eu), 1);
 }

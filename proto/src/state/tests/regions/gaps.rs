@@ -1,11 +1,12 @@
 //! What a link reports when rules are disabled or removed, and when its own shard loses writes.
 
 use crate::command::replication::{LinkChange, ReplicasSent};
-use crate::command::{Expiring, Operation};
+use crate::command::{Expiring, Operation, VersionSelector};
 use crate::object::guards::{Encryption, KeyProof};
 use crate::row::Versioning;
 use crate::row::link::{Contact, Lane};
 use crate::row::replication::ReplicationRule;
+use crate::row::tombstone::Removal;
 use crate::state::link;
 use crate::state::tests::regions::site::{Site, rule, with_existing};
 use crate::time::TimeMs;
@@ -107,4 +108,31 @@ fn the_recovery_point_is_withdrawn_until_skipped_versions_have_arrived() {
 
     eu.send_all(&mut us);
     assert!(eu.mark("us").is_some());
+}
+
+#[test]
+fn an_erasure_that_a_plain_service_misses_is_skipped_until_a_pass_queues_it() {
+    for (is_foreign, is_rule_removed) in [(false, false), (true, false), (true, true)] {
+        let (mut eu, mut us) = eu_and_us();
+        let version = eu.put("erased");
+        eu.send_all(&mut us);
+        let contact = Contact { remote: "us".to_owned(), is_foreign, ..Contact::default() };
+        eu.shard.done(Operation::ReplicasSent(ReplicasSent { contact, links: Vec::new() }));
+
+        if !is_rule_removed {
+            eu.set_rules(vec![disabled()]);
+        }
+        eu.delete("erased", Some(VersionSelector::Id(version)));
+        if is_rule_removed {
+            eu.set_rules(Vec::new());
+            while eu.change("us", LinkChange::Purge) {}
+        }
+        assert_eq!(eu.link("us").except(), u64::from(is_foreign));
+
+        eu.set_rules(vec![with_existing("us")]);
+        while eu.change("us", LinkChange::ContinuePass) {}
+        let queued = eu.parcels("us", Lane::Existing);
+        let erasures = queued.iter().filter(|one| one.row.removal == Some(Removal::Erased));
+        assert_eq!(erasures.count(), usize::from(is_foreign));
+    }
 }

@@ -160,7 +160,24 @@ fn a_tombstone_stays_until_it_is_delivered() {
     eu.send_all(&mut us);
 
     assert_eq!(us.head(K), Some(version));
+    eu.put(K);
     assert_eq!(tombstones_after(&mut eu, RETENTION_MS), 0);
+}
+
+#[test]
+fn an_undelete_without_a_rule_survives_a_resynchronization_at_any_later_time() {
+    let (mut eu, mut us, version, marker) = deleted();
+    eu.set_rules(Vec::new());
+    remove(&mut eu, marker);
+    for _ in 0..3 {
+        assert_eq!(tombstones_after(&mut eu, RETENTION_MS + 1), 1);
+    }
+
+    resynchronize(&mut us, &mut eu, LinkChange::BeginPass);
+    eu.set_rules(vec![with_existing("us")]);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.head(K), us.head(K)), (Some(version), Some(version)));
 }
 
 #[test]
@@ -392,5 +409,6 @@ fn the_tombstone_of_a_skipped_undelete_stays_until_a_pass_delivers_it() {
     eu.send_all(&mut us);
 
     assert_eq!(us.head(K), Some(version));
+    eu.put(K);
     assert_eq!(tombstones_after(&mut eu, RETENTION_MS), 0);
 }
