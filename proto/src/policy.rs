@@ -11,12 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::condition::Condition;
 use self::pattern::Pattern;
+use crate::row::rules::BucketRules;
 
 /// The most bytes of a policy, as at AWS.
 pub const POLICY_BYTES_MAX: usize = 20 * 1024;
 
 /// A policy of a user that allows nothing and denies nothing. `apply` stores it, so it never changes.
 pub const NO_RIGHTS: &str = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:GetCallerIdentity", "Resource": "*"}]}"#;
+
+/// The condition keys whose values are IDs of users. `apply` uses them, so they never change.
+pub(crate) const ID_KEYS: [&str; 3] = ["aws:userid", "aws:principalaccount", "s3:resourceaccount"];
 
 /// Each user is an account of its own. Its number is the user's, cut to AWS's twelve digits.
 pub fn account(user: u64) -> u64 {
@@ -34,6 +38,8 @@ pub struct Policy {
     statements: Vec<Statement>,
     /// The keys of its conditions and variables, in lower case.
     keys: BTreeSet<String>,
+    /// The policy for buckets with replicas of other sites. None: it is this one.
+    for_sites: Option<Box<Policy>>,
 }
 
 #[derive(Clone, Debug)]
@@ -114,9 +120,22 @@ pub enum Decision<'a> {
 
 impl Policy {
     fn new(mut statements: Vec<Statement>) -> Self {
-        let keys = statements.iter().flat_map(Statement::keys).map(str::to_owned).collect();
+        let keys: BTreeSet<String> =
+            statements.iter().flat_map(Statement::keys).map(str::to_owned).collect();
         statements.iter_mut().for_each(Statement::fail_closed);
-        Self { statements, keys }
+
+        let for_sites = statements.iter().any(Statement::matches_ids_in_data).then(|| {
+            let statements = statements.iter().cloned().filter_map(Statement::for_sites).collect();
+            Box::new(Self { statements, keys: keys.clone(), for_sites: None })
+        });
+        Self { statements, keys, for_sites }
+    }
+
+    /// The policy as it applies in a bucket. Each site numbers its users itself, so an ID in a replicated
+    /// key or tag can be another user's. An Allow that looks for one there is void, and such a Deny applies
+    /// whatever the ID.
+    pub fn in_bucket(&self, rules: &BucketRules) -> &Self {
+        self.for_sites.as_deref().filter(|_| rules.has_site_replicas).unwrap_or(self)
     }
 
     /// The variables that no request has. Only policies stored by earlier releases contain any.
@@ -209,6 +228,26 @@ impl Statement {
             self.resources.patterns.iter_mut().for_each(Pattern::widen_unknown_variables);
         }
         self.conditions.iter_mut().for_each(|condition| condition.fail_closed(denies));
+    }
+
+    /// Whether it compares the ID of a user with a resource, or with a value that is no ID.
+    fn matches_ids_in_data(&self) -> bool {
+        self.resources.patterns.iter().any(Pattern::has_id_variable)
+            || self.conditions.iter().any(Condition::matches_id_in_data)
+    }
+
+    fn for_sites(mut self) -> Option<Self> {
+        if self.effect == Effect::Allow {
+            return (!self.matches_ids_in_data()).then_some(self);
+        }
+
+        if self.resources.is_inverted {
+            self.resources.patterns.retain(|pattern| !pattern.has_id_variable());
+        } else {
+            self.resources.patterns.iter_mut().for_each(Pattern::widen_id_variables);
+        }
+        self.conditions.retain(|condition| !condition.matches_id_in_data());
+        Some(self)
     }
 
     /// `action` is the one of the request in lower case.

@@ -103,6 +103,8 @@ macro_rules! with_rejections {
             NoSuchShare: Missing, Final, "no such link";
             TooManyShares: Unmet, Again, "a user has 1,000 links at most; revoke one first";
             NoSuchInventory: Missing, Final, "no such inventory; `vaultaire inventory list` shows them";
+            TooManyLinks: Unmet, Again,
+                "site replication would exceed 1,000 pairs of a bucket and a destination; delete a bucket, or exclude one with `vaultaire site bucket BUCKET --exclude`";
             TooManyInventories: Unmet, Again, "a bucket has 20 inventories at most; delete one first";
             WebhookNameTaken: Unmet, Again, "a webhook and a database cannot have the same name; choose another";
             RevisionMismatch: Overtaken, Again,

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::object::Version;
 use vaultaire_proto::policy::{Decision, Policy, Request, account_text};
+use vaultaire_proto::row::rules::BucketRules;
 use vaultaire_proto::row::{Bucket, BucketPhase};
 use vaultaire_proto::{BucketName, Consistency, ObjectKey};
 
@@ -304,7 +305,7 @@ async fn allows_resource(
             Decision::Silent => {}
         }
     }
-    Ok(is_allowed && signer.credentials_allow(&request))
+    Ok(is_allowed && signer.credentials_allow(&request, &BucketRules::default()))
 }
 
 /// Hides whether an object exists from those who may not list its key. Visitors of a website learn it of

@@ -388,6 +388,7 @@ fn repeat_of_sites(change: &SiteChange) -> RepeatRule<'static> {
         change,
         SiteChange::Merge { .. }
             | SiteChange::Retry { .. }
+            | SiteChange::AcceptKey { .. }
             | SiteChange::Publish { .. }
             | SiteChange::NoteProgress { .. }
     );

@@ -265,7 +265,7 @@ plain_enum! {
         or Unspecified;
     LifecycleState { Absent, Unchecked, Held, Active };
     RestoreSpeed { Bulk, Standard, Expedited } or Unspecified;
-    SubjectKind { Member, Group, User, Key, Role, Bucket } or Unspecified;
+    SubjectKind { Member, Group, User, Key, Role, Bucket, BlockedAccount } or Unspecified;
     JoinPhase { Receiving, Publishing, Joined } or Unspecified;
     NodeRole { Voter, Learner, Gateway };
     NodePhase { Member, Joining, Changing, Leaving, Removed };

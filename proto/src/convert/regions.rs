@@ -166,7 +166,7 @@ choice!(
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(ShardReceipt, "receipt of a shard", { shard, receipt });
 record!(FarLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem });
-record!(FarBucket, "bucket of a region", { name, owner });
+record!(FarBucket, "bucket of a region", { name, owner, site_epoch });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history });
 record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket });
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });

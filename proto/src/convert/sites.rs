@@ -1,17 +1,21 @@
 //! Converts the rows, the command and the calls of site replication.
 
 use super::shape::{Choice, ConversionError, Field, Wire};
-use crate::site::call::{BucketSurvey, SiteAnswer, SiteCall, SiteDirection, SiteRequest};
+use crate::site::call::{
+    BucketSurvey, DatedVersion, SiteAnswer, SiteCall, SiteDirection, SiteRequest,
+};
 use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::entry::{
     FieldDigest, LocalState, Register, SiteEntry, Stamp, StampedValue, Subject,
 };
 use crate::site::field::{SiteReference, SiteSecret};
 use crate::site::membership::{PeerProgress, SiteMember, SiteMembership, SiteView};
+use crate::site::problem::Problem;
 use crate::wire::v1 as wire;
 use crate::wire::v1::site_answer::{self, Answer as AnswerOneof};
 use crate::wire::v1::site_call::{self, Request as RequestOneof};
 use crate::wire::v1::site_change::{self, Change as ChangeOneof};
+use crate::wire::v1::site_problem::{self, Problem as ProblemOneof};
 use crate::wire::v1::site_query::{self, Query as QueryOneof};
 
 record!(Subject, "subject of an entry", { kind, name });
@@ -19,18 +23,39 @@ record!(Stamp, "stamp", { sequence, writer });
 record!(StampedValue, "stamped value", { stamp, value });
 record!(Register, "register", { field, seen, values });
 record!(FieldDigest, "digest of a field", { field, digest });
+choice!(
+    Problem => ProblemOneof in site_problem, "problem of an entry",
+    units [
+        NotSetUp, BeingDeleted, AdoptedName, DifferentOwners, KeptForOwner, KeptNotEmpty,
+        InvalidName, ReplicationKey, AccountBlocked,
+    ],
+    records {
+        Awaits { subject },
+        DeletedOwner { user },
+        MissingKey { key },
+        NamedByPolicy { bucket },
+        OwnsBucket { bucket },
+        Rejected { rejection },
+    },
+);
+wrapped!(Problem in wire::SiteProblem, problem);
 record!(
     LocalState, "local state of an entry", { sequence, epoch, digests, is_kept, problem },
+    renamed { problem_since: problem_since_ms },
     absent Some(Self::default())
 );
 record!(SiteEntry, "site entry", { subject, epoch, registers, local });
 record!(SiteSecret, "secret of an entry", { purpose, bytes });
 record!(SiteReference, "reference to a user", { name, epoch });
 
-record!(SiteMember, "site", { name, cluster, url, authority, access_key, is_pending, token });
+record!(
+    SiteMember, "site",
+    { name, cluster, url, authority, access_key, is_pending, token, public_key }
+);
 record!(PeerProgress, "progress of a site", { access_key, pulled, acknowledged });
 record!(
-    SiteMembership, "site membership", { name, access_key, phase, sequence, peers, is_restored },
+    SiteMembership, "site membership",
+    { name, access_key, phase, sequence, peers, is_restored, sealed_private_key },
     renamed { joined_at: joined_at_ms }
 );
 record!(SiteView, "view of sites", { membership, entries });
@@ -38,9 +63,11 @@ record!(SiteView, "view of sites", { membership, entries });
 choice!(
     SiteChange => ChangeOneof in site_change, "change of sites",
     records {
-        Begin { member, sealed_secret, known, excluded },
+        Begin { member, sealed_private_key, known, excluded },
         Admit { member, sealed_secret },
         Remove { name },
+        Withdraw { name },
+        AcceptKey { access_key, sealed_secret },
         Connect { remote },
         Advance { phase },
         Publish { subjects },
@@ -60,7 +87,7 @@ choice!(
         Entry { subject },
         Changes { after, limit },
         Entries { after, limit },
-        Attention { limit },
+        Attention { after, limit },
         Inventory { after, limit },
     },
 );
@@ -73,9 +100,10 @@ choice!(
     records {
         Describe { after },
         Check { member },
-        Admit { member, secret_key },
+        Admit { member },
         Pull { after, is_audit, waits },
-        Remove { name },
+        Remove { access_key },
+        List { bucket, after },
     },
 );
 embedded!(SiteRequest);
@@ -87,9 +115,11 @@ choice!(
         Entries { entries, until, has_more },
         Checked { cluster, conflicts, buckets },
         Status { directions, notes },
+        Listed { versions, has_more, has_unordered_versions },
     },
 );
 wrapped!(SiteAnswer in wire::SiteAnswer, answer);
+record!(DatedVersion, "dated version", { key, id }, renamed { modified: modified_ms });
 record!(
     BucketSurvey, "survey of a bucket",
     { name, objects, size_bytes, egress_nano_usd, is_versioned, has_unordered_versions, is_linked }

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use super::Facts;
 use super::network::Network;
 use super::pattern::Pattern;
+use super::{Facts, ID_KEYS};
 use crate::prices::calendar::{DAY_S, Date};
 
 /// The condition `operator: { key: values }`.
@@ -174,6 +174,12 @@ impl Condition {
             _ => &[],
         };
         [self.key.as_str()].into_iter().chain(patterns.iter().flat_map(Pattern::variables))
+    }
+
+    /// Whether it compares the ID of a user with another value of the request, such as a prefix or a tag.
+    pub(super) fn matches_id_in_data(&self) -> bool {
+        let is_id = |key: &str| ID_KEYS.contains(&key);
+        self.keys().any(is_id) && !self.keys().all(is_id)
     }
 
     /// Resolves unknown variables against the requester. `denies`: its statement is a Deny.

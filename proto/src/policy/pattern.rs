@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use super::{Facts, condition};
+use super::{Facts, ID_KEYS, condition};
 
 /// A pattern of an action, a resource, or a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +69,19 @@ impl Pattern {
             if let Piece::Variable { name, default: None } = piece
                 && !condition::is_known(name)
             {
+                *piece = Piece::AnyText;
+            }
+        }
+    }
+
+    pub(super) fn has_id_variable(&self) -> bool {
+        self.variables().any(|name| ID_KEYS.contains(&name))
+    }
+
+    /// Lets every variable whose value is the ID of a user match any text.
+    pub(super) fn widen_id_variables(&mut self) {
+        for piece in &mut self.0 {
+            if matches!(piece, Piece::Variable { name, .. } if ID_KEYS.contains(&name.as_str())) {
                 *piece = Piece::AnyText;
             }
         }

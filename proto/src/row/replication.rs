@@ -124,6 +124,10 @@ impl ShardReplication {
     }
 }
 
+/// The most pairs of a bucket and a destination, since every note names all links to its remote. `apply`
+/// uses it, so a change needs a command level.
+pub const LINKS_MAX: usize = 1000;
+
 /// What a shard keeps of a bucket whose versions have ids for all regions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SharedBucket {

@@ -26,6 +26,9 @@ pub struct BucketRules {
     pub has_reports: bool,
     /// Whether it has or had replication rules, so that its shards know them.
     pub has_replication: bool,
+    /// Whether it replicates or has replicated between sites, so that user IDs in its keys and tags may be
+    /// those of another site.
+    pub has_site_replicas: bool,
     /// Until then clients cannot write, since they are to go on in another region.
     pub handed_over_until: Option<TimeMs>,
     /// Until then failback does not wait for what other regions have written to it.

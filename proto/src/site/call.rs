@@ -1,9 +1,11 @@
 //! What one site asks of another. Calls and answers are encrypted with the caller's secret key, so a
 //! load balancer that ends TLS sees no secret.
 
-use crate::id::ClusterId;
+use crate::id::{ClusterId, VersionId};
+use crate::name::ObjectKey;
 use crate::site::entry::{SiteEntry, Subject};
 use crate::site::membership::SiteMember;
+use crate::time::TimeMs;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SiteCall {
@@ -12,7 +14,7 @@ pub struct SiteCall {
     pub request: SiteRequest,
 }
 
-/// The first three are signed with a site token, the others with the key of a site.
+/// The first three are signed with a site token, the others with the key of a site, and `List` with either.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SiteRequest {
     /// A page of all entries.
@@ -25,7 +27,6 @@ pub enum SiteRequest {
     },
     Admit {
         member: SiteMember,
-        secret_key: String,
     },
     /// A page of the entries that have changed. Unless it is an audit, which reads everything again,
     /// the caller acknowledges all changes up to `after`. `waits`: an empty page is delayed briefly.
@@ -35,8 +36,14 @@ pub enum SiteRequest {
         waits: bool,
     },
     Status,
+    /// It names the key of the site, so that a replayed call cannot remove a site that has joined again.
     Remove {
-        name: String,
+        access_key: String,
+    },
+    /// A page of a bucket's versions, to check their order before two buckets are merged.
+    List {
+        bucket: String,
+        after: Option<(ObjectKey, VersionId)>,
     },
 }
 
@@ -61,6 +68,20 @@ pub enum SiteAnswer {
         directions: Vec<SiteDirection>,
         notes: Vec<String>,
     },
+    /// A bucket that does not exist has no versions.
+    Listed {
+        versions: Vec<DatedVersion>,
+        has_more: bool,
+        has_unordered_versions: bool,
+    },
+}
+
+/// A version or a delete marker, with the time of its write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DatedVersion {
+    pub key: ObjectKey,
+    pub id: VersionId,
+    pub modified: TimeMs,
 }
 
 /// What a join would mean for a bucket at one site.

@@ -10,7 +10,7 @@ pub enum SiteChange {
     /// sites and of the excluded buckets, and is empty for the first site.
     Begin {
         member: SiteMember,
-        sealed_secret: Vec<u8>,
+        sealed_private_key: Vec<u8>,
         known: Vec<SiteEntry>,
         excluded: Vec<String>,
     },
@@ -19,9 +19,18 @@ pub enum SiteChange {
         member: SiteMember,
         sealed_secret: Vec<u8>,
     },
-    /// Removes a site. With its own name, this cluster leaves.
+    /// Removes a site, and revokes all site tokens. With its own name, this cluster leaves.
     Remove {
         name: String,
+    },
+    /// A pending site cancels its own join. The tokens stay valid.
+    Withdraw {
+        name: String,
+    },
+    /// Stores the secret with which another site signs at this one.
+    AcceptKey {
+        access_key: String,
+        sealed_secret: Vec<u8>,
     },
     /// Stores the remote of a site, and gives every shared bucket a rule for it.
     Connect {
@@ -82,6 +91,7 @@ pub enum SiteQuery {
     },
     /// The entries that need attention.
     Attention {
+        after: Option<Subject>,
         limit: usize,
     },
     /// The entries that this cluster's subjects would get, whether it is a site or not.
@@ -103,6 +113,8 @@ impl SiteChange {
             Self::Publish { subjects } => subjects.iter().map(|subject| subject.name.len()).sum(),
             Self::Merge { entry } => value_bytes(entry),
             Self::Remove { .. }
+            | Self::Withdraw { .. }
+            | Self::AcceptKey { .. }
             | Self::Advance { .. }
             | Self::Retry { .. }
             | Self::NoteProgress { .. }

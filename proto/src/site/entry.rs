@@ -8,7 +8,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::row::identity::SsoAccount;
 use crate::site::field::{self, Fields};
+use crate::site::problem::Problem;
+use crate::time::TimeMs;
 
 /// A sequence number is at least the time of its change in milliseconds, times this. A site that was
 /// rolled back therefore does not issue a number again.
@@ -24,6 +27,8 @@ pub enum SubjectKind {
     Key = 4,
     Role = 5,
     Bucket = 6,
+    /// The SSO account of a deleted user. Its entry exists while the account is blocked.
+    BlockedAccount = 7,
 }
 
 /// Subjects go by name, since IDs differ between sites.
@@ -77,8 +82,10 @@ pub struct LocalState {
     pub digests: Vec<FieldDigest>,
     /// The bucket was deleted at another site, and the one attempt to delete it here has been made.
     pub is_kept: bool,
-    /// Why the entry is not fully in effect here. The worker retries while this is not empty.
-    pub problem: String,
+    /// Why the entry is not fully in effect here. The worker retries while there is one.
+    pub problem: Option<Problem>,
+    /// Since when it has had a problem without interruption.
+    pub problem_since: Option<TimeMs>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,6 +100,19 @@ impl SubjectKind {
     }
 }
 
+impl Subject {
+    pub fn of_account(SsoAccount { issuer, subject }: &SsoAccount) -> Self {
+        SubjectKind::BlockedAccount.named(&format!("{issuer}\0{subject}"))
+    }
+
+    /// The inverse of [`Self::of_account`].
+    pub fn account(&self) -> Option<SsoAccount> {
+        let parts = self.name.split_once('\0').filter(|_| self.kind == SubjectKind::BlockedAccount);
+        let (issuer, subject) = parts?;
+        Some(SsoAccount { issuer: issuer.to_owned(), subject: subject.to_owned() })
+    }
+}
+
 impl fmt::Display for Subject {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.kind {
@@ -102,8 +122,9 @@ impl fmt::Display for Subject {
             SubjectKind::Key => "access key",
             SubjectKind::Role => "role",
             SubjectKind::Bucket => "bucket",
+            SubjectKind::BlockedAccount => "SSO account",
         };
-        write!(formatter, "{kind} {}", self.name)
+        write!(formatter, "{kind} {}", self.name.replace('\0', " "))
     }
 }
 
@@ -201,7 +222,7 @@ impl SiteEntry {
     /// Whether an operator should know about the entry.
     pub fn needs_attention(&self) -> bool {
         let is_notable = self.exists() && (!self.conflicts().is_empty() || self.is_narrowed());
-        is_notable || !self.local.problem.is_empty()
+        is_notable || self.local.problem.is_some()
     }
 
     /// Whether a policy of the subject is stricter at other sites than where it was set.
@@ -233,8 +254,7 @@ impl SiteEntry {
     /// Begins the next epoch in which the subject does not exist.
     pub fn delete(&mut self) {
         self.epoch = (self.epoch | 1).saturating_add(1);
-        // The SSO account of a deleted user stays blocked.
-        self.registers.retain(|register| register.field == field::ACCOUNT);
+        self.registers.clear();
     }
 
     /// Begins the next epoch in which the subject exists.

@@ -25,12 +25,15 @@ pub struct SiteMember {
     pub url: String,
     /// Certificates that are trusted for it, as PEM. Empty: those of the system.
     pub authority: String,
-    /// The key with which it signs at all other sites. No other key may read or change identities.
+    /// The key with which it signs at all other sites, with another secret at each. No other key may read
+    /// or change identities.
     pub access_key: String,
     /// It was admitted, but has not committed its join. No bucket replicates to it.
     pub is_pending: bool,
     /// The access key of the token that has admitted a pending site. Its own key ends with that token.
     pub token: String,
+    /// Each other site derives the secrets of the pair from this and its own private key.
+    pub public_key: Vec<u8>,
 }
 
 /// This cluster's own row. Without it, the cluster is not a site.
@@ -46,6 +49,8 @@ pub struct SiteMembership {
     /// The cluster was restored, and no remote has been resumed since. It may be a test copy, which must
     /// not acknowledge changes for the real site.
     pub is_restored: bool,
+    /// Sealed by `secrets.key`. It never leaves this site.
+    pub sealed_private_key: Vec<u8>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

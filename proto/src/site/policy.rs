@@ -3,16 +3,13 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::policy::NO_RIGHTS;
+use crate::policy::{ID_KEYS, NO_RIGHTS};
 use crate::row::role;
 
 /// The `Id` of a document that [`portable`] has made stricter.
 pub const NARROWED_ID: &str = "NarrowedForOtherSites";
 
 const VERSION: &str = "2012-10-17";
-
-/// The condition keys whose values are IDs of users.
-const ID_KEYS: [&str; 3] = ["aws:userid", "aws:principalaccount", "s3:resourceaccount"];
 
 type Statement = Map<String, Value>;
 

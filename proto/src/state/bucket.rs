@@ -48,7 +48,12 @@ pub fn of_owner(reader: &dyn Reader, owner: UserId) -> Vec<Bucket> {
 
 pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> Outcome {
     match new.rules.as_ref().and_then(|(rules, _)| rules.adoption) {
-        None => add(context, new).map(Response::Bucket),
+        None => {
+            if by_name(context.tables, &new.name).is_none() {
+                site::check_room(context.tables, new.name.as_str())?;
+            }
+            add(context, new).map(Response::Bucket)
+        }
         Some(_) => Err(Rejection::Malformed),
     }
 }

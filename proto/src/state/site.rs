@@ -9,6 +9,7 @@ mod export;
 mod capture;
 mod merge;
 mod identities;
+mod accounts;
 mod buckets;
 mod rules;
 mod members;
@@ -17,13 +18,15 @@ pub mod query;
 use crate::id::{BucketId, UserId};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::identity::Entity;
+use crate::row::identity::{Entity, SsoAccount};
 use crate::row::{Bucket, User, role};
 use crate::site::change::SiteChange;
 use crate::site::entry::{Subject, SubjectKind};
 use crate::site::membership::SiteMembership;
 use crate::state::context::{Context, Outcome};
 use crate::state::{key, revision, rows};
+
+pub(crate) use self::rules::check_room;
 
 /// Capturing a bucket can change its rules, which touches it once more.
 const CAPTURE_ROUNDS: usize = 3;
@@ -35,8 +38,8 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
         SiteChange::Begin { .. } if !revision::is_enabled(context.tables) => {
             return Err(Rejection::Malformed);
         }
-        SiteChange::Begin { member, sealed_secret, known, excluded } => {
-            members::begin(context, member, sealed_secret, known);
+        SiteChange::Begin { member, sealed_private_key, known, excluded } => {
+            members::begin(context, member, sealed_private_key, known);
             for bucket in excluded {
                 buckets::exclude(context, bucket);
             }
@@ -46,6 +49,10 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
             members::admit(context, member, sealed_secret)?;
         }
         SiteChange::Remove { name } => members::remove(context, name)?,
+        SiteChange::Withdraw { name } => members::withdraw(context, name)?,
+        SiteChange::AcceptKey { access_key, sealed_secret } => {
+            members::accept_key(context, access_key, sealed_secret)?;
+        }
         SiteChange::Connect { remote } => members::connect(context, remote)?,
         SiteChange::Advance { phase } => {
             let row = membership?;
@@ -64,7 +71,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
             members::note_progress(context, membership?, access_key, *pulled, *acknowledged);
         }
         SiteChange::Exclude { bucket } => buckets::exclude(context, bucket),
-        SiteChange::Include { bucket } => buckets::include(context, bucket),
+        SiteChange::Include { bucket } => buckets::include(context, bucket)?,
         SiteChange::SetOption { bucket, field, is_on } => {
             buckets::set_option(context, bucket, field, *is_on)?;
         }
@@ -109,6 +116,10 @@ pub(crate) fn touch_user(context: &mut Context<'_>, id: UserId) {
     if let Some(user) = rows::get::<User>(context.tables, &key::user(id)) {
         touch(context, of_user(&user.name));
     }
+}
+
+pub(crate) fn touch_account(context: &mut Context<'_>, account: &SsoAccount) {
+    touch(context, Subject::of_account(account));
 }
 
 pub(crate) fn touch_bucket(context: &mut Context<'_>, id: BucketId) {

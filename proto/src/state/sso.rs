@@ -11,7 +11,7 @@ use crate::row::rules::UserRules;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{access_key, role, rows, user, user_rules};
+use crate::state::{access_key, role, rows, site, user, user_rules};
 use crate::tables::Reader;
 
 pub fn page(reader: &dyn Reader, after: Option<&SsoAccount>, limit: usize) -> Vec<SsoBinding> {
@@ -83,6 +83,7 @@ pub(crate) fn link(context: &mut Context<'_>, id: UserId, account: Option<&SsoAc
 pub(crate) fn bind(context: &mut Context<'_>, account: &SsoAccount, user: &User) {
     if context.tables.get(&key_of(account)).is_some() {
         role::forget_account(context, account);
+        site::touch_account(context, account);
     }
     rows::put(context.tables, key_of(account), user);
     copy_to_rules(context, user.id, Some(account));
@@ -114,11 +115,19 @@ pub(crate) fn holder(reader: &dyn Reader, account: &SsoAccount) -> Option<UserId
     reader.get(&key::user(bound.id)).map(|_| bound.id)
 }
 
-/// The account that the last deleted user of this name blocks.
-pub(crate) fn blocked_by(reader: &dyn Reader, name: &str) -> Option<SsoAccount> {
-    let deleted = user::last_deleted(reader, name)?;
-    let mut bindings = page(reader, None, usize::MAX).into_iter();
-    bindings.find(|binding| binding.user == deleted.id).map(|binding| binding.account)
+/// Whether the account belongs to a deleted user.
+pub(crate) fn is_blocked(reader: &dyn Reader, account: &SsoAccount) -> bool {
+    reader.get(&key_of(account)).is_some() && holder(reader, account).is_none()
+}
+
+/// Blocks or frees an account that no user has. No user ever has the ID that blocks it.
+pub(crate) fn set_blocked(context: &mut Context<'_>, account: &SsoAccount, is_blocked: bool) {
+    if is_blocked {
+        let nobody = User { id: UserId(0), name: String::new(), created: context.now };
+        rows::put(context.tables, key_of(account), &nobody);
+    } else {
+        context.tables.delete(&key_of(account));
+    }
 }
 
 fn key_of(account: &SsoAccount) -> Vec<u8> {

@@ -10,7 +10,7 @@ use crate::row::rules::UserRules;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::{access_key, bucket, role, rows, share, sso, user_rules};
+use crate::state::{access_key, bucket, role, rows, share, site, sso, user_rules};
 use crate::tables::Reader;
 
 /// The user that has this name.
@@ -111,6 +111,11 @@ pub(crate) fn delete(context: &mut Context<'_>, id: UserId) -> Outcome {
     }
     share::delete_all(context, id);
     role::forget_user(context, &user);
+
+    let UserRules { sso_issuer, sso_subject, .. } = user_rules::of(context.tables, id);
+    if !sso_subject.is_empty() {
+        site::touch_account(context, &SsoAccount { issuer: sso_issuer, subject: sso_subject });
+    }
 
     // Without a row of rules, whatever still holds the id would count as unrestricted.
     let changed = context.position_number();

@@ -187,12 +187,14 @@ impl<'a> Evaluation<'a> {
         let principal =
             self.principal.as_ref().map_or(policy::Principal::Anonymous, Principal::in_policies);
         let request = Request { principal, action, resource, facts: &self.facts };
-        if !self.signer.credentials_allow(&request) {
+        let rules = &self.bucket.rules;
+        if !self.signer.credentials_allow(&request, rules) {
             tracing::info!(action, %resource, "the policy of a key or session does not allow a request");
             return Err(Refusal::BySession);
         }
 
-        let allows = |source: &str, policy: &Policy| match policy.decide(&request) {
+        let allows = |source: &str, policy: &Policy| match policy.in_bucket(rules).decide(&request)
+        {
             Decision::Denied(statement) => {
                 tracing::info!(source, statement, action, %resource, "a policy denies a request");
                 Err(Refusal::Denied { policy: source.to_owned(), statement: statement.to_owned() })

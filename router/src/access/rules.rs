@@ -6,6 +6,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::{Version, VersionEntry};
 use vaultaire_proto::policy::{Decision, Policy, Request};
+use vaultaire_proto::row::rules::BucketRules;
 use vaultaire_proto::row::{Bucket, BucketExtras};
 use vaultaire_proto::{BucketId, Consistency, ObjectKey, UserId};
 
@@ -72,8 +73,9 @@ impl SignerPolicies {
         self.of_user.iter().map(|own| &own.policy).chain(self.narrowing.iter().map(Arc::as_ref))
     }
 
-    pub fn credentials_allow(&self, request: &Request<'_>) -> bool {
-        self.narrowing.iter().all(|policy| matches!(policy.decide(request), Decision::Allowed(_)))
+    pub fn credentials_allow(&self, request: &Request<'_>, bucket: &BucketRules) -> bool {
+        let mut decisions = self.narrowing.iter().map(|one| one.in_bucket(bucket).decide(request));
+        decisions.all(|decision| matches!(decision, Decision::Allowed(_)))
     }
 }
 

@@ -119,6 +119,7 @@ codes! {
     ServiceUnavailable = SERVICE_UNAVAILABLE "The outcome of the request is not known; send it again.";
     SignatureDoesNotMatch = FORBIDDEN "The request signature we calculated does not match the signature you provided. Check your key and signing method.";
     SlowDown = SERVICE_UNAVAILABLE "Please reduce your request rate.";
+    TooManyBuckets = BAD_REQUEST "The cluster cannot have more buckets.";
     TooManyConfigurations = BAD_REQUEST "The bucket has too many configurations of this kind.";
     UnexpectedContent = BAD_REQUEST "This request does not support content";
     UnresolvableGrantByEmailAddress = BAD_REQUEST "The e-mail address you provided does not match any account on record; name users by their ids.";

@@ -86,6 +86,7 @@ impl From<Rejection> for Error {
                 Self::with(Code::AccessDenied, format!("Access Denied: {rejection}."))
             }
             Rejection::NoSuchInventory => Self::new(Code::NoSuchConfiguration),
+            Rejection::TooManyLinks => Self::with(Code::TooManyBuckets, rejection.to_string()),
             Rejection::TooManyInventories => {
                 Self::with(Code::TooManyConfigurations, rejection.to_string())
             }

@@ -414,6 +414,7 @@ def site_buckets(case):
     settled(*sites)
     eu.s3.delete_bucket(Bucket="kept")
     eventually(lambda: "bucket kept: was deleted at another site" in notes(us), "the note")
+    eventually(lambda: site_lag_s(us, "us") > 0, "the unapplied deletion in the metrics")
     settled(*sites)
     equal(buckets(us), sorted([BUCKET, "kept", "locked", "private"]), "the buckets in us")
     equal((keys(us), keys(us, "kept"), keys(us, "private")), (["a"], ["k"], []), "the objects in us")
@@ -424,6 +425,7 @@ def site_buckets(case):
         lambda: "kept" in buckets(eu) and keys(eu, "kept") == ["k"] and keys(us, "private") == ["secret"],
         "the included buckets",
     )
+    eventually(lambda: site_lag_s(us, "us") == 0, "the end of the lag")
 
     # A kept bucket has its former policy, so it takes no object of a new bucket with its name.
     settled(*sites)
@@ -437,6 +439,75 @@ def site_buckets(case):
         "the refusal",
     )
     equal(keys(us, "kept"), ["k"], "the objects of the kept bucket")
+
+
+def recreated_bucket(case):
+    """Objects of a new bucket do not reach its namesake at a site that has not heard of the deletion."""
+    eu, us = sites = joined(case, "eu", "us")
+    eu.s3.create_bucket(Bucket="reused")
+    key, version = put(eu, "old", b"x", "reused")
+    settled(*sites)
+
+    # From now on us cannot pull entries, but eu can send objects.
+    eu.line.cut()
+    eu.s3.delete_object(Bucket="reused", Key=key, VersionId=version)
+    eu.s3.delete_bucket(Bucket="reused")
+    eu.s3.create_bucket(Bucket="reused")
+    put(eu, "private", b"x", "reused")
+    eventually(lambda: "do not agree" in eu.cli("site", "status")["directions"][0]["note"], "the refusal")
+    equal(keys(us, "reused"), ["old"], "the objects of the former bucket")
+
+
+def merged_buckets(case):
+    """Neither a join nor an inclusion merges buckets in which a newer write would become noncurrent."""
+    eu, us = sites = [new_site(case, name) for name in ("eu", "us")]
+    eu.make_versioned()
+    for key in ("a", "b", "report"):
+        put(eu, key, b"old")
+    for key in ("0", "c", "report"):
+        us.s3.put_object(Bucket=BUCKET, Key=key, Body=b"new")
+
+    token = token_of(eu, *address(eu))
+    us.refuses("site", "join", token, *address(us), "--merge-bucket", BUCKET, saying=["report", "older version"])
+    join(us, token, "--exclude", BUCKET)
+    settled(*sites)
+    eu.refuses("site", "bucket", BUCKET, "--include", saying=["report", "older version"])
+
+    put(eu, "report", b"newest")
+    eu.cli("site", "bucket", BUCKET, "--include")
+    eventually(lambda: us.s3.get_object(Bucket=BUCKET, Key="report")["Body"].read() == b"newest", "the merge")
+
+
+def user_id_variables(case):
+    """A policy variable with a user ID grants nothing in a replicated bucket, and its Deny stays effective."""
+    eu, us = (new_site(case, name) for name in ("eu", "us"))
+    eu.s3.create_bucket(Bucket="local")
+    homes = [f"arn:aws:s3:::{bucket}/home/${{aws:userid}}/*" for bucket in (BUCKET, "local")]
+    grants = {
+        "ann": [WRITE | {"Resource": homes}],
+        "bob": [WRITE | {"Resource": "*"}, {"Effect": "Deny", "Action": "s3:PutObject", "NotResource": homes}],
+    }
+    held = []
+    for name, statements in grants.items():
+        eu.cli("user", "create", name, "--policy", eu.file("home.json", policy(*statements)))
+        held.append(eu.cli("access-key", "create", "--name", name))
+
+    def writes_home(key, bucket):
+        home = f"home/{signed(eu, key, 'sts').get_caller_identity()['UserId']}/a"
+        return outcome(signed(eu, key).put_object, Bucket=bucket, Key=home, Body=b"x") == "ok"
+
+    def writers():
+        return [[writes_home(key, bucket) for key in held] for bucket in (BUCKET, "local")]
+
+    token = token_of(eu, *address(eu), "--exclude", "local")
+    equal(writers(), [[True, True], [True, True]], "who writes before the join")
+    check("user ann has a policy" in " ".join(join(us, token)["notes"]), "the join does not warn")
+    settled(eu, us)
+    equal(writers(), [[False, False], [True, True]], "who writes after the join")
+
+    # The replicas stay, and so does the restriction.
+    us.cli("site", "leave")
+    equal(writers(), [[False, False], [True, True]], "who writes after the other site has left")
 
 
 def restored_site(case):
@@ -487,7 +558,9 @@ def replaced_site(case):
     eu.refuses("site", "remove", "ap", saying=["nothing was changed", "--force"])
     eu.cli("site", "remove", "ap", "--force")
     eventually(lambda: us.remotes() == ["eu"], "the removal in us")
-    join(ap, token)
+    # The removed site knew this token.
+    ap.refuses("site", "join", token, *address(ap), saying=["does not accept the token"])
+    join(ap, token_of(us))
     settled(*sites)
     read_all(ap, contents)
     check(reads(signed(ap, ann)), "ann cannot read at the new site")
@@ -502,6 +575,7 @@ def replaced_site(case):
     settled(eu, us)
     equal((ap.remotes(), eu.remotes(), reads(signed(ap, ann))), ([], ["us"], True), "after leaving")
 
+    token = token_of(us)
     again = "--merge-bucket", BUCKET, "--merge-user", "ann", "--merge-user", "unsent"
     ap.refuses(
         "site", "join", token, *address(ap), *again, saying=[f"{ann['access_key']} was deleted at the other sites"]

@@ -132,7 +132,8 @@ pub async fn far_bucket(
     let row = queries::bucket_by_id(catalog, Consistency::Stale, bucket).await?;
     let owner = row.ok_or_else(|| missing(Rejection::NoSuchBucket))?.owner;
     let user = queries::user(catalog, Consistency::Stale, owner).await?;
-    Ok(FarBucket { name, owner: user.ok_or_else(|| missing(Rejection::NoSuchUser))?.name })
+    let owner = user.ok_or_else(|| missing(Rejection::NoSuchUser))?.name;
+    Ok(FarBucket { name, owner, site_epoch: 0 })
 }
 
 /// Asks for something that takes no time.

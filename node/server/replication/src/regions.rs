@@ -8,7 +8,7 @@
 pub mod remotes;
 pub mod rejoin;
 pub mod rules;
-mod mixing;
+pub(crate) mod mixing;
 pub mod cost;
 pub mod foreign;
 

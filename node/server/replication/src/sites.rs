@@ -9,6 +9,7 @@ pub mod token;
 pub mod join;
 mod conflicts;
 mod survey;
+mod order;
 pub mod manage;
 pub mod status;
 
@@ -16,4 +17,5 @@ pub mod worker;
 mod puller;
 pub mod service;
 mod client;
-mod entries;
+pub(crate) mod entries;
+mod keys;

@@ -181,7 +181,7 @@ metrics! {
     replication_crossed: Family<BucketLabel, Counter> = "replication_crossed",
         "Write conflicts: replicas ordered below a local version because both regions wrote the key";
     site_lag: Family<SiteLabel, Gauge<f64, AtomicU64>> = "site_lag_seconds",
-        "The age of the oldest change of an identity or bucket setting that the site lacks, reported by the control group leader";
+        "The age of the oldest change of an identity or bucket setting that the site has not received or cannot apply, reported by the control group leader";
     full_quotas: Number = "quotas_nearly_used",
         "Quotas that are at least 80 percent used, reported by the control group leader";
     owned_held: Number = "owned_buckets_held",
@@ -344,7 +344,7 @@ impl Metrics {
         self.replication_sent.get_or_create(&LinkLabel { bucket, remote }).clone()
     }
 
-    /// Replaces the lags of all other sites, given in milliseconds.
+    /// Replaces the lags of all sites, given in milliseconds.
     pub fn site_lags(&self, lags: Vec<(String, u64)>) {
         self.site_lag.clear();
         for (site, lag_ms) in lags {

@@ -116,6 +116,7 @@ pub(super) fn bucket_rules() -> BucketRules {
         has_quota: false,
         has_reports: false,
         has_replication: false,
+        has_site_replicas: false,
         compresses: false,
         packing: Default::default(),
         handed_over_until: None,

@@ -10,14 +10,21 @@ use crate::site::change::SiteChange;
 use crate::site::entry::{FieldDigest, LocalState, SiteEntry, Stamp, SubjectKind};
 use crate::site::field;
 use crate::site::membership::{JoinPhase, PeerProgress, SiteMember, SiteMembership};
+use crate::site::problem::Problem;
 
 pub fn check(golden: &mut Golden) {
     let mut shared = SiteEntry::new(SubjectKind::User.named("ann"));
     shared.create();
     shared.write(field::DISABLED, Stamp { sequence: 7, writer: 9 }, field::flag(true));
     let digests = vec![FieldDigest { field: field::DISABLED.to_owned(), digest: [1; 16] }];
-    let local =
-        LocalState { sequence: 8, epoch: 1, digests, is_kept: true, problem: "waits".to_owned() };
+    let local = LocalState {
+        sequence: 8,
+        epoch: 1,
+        digests,
+        is_kept: true,
+        problem: Some(Problem::NotSetUp),
+        problem_since: Some(NOW),
+    };
     golden.check("site.entry", &SiteEntry { local, ..shared.clone() });
 
     let access_key = "VTSITEUS".to_owned();
@@ -29,6 +36,7 @@ pub fn check(golden: &mut Golden) {
         sequence: 8,
         peers: vec![PeerProgress { access_key: access_key.clone(), pulled: 5, acknowledged: 6 }],
         is_restored: false,
+        sealed_private_key: Vec::new(),
     };
     golden.check("site.membership", &membership);
 
@@ -40,6 +48,7 @@ pub fn check(golden: &mut Golden) {
         access_key,
         is_pending: true,
         token: String::new(),
+        public_key: Vec::new(),
     };
     for (name, change) in [
         ("admit", SiteChange::Admit { member, sealed_secret: vec![3] }),

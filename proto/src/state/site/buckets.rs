@@ -11,10 +11,11 @@ use crate::row::rules::{BucketRules, ObjectLock};
 use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
 use crate::site::entry::{SiteEntry, SubjectKind};
 use crate::site::field::{self, Fields, SiteReference};
+use crate::site::problem::Problem;
 use crate::state::context::Context;
 use crate::state::revision::{self, Event};
-use crate::state::site::merge::{self, Effect, Problem};
-use crate::state::site::{capture, export, identities, store};
+use crate::state::site::merge::{self, Effect};
+use crate::state::site::{capture, export, identities, rules, store};
 use crate::state::{bucket, named_key, user};
 use crate::tables::Reader;
 
@@ -33,13 +34,10 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
     match &existing {
         None => capture::detach(entry),
         Some(row) if row.phase == BucketPhase::Deleting => {
-            return Err(Problem("is being deleted".to_owned()));
+            return Err(Problem::BeingDeleted);
         }
         Some(_) if entry.local.epoch == 0 && entry.exists() => {
-            return Err(Problem(
-                "has the name of an adopted bucket here; detach that, or exclude the name"
-                    .to_owned(),
-            ));
+            return Err(Problem::AdoptedName);
         }
         Some(row) if entry.is_outdated() => {
             return Err(delete_if_empty(context, entry, row.clone()));
@@ -50,9 +48,7 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
         return Ok(());
     }
     if entry.has_conflict(field::OWNER) {
-        return Err(Problem(format!(
-            "has different owners at different sites, and does not replicate; run `vaultaire site bucket {name} --exclude`, or transfer it to one owner"
-        )));
+        return Err(Problem::DifferentOwners);
     }
 
     let wanted = entry.fields();
@@ -69,21 +65,16 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
 
 /// There is one attempt, since each blocks writes briefly, and a later success would be a surprise.
 fn delete_if_empty(context: &mut Context<'_>, entry: &mut SiteEntry, row: Bucket) -> Problem {
-    let name = row.name.clone();
     if !has_owner_of(context.tables, entry, &row) {
         entry.local.is_kept = true;
-        return Problem(format!(
-            "is kept here and does not replicate, because the bucket that another site has deleted may be another user's; delete it, exclude the name, or run `vaultaire site bucket {name} --include` here"
-        ));
+        return Problem::KeptForOwner;
     }
 
     if !entry.local.is_kept {
         entry.local.is_kept = true;
         bucket::begin_deletion(context, row);
     }
-    Problem(format!(
-        "was deleted at another site, but is not empty here, and no longer replicates; empty and delete it, or run `vaultaire site bucket {name} --include` here"
-    ))
+    Problem::KeptNotEmpty
 }
 
 fn has_owner_of(reader: &dyn Reader, entry: &SiteEntry, row: &Bucket) -> bool {
@@ -94,13 +85,12 @@ fn has_owner_of(reader: &dyn Reader, entry: &SiteEntry, row: &Bucket) -> bool {
 
 fn owner(reader: &dyn Reader, wanted: &Fields) -> Result<crate::id::UserId, Problem> {
     let SiteReference { name, epoch } = wanted.decoded(field::OWNER).unwrap_or_default();
-    let deleted =
-        || Problem(format!("belongs to the deleted user {name}; transfer it to another user"));
+    let deleted = || Problem::DeletedOwner { user: name.clone() };
     Ok(identities::find_user(reader, &name, epoch)?.ok_or_else(deleted)?.id)
 }
 
 fn create(context: &mut Context<'_>, name: &str, wanted: &Fields) -> Result<Bucket, Problem> {
-    let name = BucketName::parse_stored(name).map_err(|invalid| Problem(invalid.to_string()))?;
+    let name = BucketName::parse_stored(name).map_err(|_| Problem::InvalidName)?;
     let region = crate::state::cluster(context.tables).map(|row| row.region).unwrap_or_default();
     let new = NewBucket::plain(name, owner(context.tables, wanted)?, region);
     Ok(bucket::add(context, &new)?)
@@ -186,9 +176,7 @@ fn set_encryption(reader: &dyn Reader, wanted: &Fields, extras: &mut BucketExtra
     let rule = extras_in(wanted, field::ENCRYPTION_RULE).encryption;
     let named = rule.key_id.as_deref().filter(|id| !id.is_empty());
     if let Some(missing) = named.filter(|id| !named_key::exists(reader, id)) {
-        return Err(Problem(format!(
-            "encrypts with the key {missing}; create a key of that name here"
-        )));
+        return Err(Problem::MissingKey { key: missing.to_owned() });
     }
 
     extras.encryption = rule;
@@ -254,18 +242,19 @@ pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
 }
 
 /// Shares an excluded bucket again, or one that was kept after its deletion at another site.
-pub(super) fn include(context: &mut Context<'_>, name: &str) {
-    let Some(mut entry) = store::get(context.tables, &SubjectKind::Bucket.named(name)) else {
-        return;
+pub(super) fn include(context: &mut Context<'_>, name: &str) -> Result<(), Rejection> {
+    let entry = store::get(context.tables, &SubjectKind::Bucket.named(name));
+    let Some(mut entry) = entry.filter(|entry| entry.is_excluded() || entry.local.is_kept) else {
+        return Ok(());
     };
+    rules::check_room_for_any(context.tables)?;
+
     if entry.is_excluded() {
         entry.delete();
-    } else if !entry.local.is_kept {
-        return;
     }
-
     capture::detach(&mut entry);
     merge::put_into_effect(context, entry);
+    Ok(())
 }
 
 /// Turning an option on makes this site's setting that of all sites.

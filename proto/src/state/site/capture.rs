@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
-use crate::convert::Stored;
 use crate::row::identity::Entity;
 use crate::site::entry::{FieldDigest, SiteEntry, Stamp, Subject, SubjectKind};
 use crate::site::field::{self, Fields};
 use crate::site::membership::{KEY_PREFIX, is_local_user};
 use crate::state::context::Context;
-use crate::state::site::{export, members, rules, store};
-use crate::state::{revision, sso};
+use crate::state::revision;
+use crate::state::site::{accounts, export, members, rules, store};
 use crate::tables::Reader;
 
 pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
@@ -37,6 +36,12 @@ pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
 /// A merge can change other subjects: the deletion of a group removes its members. Every site derives
 /// that itself. As a local write, it would conflict with the later changes of the original site.
 pub(super) fn ignore_side_effects(context: &mut Context<'_>) {
+    // The entry of an account already tells whether the original site has lifted the block since.
+    let tables = &*context.tables;
+    context.touched.retain(|subject| {
+        subject.kind != SubjectKind::BlockedAccount || store::get(tables, subject).is_none()
+    });
+
     for subject in context.touched.clone() {
         let entry = store::get(context.tables, &subject).filter(|entry| entry.local.epoch > 0);
         let Some(mut entry) = entry else { continue };
@@ -50,6 +55,9 @@ pub(super) fn ignore_side_effects(context: &mut Context<'_>) {
 
 /// Compares the local subject with what the entry last saw of it.
 pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
+    if entry.subject.kind == SubjectKind::BlockedAccount {
+        return accounts::observe(context.tables, entry);
+    }
     if entry.is_excluded() {
         return;
     }
@@ -59,7 +67,7 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
         if is_deleted_now {
             record_deletion(context, entry);
         } else if entry.epoch == 0 && was_deleted(context.tables, &entry.subject) {
-            record_earlier_deletion(context, entry);
+            entry.delete();
         }
         detach(entry);
         return;
@@ -87,16 +95,6 @@ fn record_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
     }
 }
 
-/// The subject was deleted before the join. The SSO account of a user stays blocked at all sites.
-fn record_earlier_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
-    entry.delete();
-    if entry.subject.kind == SubjectKind::User
-        && let Some(account) = sso::blocked_by(context.tables, &entry.subject.name)
-    {
-        entry.write(field::ACCOUNT, store::stamp(context), account.encode());
-    }
-}
-
 /// Records that no local subject belongs to the entry.
 pub(super) fn detach(entry: &mut SiteEntry) {
     entry.local.epoch = 0;
@@ -114,7 +112,8 @@ pub(super) fn was_deleted(reader: &dyn Reader, Subject { kind, name }: &Subject)
         | SubjectKind::Key
         | SubjectKind::Member
         | SubjectKind::Group
-        | SubjectKind::Bucket => return false,
+        | SubjectKind::Bucket
+        | SubjectKind::BlockedAccount => return false,
     };
     let is_deleted = revision::record(reader, &entity).is_some_and(|row| row.deleted.is_some());
     is_deleted && revision::of(reader, &entity) == 0
@@ -187,7 +186,7 @@ fn record_changes(stamp: Stamp, entry: &mut SiteEntry, fields: &Fields) {
     // A conflict can also have restricted or disabled the subject. The change confirms that state,
     // except that only a transfer decides between the owners of a bucket.
     let shared = entry.fields();
-    if entry.local.problem.is_empty() && !entry.conflicts().is_empty() {
+    if entry.local.problem.is_none() && !entry.conflicts().is_empty() {
         changed.extend(entry.conflicts().into_iter().map(str::to_owned));
         changed.retain(|name| !field::is_optional(name) || fields.0.contains_key(name));
         if !fields.agrees(&shared, field::DISABLED) {

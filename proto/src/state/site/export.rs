@@ -36,7 +36,7 @@ pub(super) const SIGNERS: &str = ":AuthenticatedUsers";
 pub(super) fn fields(reader: &dyn Reader, entry: &SiteEntry) -> Option<Fields> {
     let name = entry.subject.name.as_str();
     match entry.subject.kind {
-        SubjectKind::Member => None,
+        SubjectKind::Member | SubjectKind::BlockedAccount => None,
         SubjectKind::Group => of_group(reader, name),
         SubjectKind::User => of_user(reader, name),
         SubjectKind::Key => of_key(reader, name),
@@ -203,6 +203,11 @@ fn of_identity(text: &str) -> String {
 }
 
 fn name_of_account(reader: &dyn Reader, number: u64) -> Option<String> {
+    if let Ok(user) = user::get(reader, UserId(number)) {
+        return Some(user.name);
+    }
+
+    // An account number is an ID that was cut to twelve digits.
     let users: Vec<User> = rows::all(reader, &key::all(Prefix::User));
     users.into_iter().find(|user| account(user.id.0) == account(number)).map(|user| user.name)
 }

@@ -10,12 +10,13 @@ use crate::site::entry::{SiteEntry, Subject, SubjectKind};
 use crate::site::field::{self, Fields, SiteReference, SiteSecret};
 use crate::site::membership::is_local_user;
 use crate::site::policy::{mentions_user, or_no_rights};
+use crate::site::problem::Problem;
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
-use crate::state::site::merge::{Effect, Problem};
+use crate::state::site::merge::Effect;
 use crate::state::site::store::{self, Referent};
-use crate::state::site::{capture, export};
+use crate::state::site::{accounts, capture, export};
 use crate::state::{access_key, bucket, role, rows, sso, user, user_rules};
 use crate::tables::Reader;
 
@@ -27,7 +28,7 @@ struct Elements {
 }
 
 pub(super) fn awaiting(subject: &Subject) -> Problem {
-    Problem(format!("waits for {subject}"))
+    Problem::Awaits { subject: subject.clone() }
 }
 
 pub(super) fn apply_group(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
@@ -75,7 +76,7 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
 
     let wanted = entry.fields();
     if !entry.exists() {
-        return record_deleted_user(context, &name, wanted.decoded(field::ACCOUNT));
+        return record_deleted_user(context, &name);
     }
 
     let existing = user::by_name(context.tables, &name);
@@ -99,6 +100,9 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     if !local.agrees(&wanted, field::ACCOUNT) {
         // The former account loses access even if the new one cannot be linked yet.
         sso::link(context, id, None)?;
+        if account.as_ref().is_some_and(|account| accounts::is_blocked(context.tables, account)) {
+            return Err(Problem::AccountBlocked);
+        }
         sso::link(context, id, account.as_ref())?;
     }
     groups.awaited.map_or(Ok(()), |group| Err(awaiting(&group)))
@@ -115,10 +119,7 @@ fn refuse_inheritance(reader: &dyn Reader, name: &str) -> Effect {
         let entry = store::get(reader, &SubjectKind::Bucket.named(row.name.as_str()));
         let is_shared = entry.is_some_and(|entry| entry.is_shared_here());
         if !is_shared && mentions_user(&bucket::extras(reader, row.id).policy, name) {
-            return Err(Problem(format!(
-                "is not created here, because the policy of bucket {} names a deleted user of that name; remove the name from the policy",
-                row.name
-            )));
+            return Err(Problem::NamedByPolicy { bucket: row.name.to_string() });
         }
     }
     Ok(())
@@ -174,32 +175,15 @@ fn delete_user(context: &mut Context<'_>, name: &str) -> Effect {
     for row in access_key::of_user(context.tables, id) {
         access_key::delete(context, &row.access_key)?;
     }
-    Err(Problem(format!(
-        "was deleted at another site, and is disabled here because it owns bucket {}; transfer or delete the bucket",
-        owned.name
-    )))
+    Err(Problem::OwnsBucket { bucket: owned.name.to_string() })
 }
 
-/// Reserves the name and blocks the SSO account of a deleted user that this site never had.
-fn record_deleted_user(
-    context: &mut Context<'_>,
-    name: &str,
-    account: Option<SsoAccount>,
-) -> Effect {
-    let is_unbound = |account: &SsoAccount| {
-        context.tables.get(&key::account(&account.issuer, &account.subject)).is_none()
-    };
-    let account = account.filter(is_unbound);
-    let is_reserved = revision::record(context.tables, &Entity::User(name.to_owned())).is_some();
-    if is_reserved && account.is_none() {
-        return Ok(());
+/// Reserves the name of a deleted user that this site never had.
+fn record_deleted_user(context: &mut Context<'_>, name: &str) -> Effect {
+    if revision::record(context.tables, &Entity::User(name.to_owned())).is_none() {
+        let user = user::add(context, name);
+        user::delete(context, user.id)?;
     }
-
-    let user = user::add(context, name);
-    if let Some(account) = &account {
-        sso::bind(context, account, &user);
-    }
-    user::delete(context, user.id)?;
     Ok(())
 }
 
@@ -224,7 +208,7 @@ pub(super) fn apply_key(context: &mut Context<'_>, entry: &mut SiteEntry) -> Eff
 
     let existing = access_key::get(context.tables, &id).ok();
     if existing.is_some() && entry.local.epoch == 0 {
-        return Err(Problem("has the ID of a replication key of this site".to_owned()));
+        return Err(Problem::ReplicationKey);
     }
 
     let is_ambiguous = entry.has_conflict(field::OWNER) || entry.has_conflict(field::LIMITS);
@@ -304,7 +288,10 @@ pub(super) fn revoke_sessions(context: &mut Context<'_>, subject: &Subject, chan
         SubjectKind::Key => return access_key::revoke_sessions(context, name),
         SubjectKind::User => user::by_name(context.tables, name).map(|user| user.id),
         SubjectKind::Role => rows::get(context.tables, &key::role(name)).map(|row: Role| row.user),
-        SubjectKind::Member | SubjectKind::Group | SubjectKind::Bucket => None,
+        SubjectKind::Member
+        | SubjectKind::Group
+        | SubjectKind::Bucket
+        | SubjectKind::BlockedAccount => None,
     };
     let Some(user) = user else { return };
 

@@ -8,12 +8,12 @@ use crate::row::identity::Entity;
 use crate::row::replication::{MarkNote, Remote};
 use crate::row::rules::UserRules;
 use crate::site::entry::{LocalState, SiteEntry, SubjectKind};
-use crate::site::field::{self, SiteSecret};
+use crate::site::field;
 use crate::site::membership::{
     INVITATION_USER, JoinPhase, KEY_PREFIX, PeerProgress, SiteMember, SiteMembership,
 };
+use crate::site::problem::Problem;
 use crate::state::context::Context;
-use crate::state::site::merge::Effect;
 use crate::state::site::{rules, store};
 use crate::state::{access_key, key, remote, rows, user, user_rules};
 use crate::time::TimeMs;
@@ -24,7 +24,7 @@ const EXPIRED: TimeMs = TimeMs(1);
 pub(super) fn begin(
     context: &mut Context<'_>,
     member: &SiteMember,
-    sealed_secret: &[u8],
+    sealed_private_key: &[u8],
     known: &[SiteEntry],
 ) {
     delete_tokens(context);
@@ -36,12 +36,13 @@ pub(super) fn begin(
         sequence: 0,
         peers: Vec::new(),
         is_restored: false,
+        sealed_private_key: sealed_private_key.to_vec(),
     };
     store::put_membership(context, &membership);
 
     // Each can need a new user, and a command can create only one. The worker retries them.
     for entry in known {
-        let local = LocalState { problem: "is not set up yet".to_owned(), ..LocalState::default() };
+        let local = LocalState { problem: Some(Problem::NotSetUp), ..LocalState::default() };
         store::put(context, SiteEntry { local, ..entry.clone() });
     }
 
@@ -49,8 +50,8 @@ pub(super) fn begin(
     if !own.exists() {
         own.create();
     }
-    own.local.problem.clear();
-    describe(context, &mut own, member, sealed_secret);
+    own.local.problem = None;
+    own.write(field::MEMBER, store::stamp(context), member.encode());
     store::put(context, own);
 }
 
@@ -65,32 +66,29 @@ pub(super) fn admit(
         return Err(Rejection::AlreadyExists);
     }
 
-    entry.create();
-    describe(
-        context,
-        &mut entry,
-        &SiteMember { is_pending: true, ..member.clone() },
-        sealed_secret,
-    );
-    put_into_effect(context, entry);
-    Ok(())
-}
-
-fn describe(
-    context: &Context<'_>,
-    entry: &mut SiteEntry,
-    member: &SiteMember,
-    sealed_secret: &[u8],
-) {
-    let stamp = store::stamp(context);
-    let secret = SiteSecret { purpose: member.access_key.clone(), bytes: sealed_secret.to_vec() };
-    entry.write(field::MEMBER, stamp, member.encode());
-    entry.write(field::SECRET, stamp, secret.encode());
+    // A replayed admission must not begin an epoch that the joining site does not know.
+    if entry.member().is_none_or(|holder| holder.access_key != member.access_key) {
+        let pending = SiteMember { is_pending: true, ..member.clone() };
+        entry.create();
+        entry.write(field::MEMBER, store::stamp(context), pending.encode());
+        put_into_effect(context, entry);
+    }
+    accept_key(context, &member.access_key, sealed_secret)
 }
 
 pub(super) fn remove(context: &mut Context<'_>, name: &str) -> Result<(), Rejection> {
     let entry = store::get(context.tables, &SubjectKind::Member.named(name));
     let mut entry = entry.filter(SiteEntry::exists).ok_or(Rejection::NoSuchRemote)?;
+    entry.delete();
+    put_into_effect(context, entry);
+    revoke_tokens(context);
+    Ok(())
+}
+
+pub(super) fn withdraw(context: &mut Context<'_>, name: &str) -> Result<(), Rejection> {
+    let is_pending = |entry: &SiteEntry| entry.member().is_some_and(|member| member.is_pending);
+    let entry = store::get(context.tables, &SubjectKind::Member.named(name));
+    let mut entry = entry.filter(is_pending).ok_or(Rejection::NoSuchRemote)?;
     entry.delete();
     put_into_effect(context, entry);
     Ok(())
@@ -143,8 +141,15 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
 
     let kept_key = member.as_ref().map_or("", |member| member.access_key.as_str());
     delete_keys(context, &name, kept_key);
-    let effect = member.as_ref().map_or(Ok(()), |member| accept_key(context, member, &entry));
-    entry.local.problem = effect.err().map(|problem| problem.0).unwrap_or_default();
+
+    // The site that has removed it may not have known all tokens.
+    let former = store::get(context.tables, &entry.subject).and_then(|former| former.member());
+    if former.is_some_and(|former| !former.is_pending && former.access_key != kept_key) {
+        revoke_tokens(context);
+    }
+
+    let lacks_key = member.is_some() && context.tables.get(&key::access_key(kept_key)).is_none();
+    entry.local.problem = lacks_key.then_some(Problem::NotSetUp);
     store::put(context, entry);
 
     if let Some(member) = &member {
@@ -156,7 +161,27 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     }
 }
 
-fn accept_key(context: &mut Context<'_>, member: &SiteMember, entry: &SiteEntry) -> Effect {
+/// The node derives the secret, since `apply` cannot read this site's private key.
+pub(super) fn accept_key(
+    context: &mut Context<'_>,
+    id: &str,
+    sealed_secret: &[u8],
+) -> Result<(), Rejection> {
+    let member = store::peers(context.tables).into_iter().find(|peer| peer.access_key == id);
+    let member = member.ok_or(Rejection::NoSuchRemote)?;
+    let mut entry = store::get_or_new(context.tables, &SubjectKind::Member.named(&member.name));
+
+    entry.local.problem = create_key(context, &member, sealed_secret).err().map(Problem::from);
+    store::put(context, entry);
+    set_expiry(context, &member);
+    Ok(())
+}
+
+fn create_key(
+    context: &mut Context<'_>,
+    member: &SiteMember,
+    sealed_secret: &[u8],
+) -> Result<(), Rejection> {
     if context.tables.get(&key::access_key(&member.access_key)).is_some() {
         return Ok(());
     }
@@ -172,7 +197,7 @@ fn accept_key(context: &mut Context<'_>, member: &SiteMember, entry: &SiteEntry)
     let row = AccessKey {
         access_key: member.access_key.clone(),
         user: user.id,
-        sealed_secret: entry.secret().unwrap_or_default().bytes,
+        sealed_secret: sealed_secret.to_vec(),
         description: "site replication".to_owned(),
         ..AccessKey::default()
     };
@@ -227,6 +252,15 @@ fn delete_keys(context: &mut Context<'_>, site: &str, kept: &str) {
         if row.access_key.starts_with(KEY_PREFIX) && row.access_key != kept {
             erase_key(context, row.access_key);
         }
+    }
+}
+
+/// Tokens replicate, so a removed site could read all secrets with one, or join again.
+fn revoke_tokens(context: &mut Context<'_>) {
+    let Some(user) = user::by_name(context.tables, INVITATION_USER) else { return };
+    for row in access_key::of_user(context.tables, user.id) {
+        // It fails only for a key that does not exist.
+        let _ = access_key::delete(context, &row.access_key);
     }
 }
 

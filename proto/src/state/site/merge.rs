@@ -3,20 +3,12 @@
 use crate::row::identity::Entity;
 use crate::site::entry::{SiteEntry, Subject, SubjectKind};
 use crate::site::field;
+use crate::site::problem::Problem;
 use crate::state::context::Context;
 use crate::state::revision;
-use crate::state::site::{buckets, capture, export, identities, members, store};
-
-/// Why an entry is not fully in effect. The text follows the name of the subject.
-pub(super) struct Problem(pub String);
+use crate::state::site::{accounts, buckets, capture, export, identities, members, store};
 
 pub(super) type Effect = Result<(), Problem>;
-
-impl From<crate::rejection::Rejection> for Problem {
-    fn from(rejection: crate::rejection::Rejection) -> Self {
-        Self(rejection.to_string())
-    }
-}
 
 pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
     let subject = &incoming.subject;
@@ -74,19 +66,23 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     if kind == SubjectKind::Member {
         return members::put_into_effect(context, entry);
     }
+    if kind == SubjectKind::BlockedAccount {
+        entry.local.problem = accounts::apply(context, &entry).err();
+        return store::put(context, entry);
+    }
     if entry.local.epoch == 0 {
         capture::observe(context, &mut entry);
     }
 
     let effect = match kind {
-        SubjectKind::Member => Ok(()),
+        SubjectKind::Member | SubjectKind::BlockedAccount => Ok(()),
         SubjectKind::Group => identities::apply_group(context, &mut entry),
         SubjectKind::User => identities::apply_user(context, &mut entry),
         SubjectKind::Key => identities::apply_key(context, &mut entry),
         SubjectKind::Role => identities::apply_role(context, &mut entry),
         SubjectKind::Bucket => buckets::apply(context, &mut entry),
     };
-    entry.local.problem = effect.err().map(|problem| problem.0).unwrap_or_default();
+    entry.local.problem = effect.err();
 
     // What has just been written is no local change.
     let fields = export::fields(context.tables, &entry).filter(|_| entry.local.epoch > 0);

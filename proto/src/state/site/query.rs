@@ -31,7 +31,9 @@ pub fn answer(reader: &dyn Reader, query: &SiteQuery) -> SiteView {
         SiteQuery::Changes { after, limit } => {
             page(indexed(Prefix::SiteChange, Some(key::site_change(*after))), *limit)
         }
-        SiteQuery::Attention { limit } => page(indexed(Prefix::SiteAttention, None), *limit),
+        SiteQuery::Attention { after, limit } => {
+            page(indexed(Prefix::SiteAttention, after.as_ref().map(key::site_attention)), *limit)
+        }
         SiteQuery::Entries { after, limit } => {
             let after = after.as_ref().map(key::site_entry);
             let all = rows::after_row(reader, &key::all(Prefix::SiteEntry), after);

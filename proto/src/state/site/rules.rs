@@ -1,14 +1,19 @@
 //! The replication rules that send a shared bucket's versions to the other sites. They are checked
 //! after every change of the bucket, so the shards never see a configuration without them.
 
+use std::collections::BTreeSet;
+
+use crate::rejection::Rejection;
 use crate::row::lifecycle::LifecycleFilter;
-use crate::row::replication::{Replication, ReplicationRule};
-use crate::row::{Bucket, BucketPhase, Versioning};
+use crate::row::replication::{LINKS_MAX, Replication, ReplicationRule};
+use crate::row::{Bucket, BucketExtras, BucketPhase, Versioning};
 use crate::site::entry::{SiteEntry, SubjectKind};
 use crate::site::membership::RULE_PREFIX;
 use crate::state::context::Context;
+use crate::state::key::{self, Prefix};
 use crate::state::site::{export, store};
-use crate::state::{bucket, key};
+use crate::state::{bucket, rows};
+use crate::tables::Reader;
 
 pub(super) fn maintain(context: &mut Context<'_>, entry: &SiteEntry) {
     let Some(row) = export::find_bucket(context.tables, &entry.subject.name) else { return };
@@ -27,6 +32,32 @@ pub(super) fn maintain_all(context: &mut Context<'_>) {
     }
 }
 
+/// Refuses another shared bucket if its rules would exceed the limit. The buckets of other sites are never
+/// refused, since their objects would stay unprotected; the status reports an excess.
+pub(crate) fn check_room(reader: &dyn Reader, bucket: &str) -> Result<(), Rejection> {
+    let entry = store::get(reader, &SubjectKind::Bucket.named(bucket));
+    if entry.is_some_and(|entry| entry.is_excluded()) {
+        return Ok(());
+    }
+    check_room_for_any(reader)
+}
+
+pub(super) fn check_room_for_any(reader: &dyn Reader) -> Result<(), Rejection> {
+    let added = store::peers(reader).iter().filter(|peer| !peer.is_pending).count();
+    if added == 0 {
+        return Ok(());
+    }
+
+    let links_of = |extras: &BucketExtras| {
+        extras.replication.rules.iter().map(ReplicationRule::link).collect::<BTreeSet<_>>().len()
+    };
+    let all: Vec<BucketExtras> = rows::all(reader, &key::all(Prefix::BucketExtras));
+    if all.iter().map(links_of).fold(added, usize::saturating_add) > LINKS_MAX {
+        return Err(Rejection::TooManyLinks);
+    }
+    Ok(())
+}
+
 /// Site rules come last and have the lowest priority, so other rules for the same destination still
 /// decide the tier and the delete markers of the objects that they select.
 fn replace(context: &mut Context<'_>, mut row: Bucket, wanted: Vec<ReplicationRule>) {
@@ -36,6 +67,7 @@ fn replace(context: &mut Context<'_>, mut row: Bucket, wanted: Vec<ReplicationRu
     if let Some(first) = wanted.first() {
         row.versioning = Versioning::Enabled;
         row.rules.has_replication = true;
+        row.rules.has_site_replicas = true;
         if rules.is_empty() {
             role = format!("arn:aws:iam::000000000000:role/{}", first.remote);
         }

@@ -79,6 +79,8 @@ pub(super) fn put(context: &mut Context<'_>, mut entry: SiteEntry) {
     let row_key = key::site_entry(&entry.subject);
 
     entry.local.sequence = former.local.sequence;
+    let since = former.local.problem_since.unwrap_or(context.now);
+    entry.local.problem_since = entry.local.problem.is_some().then_some(since);
     if entry == former {
         return;
     }

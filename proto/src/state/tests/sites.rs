@@ -2,6 +2,7 @@
 
 mod world;
 mod identities;
+mod accounts;
 mod joins;
 mod buckets;
 mod random;
@@ -18,6 +19,7 @@ use crate::row::replication::Replication;
 use crate::site::change::SiteChange;
 use crate::site::entry::SubjectKind;
 use crate::site::field;
+use crate::site::problem::Problem;
 use crate::state::{bucket, remote, user_rules};
 
 /// Two sites that share the user `ann` with the key `ANN`, and her bucket `photos`.
@@ -148,7 +150,7 @@ fn buckets_of_different_owners_are_never_merged() {
     for (site, owner) in sites.iter().zip(["ann", "bob"]) {
         assert_eq!(Some(site.bucket("logs").unwrap().owner), site.user(owner));
         assert!(site.destinations("logs").is_empty());
-        assert!(site.attention()[0].local.problem.contains("different owners"));
+        assert_eq!(site.attention()[0].local.problem, Some(Problem::DifferentOwners));
     }
 }
 

@@ -32,19 +32,28 @@ pub fn unfit(message: impl Into<String>) -> Error {
     Error::with(Code::InvalidBucketState, message.into())
 }
 
-/// A bucket that was kept after its deletion at another site has its former policy, which must not apply
-/// to the objects of a new bucket with that name.
-async fn refuse_outdated(ctx: &Context, bucket: &Bucket) -> Result<(), Error> {
-    if queries::cluster_status(&*ctx.catalog, Consistency::Stale).await?.kinds < SITES_LEVEL {
-        return Ok(());
+/// Objects can arrive before the entry that says that a bucket was deleted and created again. The policy of
+/// one bucket must not apply to the objects of another with its name.
+async fn check_site_epoch(ctx: &Context, bucket: &Bucket, wanted: u64) -> Result<(), Error> {
+    let has_sites =
+        queries::cluster_status(&*ctx.catalog, Consistency::Stale).await?.kinds >= SITES_LEVEL;
+    let name = &bucket.name;
+    let mut entry = None;
+    if has_sites {
+        let query = SiteQuery::Entry { subject: SubjectKind::Bucket.named(name.as_str()) };
+        entry = queries::sites(&*ctx.catalog, Consistency::Stale, query).await?.entries.pop();
     }
 
-    let name = &bucket.name;
-    let query = SiteQuery::Entry { subject: SubjectKind::Bucket.named(name.as_str()) };
-    let view = queries::sites(&*ctx.catalog, Consistency::Stale, query).await?;
-    if view.entries.iter().any(SiteEntry::is_outdated) {
+    if entry.as_ref().is_some_and(SiteEntry::is_outdated) {
         return Err(unfit(format!(
             "Destination bucket {name} was deleted at another site; see `vaultaire site status`."
+        )));
+    }
+    let is_same =
+        bucket.rules.has_site_replicas && entry.is_some_and(|entry| entry.local.epoch == wanted);
+    if wanted != 0 && !is_same {
+        return Err(unfit(format!(
+            "The sites do not agree yet that bucket {name} is the same bucket at both; see `vaultaire site status`."
         )));
     }
     Ok(())
@@ -56,7 +65,7 @@ impl<'a> Destination<'a> {
         call: &'a Call,
         far: FarBucket,
     ) -> Result<Self, Error> {
-        let FarBucket { name, owner } = far;
+        let FarBucket { name, owner, site_epoch } = far;
         let bucket =
             access::read(ctx, &name).await?.filter(|bucket| bucket.phase != BucketPhase::Deleted);
         let bucket = bucket.ok_or_else(|| {
@@ -67,7 +76,7 @@ impl<'a> Destination<'a> {
                 "Destination bucket {name} belongs to another user than {owner}."
             )));
         }
-        refuse_outdated(ctx, &bucket).await?;
+        check_site_epoch(ctx, &bucket, site_epoch).await?;
         match bucket.versioning {
             Versioning::Enabled => Ok(Self { ctx, call, bucket }),
             Versioning::Off | Versioning::Suspended => {

@@ -146,7 +146,7 @@ async fn sources(
         let mut names: BTreeMap<_, _> = to_there.map(|rule| (&rule.destination, true)).collect();
         names.entry(&own.name).or_insert(false);
         sources.extend(names.into_iter().map(|(name, is_of_rule)| {
-            let bucket = FarBucket { name: name.clone(), owner: own.owner.clone() };
+            let bucket = FarBucket { name: name.clone(), ..own.clone() };
             Source { remote: remote.clone(), bucket, is_of_rule }
         }));
     }

@@ -11,7 +11,7 @@ use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::region::{RegionAnswer, RegionRequest};
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
-use vaultaire_proto::row::replication::{Replication, ReplicationRule};
+use vaultaire_proto::row::replication::{LINKS_MAX, Replication, ReplicationRule};
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::site::membership::RULE_PREFIX;
 use vaultaire_proto::{BucketName, Catalog, Consistency, GroupId, LinkId, Operation, TimeMs};
@@ -25,12 +25,10 @@ use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::region::RegionError;
 
 use crate::regions;
-use crate::regions::mixing::NewestEntries;
+use crate::regions::mixing::{self, LocalListing, RegionListing};
 use crate::regions::{ReplicationContext, cost, status};
 
 const FRESH: Consistency = Consistency::Linearizable;
-/// Every note names all links to its remote.
-pub(crate) const LINKS_MAX: usize = 1000;
 
 handlers! {
     context: ReplicationContext;
@@ -112,13 +110,13 @@ async fn inspect(
     }
 
     // A rebuilt region has only newer writes, and must be accepted.
-    let here = NewestEntries::here(catalog, bucket.id).await?;
-    if here.is_empty() {
-        return Ok(());
-    }
-    let there = NewestEntries::there(&*region, &to).await;
-    let there = there.map_err(|error| unchecked(remote, &error))?;
-    if let Some(key) = here.first_misordered(&there) {
+    let here = LocalListing { catalog, bucket: bucket.id };
+    let there = RegionListing { remote, region: &*region, bucket: &to };
+    let misordered = mixing::first_misordered(&here, &there).await.map_err(|why| {
+        let message = format!("The buckets could not be compared, and nothing was changed: {why}");
+        S3Error::with(Code::ServiceUnavailable, message)
+    })?;
+    if let Some(key) = misordered {
         let message = format!(
             "Both buckets have the key {:?}, and replication would make its older version current. Copy the objects of one bucket into the other with `aws s3 sync`, then begin with one of them empty.",
             key.as_str()

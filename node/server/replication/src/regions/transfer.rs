@@ -28,6 +28,7 @@ use vaultaire_storage::error::Class;
 use vaultaire_storage::region::{Payload, Region, RegionError};
 
 use crate::regions::board::{Job, Outcome, Parcel};
+use crate::sites::entries::shared_epoch;
 
 /// Parts of one object that are on their way at a time, so that the line is busy while one is synced.
 const PARTS_AT_ONCE: usize = 4;
@@ -72,8 +73,12 @@ impl Transfer {
 
     /// The destination with the bucket's present owner, which `bucket transfer` can change at any time.
     async fn to(&self) -> Result<FarBucket, Outcome> {
-        let to = far_bucket(self.proposer.catalog(), self.bucket, self.destination.clone()).await;
-        to.map_err(|error| Outcome::Failed(error.to_string()))
+        let catalog = self.proposer.catalog();
+        let to = far_bucket(catalog, self.bucket, self.destination.clone()).await;
+        let to = to.map_err(|error| Outcome::Failed(error.to_string()))?;
+
+        let site_epoch = shared_epoch(catalog, self.bucket, &self.remote, &to.name).await?;
+        Ok(FarBucket { site_epoch, ..to })
     }
 
     /// The version of a row. This node's rows are at least as new as that row. None: it was removed.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ring::digest::{SHA256, digest};
 use tokio::time::timeout;
 use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
 use vaultaire_cluster::error::Error;
@@ -18,10 +19,16 @@ use vaultaire_storage::region::{Region, RegionError};
 
 use crate::regions::ReplicationContext;
 use crate::sites::entries::{Roster, STALE};
+use crate::sites::keys::{PairKeys, SiteKey};
 
-/// What messages are encrypted for, so that a call cannot pass for an answer.
+/// What calls are encrypted for, so that a call cannot pass for an answer.
 pub const CALL: &str = "site call";
-pub const ANSWER: &str = "site answer";
+
+/// What an answer is encrypted for. Each encrypted call has a random nonce, so no earlier answer can be
+/// replayed to it.
+pub fn answer_to(sealed_call: &[u8]) -> String {
+    format!("site answer/{}", hex::encode(digest(&SHA256, sealed_call)))
+}
 
 #[derive(Debug)]
 pub struct SiteClient {
@@ -84,7 +91,7 @@ impl SiteClient {
         peer: &SiteMember,
     ) -> Result<Self, Error> {
         let remotes = region_clients::all(ctx.proposer.catalog(), STALE).await?;
-        Self::new(ctx, route_to(peer, &remotes), &own_credentials(ctx, roster)?)
+        Self::new(ctx, route_to(peer, &remotes), &pair_keys(ctx, roster, peer)?.outgoing)
     }
 
     pub async fn ask(
@@ -93,14 +100,16 @@ impl SiteClient {
         patience: Duration,
     ) -> Result<SiteAnswer, SiteError> {
         let call = SiteCall { level: COMMAND_LEVEL, request };
-        let request = RegionRequest::Site { sealed: self.sealer.encrypt(CALL, &call.encode()) };
+        let sealed = self.sealer.encrypt(CALL, &call.encode());
+        let purpose = answer_to(&sealed);
+        let request = RegionRequest::Site { sealed };
         let late = |_| {
             RegionError::Unreachable(format!("it has not answered within {} s", patience.as_secs()))
         };
         let answer = timeout(patience, self.region.ask(request, None)).await.map_err(late)??;
 
         let RegionAnswer::Site { sealed } = answer else { return Err(SiteError::unexpected()) };
-        let message = self.sealer.decrypt(ANSWER, &sealed).ok_or_else(SiteError::unexpected)?;
+        let message = self.sealer.decrypt(&purpose, &sealed).ok_or_else(SiteError::unexpected)?;
         match SiteAnswer::decode(&message).map_err(|_| SiteError::unexpected())? {
             SiteAnswer::Refused { reason } => Err(SiteError::Other(reason)),
             answer => Ok(answer),
@@ -136,10 +145,28 @@ pub fn signed(ctx: &ReplicationContext, address: Remote, credentials: &Credentia
     Remote { access_key: credentials.access_key.clone(), sealed_secret, ..address }
 }
 
-pub fn own_credentials(ctx: &ReplicationContext, roster: &Roster) -> Result<Credentials, Error> {
-    let own = roster.entries.iter().find(|entry| entry.subject.name == roster.membership.name);
-    let sealed = own.and_then(|entry| entry.secret()).unwrap_or_default().bytes;
-    let access_key = roster.membership.access_key.clone();
-    let secret_key = ctx.sealer.unseal(&access_key, &sealed)?;
-    Ok(Credentials { access_key, secret_key })
+pub fn pair_keys(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    peer: &SiteMember,
+) -> Result<PairKeys, Error> {
+    SiteKey::open(&ctx.sealer, &roster.membership)?.pair_with(peer)
+}
+
+#[cfg(test)]
+mod tests {
+    use vaultaire_cluster::data_dir::secrets::generate_token;
+
+    use super::*;
+
+    #[test]
+    fn an_answer_fits_only_its_own_call() {
+        let sealer = Sealer::between_sites(&generate_token());
+        let [earlier, later] = [(); 2].map(|()| sealer.encrypt(CALL, b"the same request"));
+        let answer = sealer.encrypt(&answer_to(&earlier), b"done");
+
+        assert!(sealer.decrypt(&answer_to(&earlier), &answer).is_some());
+        assert!(sealer.decrypt(&answer_to(&later), &answer).is_none());
+        assert!(sealer.decrypt(CALL, &answer).is_none());
+    }
 }

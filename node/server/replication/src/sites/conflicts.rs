@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
-use vaultaire_proto::convert::Stored;
 use vaultaire_proto::row::identity::SsoAccount;
+use vaultaire_proto::row::replication::LINKS_MAX;
 use vaultaire_proto::site::call::BucketSurvey;
 use vaultaire_proto::site::entry::{SiteEntry, Subject, SubjectKind};
 use vaultaire_proto::site::field::{self, SiteReference};
@@ -13,8 +13,6 @@ use vaultaire_proto::site::membership::{INVITATION_USER, SiteMember};
 use vaultaire_proto::site::policy::mentions_user;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::settings::is_well_known;
-
-use crate::regions::rules::LINKS_MAX;
 
 /// Entries with plain secrets.
 pub type Entries = BTreeMap<Subject, SiteEntry>;
@@ -27,7 +25,7 @@ pub struct Comparison<'a> {
     pub here: &'a Entries,
     pub there: &'a Entries,
     pub deleted_here: &'a [Subject],
-    pub accounts_here: &'a [SsoAccount],
+    pub blocked_here: &'a [Subject],
     pub buckets_here: &'a [BucketSurvey],
     /// In the order of `sites`.
     pub buckets_there: &'a [Vec<BucketSurvey>],
@@ -77,11 +75,10 @@ impl Comparison<'_> {
         let all: BTreeMap<_, _> =
             here.iter().chain(&there).map(|(subject, entry)| (*subject, *entry)).collect();
         plan.conflicts.extend(all.values().filter_map(|entry| self.unusable(entry)));
-        plan.conflicts
-            .extend(account_conflicts(here.values().chain(there.values()).copied(), self.there));
-        plan.conflicts.extend(blocked_here(self.accounts_here, self.here, self.there));
+        plan.conflicts.extend(account_conflicts(here.values().chain(there.values()).copied()));
+        plan.conflicts.extend(self.blocked_accounts());
         plan.conflicts.extend(self.exclusion_conflicts());
-        let narrowed = here.values().filter(|entry| entry.is_narrowed());
+        let narrowed = all.values().filter(|entry| entry.is_narrowed());
         plan.notes.extend(narrowed.map(|entry| narrowed_note(&entry.subject)));
 
         let buckets = all.keys().filter(|subject| subject.kind == SubjectKind::Bucket).count();
@@ -94,10 +91,35 @@ impl Comparison<'_> {
         self.describe_transfers(plan);
     }
 
+    /// The buckets that the join would merge, and in which some side has versions of unknown order.
+    pub fn merged_buckets(&self) -> Vec<String> {
+        let is_merged = |here: &&BucketSurvey| {
+            let mut there = self.buckets_there.iter().flatten();
+            let needs_check = there.any(|there| {
+                there.name == here.name
+                    && (here.has_unordered_versions || there.has_unordered_versions)
+            });
+            needs_check
+                && !self.is_excluded(&here.name)
+                && self.bucket_collision(&here.name).is_none()
+        };
+        self.buckets_here.iter().filter(is_merged).map(|bucket| bucket.name.clone()).collect()
+    }
+
+    fn blocked_accounts(&self) -> Vec<String> {
+        let here = self.blocked_here.iter().collect();
+        let existing = self.there.values().filter(|entry| entry.exists());
+        let there = existing.map(|entry| &entry.subject).collect();
+
+        let mut conflicts = blocked_holders(&here, self.there, "at the other sites");
+        conflicts.extend(blocked_holders(&there, self.here, "here"));
+        conflicts
+    }
+
     /// The subjects of one side that will replicate.
     fn shared<'a>(&self, side: &'a Entries) -> BTreeMap<&'a Subject, &'a SiteEntry> {
         let is_shared = |subject: &Subject| match subject.kind {
-            SubjectKind::Member => false,
+            SubjectKind::Member | SubjectKind::BlockedAccount => false,
             SubjectKind::Bucket => !self.is_excluded(&subject.name),
             SubjectKind::Group | SubjectKind::User | SubjectKind::Key | SubjectKind::Role => true,
         };
@@ -146,7 +168,11 @@ impl Comparison<'_> {
                 ))
             }
             SubjectKind::Bucket => self.bucket_collision(name),
-            SubjectKind::Member | SubjectKind::Group | SubjectKind::Key | SubjectKind::Role => None,
+            SubjectKind::Member
+            | SubjectKind::Group
+            | SubjectKind::Key
+            | SubjectKind::Role
+            | SubjectKind::BlockedAccount => None,
         }
     }
 
@@ -253,7 +279,7 @@ impl Comparison<'_> {
 
 pub fn narrowed_note(subject: &Subject) -> String {
     format!(
-        "{subject} has a policy with a condition on a user ID, or with an ID in a resource; IDs differ between sites, so the policy is stricter at the others. Use aws:username instead"
+        "{subject} has a policy with a condition on a user ID, or with an ID in a resource; IDs differ between sites, so such an Allow is void and such a Deny applies to all users, at the other sites and, for a variable, in every replicated bucket. Use aws:username instead"
     )
 }
 
@@ -294,29 +320,23 @@ fn revival_note(entry: &SiteEntry) -> Option<String> {
     })
 }
 
-/// The users of the other sites whose SSO account belongs to a user that was deleted here.
-fn blocked_here(accounts: &[SsoAccount], here: &Entries, there: &Entries) -> Vec<String> {
-    let mut blocked: BTreeSet<Vec<u8>> = accounts.iter().map(Stored::encode).collect();
-    for entry in here.values() {
-        blocked.remove(&entry.value(field::ACCOUNT));
-    }
-
-    let existing = there.values().filter(|entry| entry.exists());
-    let holders = existing.filter(|entry| blocked.contains(&entry.value(field::ACCOUNT)));
+/// The users whose SSO account a deleted user of the other side blocks.
+fn blocked_holders(blocked: &BTreeSet<&Subject>, side: &Entries, place: &str) -> Vec<String> {
+    let holders = side.values().filter(|entry| {
+        let account = entry.fields().decoded::<SsoAccount>(field::ACCOUNT);
+        account.is_some_and(|account| blocked.contains(&Subject::of_account(&account)))
+    });
     let conflict = |holder: &SiteEntry| {
         format!(
-            "{} has the SSO account of a user who was deleted here; delete or unlink the user at the other sites",
+            "{} has the SSO account of a user who was deleted on the other side; delete or unlink the user {place}",
             holder.subject
         )
     };
     holders.map(conflict).collect()
 }
 
-/// An SSO account has one user, and stays blocked after the deletion of that user.
-fn account_conflicts<'a>(
-    existing: impl Iterator<Item = &'a SiteEntry>,
-    there: &Entries,
-) -> Vec<String> {
+/// An SSO account has one user.
+fn account_conflicts<'a>(existing: impl Iterator<Item = &'a SiteEntry>) -> Vec<String> {
     let mut holders: BTreeMap<Vec<u8>, &Subject> = BTreeMap::new();
     let mut conflicts = Vec::new();
     for entry in existing {
@@ -330,20 +350,12 @@ fn account_conflicts<'a>(
         }
     }
 
-    for deleted in there.values().filter(|entry| !entry.exists()) {
-        let holder = holders.get(&deleted.value(field::ACCOUNT));
-        if let Some(holder) = holder.filter(|holder| !there.contains_key(holder)) {
-            conflicts.push(format!(
-                "{holder} has the SSO account of {}, who was deleted at the other sites; delete or unlink the user here",
-                deleted.subject
-            ));
-        }
-    }
     conflicts
 }
 
 #[cfg(test)]
 mod tests {
+    use vaultaire_proto::convert::Stored;
     use vaultaire_proto::site::entry::Stamp;
 
     use super::*;
@@ -365,8 +377,8 @@ mod tests {
         robert.write(field::ACCOUNT, Stamp { sequence: 1, writer: 1 }, account.encode());
         let with_robert = Entries::from([(robert.subject.clone(), robert)]);
 
-        let accounts = [account];
-        assert_eq!(blocked_here(&accounts, &Entries::new(), &with_robert).len(), 1);
-        assert!(blocked_here(&accounts, &with_robert, &with_robert).is_empty());
+        let blocked = Subject::of_account(&account);
+        assert_eq!(blocked_holders(&BTreeSet::from([&blocked]), &with_robert, "here").len(), 1);
+        assert!(blocked_holders(&BTreeSet::new(), &with_robert, "here").is_empty());
     }
 }

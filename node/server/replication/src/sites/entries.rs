@@ -6,13 +6,15 @@ use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::SITES_LEVEL;
 use vaultaire_proto::convert::Stored;
-use vaultaire_proto::row::identity::{Entity, SsoAccount};
+use vaultaire_proto::row::identity::Entity;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::site::change::{SiteChange, SiteQuery};
 use vaultaire_proto::site::entry::{LocalState, SiteEntry, Subject, SubjectKind};
 use vaultaire_proto::site::field::{self, SiteSecret};
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember, SiteMembership, SiteView};
-use vaultaire_proto::{Consistency, GroupId, Operation};
+use vaultaire_proto::{
+    BucketId, BucketName, Catalog, CatalogError, Consistency, GroupId, Operation,
+};
 
 use crate::regions::ReplicationContext;
 
@@ -109,6 +111,33 @@ pub fn stored(after: Option<Subject>) -> SiteQuery {
     SiteQuery::Entries { after, limit: PAGE }
 }
 
+pub fn needing_attention(after: Option<Subject>) -> SiteQuery {
+    SiteQuery::Attention { after, limit: PAGE }
+}
+
+/// The epoch of a bucket that is sent to its own copy at another site. 0: the destination is not that.
+pub async fn shared_epoch(
+    catalog: &dyn Catalog,
+    bucket: BucketId,
+    remote: &str,
+    destination: &BucketName,
+) -> Result<u64, CatalogError> {
+    let row = queries::bucket_by_id(catalog, STALE, bucket).await?;
+    if !row.is_some_and(|row| row.rules.has_site_replicas && row.name == *destination) {
+        return Ok(0);
+    }
+
+    let query = SiteQuery::Entry { subject: SubjectKind::Member.named(remote) };
+    let site = queries::sites(catalog, STALE, query).await?.entries.pop();
+    if site.and_then(|entry| entry.member()).is_none_or(|site| site.is_pending) {
+        return Ok(0);
+    }
+
+    let query = SiteQuery::Entry { subject: SubjectKind::Bucket.named(destination.as_str()) };
+    let entry = queries::sites(catalog, STALE, query).await?.entries.pop();
+    Ok(entry.map_or(0, |entry| entry.local.epoch))
+}
+
 /// The users, keys and roles that this cluster has deleted. Some may exist again.
 pub async fn deleted(ctx: &ReplicationContext) -> Result<Vec<Subject>, Error> {
     let mut subjects = Vec::new();
@@ -130,16 +159,21 @@ pub async fn deleted(ctx: &ReplicationContext) -> Result<Vec<Subject>, Error> {
     Err(too_many())
 }
 
-/// The SSO accounts that this cluster knows, including those that a deleted user blocks.
-pub async fn accounts(ctx: &ReplicationContext) -> Result<Vec<SsoAccount>, Error> {
-    let mut accounts: Vec<SsoAccount> = Vec::new();
-    while accounts.len() < ENTRIES_MAX {
-        let after = accounts.last().cloned();
-        let page = queries::sso_bindings(ctx.proposer.catalog(), FRESH, after, PAGE).await?;
-        if page.is_empty() {
-            return Ok(accounts);
+/// The SSO accounts of the users that this cluster has deleted.
+pub async fn blocked_accounts(ctx: &ReplicationContext) -> Result<Vec<Subject>, Error> {
+    let catalog = ctx.proposer.catalog();
+    let mut blocked = Vec::new();
+    let mut after = None;
+    for _ in 0..ENTRIES_MAX / PAGE {
+        let page = queries::sso_bindings(catalog, FRESH, after, PAGE).await?;
+        let Some(last) = page.last() else { return Ok(blocked) };
+        after = Some(last.account.clone());
+
+        for binding in page {
+            if queries::user(catalog, STALE, binding.user).await?.is_none() {
+                blocked.push(Subject::of_account(&binding.account));
+            }
         }
-        accounts.extend(page.into_iter().map(|binding| binding.account));
     }
     Err(too_many())
 }
@@ -155,6 +189,7 @@ pub async fn commit(ctx: &ReplicationContext, change: SiteChange) -> Result<(), 
 pub async fn publish(ctx: &ReplicationContext) -> Result<(), Error> {
     let existing = read_all(ctx, None, inventory).await?;
     let mut subjects = deleted(ctx).await?;
+    subjects.extend(blocked_accounts(ctx).await?);
     subjects.extend(existing.into_iter().map(|entry| entry.subject));
 
     for page in subjects.chunks(PAGE) {

@@ -24,7 +24,8 @@ use crate::regions::{ReplicationContext, remotes};
 use crate::sites::client::{self, SiteClient, SiteError};
 use crate::sites::conflicts::{Comparison, Entries};
 use crate::sites::entries::{self, ENTRIES_MAX, FRESH, Roster};
-use crate::sites::{status, survey, token};
+use crate::sites::keys::SiteKey;
+use crate::sites::{order, status, survey, token};
 
 const ANSWER_MAX: Duration = Duration::from_secs(60);
 
@@ -53,13 +54,13 @@ async fn join(
         )));
     }
 
-    let (own, credentials) = token::new_member(ctx, request.address.clone().unwrap_or_default())?;
+    let (own, key) = token::new_member(ctx, request.address.clone().unwrap_or_default())?;
     let admin::SiteToken { url, authority, access_key, secret_key } =
         request.token.clone().unwrap_or_default();
     let token = Credentials { access_key, secret_key: Secret::new(secret_key) };
     let address =
         Remote { url: remotes::checked_url(&url, false)?, authority, ..Remote::default() };
-    let sponsor = Sponsor { client: SiteClient::new(ctx, address.clone(), &token)?, url };
+    let sponsor = Sponsor { client: SiteClient::new(ctx, address, &token)?, url };
 
     let there = sponsor.describe().await?;
     let mut plan = plan(ctx, &request, &own, &token, &there).await?;
@@ -67,24 +68,26 @@ async fn join(
         return Ok(plan);
     }
 
-    let admitted = sponsor.admit(&own, &credentials).await?;
+    let admitted = sponsor.entries(SiteRequest::Admit { member: own.clone() }).await?;
     if let Err(error) = refuse_parallel_join(ctx, &own, &token, &there).await {
         // If this fails, the pending site stays in `site status`, with the next step.
-        let withdrawal = SiteRequest::Remove { name: own.name.clone() };
-        let client = SiteClient::new(ctx, address, &credentials)?;
-        let _ = client.ask(withdrawal, ANSWER_MAX).await;
+        let _ = withdraw(ctx, &own, &key, &there).await;
         return Err(error);
     }
 
     let is_needed = |entry: &SiteEntry| match entry.subject.kind {
         SubjectKind::Member => entry.subject.name != own.name,
         SubjectKind::Bucket => request.excluded_buckets.contains(&entry.subject.name),
-        SubjectKind::Group | SubjectKind::User | SubjectKind::Key | SubjectKind::Role => false,
+        SubjectKind::Group
+        | SubjectKind::User
+        | SubjectKind::Key
+        | SubjectKind::Role
+        | SubjectKind::BlockedAccount => false,
     };
     let known = there.into_values().filter(is_needed).chain(admitted);
     let begin = SiteChange::Begin {
         known: known.map(|entry| entries::sealed(&ctx.sealer, entry)).collect::<Result<_, _>>()?,
-        sealed_secret: ctx.sealer.seal(&credentials.access_key, &credentials.secret_key),
+        sealed_private_key: key.sealed(&ctx.sealer),
         member: own,
         excluded: request.excluded_buckets,
     };
@@ -115,6 +118,25 @@ async fn refuse_parallel_join(
             return Err(Error::Unmet(format!(
                 "nothing was joined: site {name} is joining at the same time; repeat the command when that join has ended"
             )));
+        }
+    }
+    Ok(())
+}
+
+/// Tries each site, since only one may know of the admission yet.
+async fn withdraw(
+    ctx: &ReplicationContext,
+    own: &SiteMember,
+    key: &SiteKey,
+    there: &Entries,
+) -> Result<(), Error> {
+    let remotes = region_clients::all(ctx.proposer.catalog(), FRESH).await?;
+    for site in joined_sites(there) {
+        let credentials = key.pair_with(&site)?.outgoing;
+        let client = SiteClient::new(ctx, client::route_to(&site, &remotes), &credentials)?;
+        let withdrawal = SiteRequest::Remove { access_key: own.access_key.clone() };
+        if client.ask(withdrawal, ANSWER_MAX).await.is_ok() {
+            break;
         }
     }
     Ok(())
@@ -152,15 +174,6 @@ impl Sponsor {
             }
         }
         Err(entries::too_many())
-    }
-
-    async fn admit(
-        &self,
-        own: &SiteMember,
-        credentials: &Credentials,
-    ) -> Result<Vec<SiteEntry>, Error> {
-        let secret_key = credentials.secret_key.expose().to_owned();
-        self.entries(SiteRequest::Admit { member: own.clone(), secret_key }).await
     }
 
     async fn entries(&self, request: SiteRequest) -> Result<Vec<SiteEntry>, Error> {
@@ -229,7 +242,7 @@ async fn plan(
         here.insert(entry.subject.clone(), entries::opened(&ctx.sealer, entry)?);
     }
     let deleted_here = entries::deleted(ctx).await?;
-    let accounts_here = entries::accounts(ctx).await?;
+    let blocked_here = entries::blocked_accounts(ctx).await?;
     let buckets_here = survey::buckets(ctx, &sites).await?;
 
     let comparison = Comparison {
@@ -239,11 +252,21 @@ async fn plan(
         here: &here,
         there,
         deleted_here: &deleted_here,
-        accounts_here: &accounts_here,
+        blocked_here: &blocked_here,
         buckets_here: &buckets_here,
         buckets_there: &buckets_there,
     };
     comparison.describe(&mut plan);
+
+    let remotes = region_clients::all(ctx.proposer.catalog(), FRESH).await?;
+    let mut clients = Vec::new();
+    for site in &sites {
+        let client = SiteClient::new(ctx, client::route_to(site, &remotes), token)?;
+        clients.push((site.name.clone(), client));
+    }
+    for bucket in comparison.merged_buckets() {
+        plan.conflicts.extend(order::conflict(ctx, &bucket, &clients).await?);
+    }
     Ok(plan)
 }
 

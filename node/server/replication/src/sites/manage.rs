@@ -17,7 +17,7 @@ use vaultaire_runtime::{admin, handlers};
 use crate::regions::ReplicationContext;
 use crate::sites::client::SiteClient;
 use crate::sites::entries::{self, FRESH, Roster};
-use crate::sites::{status, token};
+use crate::sites::{order, status, token};
 
 const ANSWER_MAX: Duration = Duration::from_secs(6);
 
@@ -53,8 +53,8 @@ async fn remove(
     }
 
     // The other side is told first, since afterwards neither accepts the other's key.
-    let told: Vec<SiteMember> = if is_own { roster.peers().collect() } else { vec![site] };
-    let answers = join_all(told.iter().map(|site| tell(ctx, &roster, site, &name))).await;
+    let told: Vec<SiteMember> = if is_own { roster.peers().collect() } else { vec![site.clone()] };
+    let answers = join_all(told.iter().map(|one| tell(ctx, &roster, one, &site))).await;
     let is_acknowledged =
         told.iter().all(|site| is_own && site.is_pending) || answers.iter().any(Result::is_ok);
     if let Some(Err(error)) = answers.into_iter().next().filter(|_| !is_acknowledged && !is_forced)
@@ -106,10 +106,12 @@ async fn tell(
     ctx: &ReplicationContext,
     roster: &Roster,
     site: &SiteMember,
-    removed: &str,
+    removed: &SiteMember,
 ) -> Result<(), Error> {
     let client = SiteClient::of_peer(ctx, roster, site).await?;
-    let answer = client.ask(SiteRequest::Remove { name: removed.to_owned() }, ANSWER_MAX).await;
+    let answer = client
+        .ask(SiteRequest::Remove { access_key: removed.access_key.clone() }, ANSWER_MAX)
+        .await;
     answer.map(drop).map_err(|error| Error::Unmet(format!("site {} {error}", site.name)))
 }
 
@@ -117,14 +119,14 @@ async fn set_bucket(
     ctx: &ReplicationContext,
     request: admin::SetSiteBucketRequest,
 ) -> Result<admin::SetSiteBucketResponse, Error> {
-    Roster::require(ctx).await?;
+    let roster = Roster::require(ctx).await?;
     let bucket = request.bucket;
     token::check_bucket_names(std::slice::from_ref(&bucket))?;
     let subject = SubjectKind::Bucket.named(&bucket);
 
     match request.is_excluded {
         Some(true) => propose(ctx, SiteChange::Exclude { bucket: bucket.clone() }).await?,
-        Some(false) => propose(ctx, SiteChange::Include { bucket: bucket.clone() }).await?,
+        Some(false) => include(ctx, &roster, &bucket).await?,
         None => {}
     }
 
@@ -150,6 +152,24 @@ async fn set_bucket(
     let entry = entries::find(ctx, FRESH, subject.clone()).await?;
     let options = status::options_of(&entry.unwrap_or_else(|| SiteEntry::new(subject)));
     Ok(admin::SetSiteBucketResponse { bucket: Some(options) })
+}
+
+/// Including a bucket merges the copies of all sites.
+async fn include(ctx: &ReplicationContext, roster: &Roster, bucket: &str) -> Result<(), Error> {
+    let entry = entries::find(ctx, FRESH, SubjectKind::Bucket.named(bucket)).await?;
+    if !entry.is_some_and(|entry| entry.is_excluded() || entry.local.is_kept) {
+        return Ok(());
+    }
+
+    let mut clients = Vec::new();
+    for peer in roster.peers().filter(|peer| !peer.is_pending) {
+        let client = SiteClient::of_peer(ctx, roster, &peer).await?;
+        clients.push((peer.name, client));
+    }
+    if let Some(conflict) = order::conflict(ctx, bucket, &clients).await? {
+        return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
+    }
+    propose(ctx, SiteChange::Include { bucket: bucket.to_owned() }).await
 }
 
 async fn propose(ctx: &ReplicationContext, change: SiteChange) -> Result<(), Error> {

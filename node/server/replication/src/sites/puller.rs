@@ -135,10 +135,13 @@ impl Puller {
             return Err(failed(SiteError::unexpected()));
         };
 
-        // Sites come last: a bucket that a joining site has excluded must not get a rule for it.
-        entries
-            .sort_by_key(|entry| (entry.subject.kind == SubjectKind::Member, entry.subject.kind));
-        for of_kind in entries.chunk_by(|one, next| one.subject.kind == next.subject.kind) {
+        // The removal of a site comes first, so that it revokes no later token. Other entries of sites come
+        // last: a bucket that a joining site has excluded must not get a rule for it.
+        let rank = |entry: &SiteEntry| {
+            (entry.subject.kind == SubjectKind::Member && entry.exists(), entry.subject.kind)
+        };
+        entries.sort_by_key(rank);
+        for of_kind in entries.chunk_by(|one, next| rank(one) == rank(next)) {
             try_join_all(of_kind.iter().map(|entry| self.merge(entry))).await?;
         }
         Ok(Progress { until, has_more })

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::time::{Instant, sleep};
-use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer, Secret};
+use vaultaire_cluster::data_dir::secrets::{Credentials, Sealer};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::convert::Stored;
@@ -19,9 +19,9 @@ use vaultaire_router::error::code::Code;
 use vaultaire_router::sites::Sites;
 
 use crate::regions::{ReplicationContext, remotes};
-use crate::sites::client::{ANSWER, CALL};
+use crate::sites::client::{self, CALL, answer_to};
 use crate::sites::entries::{self, FRESH, PAGE, Roster, STALE};
-use crate::sites::{status, survey};
+use crate::sites::{order, status, survey};
 
 /// How long a pull waits for a change, and how often it looks.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -67,7 +67,7 @@ impl Sites for SiteService {
 
         let answer = dispatch(&ctx, &roster, (caller, &credentials), call.request).await;
         let answer = answer.unwrap_or_else(|error| refused(&format!("has failed: {error}")));
-        Ok(sealer.encrypt(ANSWER, &answer.encode()))
+        Ok(sealer.encrypt(&answer_to(sealed), &answer.encode()))
     }
 }
 
@@ -114,9 +114,9 @@ async fn dispatch(
         (Caller::TokenHolder, SiteRequest::Check { member }) => {
             survey::check_joining(ctx, &member, credentials).await
         }
-        (Caller::TokenHolder, SiteRequest::Admit { member, secret_key }) => {
+        (Caller::TokenHolder, SiteRequest::Admit { member }) => {
             let member = SiteMember { token: credentials.access_key.clone(), ..member };
-            admit(ctx, member, Secret::new(secret_key)).await
+            admit(ctx, roster, member).await
         }
         // Another joining site must not take its incomplete entries for all.
         (Caller::Site(_), SiteRequest::Pull { .. }) if phase == JoinPhase::Receiving => {
@@ -140,26 +140,41 @@ async fn dispatch(
             let directions = status::outgoing(ctx, roster).await?;
             Ok(SiteAnswer::Status { directions, notes: status::notes(ctx, roster).await? })
         }
-        (Caller::Site(site), SiteRequest::Remove { name })
-            if site.is_pending && name != site.name =>
-        {
-            Ok(refused("lets a site remove others only after its join"))
+        (Caller::Site(site), SiteRequest::Remove { access_key }) => {
+            remove(ctx, roster, &site, &access_key).await
         }
-        (Caller::Site(site), SiteRequest::Remove { name }) => {
-            tracing::info!(site = name, by = site.name, "removing a site");
-            entries::commit(ctx, SiteChange::Remove { name }).await?;
-            Ok(SiteAnswer::Done)
-        }
+        (_, SiteRequest::List { bucket, after }) => order::list(ctx, &bucket, after).await,
         (Caller::TokenHolder | Caller::Site(_), _) => {
             Ok(refused("does not allow this call with this key"))
         }
     }
 }
 
+async fn remove(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    caller: &SiteMember,
+    access_key: &str,
+) -> Result<SiteAnswer, Error> {
+    let Some(SiteMember { name, .. }) = roster.members().find(|one| one.access_key == access_key)
+    else {
+        return Ok(refused("does not know the site that is to be removed"));
+    };
+    if caller.is_pending && name != caller.name {
+        return Ok(refused("lets a site remove others only after its join"));
+    }
+
+    tracing::info!(site = name, by = caller.name, "removing a site");
+    let change =
+        if caller.is_pending { SiteChange::Withdraw { name } } else { SiteChange::Remove { name } };
+    entries::commit(ctx, change).await?;
+    Ok(SiteAnswer::Done)
+}
+
 async fn admit(
     ctx: &ReplicationContext,
+    roster: &Roster,
     member: SiteMember,
-    secret: Secret,
 ) -> Result<SiteAnswer, Error> {
     remotes::check_name(&member.name)?;
     remotes::checked_url(&member.url, false)?;
@@ -169,6 +184,7 @@ async fn admit(
 
     tracing::info!(site = member.name, url = member.url, "admitting a site");
     let subject = SubjectKind::Member.named(&member.name);
+    let secret = client::pair_keys(ctx, roster, &member)?.incoming.secret_key;
     let sealed_secret = ctx.sealer.seal(&member.access_key, &secret);
     entries::commit(ctx, SiteChange::Admit { member, sealed_secret }).await?;
 

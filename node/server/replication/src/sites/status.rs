@@ -5,6 +5,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
+use vaultaire_proto::GroupId;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::replication::LINKS_MAX;
 use vaultaire_proto::site::call::{SiteAnswer, SiteDirection, SiteRequest};
 use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::site::entry::{SEQUENCES_PER_MS, SiteEntry, SubjectKind};
@@ -93,8 +96,9 @@ pub(super) async fn outgoing(
     let links = regions::status::links(ctx, None).await?.0;
     let remotes = region_clients::all(ctx.proposer.catalog(), STALE).await?;
 
-    let attention = entries::view(ctx, STALE, SiteQuery::Attention { limit: COUNTED_MAX }).await?;
-    let has_unsent_buckets = attention.entries.iter().any(is_unsent_bucket);
+    let first_bucket = Some(SubjectKind::Bucket.named(""));
+    let attention = entries::read_all(ctx, first_bucket, entries::needing_attention).await?;
+    let has_unsent_buckets = attention.iter().any(is_unsent_bucket);
 
     let mut directions = Vec::new();
     for peer in roster.peers().filter(|peer| !peer.is_pending) {
@@ -177,15 +181,24 @@ pub(super) async fn notes(ctx: &ReplicationContext, roster: &Roster) -> Result<V
         notes.push(note.to_owned());
     }
 
-    let view = entries::view(ctx, STALE, SiteQuery::Attention { limit: NOTES_MAX }).await?;
+    // All shards have the same links.
+    let links = queries::links(ctx.proposer.catalog(), STALE, GroupId(1), None).await?.links.len();
+    if links > LINKS_MAX {
+        notes.push(format!(
+            "the site has {links} pairs of a bucket and a destination, and refuses new buckets above {LINKS_MAX}; delete or exclude some"
+        ));
+    }
+
+    let query = SiteQuery::Attention { after: None, limit: NOTES_MAX };
+    let view = entries::view(ctx, STALE, query).await?;
     notes.extend(view.entries.iter().map(note_of));
     Ok(notes)
 }
 
 fn note_of(entry: &SiteEntry) -> String {
     let subject = &entry.subject;
-    if !entry.local.problem.is_empty() {
-        return format!("{subject}: {}", entry.local.problem);
+    if let Some(problem) = &entry.local.problem {
+        return format!("{subject}: {}", problem.describe(&subject.name));
     }
 
     let conflicts = entry.conflicts().join(", ");

@@ -17,6 +17,7 @@ use vaultaire_runtime::{admin, handlers};
 use crate::regions::{ReplicationContext, remotes};
 use crate::sites::client::{self, SiteClient};
 use crate::sites::entries::{self, Roster};
+use crate::sites::keys::SiteKey;
 
 const LIFETIME_MAX_MS: u64 = 7 * 24 * 3_600_000;
 
@@ -89,7 +90,7 @@ pub(super) fn check_bucket_names(names: &[String]) -> Result<(), Error> {
 pub(super) fn new_member(
     ctx: &ReplicationContext,
     address: admin::SiteAddress,
-) -> Result<(SiteMember, Credentials), Error> {
+) -> Result<(SiteMember, SiteKey), Error> {
     let admin::SiteAddress { name, url, authority } = address;
     remotes::check_name(&name)?;
     let authority = match &ctx.ca_file {
@@ -101,6 +102,7 @@ pub(super) fn new_member(
 
     let mut credentials = Credentials::generate();
     credentials.access_key.replace_range(..KEY_PREFIX.len(), KEY_PREFIX);
+    let key = SiteKey::generate(credentials.access_key.clone())?;
     let member = SiteMember {
         name,
         cluster: ctx.proposer.catalog().cluster().cluster,
@@ -109,11 +111,12 @@ pub(super) fn new_member(
         access_key: credentials.access_key.clone(),
         is_pending: false,
         token: String::new(),
+        public_key: key.public_key(),
     };
 
     // This fails for certificates that the other sites could not use.
     SiteClient::new(ctx, client::address_of(&member), &credentials)?;
-    Ok((member, credentials))
+    Ok((member, key))
 }
 
 fn same_site(roster: &Roster, address: &admin::SiteAddress) -> Result<SiteMember, Error> {
@@ -140,10 +143,10 @@ async fn found(ctx: &ReplicationContext, address: admin::SiteAddress) -> Result<
         return Err(Error::Usage(format!("this cluster is not a site yet: {advice}")));
     }
 
-    let (member, credentials) = new_member(ctx, address)?;
+    let (member, key) = new_member(ctx, address)?;
     let begin = SiteChange::Begin {
         member: member.clone(),
-        sealed_secret: ctx.sealer.seal(&credentials.access_key, &credentials.secret_key),
+        sealed_private_key: key.sealed(&ctx.sealer),
         known: Vec::new(),
         excluded: Vec::new(),
     };

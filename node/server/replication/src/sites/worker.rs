@@ -10,16 +10,17 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
-use vaultaire_proto::GroupId;
 use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::site::change::{SiteChange, SiteQuery};
-use vaultaire_proto::site::entry::Subject;
-use vaultaire_proto::site::membership::JoinPhase;
+use vaultaire_proto::site::change::SiteChange;
+use vaultaire_proto::site::entry::SiteEntry;
+use vaultaire_proto::site::membership::{JoinPhase, SiteMember};
+use vaultaire_proto::{GroupId, TimeMs};
 use vaultaire_runtime::workers::WorkerContext;
 
 use crate::regions::ReplicationContext;
 use crate::sites::client::{self, SiteClient};
-use crate::sites::entries::{self, FRESH, Roster, STALE};
+use crate::sites::entries::{self, Roster, STALE};
+use crate::sites::keys::PairKeys;
 use crate::sites::puller::Puller;
 use crate::sites::status;
 
@@ -27,7 +28,6 @@ pub const PAUSE: Duration = Duration::from_millis(250);
 
 /// Entries are retried after every change, and this often for causes such as a missing named key.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
-const RETRIED_MAX: usize = 10_000;
 
 #[derive(Debug)]
 pub struct SiteWorker {
@@ -36,6 +36,8 @@ pub struct SiteWorker {
     pullers: BTreeMap<(String, String), RunningPuller>,
     /// When entries were last retried without progress, and the site's sequence number then.
     retried: Option<(Instant, u64)>,
+    /// Since when the oldest entry that is not in effect has been waiting, as of the last retry.
+    unapplied_since: Option<TimeMs>,
 }
 
 /// It ends when this is dropped.
@@ -43,12 +45,13 @@ pub struct SiteWorker {
 struct RunningPuller {
     route: Remote,
     is_pending: bool,
+    keys: PairKeys,
     task: AbortOnDropHandle<()>,
 }
 
 impl SiteWorker {
     pub fn new(ctx: Arc<ReplicationContext>) -> Self {
-        Self { ctx, pullers: BTreeMap::new(), retried: None }
+        Self { ctx, pullers: BTreeMap::new(), retried: None, unapplied_since: None }
     }
 
     pub async fn step(&mut self, context: &WorkerContext) {
@@ -62,13 +65,15 @@ impl SiteWorker {
         let roster = if is_leader { Roster::read(&self.ctx, STALE).await? } else { None };
         let Some(roster) = roster else {
             self.pullers.clear();
+            self.retried = None;
+            self.unapplied_since = None;
             context.metrics.site_lags(Vec::new());
             return Ok(());
         };
 
         let remotes = region_clients::all(self.ctx.proposer.catalog(), STALE).await?;
         self.keep_pullers(&roster, &remotes)?;
-        context.metrics.site_lags(status::change_lags(&self.ctx, &roster).await?);
+        context.metrics.site_lags(self.lags(&roster).await?);
         self.keep_remotes(&roster, &remotes).await?;
         self.retry(&roster).await?;
 
@@ -83,36 +88,57 @@ impl SiteWorker {
         }
     }
 
+    /// Other sites count an entry as delivered once it has arrived, so this site reports under its own name
+    /// the entries that it cannot apply.
+    async fn lags(&self, roster: &Roster) -> Result<Vec<(String, u64)>, Error> {
+        let now = self.ctx.proposer.clock().now();
+        let own_ms = self.unapplied_since.map_or(0, |since| now.since_ms(since));
+
+        let mut lags = status::change_lags(&self.ctx, roster).await?;
+        lags.push((roster.membership.name.clone(), own_ms));
+        Ok(lags)
+    }
+
+    fn keys_of(&self, roster: &Roster, peer: &SiteMember) -> Option<&PairKeys> {
+        let ids = (roster.membership.access_key.clone(), peer.access_key.clone());
+        self.pullers.get(&ids).map(|running| &running.keys)
+    }
+
     /// A paused remote holds back object versions, but never a revocation.
     fn keep_pullers(&mut self, roster: &Roster, remotes: &[Remote]) -> Result<(), Error> {
         let mut former = std::mem::take(&mut self.pullers);
         for peer in roster.peers() {
-            let keys = (roster.membership.access_key.clone(), peer.access_key.clone());
+            let ids = (roster.membership.access_key.clone(), peer.access_key.clone());
             let route = client::route_to(&peer, remotes);
             let is_pending = peer.is_pending;
-            let running = former.remove(&keys).filter(|running| {
+            let running = former.remove(&ids).filter(|running| {
                 running.route == route
                     && running.is_pending == is_pending
                     && !running.task.is_finished()
             });
             if let Some(running) = running {
-                self.pullers.insert(keys, running);
+                self.pullers.insert(ids, running);
                 continue;
             }
 
-            let credentials = client::own_credentials(&self.ctx, roster)?;
-            let client = SiteClient::new(&self.ctx, route.clone(), &credentials)?;
+            let keys = client::pair_keys(&self.ctx, roster, &peer)?;
+            let client = SiteClient::new(&self.ctx, route.clone(), &keys.outgoing)?;
             let puller = Puller::new(Arc::clone(&self.ctx), client, peer, &roster.membership);
             let task = AbortOnDropHandle::new(tokio::spawn(puller.run()));
-            self.pullers.insert(keys, RunningPuller { route, is_pending, task });
+            self.pullers.insert(ids, RunningPuller { route, is_pending, keys, task });
         }
         Ok(())
     }
 
     async fn keep_remotes(&self, roster: &Roster, remotes: &[Remote]) -> Result<(), Error> {
         for peer in roster.peers().filter(|peer| !peer.is_pending) {
+            let Some(keys) = self.keys_of(roster, &peer) else { continue };
             let is_current = |remote: &Remote| {
+                // The secret changes if the other site joins again.
+                let secret =
+                    self.ctx.sealer.unseal_remote_secret(&remote.name, &remote.sealed_secret);
                 let is_same = remote.access_key == roster.membership.access_key
+                    && secret.is_ok_and(|secret| secret == keys.outgoing.secret_key)
                     && remote.url == peer.url
                     && remote.authority == peer.authority;
                 remote.name == peer.name && (is_same || client::is_of_operator(remote))
@@ -121,8 +147,7 @@ impl SiteWorker {
                 continue;
             }
 
-            let credentials = client::own_credentials(&self.ctx, roster)?;
-            let remote = client::signed(&self.ctx, client::address_of(&peer), &credentials);
+            let remote = client::signed(&self.ctx, client::address_of(&peer), &keys.outgoing);
             // The other sites must not wait for this one. Its status reports the missing remote.
             match entries::commit(&self.ctx, SiteChange::Connect { remote }).await {
                 Ok(()) => entries::settle_buckets(&self.ctx).await?,
@@ -144,21 +169,31 @@ impl SiteWorker {
         entries::settle_buckets(&self.ctx).await?;
         let before = self.unapplied().await?;
         for page in before.chunks(entries::PAGE) {
-            let retry = |subject: &Subject| {
-                entries::commit(&self.ctx, SiteChange::Retry { subject: subject.clone() })
-            };
+            let retry =
+                |entry: &SiteEntry| entries::commit(&self.ctx, self.retry_of(roster, entry));
             try_join_all(page.iter().map(retry)).await?;
         }
 
-        let has_progressed = !before.is_empty() && self.unapplied().await? != before;
-        self.retried = (!has_progressed).then(|| (Instant::now(), sequence));
+        let after = if before.is_empty() { Vec::new() } else { self.unapplied().await? };
+        self.unapplied_since = after.iter().filter_map(|entry| entry.local.problem_since).min();
+        self.retried = (after == before).then(|| (Instant::now(), sequence));
         Ok(())
     }
 
-    async fn unapplied(&self) -> Result<Vec<Subject>, Error> {
-        let view =
-            entries::view(&self.ctx, FRESH, SiteQuery::Attention { limit: RETRIED_MAX }).await?;
-        let unapplied = view.entries.into_iter().filter(|entry| !entry.local.problem.is_empty());
-        Ok(unapplied.map(|entry| entry.subject).collect())
+    /// Another site lacks only its key, whose secret `apply` cannot derive.
+    fn retry_of(&self, roster: &Roster, entry: &SiteEntry) -> SiteChange {
+        let Some(keys) = entry.member().and_then(|peer| self.keys_of(roster, &peer)) else {
+            return SiteChange::Retry { subject: entry.subject.clone() };
+        };
+
+        let access_key = keys.incoming.access_key.clone();
+        let sealed_secret = self.ctx.sealer.seal(&access_key, &keys.incoming.secret_key);
+        SiteChange::AcceptKey { access_key, sealed_secret }
+    }
+
+    async fn unapplied(&self) -> Result<Vec<SiteEntry>, Error> {
+        let mut all = entries::read_all(&self.ctx, None, entries::needing_attention).await?;
+        all.retain(|entry| entry.local.problem.is_some());
+        Ok(all)
     }
 }

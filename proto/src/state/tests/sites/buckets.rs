@@ -1,8 +1,11 @@
 //! Buckets whose name is used again, or by different owners.
 
 use super::pair;
-use super::world::{Site, exchange};
+use super::world::{Site, exchange, joined, new_bucket};
 use crate::command::Operation;
+use crate::rejection::Rejection;
+use crate::response::Response;
+use crate::row::replication::LINKS_MAX;
 use crate::site::change::SiteChange;
 
 fn delete(site: &mut Site, name: &str) {
@@ -44,4 +47,22 @@ fn an_exclusion_wins_over_a_bucket_that_was_created_again() {
     sites[1].change(SiteChange::Include { bucket: "photos".into() });
     exchange(&mut sites);
     assert_eq!(sites[0].destinations("photos"), ["us"]);
+}
+
+#[test]
+fn a_bucket_beyond_the_limit_of_links_is_refused_unless_it_is_excluded() {
+    let [mut eu, others @ ..] = joined(["eu", "us", "ap", "sa", "af", "me"]);
+    eu.add_user("ann");
+    for number in 0..LINKS_MAX / others.len() {
+        eu.add_bucket("ann", &format!("bucket-{number}"));
+    }
+
+    let refused = Response::Rejected(Rejection::TooManyLinks);
+    assert_eq!(eu.run(new_bucket(eu.user("ann").unwrap(), "more")), refused);
+    eu.change(SiteChange::Exclude { bucket: "more".into() });
+    eu.add_bucket("ann", "more");
+    assert_eq!(
+        eu.run(Operation::ChangeSites(SiteChange::Include { bucket: "more".into() })),
+        refused
+    );
 }

@@ -6,6 +6,7 @@ use crate::command::Operation;
 use crate::command::changes::UserRulesChange;
 use crate::command::identity::IdentityChange;
 use crate::site::change::SiteChange;
+use crate::site::problem::Problem;
 use crate::state::user_rules;
 
 fn put_group(site: &mut Site, name: &str) {
@@ -80,7 +81,8 @@ fn a_namesake_waits_while_a_local_policy_names_the_deleted_user() {
     eu.add_user("bob");
     exchange(&mut sites);
     assert!(sites[1].user("bob").is_none());
-    assert!(sites[1].attention()[0].local.problem.contains("bucket photos"));
+    let problem = Problem::NamedByPolicy { bucket: "photos".into() };
+    assert_eq!(sites[1].attention()[0].local.problem, Some(problem));
 
     sites[1].set_bucket_policy("photos", "");
     exchange(&mut sites);

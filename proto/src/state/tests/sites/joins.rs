@@ -5,29 +5,39 @@ use super::world::{Site, exchange, joined, member};
 use crate::command::Operation;
 use crate::command::identity::IdentityChange;
 use crate::id::NodeId;
-use crate::row::identity::SsoAccount;
 use crate::site::change::{SiteChange, SiteQuery};
-use crate::site::entry::SubjectKind;
 use crate::site::field;
-use crate::site::membership::SiteMember;
+use crate::site::membership::{INVITATION_USER, SiteMember};
 use crate::state::user_rules;
 use crate::time::TimeMs;
 
 #[test]
-fn a_user_who_was_deleted_before_the_join_blocks_its_account() {
-    let account = SsoAccount { issuer: "https://id.example.com".into(), subject: "7".into() };
-    let mut eu = Site::alone("eu");
-    eu.add_user("bob");
-    let user = eu.user("bob").unwrap();
-    eu.accepts(IdentityChange::LinkAccount { user, account: Some(account.clone()) });
-    eu.accepts(IdentityChange::DeleteUser { user });
+fn a_removal_revokes_the_tokens_of_every_site() {
+    let mut sites = joined(["eu", "us", "ap"]);
+    sites[0].add_user(INVITATION_USER);
+    sites[0].add_key(INVITATION_USER, "KNOWN");
+    exchange(&mut sites);
 
-    let subject = SubjectKind::User.named("bob");
-    eu.begin(Vec::new());
-    eu.change(SiteChange::Publish { subjects: vec![subject.clone()] });
+    sites[1].add_key(INVITATION_USER, "CONCURRENT");
+    sites[0].change(SiteChange::Remove { name: "ap".into() });
+    exchange(&mut sites);
+    assert!(sites[..2].iter().all(|site| !site.can_sign("KNOWN") && !site.can_sign("CONCURRENT")));
+}
 
-    let fields = eu.entry(&subject).unwrap().fields();
-    assert_eq!(fields.decoded::<SsoAccount>(field::ACCOUNT), Some(account));
+#[test]
+fn no_entry_has_the_secret_of_a_site() {
+    let [eu, _] = pair();
+    let members = eu.view(SiteQuery::Members).entries;
+    assert!(members.len() == 2 && members.iter().all(|entry| !entry.is_set(field::SECRET)));
+}
+
+#[test]
+fn a_replayed_admission_changes_nothing() {
+    let [mut eu] = joined(["eu"]);
+    eu.admit(member("us"));
+    let before = eu.changes();
+    eu.admit(member("us"));
+    assert_eq!(eu.changes(), before);
 }
 
 #[test]

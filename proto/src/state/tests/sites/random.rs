@@ -88,7 +88,7 @@ fn inventory(site: &Site) -> BTreeMap<Subject, Fields> {
 /// The subjects on which sites may differ: excluded buckets, and what an operator is told about.
 fn exempt(sites: &[Site]) -> BTreeSet<Subject> {
     let problems =
-        sites.iter().flat_map(Site::attention).filter(|entry| !entry.local.problem.is_empty());
+        sites.iter().flat_map(Site::attention).filter(|entry| entry.local.problem.is_some());
     let excluded = sites[0].changes().into_iter().filter(|entry| entry.is_excluded());
     problems.chain(excluded).map(|entry| entry.subject).collect()
 }

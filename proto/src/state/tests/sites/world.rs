@@ -43,6 +43,7 @@ pub fn member(name: &str) -> SiteMember {
         access_key: format!("{KEY_PREFIX}{name}"),
         is_pending: false,
         token: String::new(),
+        public_key: Vec::new(),
     }
 }
 
@@ -98,7 +99,7 @@ impl Site {
         let member = member(self.name);
         self.change(SiteChange::Begin {
             member,
-            sealed_secret: vec![1],
+            sealed_private_key: vec![1],
             known,
             excluded: Vec::new(),
         });
@@ -156,6 +157,10 @@ impl Site {
         }
 
         for member in self.view(SiteQuery::Members).entries.iter().filter_map(SiteEntry::member) {
+            let accept =
+                SiteChange::AcceptKey { access_key: member.access_key, sealed_secret: vec![1] };
+            self.run(Operation::ChangeSites(accept));
+
             let access_key = format!("{KEY_PREFIX}{}", self.name);
             let remote = Remote { name: member.name, access_key, ..Remote::default() };
             self.run(Operation::ChangeSites(SiteChange::Connect { remote }));
@@ -167,7 +172,7 @@ impl Site {
     }
 
     pub fn attention(&self) -> Vec<SiteEntry> {
-        self.view(SiteQuery::Attention { limit: ALL }).entries
+        self.view(SiteQuery::Attention { after: None, limit: ALL }).entries
     }
 
     pub fn user(&self, name: &str) -> Option<UserId> {

@@ -1,0 +1,116 @@
+//! Checks that no newer write becomes noncurrent when the sites' copies of a bucket are merged.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::BucketName;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::site::call::{SiteAnswer, SiteRequest};
+use vaultaire_router::regions::had_versions;
+
+use crate::regions::ReplicationContext;
+use crate::regions::mixing::{self, Listing, LocalListing, Page, Position};
+use crate::sites::client::{SiteClient, SiteError};
+use crate::sites::entries::FRESH;
+
+const ANSWER_MAX: Duration = Duration::from_secs(15);
+
+/// One site's copy of a bucket.
+struct SiteListing<'a> {
+    ctx: &'a ReplicationContext,
+    /// None: the copy is this cluster's.
+    site: Option<&'a (String, SiteClient)>,
+    bucket: &'a str,
+}
+
+impl SiteListing<'_> {
+    /// A page, and whether the copy has versions of unknown order.
+    async fn read(&self, after: Position) -> Result<(Page, bool), String> {
+        let (name, answer) = match self.site {
+            None => {
+                let answer = list(self.ctx, self.bucket, after).await;
+                ("", answer.map_err(|error| error.to_string())?)
+            }
+            Some((name, client)) => {
+                let request = SiteRequest::List { bucket: self.bucket.to_owned(), after };
+                let answer = client.ask(request, ANSWER_MAX).await;
+                (name.as_str(), answer.map_err(|error| format!("site {name} {error}"))?)
+            }
+        };
+
+        let SiteAnswer::Listed { versions, has_more, has_unordered_versions } = answer else {
+            return Err(format!("site {name} {}", SiteError::unexpected()));
+        };
+        Ok((Page { versions, has_more }, has_unordered_versions))
+    }
+}
+
+#[async_trait]
+impl Listing for SiteListing<'_> {
+    async fn page(&self, after: Position) -> Result<Page, String> {
+        Ok(self.read(after).await?.0)
+    }
+}
+
+/// Answers `SiteRequest::List`.
+pub async fn list(
+    ctx: &ReplicationContext,
+    bucket: &str,
+    after: Position,
+) -> Result<SiteAnswer, Error> {
+    let catalog = ctx.proposer.catalog();
+    let name =
+        BucketName::parse_stored(bucket).map_err(|invalid| Error::Usage(invalid.to_string()))?;
+    let row = queries::bucket(catalog, FRESH, name).await?;
+
+    let mut page = Page::default();
+    let mut has_unordered_versions = false;
+    if let Some(row) = row.filter(|row| row.rules.adoption.is_none()) {
+        page = LocalListing { catalog, bucket: row.id }.page(after).await.map_err(Error::Unmet)?;
+        has_unordered_versions = had_versions(catalog, row.id).await?;
+    }
+    Ok(SiteAnswer::Listed {
+        versions: page.versions,
+        has_more: page.has_more,
+        has_unordered_versions,
+    })
+}
+
+/// Compares each pair of copies of a bucket, among this cluster and the named sites. Returns why they must
+/// not be merged.
+pub async fn conflict(
+    ctx: &ReplicationContext,
+    bucket: &str,
+    sites: &[(String, SiteClient)],
+) -> Result<Option<String>, Error> {
+    let unknown = |why| {
+        Error::Unmet(format!(
+            "nothing was changed, because the copies of bucket {bucket} could not be compared: {why}"
+        ))
+    };
+
+    let mut copies = vec![SiteListing { ctx, site: None, bucket }];
+    copies.extend(sites.iter().map(|site| SiteListing { ctx, site: Some(site), bucket }));
+    let mut are_unordered = Vec::new();
+    for copy in &copies {
+        are_unordered.push(copy.read(None).await.map_err(unknown)?.1);
+    }
+
+    for second in 1..copies.len() {
+        for first in 0..second {
+            if !are_unordered[first] && !are_unordered[second] {
+                continue;
+            }
+
+            let misordered = mixing::first_misordered(&copies[first], &copies[second]).await;
+            if let Some(key) = misordered.map_err(unknown)? {
+                return Ok(Some(format!(
+                    "bucket {bucket} has the key {:?} at several sites, and replication would make its older version current; copy the objects of one bucket into the other with `aws s3 sync` and empty it, or keep the bucket excluded",
+                    key.as_str()
+                )));
+            }
+        }
+    }
+    Ok(None)
+}

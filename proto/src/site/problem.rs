@@ -1,0 +1,71 @@
+//! Why an entry is not fully in effect at a site. Rows store the cause and not its text, so a release can
+//! reword a text without making the replicas of the control group differ.
+
+use crate::rejection::Rejection;
+use crate::site::entry::Subject;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Problem {
+    NotSetUp,
+    BeingDeleted,
+    AdoptedName,
+    DifferentOwners,
+    KeptForOwner,
+    KeptNotEmpty,
+    InvalidName,
+    ReplicationKey,
+    AccountBlocked,
+    Awaits { subject: Subject },
+    DeletedOwner { user: String },
+    MissingKey { key: String },
+    NamedByPolicy { bucket: String },
+    OwnsBucket { bucket: String },
+    Rejected { rejection: Rejection },
+}
+
+impl From<Rejection> for Problem {
+    fn from(rejection: Rejection) -> Self {
+        Self::Rejected { rejection }
+    }
+}
+
+impl Problem {
+    /// The text that follows the subject with this name.
+    pub fn describe(&self, name: &str) -> String {
+        match self {
+            Self::NotSetUp => "is not set up yet".to_owned(),
+            Self::BeingDeleted => "is being deleted".to_owned(),
+            Self::AdoptedName => {
+                "has the name of an adopted bucket here; detach that, or exclude the name".to_owned()
+            }
+            Self::DifferentOwners => format!(
+                "has different owners at different sites, and does not replicate; run `vaultaire site bucket {name} --exclude`, or transfer it to one owner"
+            ),
+            Self::KeptForOwner => format!(
+                "is kept here and does not replicate, because the bucket that another site has deleted may be another user's; delete it, exclude the name, or run `vaultaire site bucket {name} --include` here"
+            ),
+            Self::KeptNotEmpty => format!(
+                "was deleted at another site, but is not empty here, and no longer replicates; empty and delete it, or run `vaultaire site bucket {name} --include` here"
+            ),
+            Self::InvalidName => "has a name that this release does not accept".to_owned(),
+            Self::ReplicationKey => "has the ID of a replication key of this site".to_owned(),
+            Self::AccountBlocked => {
+                "is not linked, because its SSO account belongs to a deleted user; delete the user, or run `vaultaire user link` to allow the account again".to_owned()
+            }
+            Self::Awaits { subject } => format!("waits for {subject}"),
+            Self::DeletedOwner { user } => {
+                format!("belongs to the deleted user {user}; transfer it to another user")
+            }
+            Self::MissingKey { key } => {
+                format!("encrypts with the key {key}; create a key of that name here")
+            }
+            Self::NamedByPolicy { bucket } => format!(
+                "is not created here, because the policy of bucket {bucket} names a deleted user of that name; remove the name from the policy"
+            ),
+            Self::OwnsBucket { bucket } => format!(
+                "was deleted at another site, and is disabled here because it owns bucket {bucket}; transfer or delete the bucket"
+            ),
+            Self::Rejected { rejection } => rejection.to_string(),
+        }
+    }
+}
