@@ -6,6 +6,8 @@
 //! splits a gap before it writes into it. So a gap holds for every view from its trial on, and time decides
 //! only what is remembered, never what is read.
 
+mod rewritten;
+
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
@@ -15,6 +17,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use vaultaire_proto::tables::TableRow;
 
+use self::rewritten::RewrittenRows;
 use super::view::{Snapshot, SnapshotRows};
 
 /// Some hundred deleted rows take so long. Jumping over fewer would save little.
@@ -36,6 +39,7 @@ pub struct GappedRows {
     newest: Snapshots,
     slow_step: Duration,
     known: RwLock<KnownGaps>,
+    rewritten: RewrittenRows,
 }
 
 #[derive(Default)]
@@ -66,7 +70,8 @@ pub struct Writing(Arc<GappedRows>);
 
 impl GappedRows {
     pub fn new(newest: Snapshots, slow_step: Duration) -> Arc<Self> {
-        Arc::new(Self { newest, slow_step, known: RwLock::default() })
+        let rewritten = RewrittenRows::default();
+        Arc::new(Self { newest, slow_step, known: RwLock::default(), rewritten })
     }
 
     pub fn snapshot(self: &Arc<Self>) -> Arc<dyn Snapshot> {
@@ -237,7 +242,11 @@ impl Cursor {
                     Side::Front => start..key.unwrap_or(&piece.keys.end).to_vec(),
                     Side::Back => key.map_or_else(|| piece.keys.start.clone(), after)..end,
                 };
-                self.view.all.try_gap(passed);
+                let GappedView { rows, all, .. } = &self.view;
+                all.try_gap(passed);
+                if let Some(key) = key {
+                    all.rewritten.add_if_slow(&**rows, key, all.slow_step / 2);
+                }
             }
             match (side, key) {
                 (Side::Front, None) => self.left.start = piece.keys.end,
@@ -262,7 +271,7 @@ impl Cursor {
         }
     }
 
-    /// Jumps over the gaps at one side, and opens what follows up to the next gap.
+    /// Jumps over the gaps at one side, and opens what follows up to the next gap or rewritten row.
     fn open(&mut self, side: Side) -> Option<Piece> {
         let keys = loop {
             if self.left.is_empty() {
@@ -288,8 +297,7 @@ impl Cursor {
                 }
             }
         };
-        let rows = self.view.rows.range(Bound::Included(&keys.start), Bound::Excluded(&keys.end));
-        Some(Piece { side, keys, rows })
+        Some(self.view.all.rewritten.open(&*self.view.rows, keys, side))
     }
 }
 
