@@ -171,7 +171,7 @@ pub struct FarBucket {
     pub name: BucketName,
     /// The name that its owner must have, so that no tenant reaches another one's bucket.
     pub owner: String,
-    /// The epoch that its site entry must have, so that no version reaches an earlier or later bucket of
+    /// The lineage that its site entry must have, so that no version reaches an earlier or later bucket of
     /// that name. 0: the two buckets are not shared between sites.
     pub site_epoch: u64,
 }

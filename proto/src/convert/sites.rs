@@ -2,7 +2,8 @@
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::site::call::{
-    BucketSurvey, DatedVersion, SiteAnswer, SiteCall, SiteDirection, SiteRequest,
+    BucketObstacle, BucketSurvey, DatedVersion, SiteAnswer, SiteCall, SiteDirection, SiteObstacles,
+    SiteRequest,
 };
 use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::entry::{
@@ -27,7 +28,7 @@ choice!(
     Problem => ProblemOneof in site_problem, "problem of an entry",
     units [
         NotSetUp, BeingDeleted, AdoptedName, DifferentOwners, KeptForOwner, KeptNotEmpty,
-        InvalidName, ReplicationKey, AccountBlocked,
+        InvalidName, ReplicationKey, AccountBlocked, Forwarding,
     ],
     records {
         Awaits { subject },
@@ -35,6 +36,8 @@ choice!(
         MissingKey { key },
         NamedByPolicy { bucket },
         OwnsBucket { bucket },
+        NamesDeletedUser { user },
+        LostGroup { group },
         Rejected { rejection },
     },
 );
@@ -104,6 +107,7 @@ choice!(
         Pull { after, is_audit, waits },
         Remove { access_key },
         List { bucket, after },
+        Inspect { bucket },
     },
 );
 embedded!(SiteRequest);
@@ -113,12 +117,15 @@ choice!(
     records {
         Refused { reason },
         Entries { entries, until, has_more },
-        Checked { cluster, conflicts, buckets },
+        Checked { cluster, conflicts, buckets, obstacles },
+        Inspected { owner, obstacle },
         Status { directions, notes },
         Listed { versions, has_more, has_unordered_versions },
     },
 );
 wrapped!(SiteAnswer in wire::SiteAnswer, answer);
+record!(BucketObstacle, "obstacle of a bucket", { bucket, reason });
+record!(SiteObstacles, "obstacles of a site", { buckets, key_names });
 record!(DatedVersion, "dated version", { key, id }, renamed { modified: modified_ms });
 record!(
     BucketSurvey, "survey of a bucket",

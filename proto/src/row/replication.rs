@@ -101,6 +101,11 @@ impl ReplicationRule {
             && matches!(version.attributes.guards.encryption, Some(Encryption::Named { .. }))
     }
 
+    /// Whether the destination can get other current objects than the source has, among those selected.
+    pub fn withholds(&self) -> bool {
+        self.is_enabled && (!self.sends_markers || self.skips_kms)
+    }
+
     /// The length of all texts together.
     pub fn text_bytes(&self) -> usize {
         let tags: usize = self.filter.tags.iter().map(|(key, value)| key.len() + value.len()).sum();

@@ -45,6 +45,10 @@ pub enum SiteRequest {
         bucket: String,
         after: Option<(ObjectKey, VersionId)>,
     },
+    /// Could the site's bucket of this name be included?
+    Inspect {
+        bucket: String,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +67,12 @@ pub enum SiteAnswer {
         cluster: ClusterId,
         conflicts: Vec<String>,
         buckets: Vec<BucketSurvey>,
+        obstacles: SiteObstacles,
+    },
+    /// A bucket that does not exist has no owner.
+    Inspected {
+        owner: Option<String>,
+        obstacle: Option<String>,
     },
     Status {
         directions: Vec<SiteDirection>,
@@ -74,6 +84,21 @@ pub enum SiteAnswer {
         has_more: bool,
         has_unordered_versions: bool,
     },
+}
+
+/// The local state of a site that can keep buckets from replicating.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SiteObstacles {
+    pub buckets: Vec<BucketObstacle>,
+    /// The named keys that the site has.
+    pub key_names: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BucketObstacle {
+    pub bucket: String,
+    /// The text that follows the bucket's name, with the remedy.
+    pub reason: String,
 }
 
 /// A version or a delete marker, with the time of its write.

@@ -8,6 +8,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use crate::row::identity::SsoAccount;
 use crate::site::field::{self, Fields};
 use crate::site::problem::Problem;
@@ -135,6 +137,11 @@ impl Register {
 
     /// Whether concurrent writes have left different values.
     pub fn has_conflict(&self) -> bool {
+        // Users of one name and different epochs are different owners.
+        if self.field == field::OWNER {
+            return self.values.iter().any(|one| one.value != field::resolve(self));
+        }
+
         let mut values = self.values.iter().map(|one| field::comparable(&self.field, &one.value));
         let first = values.next();
         !field::is_event(&self.field) && values.any(|other| Some(other) != first)
@@ -182,7 +189,21 @@ impl SiteEntry {
 
     /// Whether this site's bucket is the one that all sites have under this name.
     pub fn is_shared_here(&self) -> bool {
-        self.exists() && self.local.epoch == self.epoch && !self.has_conflict(field::OWNER)
+        self.exists() && self.local.epoch == self.epoch
+    }
+
+    /// Two sites have the same value only if their buckets are one, and each has merged the owner and the
+    /// settings with which the other's was created. 0: no local bucket belongs to the entry.
+    pub fn lineage(&self) -> u64 {
+        if self.local.epoch == 0 {
+            return 0;
+        }
+
+        let mut bytes = self.local.epoch.to_be_bytes().to_vec();
+        for creation in self.register(field::CREATED).into_iter().flat_map(|one| &one.seen) {
+            bytes.extend(creation.writer.to_be_bytes());
+        }
+        xxh3_64(&bytes).max(1)
     }
 
     /// Whether the local subject belongs to an earlier epoch, and so was deleted at another site.

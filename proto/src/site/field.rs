@@ -16,6 +16,10 @@ pub const MEMBER: &str = "member";
 /// A [`SiteSecret`].
 pub const SECRET: &str = "secret";
 pub const POLICY: &str = "policy";
+/// The epochs of the users that a bucket's policy names, as a JSON object. It is written with the policy.
+pub const POLICY_USERS: &str = "users of the policy";
+/// The user is a member of `QUARANTINE_GROUP`.
+pub const QUARANTINED: &str = "quarantine";
 pub const DISABLED: &str = "disabled";
 pub const RESTRICTED: &str = "restricted";
 pub const ACCOUNT: &str = "SSO account";
@@ -42,8 +46,14 @@ pub const RETENTION: &str = "default retention";
 
 // Options of a bucket's entry, which have no counterpart in the bucket.
 pub const EXCLUDED: &str = "excluded";
+/// The exclusion is the result of a conflict between owners, and no operator has confirmed it.
+pub const OWNERS_DIFFERED: &str = "owners differed";
 pub const SHARES_EXPIRATION: &str = "expiration option";
 pub const SHARES_RETENTION: &str = "retention option";
+
+/// Each option, and the setting that replicates with it.
+pub const OPTIONS: [(&str, &str); 2] =
+    [(SHARES_EXPIRATION, EXPIRATION), (SHARES_RETENTION, RETENTION)];
 
 // Events. Their values mean nothing at another site: each new write is one occurrence.
 pub const SESSIONS_REVOKED: &str = "sessions revoked";
@@ -139,8 +149,9 @@ pub fn to_number(value: &[u8]) -> Option<u64> {
     value.try_into().ok().map(u64::from_be_bytes)
 }
 
+/// Whether the field records a write, so that different values are no conflict.
 pub fn is_event(field: &str) -> bool {
-    [SESSIONS_REVOKED, STATUS_CHANGED, CREATED].contains(&field)
+    [SESSIONS_REVOKED, STATUS_CHANGED, CREATED, POLICY_USERS].contains(&field)
 }
 
 /// Whether the field is an option of a bucket's entry, or replicates only with such an option.
@@ -183,7 +194,9 @@ pub fn resolve(register: &Register) -> Vec<u8> {
             encoded(&BucketRules { ownership, ..BucketRules::default() })
         }
         ACCOUNT | PROVIDER | EXPIRATION => Vec::new(),
-        DISABLED | RESTRICTED | LOCK | ENCRYPTION | EXCLUDED | HAS_ACL => greatest.to_vec(),
+        DISABLED | RESTRICTED | QUARANTINED | LOCK | ENCRYPTION | EXCLUDED | HAS_ACL => {
+            greatest.to_vec()
+        }
         DURATION | SHARES_EXPIRATION | SHARES_RETENTION => least.to_vec(),
         WEBSITE | RETENTION if least.is_empty() => Vec::new(),
         field if is_element(field) && least.is_empty() => Vec::new(),

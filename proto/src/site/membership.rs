@@ -17,6 +17,9 @@ pub const KEY_PREFIX: &str = "VTSITE";
 /// The start of the IDs of the replication rules that site replication maintains.
 pub const RULE_PREFIX: &str = "vaultaire-site:";
 
+/// The group that denies everything to users whose memberships are in doubt. Each site has its own.
+pub const QUARANTINE_GROUP: &str = "vaultaire-site-quarantine";
+
 /// A site, as all sites know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SiteMember {

@@ -1,6 +1,8 @@
 //! Policy documents between sites: the form that means the same at every site, and the merge of
 //! concurrent versions. Neither result permits more than its input.
 
+pub mod users;
+
 use serde_json::{Map, Value, json};
 
 use crate::policy::{ID_KEYS, NO_RIGHTS};
@@ -94,6 +96,10 @@ fn without_effect(original: &Statement) -> Statement {
 /// on the policy parser of a release.
 pub fn mentions_user(text: &str, name: &str) -> bool {
     text.contains(&format!("/{name}\"")) || text.contains(&format!("\"{name}\""))
+}
+
+pub fn has_deny(text: &[u8]) -> bool {
+    statements(text).iter().any(is_deny)
 }
 
 fn statements(text: &[u8]) -> Vec<Statement> {

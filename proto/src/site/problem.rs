@@ -3,6 +3,7 @@
 
 use crate::rejection::Rejection;
 use crate::site::entry::Subject;
+use crate::site::membership::QUARANTINE_GROUP;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
@@ -15,11 +16,14 @@ pub enum Problem {
     InvalidName,
     ReplicationKey,
     AccountBlocked,
+    Forwarding,
     Awaits { subject: Subject },
     DeletedOwner { user: String },
     MissingKey { key: String },
     NamedByPolicy { bucket: String },
     OwnsBucket { bucket: String },
+    NamesDeletedUser { user: String },
+    LostGroup { group: String },
     Rejected { rejection: Rejection },
 }
 
@@ -39,7 +43,7 @@ impl Problem {
                 "has the name of an adopted bucket here; detach that, or exclude the name".to_owned()
             }
             Self::DifferentOwners => format!(
-                "has different owners at different sites, and does not replicate; run `vaultaire site bucket {name} --exclude`, or transfer it to one owner"
+                "had different owners at different sites, so each site keeps its own bucket; confirm that with `vaultaire site bucket {name} --exclude`, or delete the buckets of all owners but one and run `vaultaire site bucket {name} --include`"
             ),
             Self::KeptForOwner => format!(
                 "is kept here and does not replicate, because the bucket that another site has deleted may be another user's; delete it, exclude the name, or run `vaultaire site bucket {name} --include` here"
@@ -52,12 +56,21 @@ impl Problem {
             Self::AccountBlocked => {
                 "is not linked, because its SSO account belongs to a deleted user; delete the user, or run `vaultaire user link` to allow the account again".to_owned()
             }
+            Self::Forwarding => {
+                "was removed, and its objects are about to be offered to the other sites".to_owned()
+            }
+            Self::NamesDeletedUser { user } => format!(
+                "has a policy that names the deleted user {user}, and grants nothing to another user of that name; set the policy again"
+            ),
+            Self::LostGroup { group } => format!(
+                "is denied everything by the group {QUARANTINE_GROUP}, because concurrent changes have removed the user from group {group}, which may have denied access; run `vaultaire user groups {name}` with the intended groups"
+            ),
             Self::Awaits { subject } => format!("waits for {subject}"),
             Self::DeletedOwner { user } => {
                 format!("belongs to the deleted user {user}; transfer it to another user")
             }
             Self::MissingKey { key } => {
-                format!("encrypts with the key {key}; create a key of that name here")
+                format!("encrypts with the key {key}, and refuses uploads until you create a key of that name here")
             }
             Self::NamedByPolicy { bucket } => format!(
                 "is not created here, because the policy of bucket {bucket} names a deleted user of that name; remove the name from the policy"

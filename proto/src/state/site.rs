@@ -9,6 +9,8 @@ mod export;
 mod capture;
 mod merge;
 mod identities;
+mod principals;
+mod quarantine;
 mod accounts;
 mod buckets;
 mod rules;

@@ -98,6 +98,7 @@ pub fn bucket_json(bucket: &admin::SiteBucket) -> Value {
     json!({
         "name": bucket.name,
         "is_excluded": bucket.is_excluded,
+        "is_absent": bucket.is_absent,
         "replicates_expiration": bucket.replicates_expiration,
         "replicates_retention": bucket.replicates_retention,
     })
@@ -106,6 +107,7 @@ pub fn bucket_json(bucket: &admin::SiteBucket) -> Value {
 pub fn bucket_line(bucket: &admin::SiteBucket) -> String {
     let state = match (bucket.replicates_expiration, bucket.replicates_retention) {
         _ if bucket.is_excluded => "is excluded from site replication",
+        _ if bucket.is_absent => "is no longer excluded, and replicates once a site has it",
         (true, true) => "replicates with its expiration rules and its default retention",
         (true, false) => "replicates with its expiration rules",
         (false, true) => "replicates with its default retention",

@@ -15,7 +15,7 @@ use crate::site::problem::Problem;
 use crate::state::context::Context;
 use crate::state::revision::{self, Event};
 use crate::state::site::merge::{self, Effect};
-use crate::state::site::{capture, export, identities, rules, store};
+use crate::state::site::{capture, export, identities, principals, rules, store};
 use crate::state::{bucket, named_key, user};
 use crate::tables::Reader;
 
@@ -23,14 +23,19 @@ use crate::tables::Reader;
 /// and creations reaches.
 const EXCLUSION_STEP: u64 = 1 << 32;
 
-pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
-    if entry.is_excluded() {
-        capture::detach(entry);
-        return Ok(());
-    }
+/// The characters of a lifecycle rule's ID that leave room for a suffix, within S3's limit of 255.
+const RULE_STEM_MAX: usize = 230;
 
+pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
     let name = entry.subject.name.clone();
     let existing = export::find_bucket(context.tables, &name);
+    separate_owners(context, entry);
+    if entry.is_excluded() {
+        capture::detach(entry);
+        let is_unconfirmed = existing.is_some() && entry.is_set(field::OWNERS_DIFFERED);
+        return if is_unconfirmed { Err(Problem::DifferentOwners) } else { Ok(()) };
+    }
+
     match &existing {
         None => capture::detach(entry),
         Some(row) if row.phase == BucketPhase::Deleting => {
@@ -47,9 +52,6 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
     if !entry.exists() {
         return Ok(());
     }
-    if entry.has_conflict(field::OWNER) {
-        return Err(Problem::DifferentOwners);
-    }
 
     let wanted = entry.fields();
     let row = match existing {
@@ -61,6 +63,17 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
     // A new policy must hold even if the new owner has not arrived.
     let transferred = transfer(context, row, &wanted);
     update(context, entry, &wanted).and(transferred)
+}
+
+/// Buckets of different owners never share an entry, so no write at one site can affect the other's
+/// bucket. The name is excluded, and only an inclusion combines the buckets again.
+pub(super) fn separate_owners(context: &Context<'_>, entry: &mut SiteEntry) {
+    if entry.exists() && entry.has_conflict(field::OWNER) {
+        begin_exclusion(context, entry);
+        entry.write(field::OWNERS_DIFFERED, store::stamp(context), field::flag(true));
+        capture::detach(entry);
+        entry.local.problem = Some(Problem::DifferentOwners);
+    }
 }
 
 /// There is one attempt, since each blocks writes briefly, and a later success would be a surprise.
@@ -115,8 +128,9 @@ fn update(context: &mut Context<'_>, entry: &SiteEntry, wanted: &Fields) -> Effe
     let mut row = former.clone();
     let mut extras = former_extras.clone();
     set_plain_settings(wanted, &mut row.rules, &mut extras);
-    if !local.agrees(wanted, field::POLICY) {
-        extras.policy = wanted.text(field::POLICY);
+    let (policy, bound) = principals::policy_in_effect(context.tables, entry);
+    if local.text(field::POLICY) != policy {
+        extras.policy = policy;
         row.has_policy = !extras.policy.is_empty();
         let event = if row.has_policy { Event::Changed } else { Event::Deleted };
         revision::note(context, Entity::BucketPolicy(entry.subject.name.clone()), event);
@@ -138,7 +152,7 @@ fn update(context: &mut Context<'_>, entry: &SiteEntry, wanted: &Fields) -> Effe
         bucket::change_extras(context, row.id, |stored| *stored = extras);
         bucket::put_changed(context, row);
     }
-    encrypted.and(granted)
+    bound.and(encrypted).and(granted)
 }
 
 fn extras_in(fields: &Fields, name: &str) -> BucketExtras {
@@ -171,16 +185,12 @@ fn set_plain_settings(wanted: &Fields, rules: &mut BucketRules, extras: &mut Buc
     }
 }
 
-/// Named keys are local. Until this site has the key, the bucket keeps its former default key.
+/// Named keys are local. Until this site has the key, uploads fail instead of using another key.
 fn set_encryption(reader: &dyn Reader, wanted: &Fields, extras: &mut BucketExtras) -> Effect {
-    let rule = extras_in(wanted, field::ENCRYPTION_RULE).encryption;
-    let named = rule.key_id.as_deref().filter(|id| !id.is_empty());
-    if let Some(missing) = named.filter(|id| !named_key::exists(reader, id)) {
-        return Err(Problem::MissingKey { key: missing.to_owned() });
-    }
-
-    extras.encryption = rule;
-    Ok(())
+    extras.encryption = extras_in(wanted, field::ENCRYPTION_RULE).encryption;
+    let named = extras.encryption.key_id.as_deref().filter(|id| !id.is_empty());
+    let missing = named.filter(|id| !named_key::exists(reader, id));
+    missing.map_or(Ok(()), |key| Err(Problem::MissingKey { key: key.to_owned() }))
 }
 
 fn set_acl(reader: &dyn Reader, wanted: &Fields, extras: &mut BucketExtras) -> Effect {
@@ -210,35 +220,63 @@ fn set_acl(reader: &dyn Reader, wanted: &Fields, extras: &mut BucketExtras) -> E
     effect
 }
 
-/// The shared expiration rules, together with this site's transitions.
+/// The shared expiration rules, together with this site's transitions. A transition keeps its filter and
+/// its status, so it gets a rule of its own if the shared rule with its ID has others.
 fn with_local_transitions(
     mut rules: Vec<LifecycleRule>,
     local: &[LifecycleRule],
 ) -> Vec<LifecycleRule> {
     for own in local.iter().filter(|rule| rule.all_transitions().next().is_some()) {
-        if rules.iter().all(|rule| rule.id != own.id) {
-            let LifecycleRule { id, is_enabled, filter, .. } = own.clone();
-            rules.push(LifecycleRule { id, is_enabled, filter, ..LifecycleRule::default() });
+        let same = rules.iter_mut().find(|rule| {
+            rule.id == own.id && rule.filter == own.filter && rule.is_enabled == own.is_enabled
+        });
+        if let Some(rule) = same {
+            copy_transitions(own, rule);
+            continue;
         }
-        for rule in rules.iter_mut().filter(|rule| rule.id == own.id) {
-            rule.transitions.clone_from(&own.transitions);
-            rule.noncurrent_transitions.clone_from(&own.noncurrent_transitions);
-            rule.archives_small = own.archives_small;
-        }
+
+        let mut rule = LifecycleRule {
+            id: unused_id(&own.id, &rules, local),
+            is_enabled: own.is_enabled,
+            filter: own.filter.clone(),
+            ..LifecycleRule::default()
+        };
+        copy_transitions(own, &mut rule);
+        rules.push(rule);
     }
     rules
 }
 
-/// An exclusion begins an epoch, so it wins over concurrent changes as a deletion does.
+fn copy_transitions(from: &LifecycleRule, to: &mut LifecycleRule) {
+    to.transitions.clone_from(&from.transitions);
+    to.noncurrent_transitions.clone_from(&from.noncurrent_transitions);
+    to.archives_small = from.archives_small;
+}
+
+fn unused_id(id: &str, rules: &[LifecycleRule], local: &[LifecycleRule]) -> String {
+    if rules.iter().all(|rule| rule.id != id) {
+        return id.to_owned();
+    }
+
+    let stem: String = id.chars().take(RULE_STEM_MAX).collect();
+    let count = rules.len().saturating_add(local.len());
+    let mut candidates = (1..=count).map(|number| format!("{stem}-transitions-{number}"));
+    candidates.find(|new| rules.iter().chain(local).all(|rule| rule.id != *new)).unwrap_or_default()
+}
+
 pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
     let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
-    if !entry.is_excluded() {
-        entry.delete();
-        entry.epoch =
-            (entry.epoch / EXCLUSION_STEP).saturating_add(1).saturating_mul(EXCLUSION_STEP);
-        entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
+    if !entry.is_excluded() || entry.is_set(field::OWNERS_DIFFERED) {
+        begin_exclusion(context, &mut entry);
         merge::put_into_effect(context, entry);
     }
+}
+
+/// An exclusion begins an epoch, so it wins over concurrent changes as a deletion does.
+fn begin_exclusion(context: &Context<'_>, entry: &mut SiteEntry) {
+    entry.delete();
+    entry.epoch = (entry.epoch / EXCLUSION_STEP).saturating_add(1).saturating_mul(EXCLUSION_STEP);
+    entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
 }
 
 /// Shares an excluded bucket again, or one that was kept after its deletion at another site.
@@ -264,11 +302,8 @@ pub(super) fn set_option(
     option: &str,
     is_on: bool,
 ) -> Result<(), Rejection> {
-    let setting = match option {
-        field::SHARES_EXPIRATION => field::EXPIRATION,
-        field::SHARES_RETENTION => field::RETENTION,
-        _ => return Err(Rejection::Malformed),
-    };
+    let known = field::OPTIONS.into_iter().find(|(one, _)| *one == option);
+    let (_, setting) = known.ok_or(Rejection::Malformed)?;
     let entry = store::get(context.tables, &SubjectKind::Bucket.named(name));
     let entry = entry.filter(|entry| entry.exists() && entry.local.epoch == entry.epoch);
     let mut entry = entry.ok_or(Rejection::NoSuchBucket)?;

@@ -10,7 +10,9 @@ use crate::site::field::{self, Fields};
 use crate::site::membership::{KEY_PREFIX, is_local_user};
 use crate::state::context::Context;
 use crate::state::revision;
-use crate::state::site::{accounts, export, members, rules, store};
+use crate::state::site::{
+    accounts, buckets, export, members, principals, quarantine, rules, store,
+};
 use crate::tables::Reader;
 
 pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
@@ -28,6 +30,7 @@ pub(super) fn capture(context: &mut Context<'_>, subject: &Subject) {
     let mut entry = known.unwrap_or_else(|| SiteEntry::new(subject.clone()));
     observe(context, &mut entry);
     if subject.kind == SubjectKind::Bucket {
+        buckets::separate_owners(context, &mut entry);
         rules::maintain(context, &entry);
     }
     store::put(context, entry);
@@ -76,7 +79,7 @@ pub(super) fn observe(context: &Context<'_>, entry: &mut SiteEntry) {
     if entry.local.epoch == 0 {
         record_creation(context, entry, &fields);
     } else if entry.local.epoch == entry.epoch {
-        record_changes(store::stamp(context), entry, &fields);
+        record_changes(context, entry, &fields);
     }
     entry.local.digests = digests(&fields);
 }
@@ -143,6 +146,9 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
         for (name, value) in fields.0.iter().filter(|(name, _)| !field::is_event(name)) {
             entry.write(name, stamp, value.clone());
         }
+        if entry.subject.kind == SubjectKind::Bucket {
+            record_bucket(context, entry, stamp, fields);
+        }
         entry.local.epoch = entry.epoch;
         return;
     }
@@ -151,13 +157,44 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
         keep_local_secret(entry, fields);
     }
     let shared = entry.fields();
-    for name in fields.differences(&shared) {
+    let mut differences = fields.differences(&shared);
+    if entry.subject.kind == SubjectKind::Bucket {
+        // A joining site does not know the epochs of its users yet.
+        let has_other_owner = fields.get(field::OWNER) != shared.get(field::OWNER);
+        if has_other_owner && !store::is_receiving(context.tables) {
+            differences.push(field::OWNER);
+        }
+
+        // No object travels until the other site has merged these settings: see `SiteEntry::lineage`.
+        if !differences.is_empty() {
+            entry.write_concurrently(field::CREATED, stamp, Vec::new());
+        }
+        record_bucket(context, entry, stamp, fields);
+    }
+
+    for name in differences {
         if entry.register(name).is_none() {
             entry.write(name, stamp, Vec::new());
         }
         entry.write_concurrently(name, stamp, fields.get(name).to_vec());
     }
     entry.local.epoch = entry.epoch;
+}
+
+/// A bucket that existed on its own has not consented to the expiration rules or the default retention of
+/// another, so it turns their options off unless it has the same settings.
+fn record_bucket(context: &Context<'_>, entry: &mut SiteEntry, stamp: Stamp, fields: &Fields) {
+    let shared = entry.fields();
+    for (option, setting) in field::OPTIONS {
+        if !shared.is_set(option) || !fields.agrees(&shared, setting) {
+            entry.write_concurrently(option, stamp, Vec::new());
+        }
+    }
+
+    if !fields.agrees(&shared, field::POLICY) || entry.register(field::POLICY_USERS).is_none() {
+        let users = principals::bind(context.tables, &fields.text(field::POLICY));
+        entry.write_concurrently(field::POLICY_USERS, stamp, users);
+    }
 }
 
 /// The join has checked that both sides have the same secret. Sessions end if its sealed form changes.
@@ -168,7 +205,7 @@ fn keep_local_secret(entry: &mut SiteEntry, fields: &Fields) {
     }
 }
 
-fn record_changes(stamp: Stamp, entry: &mut SiteEntry, fields: &Fields) {
+fn record_changes(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields) {
     let current = digests(fields);
     let former = &entry.local.digests;
     let added = current.iter().filter(|one| !former.contains(one));
@@ -183,8 +220,7 @@ fn record_changes(stamp: Stamp, entry: &mut SiteEntry, fields: &Fields) {
         changed.insert(field::DISABLED.to_owned());
     }
 
-    // A conflict can also have restricted or disabled the subject. The change confirms that state,
-    // except that only a transfer decides between the owners of a bucket.
+    // A conflict can also have restricted or disabled the subject. The change confirms that state.
     let shared = entry.fields();
     if entry.local.problem.is_none() && !entry.conflicts().is_empty() {
         changed.extend(entry.conflicts().into_iter().map(str::to_owned));
@@ -197,6 +233,17 @@ fn record_changes(stamp: Stamp, entry: &mut SiteEntry, fields: &Fields) {
         changed.insert(field::RESTRICTED.to_owned());
     }
 
+    // An operator who ends a quarantine has decided on the memberships that were in doubt.
+    if changed.contains(field::QUARANTINED) && !fields.is_set(field::QUARANTINED) {
+        let lost = quarantine::lost_groups(context.tables, entry);
+        changed.extend(lost.iter().map(|group| format!("{}{group}", field::GROUP_PREFIX)));
+    }
+
+    let stamp = store::stamp(context);
+    if entry.subject.kind == SubjectKind::Bucket && changed.contains(field::POLICY) {
+        let users = principals::bind(context.tables, &fields.text(field::POLICY));
+        entry.write(field::POLICY_USERS, stamp, users);
+    }
     for name in changed {
         entry.write(&name, stamp, fields.get(&name).to_vec());
     }

@@ -12,7 +12,7 @@ use crate::row::rules::{BucketRules, UserGroup};
 use crate::row::{AccessKey, Bucket, BucketExtras, User};
 use crate::site::entry::{SiteEntry, Subject, SubjectKind};
 use crate::site::field::{self, Fields, SiteReference, SiteSecret};
-use crate::site::membership::is_local_user;
+use crate::site::membership::{QUARANTINE_GROUP, is_local_user};
 use crate::site::policy;
 use crate::state::key::{self, Prefix};
 use crate::state::site::store;
@@ -50,7 +50,8 @@ pub(super) fn find_bucket(reader: &dyn Reader, name: &str) -> Option<Bucket> {
 }
 
 fn of_group(reader: &dyn Reader, name: &str) -> Option<Fields> {
-    let group: UserGroup = rows::get(reader, &key::user_group(name))?;
+    let group: UserGroup =
+        rows::get(reader, &key::user_group(name)).filter(|_| name != QUARANTINE_GROUP)?;
     let mut fields = Fields::default();
     fields.set(field::POLICY, of_identity(&group.policy).into_bytes());
     Some(fields)
@@ -68,7 +69,9 @@ fn of_user(reader: &dyn Reader, name: &str) -> Option<Fields> {
     fields.set_row(field::QUOTA, &rules.quota);
     fields.set_number(field::SESSIONS_REVOKED, rules.sessions_revoked);
     fields.set_number(field::STATUS_CHANGED, record.map_or(0, |record| record.status_changed.0));
-    for group in &rules.groups {
+    let is_quarantine = |group: &String| group == QUARANTINE_GROUP;
+    fields.set_flag(field::QUARANTINED, rules.groups.iter().any(is_quarantine));
+    for group in rules.groups.iter().filter(|group| !is_quarantine(group)) {
         let epoch = epoch_of(reader, &SubjectKind::Group.named(group));
         fields.set_number(&format!("{}{group}", field::GROUP_PREFIX), epoch);
     }
@@ -219,6 +222,6 @@ fn reference(reader: &dyn Reader, id: UserId) -> Option<SiteReference> {
 }
 
 /// A subject without an entry will get the first epoch.
-fn epoch_of(reader: &dyn Reader, subject: &Subject) -> u64 {
+pub(super) fn epoch_of(reader: &dyn Reader, subject: &Subject) -> u64 {
     store::get(reader, subject).map_or(0, |entry| entry.local.epoch).max(1)
 }

@@ -3,20 +3,20 @@
 use crate::command::changes::UserRulesChange;
 use crate::id::UserId;
 use crate::row::identity::{Entity, SsoAccount};
-use crate::row::role::{Role, TrustedTokens};
+use crate::row::role::{Role, TrustedTokens, USER_PREFIX};
 use crate::row::rules::UserRules;
 use crate::row::{AccessKey, Bucket, User};
 use crate::site::entry::{SiteEntry, Subject, SubjectKind};
 use crate::site::field::{self, Fields, SiteReference, SiteSecret};
-use crate::site::membership::is_local_user;
-use crate::site::policy::{mentions_user, or_no_rights};
+use crate::site::membership::{QUARANTINE_GROUP, is_local_user};
+use crate::site::policy::or_no_rights;
 use crate::site::problem::Problem;
 use crate::state::context::Context;
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
 use crate::state::site::merge::Effect;
 use crate::state::site::store::{self, Referent};
-use crate::state::site::{accounts, capture, export};
+use crate::state::site::{accounts, capture, export, principals, quarantine};
 use crate::state::{access_key, bucket, role, rows, sso, user, user_rules};
 use crate::tables::Reader;
 
@@ -50,13 +50,23 @@ pub(super) fn apply_group(context: &mut Context<'_>, entry: &mut SiteEntry) -> E
     Ok(())
 }
 
-/// Its members were added concurrently with the deletion. They stay restricted.
+/// Its members were added concurrently with the deletion. Each is quarantined, unless the removal of
+/// its membership is still to arrive.
 fn delete_group(context: &mut Context<'_>, name: &str) -> Effect {
     for user in rows::all::<User>(context.tables, &key::all(Prefix::User)) {
         let mut groups = user_rules::of(context.tables, user.id).groups;
         if groups.iter().any(|group| group == name) {
-            groups.retain(|group| group != name);
+            quarantine::create_group(context)?;
+            groups.retain(|group| group != name && group != QUARANTINE_GROUP);
+            groups.push(QUARANTINE_GROUP.to_owned());
             user_rules::set_grants(context, user.id, |former| UserRules { groups, ..former })?;
+
+            if let Some(mut member) =
+                store::get(context.tables, &SubjectKind::User.named(&user.name))
+            {
+                member.local.problem = Some(Problem::LostGroup { group: name.to_owned() });
+                store::put(context, member);
+            }
         }
     }
 
@@ -70,7 +80,10 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
         return Ok(());
     }
     if entry.is_outdated() {
-        delete_user(context, &name)?;
+        match inherited_buckets(context.tables, entry) {
+            Some(owned) => replace_owner(context, &name, owned)?,
+            None => delete_user(context, &name)?,
+        }
         capture::detach(entry);
     }
 
@@ -81,20 +94,30 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
 
     let existing = user::by_name(context.tables, &name);
     let current = existing.as_ref().map(|user| user_rules::of(context.tables, user.id).groups);
-    let groups =
+    let mut groups =
         elements(context.tables, &wanted, SubjectKind::Group, &current.unwrap_or_default());
     let id = match (existing, &groups.awaited) {
         (Some(user), _) => user.id,
         // The group may deny something.
         (None, Some(group)) => return Err(awaiting(group)),
         (None, None) => {
-            refuse_inheritance(context.tables, &name)?;
+            principals::refuse_inheritance(context.tables, entry)?;
             user::add(context, &name).id
         }
     };
     entry.local.epoch = entry.epoch;
 
+    let lost = quarantine::lost_groups(context.tables, entry).pop();
+    let is_quarantined = lost.is_some() || wanted.is_set(field::QUARANTINED);
+    if is_quarantined {
+        quarantine::create_group(context)?;
+        groups.names.push(QUARANTINE_GROUP.to_owned());
+    }
     update_user(context, entry, id, groups.names)?;
+    if !is_quarantined && entry.local.problem.is_some() {
+        quarantine::delete_group_if_empty(context);
+    }
+
     let account: Option<SsoAccount> = wanted.decoded(field::ACCOUNT);
     let local = export::fields(context.tables, entry).unwrap_or_default();
     if !local.agrees(&wanted, field::ACCOUNT) {
@@ -105,22 +128,42 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
         }
         sso::link(context, id, account.as_ref())?;
     }
+    if let Some(group) = lost {
+        return Err(Problem::LostGroup { group });
+    }
     groups.awaited.map_or(Ok(()), |group| Err(awaiting(&group)))
 }
 
-/// A new user must not get what a policy has granted to a deleted namesake. The site that created the
-/// user has checked the shared buckets, but does not know the others.
-fn refuse_inheritance(reader: &dyn Reader, name: &str) -> Effect {
-    if !capture::was_deleted(reader, &SubjectKind::User.named(name)) {
-        return Ok(());
-    }
+/// The buckets of a deleted user, if another site has given all of them to the next user of that name.
+/// Neither the deletion nor the transfers could come first, so one command makes all.
+fn inherited_buckets(reader: &dyn Reader, entry: &SiteEntry) -> Option<Vec<Bucket>> {
+    let former = user::by_name(reader, &entry.subject.name).filter(|_| entry.exists())?;
+    let heir = SiteReference { name: former.name, epoch: entry.epoch };
+    let is_inherited = |row: &Bucket| {
+        let shared = store::get(reader, &SubjectKind::Bucket.named(row.name.as_str()));
+        let shared = shared.filter(SiteEntry::is_shared_here).map(|one| one.fields());
+        shared.and_then(|fields| fields.decoded::<SiteReference>(field::OWNER)).as_ref()
+            == Some(&heir)
+    };
 
-    for row in rows::all::<Bucket>(reader, &key::all(Prefix::Bucket)) {
-        let entry = store::get(reader, &SubjectKind::Bucket.named(row.name.as_str()));
-        let is_shared = entry.is_some_and(|entry| entry.is_shared_here());
-        if !is_shared && mentions_user(&bucket::extras(reader, row.id).policy, name) {
-            return Err(Problem::NamedByPolicy { bucket: row.name.to_string() });
-        }
+    let owned = bucket::of_owner(reader, former.id);
+    let groups = elements(reader, &entry.fields(), SubjectKind::Group, &[]);
+    let is_ready = !owned.is_empty()
+        && owned.iter().all(is_inherited)
+        && groups.awaited.is_none()
+        && principals::refuse_inheritance(reader, entry).is_ok();
+    is_ready.then_some(owned)
+}
+
+fn replace_owner(context: &mut Context<'_>, name: &str, owned: Vec<Bucket>) -> Effect {
+    for row in &owned {
+        context.tables.delete(&key::bucket_by_owner(row.owner, row.name.as_str()));
+    }
+    delete_user(context, name)?;
+
+    let heir = user::add(context, name).id;
+    for row in owned {
+        bucket::transfer(context, row, heir)?;
     }
     Ok(())
 }
@@ -244,7 +287,7 @@ pub(super) fn apply_role(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
         capture::detach(entry);
     }
     if !entry.exists() {
-        return Ok(());
+        return record_deleted_role(context, &name);
     }
 
     let wanted = entry.fields();
@@ -270,6 +313,16 @@ pub(super) fn apply_role(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
 
     entry.local.epoch = entry.epoch;
     trusted.awaited.map_or(Ok(()), |user| Err(awaiting(&user)))
+}
+
+/// The user of a role outlasts the role, and can own buckets. A site that never had the role needs it too.
+fn record_deleted_role(context: &mut Context<'_>, role: &str) -> Effect {
+    let name = format!("{USER_PREFIX}{role}");
+    if user::by_name(context.tables, &name).is_none() {
+        let id = user::add(context, &name).id;
+        user_rules::set_restricted(context, id, true)?;
+    }
+    Ok(())
 }
 
 /// A bearer token is only ever sent to the provider that it was set for.

@@ -144,12 +144,19 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
 
     // The site that has removed it may not have known all tokens.
     let former = store::get(context.tables, &entry.subject).and_then(|former| former.member());
-    if former.is_some_and(|former| !former.is_pending && former.access_key != kept_key) {
+    let is_removed =
+        former.is_some_and(|former| !former.is_pending && former.access_key != kept_key);
+    if is_removed {
         revoke_tokens(context);
     }
 
     let lacks_key = member.is_some() && context.tables.get(&key::access_key(kept_key)).is_none();
     entry.local.problem = lacks_key.then_some(Problem::NotSetUp);
+
+    // The removed site may have sent versions to this site only. The worker offers them to the others.
+    if is_removed && store::peers(context.tables).iter().any(|peer| peer.name != name) {
+        entry.local.problem = Some(Problem::Forwarding);
+    }
     store::put(context, entry);
 
     if let Some(member) = &member {

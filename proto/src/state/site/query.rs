@@ -2,6 +2,7 @@
 
 use crate::site::change::{SiteQuery, value_bytes};
 use crate::site::entry::{SiteEntry, Stamp, Subject, SubjectKind};
+use crate::site::field;
 use crate::site::membership::SiteView;
 use crate::state::key::{self, Prefix};
 use crate::state::rows;
@@ -73,12 +74,18 @@ fn local_subjects<'a>(
 }
 
 fn preview(reader: &dyn Reader, subject: Subject) -> Option<SiteEntry> {
+    let stamp = Stamp { sequence: 0, writer: 0 };
     let mut entry = SiteEntry::new(subject);
+
+    // A join also compares the settings that the other side replicates by option.
+    for (option, _) in field::OPTIONS {
+        entry.write(option, stamp, field::flag(true));
+    }
     let fields = export::fields(reader, &entry)?;
 
     entry.create();
     for (name, value) in fields.0 {
-        entry.write(&name, Stamp { sequence: 0, writer: 0 }, value);
+        entry.write(&name, stamp, value);
     }
     Some(entry)
 }

@@ -59,11 +59,19 @@ pub(super) fn check_room_for_any(reader: &dyn Reader) -> Result<(), Rejection> {
 }
 
 /// Site rules come last and have the lowest priority, so other rules for the same destination still
-/// decide the tier and the delete markers of the objects that they select.
+/// decide the tier and the key of the objects that they select. They cannot withhold anything.
 fn replace(context: &mut Context<'_>, mut row: Bucket, wanted: Vec<ReplicationRule>) {
     let former = bucket::extras(context.tables, row.id).replication;
     let Replication { mut role, mut rules } = former.clone();
     rules.retain(|rule| !rule.id.starts_with(RULE_PREFIX));
+    for rule in &mut rules {
+        if wanted.iter().any(|of_site| of_site.link() == rule.link()) {
+            rule.sends_markers = true;
+            rule.sends_existing = true;
+            rule.sends_replica_changes = true;
+            rule.skips_kms = false;
+        }
+    }
     if let Some(first) = wanted.first() {
         row.versioning = Versioning::Enabled;
         row.rules.has_replication = true;

@@ -12,6 +12,7 @@ use vaultaire_proto::region::{FarBucket, TierPrice};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
+use vaultaire_proto::site::membership::RULE_PREFIX;
 use vaultaire_proto::{Consistency, ObjectKey};
 
 use super::tiers;
@@ -50,7 +51,7 @@ async fn check_site_epoch(ctx: &Context, bucket: &Bucket, wanted: u64) -> Result
         )));
     }
     let is_same =
-        bucket.rules.has_site_replicas && entry.is_some_and(|entry| entry.local.epoch == wanted);
+        bucket.rules.has_site_replicas && entry.is_some_and(|entry| entry.lineage() == wanted);
     if wanted != 0 && !is_same {
         return Err(unfit(format!(
             "The sites do not agree yet that bucket {name} is the same bucket at both; see `vaultaire site status`."
@@ -83,6 +84,29 @@ impl<'a> Destination<'a> {
                 Err(unfit("Destination bucket must have versioning enabled."))
             }
         }
+    }
+
+    /// A site does not pass replicas on, so a bucket that sites share takes them only from its own copies.
+    /// Any others would be missing at the remaining sites.
+    pub async fn open_for_writes(
+        ctx: &'a Arc<Context>,
+        call: &'a Call,
+        far: FarBucket,
+    ) -> Result<Self, Error> {
+        let is_from_own_copy = far.site_epoch != 0;
+        let destination = Self::open(ctx, call, far).await?;
+        if is_from_own_copy || !destination.bucket.rules.has_site_replicas {
+            return Ok(destination);
+        }
+
+        let outgoing = rules::extras(ctx, destination.bucket.id).await?.replication.rules;
+        if outgoing.iter().any(|rule| rule.id.starts_with(RULE_PREFIX)) {
+            let name = &destination.bucket.name;
+            return Err(unfit(format!(
+                "Destination bucket {name} replicates between sites, and takes replicas only from its copies at those sites; run `vaultaire site bucket {name} --exclude` there, or choose another destination."
+            )));
+        }
+        Ok(destination)
     }
 
     /// Checks what new rules would need, and tells what each of their classes costs.

@@ -19,7 +19,7 @@ use vaultaire_proto::object::archived::RestoreSpeed;
 use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::object::{Body, Version, VersionEntry};
 use vaultaire_proto::prices::Book;
-use vaultaire_proto::region::{RegionAnswer, RegionRequest, TierPrice};
+use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest, TierPrice};
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::{BackendId, Consistency, ObjectKey, TimeMs};
@@ -28,6 +28,7 @@ use vaultaire_storage::region::RegionError;
 
 use crate::regions::ReplicationContext;
 use crate::regions::transfer::RESTORED_DAYS;
+use crate::sites::entries::shared_epoch;
 
 const FRESH: Consistency = Consistency::Linearizable;
 const PAGE: usize = 5000;
@@ -125,6 +126,8 @@ async fn there(
     };
     let to =
         region_clients::far_bucket(ctx.proposer.catalog(), bucket.id, destination.clone()).await?;
+    let site_epoch = shared_epoch(ctx.proposer.catalog(), bucket.id, remote, destination).await?;
+    let to = FarBucket { site_epoch, ..to };
     let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
     let request = RegionRequest::Inspect { to, storage_classes, needs_lock: false };
     let (why, sends_back) = match region_clients::ask(&*ctx.regions.named(remote).await?, request)

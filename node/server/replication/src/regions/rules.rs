@@ -9,7 +9,7 @@ use vaultaire_data::{buckets, region_clients};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::command::replication::LinkChange;
-use vaultaire_proto::region::{RegionAnswer, RegionRequest};
+use vaultaire_proto::region::{FarBucket, RegionAnswer, RegionRequest};
 use vaultaire_proto::row::lifecycle::LifecycleFilter;
 use vaultaire_proto::row::replication::{LINKS_MAX, Replication, ReplicationRule};
 use vaultaire_proto::row::{Bucket, Versioning};
@@ -27,6 +27,7 @@ use vaultaire_storage::region::RegionError;
 use crate::regions;
 use crate::regions::mixing::{self, LocalListing, RegionListing};
 use crate::regions::{ReplicationContext, cost, status};
+use crate::sites::entries::shared_epoch;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -49,6 +50,14 @@ pub async fn check(
     let mut changed: BTreeMap<LinkId, Vec<&ReplicationRule>> = BTreeMap::new();
     for rule in rules.iter().filter(|rule| !former.contains(rule)) {
         region_clients::find(catalog, &rule.remote).await.map_err(to_s3)?;
+        if rule.withholds() && former.iter().any(|one| is_of_site(one) && one.link() == rule.link())
+        {
+            let message = format!(
+                "Site replication sends all objects and delete markers of this bucket to {}, so rule {:?} cannot withhold any. Enable them in the rule, or have an operator exclude the bucket.",
+                rule.remote, rule.id
+            );
+            return Err(S3Error::with(Code::InvalidRequest, message));
+        }
         if rule.is_enabled {
             changed.entry(rule.link()).or_default().push(rule);
         }
@@ -77,6 +86,8 @@ async fn inspect(
     let region = clients.named(remote).await.map_err(to_s3)?;
     let to =
         region_clients::far_bucket(catalog, bucket.id, destination.clone()).await.map_err(to_s3)?;
+    let site_epoch = shared_epoch(catalog, bucket.id, remote, destination).await?;
+    let to = FarBucket { site_epoch, ..to };
     let storage_classes = rules.iter().map(|rule| rule.storage_class.clone()).collect();
     let request = RegionRequest::Inspect {
         to: to.clone(),

@@ -6,13 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use vaultaire_cluster::data_dir::secrets::{Credentials, Secret};
 use vaultaire_proto::row::identity::SsoAccount;
 use vaultaire_proto::row::replication::LINKS_MAX;
-use vaultaire_proto::site::call::BucketSurvey;
+use vaultaire_proto::site::call::{BucketSurvey, SiteObstacles};
 use vaultaire_proto::site::entry::{SiteEntry, Subject, SubjectKind};
 use vaultaire_proto::site::field::{self, SiteReference};
 use vaultaire_proto::site::membership::{INVITATION_USER, SiteMember};
 use vaultaire_proto::site::policy::mentions_user;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::settings::is_well_known;
+
+use crate::sites::obstacles;
 
 /// Entries with plain secrets.
 pub type Entries = BTreeMap<Subject, SiteEntry>;
@@ -29,6 +31,9 @@ pub struct Comparison<'a> {
     pub buckets_here: &'a [BucketSurvey],
     /// In the order of `sites`.
     pub buckets_there: &'a [Vec<BucketSurvey>],
+    pub obstacles_here: &'a SiteObstacles,
+    /// In the order of `sites`.
+    pub obstacles_there: &'a [SiteObstacles],
 }
 
 impl Comparison<'_> {
@@ -78,6 +83,16 @@ impl Comparison<'_> {
         plan.conflicts.extend(account_conflicts(here.values().chain(there.values()).copied()));
         plan.conflicts.extend(self.blocked_accounts());
         plan.conflicts.extend(self.exclusion_conflicts());
+        for bucket in all.values().filter(|entry| entry.subject.kind == SubjectKind::Bucket) {
+            plan.conflicts.extend(obstacles::conflicts(
+                bucket,
+                &self.own.name,
+                self.obstacles_here,
+            ));
+            for (site, found) in self.sites.iter().zip(self.obstacles_there) {
+                plan.conflicts.extend(obstacles::conflicts(bucket, &site.name, found));
+            }
+        }
         let narrowed = all.values().filter(|entry| entry.is_narrowed());
         plan.notes.extend(narrowed.map(|entry| narrowed_note(&entry.subject)));
 
@@ -145,7 +160,15 @@ impl Comparison<'_> {
         let own_fields = here.fields();
         let mut other_fields = there.fields();
         other_fields.0.retain(|name, value| !self.refers_to_deleted(name, value));
-        let differences = own_fields.differences(&other_fields).join(", ");
+        let mut differences = own_fields.differences(&other_fields);
+
+        // The sites' expiration rules and default retention would replace those of this bucket.
+        for (option, setting) in field::OPTIONS {
+            if there.is_set(option) && !own_fields.agrees(&other_fields, setting) {
+                differences.push(setting);
+            }
+        }
+        let differences = differences.join(", ");
 
         if !differences.is_empty() {
             let alternative = match subject.kind {

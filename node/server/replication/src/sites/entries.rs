@@ -115,7 +115,7 @@ pub fn needing_attention(after: Option<Subject>) -> SiteQuery {
     SiteQuery::Attention { after, limit: PAGE }
 }
 
-/// The epoch of a bucket that is sent to its own copy at another site. 0: the destination is not that.
+/// The lineage of a bucket that is sent to its own copy at another site. 0: the destination is not that.
 pub async fn shared_epoch(
     catalog: &dyn Catalog,
     bucket: BucketId,
@@ -135,7 +135,7 @@ pub async fn shared_epoch(
 
     let query = SiteQuery::Entry { subject: SubjectKind::Bucket.named(destination.as_str()) };
     let entry = queries::sites(catalog, STALE, query).await?.entries.pop();
-    Ok(entry.map_or(0, |entry| entry.local.epoch))
+    Ok(entry.map_or(0, |entry| entry.lineage()))
 }
 
 /// The users, keys and roles that this cluster has deleted. Some may exist again.

@@ -13,7 +13,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::Operation;
 use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::site::call::{BucketSurvey, SiteAnswer, SiteRequest};
+use vaultaire_proto::site::call::{BucketSurvey, SiteAnswer, SiteObstacles, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember};
@@ -25,7 +25,7 @@ use crate::sites::client::{self, SiteClient, SiteError};
 use crate::sites::conflicts::{Comparison, Entries};
 use crate::sites::entries::{self, ENTRIES_MAX, FRESH, Roster};
 use crate::sites::keys::SiteKey;
-use crate::sites::{order, status, survey, token};
+use crate::sites::{obstacles, order, status, survey, token};
 
 const ANSWER_MAX: Duration = Duration::from_secs(60);
 
@@ -229,11 +229,13 @@ async fn plan(
     }
 
     let mut buckets_there = Vec::new();
-    for (conflicts, buckets) in
+    let mut obstacles_there = Vec::new();
+    for (conflicts, buckets, found) in
         try_join_all(sites.iter().map(|site| check(ctx, site, own, token))).await?
     {
         plan.conflicts.extend(conflicts);
         buckets_there.push(buckets);
+        obstacles_there.push(found);
     }
     plan.conflicts.extend(survey::remote_conflicts(ctx, &sites).await?);
 
@@ -244,6 +246,7 @@ async fn plan(
     let deleted_here = entries::deleted(ctx).await?;
     let blocked_here = entries::blocked_accounts(ctx).await?;
     let buckets_here = survey::buckets(ctx, &sites).await?;
+    let obstacles_here = obstacles::all(ctx, &sites).await?;
 
     let comparison = Comparison {
         request,
@@ -255,6 +258,8 @@ async fn plan(
         blocked_here: &blocked_here,
         buckets_here: &buckets_here,
         buckets_there: &buckets_there,
+        obstacles_here: &obstacles_here,
+        obstacles_there: &obstacles_there,
     };
     comparison.describe(&mut plan);
 
@@ -270,13 +275,13 @@ async fn plan(
     Ok(plan)
 }
 
-/// Asks one site whether this cluster could join. Returns its conflicts and its buckets.
+/// Asks one site whether this cluster could join. Returns its conflicts, buckets and obstacles.
 async fn check(
     ctx: &ReplicationContext,
     site: &SiteMember,
     own: &SiteMember,
     token: &Credentials,
-) -> Result<(Vec<String>, Vec<BucketSurvey>), Error> {
+) -> Result<(Vec<String>, Vec<BucketSurvey>, SiteObstacles), Error> {
     let remotes = region_clients::all(ctx.proposer.catalog(), FRESH).await?;
     let route = client::route_to(site, &remotes);
     let subject = format!("site {} at {}", site.name, route.url);
@@ -285,10 +290,12 @@ async fn check(
     let deadline = Instant::now() + TOKEN_WAIT_MAX;
     let error = loop {
         match client.ask(SiteRequest::Check { member: own.clone() }, ANSWER_MAX).await {
-            Ok(SiteAnswer::Checked { cluster, conflicts, buckets }) if cluster == site.cluster => {
+            Ok(SiteAnswer::Checked { cluster, conflicts, buckets, obstacles })
+                if cluster == site.cluster =>
+            {
                 let located =
                     conflicts.iter().map(|conflict| format!("at site {}: {conflict}", site.name));
-                return Ok((located.collect(), buckets));
+                return Ok((located.collect(), buckets, obstacles));
             }
             Ok(_) => break SiteError::Other("answers as another site".to_owned()),
             Err(SiteError::UnknownKey) if Instant::now() < deadline => sleep(WAIT_PAUSE).await,

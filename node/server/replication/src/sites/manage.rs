@@ -6,7 +6,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
-use vaultaire_proto::site::call::{SiteDirection, SiteRequest};
+use vaultaire_proto::site::call::{SiteAnswer, SiteDirection, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
 use vaultaire_proto::site::field;
@@ -15,9 +15,9 @@ use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::{admin, handlers};
 
 use crate::regions::ReplicationContext;
-use crate::sites::client::SiteClient;
+use crate::sites::client::{SiteClient, SiteError};
 use crate::sites::entries::{self, FRESH, Roster};
-use crate::sites::{order, status, token};
+use crate::sites::{obstacles, order, status, token};
 
 const ANSWER_MAX: Duration = Duration::from_secs(6);
 
@@ -157,8 +157,14 @@ async fn set_bucket(
 /// Including a bucket merges the copies of all sites.
 async fn include(ctx: &ReplicationContext, roster: &Roster, bucket: &str) -> Result<(), Error> {
     let entry = entries::find(ctx, FRESH, SubjectKind::Bucket.named(bucket)).await?;
-    if !entry.is_some_and(|entry| entry.is_excluded() || entry.local.is_kept) {
-        return Ok(());
+    let entry = entry.filter(|entry| entry.exists() || entry.is_excluded() || entry.local.is_kept);
+    let Some(entry) = entry else {
+        return Err(Error::Unmet(format!(
+            "bucket {bucket} is not excluded, and cannot replicate: it is adopted or missing"
+        )));
+    };
+    if !entry.is_excluded() && !entry.local.is_kept {
+        return refuse_unshared(&entry);
     }
 
     let mut clients = Vec::new();
@@ -166,10 +172,60 @@ async fn include(ctx: &ReplicationContext, roster: &Roster, bucket: &str) -> Res
         let client = SiteClient::of_peer(ctx, roster, &peer).await?;
         clients.push((peer.name, client));
     }
+    check_copies(ctx, roster, bucket, &clients).await?;
     if let Some(conflict) = order::conflict(ctx, bucket, &clients).await? {
         return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
     }
-    propose(ctx, SiteChange::Include { bucket: bucket.to_owned() }).await
+    propose(ctx, SiteChange::Include { bucket: bucket.to_owned() }).await?;
+
+    let entry = entries::find(ctx, FRESH, entry.subject).await?;
+    entry.map_or(Ok(()), |entry| refuse_unshared(&entry))
+}
+
+fn refuse_unshared(entry: &SiteEntry) -> Result<(), Error> {
+    let subject = &entry.subject;
+    match &entry.local.problem {
+        Some(problem) if !entry.is_shared_here() => {
+            Err(Error::Unmet(format!("{subject} {}", problem.describe(&subject.name))))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Refuses to combine the buckets of different owners, or a bucket that cannot replicate completely.
+async fn check_copies(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    bucket: &str,
+    clients: &[(String, SiteClient)],
+) -> Result<(), Error> {
+    let unchanged = |why: String| Error::Unmet(format!("nothing was changed: {why}"));
+    let own = obstacles::inspect(ctx, bucket).await?;
+    let mut answers = vec![(&roster.membership.name, own)];
+    for (site, client) in clients {
+        let answer =
+            client.ask(SiteRequest::Inspect { bucket: bucket.to_owned() }, ANSWER_MAX).await;
+        answers.push((site, answer.map_err(|error| unchanged(format!("site {site} {error}")))?));
+    }
+
+    let mut first_owner = None;
+    for (site, answer) in answers {
+        let SiteAnswer::Inspected { owner, obstacle } = answer else {
+            return Err(unchanged(format!("site {site} {}", SiteError::unexpected())));
+        };
+        if let Some(obstacle) = obstacle {
+            return Err(unchanged(format!("at site {site}: bucket {bucket} {obstacle}")));
+        }
+
+        let Some(owner) = owner else { continue };
+        let (first, first_site) = first_owner.get_or_insert((owner.clone(), site));
+        if *first != owner {
+            return Err(unchanged(format!(
+                "bucket {bucket} belongs to {first} at site {first_site}, and to {owner} at site {site}; delete one of the buckets, or transfer it to the owner of the other"
+            )));
+        }
+    }
+    Ok(())
 }
 
 async fn propose(ctx: &ReplicationContext, change: SiteChange) -> Result<(), Error> {

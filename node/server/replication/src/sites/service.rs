@@ -21,7 +21,7 @@ use vaultaire_router::sites::Sites;
 use crate::regions::{ReplicationContext, remotes};
 use crate::sites::client::{self, CALL, answer_to};
 use crate::sites::entries::{self, FRESH, PAGE, Roster, STALE};
-use crate::sites::{order, status, survey};
+use crate::sites::{obstacles, order, status, survey};
 
 /// How long a pull waits for a change, and how often it looks.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -142,6 +142,9 @@ async fn dispatch(
         }
         (Caller::Site(site), SiteRequest::Remove { access_key }) => {
             remove(ctx, roster, &site, &access_key).await
+        }
+        (Caller::Site(_), SiteRequest::Inspect { bucket }) => {
+            obstacles::inspect(ctx, &bucket).await
         }
         (_, SiteRequest::List { bucket, after }) => order::list(ctx, &bucket, after).await,
         (Caller::TokenHolder | Caller::Site(_), _) => {

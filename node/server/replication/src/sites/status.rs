@@ -13,6 +13,7 @@ use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::site::entry::{SEQUENCES_PER_MS, SiteEntry, SubjectKind};
 use vaultaire_proto::site::field;
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember};
+use vaultaire_proto::site::problem::Problem;
 use vaultaire_runtime::admin::ExistingVersions;
 use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::{admin, handlers};
@@ -134,7 +135,8 @@ pub(super) async fn outgoing(
 
 /// A bucket that this site has, but does not replicate because of a conflict.
 fn is_unsent_bucket(entry: &SiteEntry) -> bool {
-    entry.subject.kind == SubjectKind::Bucket && entry.local.epoch != 0 && !entry.is_shared_here()
+    let is_separated = entry.local.problem == Some(Problem::DifferentOwners);
+    is_separated || entry.subject.kind == SubjectKind::Bucket && entry.is_outdated()
 }
 
 /// For each other site, the age of the oldest change of an identity or setting that it lacks.
@@ -214,6 +216,7 @@ pub(super) fn options_of(entry: &SiteEntry) -> admin::SiteBucket {
     admin::SiteBucket {
         name: entry.subject.name.clone(),
         is_excluded: entry.is_excluded(),
+        is_absent: !entry.exists(),
         replicates_expiration: entry.is_set(field::SHARES_EXPIRATION),
         replicates_retention: entry.is_set(field::SHARES_RETENTION),
     }

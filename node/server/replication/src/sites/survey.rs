@@ -18,6 +18,7 @@ use crate::regions::remotes::REMOTES_MAX;
 use crate::regions::{ReplicationContext, cost};
 use crate::sites::client::{self, SiteClient, SiteError};
 use crate::sites::entries::{self, FRESH, STALE};
+use crate::sites::obstacles;
 
 /// Answers a cluster that wants to join. `token` is what it has signed with.
 pub async fn check_joining(
@@ -33,6 +34,7 @@ pub async fn check_joining(
         cluster: ctx.proposer.catalog().cluster().cluster,
         conflicts: conflicts.into_iter().chain(unreachable).collect(),
         buckets: buckets(ctx, others).await?,
+        obstacles: obstacles::all(ctx, others).await?,
     })
 }
 

@@ -9,12 +9,15 @@ use futures::future::try_join_all;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use vaultaire_cluster::error::Error;
-use vaultaire_data::region_clients;
+use vaultaire_data::{buckets, region_clients};
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::site::change::SiteChange;
 use vaultaire_proto::site::entry::SiteEntry;
-use vaultaire_proto::site::membership::{JoinPhase, SiteMember};
-use vaultaire_proto::{GroupId, TimeMs};
+use vaultaire_proto::site::membership::{JoinPhase, RULE_PREFIX, SiteMember};
+use vaultaire_proto::site::problem::Problem;
+use vaultaire_proto::{GroupId, Operation, TimeMs};
 use vaultaire_runtime::workers::WorkerContext;
 
 use crate::regions::ReplicationContext;
@@ -168,6 +171,9 @@ impl SiteWorker {
         // The shards decide whether a deleted bucket is empty, which an entry may be waiting for.
         entries::settle_buckets(&self.ctx).await?;
         let before = self.unapplied().await?;
+        if before.iter().any(|entry| entry.local.problem == Some(Problem::Forwarding)) {
+            self.offer_all_versions().await?;
+        }
         for page in before.chunks(entries::PAGE) {
             let retry =
                 |entry: &SiteEntry| entries::commit(&self.ctx, self.retry_of(roster, entry));
@@ -177,6 +183,26 @@ impl SiteWorker {
         let after = if before.is_empty() { Vec::new() } else { self.unapplied().await? };
         self.unapplied_since = after.iter().filter_map(|entry| entry.local.problem_since).min();
         self.retried = (after == before).then(|| (Instant::now(), sequence));
+        Ok(())
+    }
+
+    /// A site sends only its own writes, so the versions that a removed site has sent here would never
+    /// reach the others. A pass offers replicas too.
+    async fn offer_all_versions(&self) -> Result<(), Error> {
+        let proposer = &self.ctx.proposer;
+        for bucket in buckets::all(proposer).await? {
+            let extras = queries::bucket_extras(proposer.catalog(), STALE, bucket.id).await?;
+            let mut rules = extras.replication.rules;
+            rules.retain(|rule| rule.id.starts_with(RULE_PREFIX) && rule.is_enabled);
+
+            for rule in rules {
+                let change = LinkChange::BeginPass;
+                let begin = Operation::ChangeLink { bucket: bucket.id, link: rule.link(), change };
+                for shard in proposer.shards() {
+                    proposer.commit_accepted("site replication", shard, begin.clone()).await?;
+                }
+            }
+        }
         Ok(())
     }
 

@@ -1,0 +1,114 @@
+//! Local settings that keep a bucket from replicating completely. A join and an inclusion check them
+//! at every site before they change anything.
+
+use vaultaire_cluster::error::Error;
+use vaultaire_data::buckets;
+use vaultaire_proto::BucketName;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::named_key::{self, OF_RING};
+use vaultaire_proto::row::replication::{MarkNote, ReplicationRule};
+use vaultaire_proto::row::{Bucket, BucketExtras};
+use vaultaire_proto::site::call::{BucketObstacle, SiteAnswer, SiteObstacles};
+use vaultaire_proto::site::entry::SiteEntry;
+use vaultaire_proto::site::field;
+use vaultaire_proto::site::membership::SiteMember;
+
+use crate::regions::ReplicationContext;
+use crate::sites::entries::{FRESH, Roster, STALE};
+
+/// A region that has been silent for longer no longer counts as a sender.
+const SILENCE_MAX_MS: u64 = 3_600_000;
+
+/// What would keep this cluster's buckets from replicating with its peers and these further sites.
+pub async fn all(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<SiteObstacles, Error> {
+    let catalog = ctx.proposer.catalog();
+    let mut sites = others.to_vec();
+    sites.extend(Roster::read(ctx, FRESH).await?.iter().flat_map(Roster::peers));
+
+    let now = ctx.proposer.clock().now();
+    let mut notes = queries::mark_notes(catalog, FRESH).await?;
+    notes.retain(|note| {
+        now.since_ms(note.noted_at) < SILENCE_MAX_MS
+            && sites.iter().all(|site| site.cluster != note.cluster)
+    });
+
+    let mut found = Vec::new();
+    for bucket in buckets::all(&ctx.proposer).await? {
+        let extras = queries::bucket_extras(catalog, STALE, bucket.id).await?;
+        let mut rules = extras.replication.rules;
+        rules.retain(|rule| rule.is_enabled && sites.iter().any(|site| site.name == rule.remote));
+
+        found.extend(rules.iter().filter_map(|rule| of_rule(&bucket, rule)));
+        found.extend(of_bucket(&bucket, &notes));
+    }
+
+    let mut keys = queries::named_keys(catalog, FRESH, None).await?;
+    keys.retain(|key| !key.is_deleted);
+    Ok(SiteObstacles { buckets: found, key_names: keys.into_iter().map(|key| key.name).collect() })
+}
+
+/// `notes` are those of the regions that are not sites.
+fn of_bucket(bucket: &Bucket, notes: &[MarkNote]) -> Option<BucketObstacle> {
+    let reason = if bucket.rules.adoption.is_some() {
+        "is an adopted bucket, which cannot replicate; detach it".to_owned()
+    } else {
+        let note =
+            notes.iter().find(|note| note.marks.iter().any(|mark| mark.bucket == bucket.id))?;
+        format!(
+            "receives replicas from region {}, which would not reach the other sites; stop that region's rule",
+            note.sender
+        )
+    };
+    Some(BucketObstacle { bucket: bucket.name.to_string(), reason })
+}
+
+/// A rule for another site can be an obstacle to its destination bucket.
+fn of_rule(source: &Bucket, rule: &ReplicationRule) -> Option<BucketObstacle> {
+    let ReplicationRule { id, remote, destination, .. } = rule;
+    let reason = if *destination != source.name {
+        format!(
+            "receives replicas at {remote} from bucket {}, which would not reach the other sites; remove that bucket's rule {id:?}",
+            source.name
+        )
+    } else if rule.withholds() {
+        format!(
+            "has the rule {id:?}, which withholds delete markers or SSE-KMS objects from {remote}, whereas sites replicate both; change the rule"
+        )
+    } else {
+        return None;
+    };
+    Some(BucketObstacle { bucket: destination.to_string(), reason })
+}
+
+/// Answers `SiteRequest::Inspect`.
+pub async fn inspect(ctx: &ReplicationContext, bucket: &str) -> Result<SiteAnswer, Error> {
+    let catalog = ctx.proposer.catalog();
+    let name =
+        BucketName::parse_stored(bucket).map_err(|invalid| Error::Usage(invalid.to_string()))?;
+    let owner = match queries::bucket(catalog, FRESH, name).await? {
+        Some(row) => queries::user(catalog, STALE, row.owner).await?.map(|user| user.name),
+        None => None,
+    };
+
+    let found = all(ctx, &[]).await?.buckets.into_iter().find(|one| one.bucket == bucket);
+    Ok(SiteAnswer::Inspected { owner, obstacle: found.map(|one| one.reason) })
+}
+
+/// Why a bucket cannot replicate with a site that has these obstacles.
+pub fn conflicts(bucket: &SiteEntry, site: &str, obstacles: &SiteObstacles) -> Vec<String> {
+    let name = &bucket.subject.name;
+    let own = obstacles.buckets.iter().filter(|one| one.bucket == *name);
+    let mut reasons: Vec<String> = own.map(|one| one.reason.clone()).collect();
+
+    let extras: BucketExtras = bucket.fields().decoded(field::ENCRYPTION_RULE).unwrap_or_default();
+    let key = named_key::name_of(extras.encryption.key_id.as_deref().unwrap_or_default());
+    if !["", OF_RING].contains(&key) && obstacles.key_names.iter().all(|one| one != key) {
+        reasons.push(format!(
+            "needs the encryption key {key}; run `vaultaire encryption key create {key}` there"
+        ));
+    }
+
+    let conflict =
+        |reason| format!("at site {site}: bucket {name} {reason}, or exclude the bucket");
+    reasons.into_iter().map(conflict).collect()
+}
