@@ -184,7 +184,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         }
         Operation::SetPolicy { bucket, policy } => bucket::set_policy(context, *bucket, policy),
         Operation::SetPublicAccess { bucket, block } => {
-            bucket::set_access(context, *bucket, |extras| extras.public_access = Some(*block))
+            bucket::set_public_access(context, *bucket, *block)
         }
         Operation::SetCors { bucket, rules } => {
             bucket::set_extras(context, *bucket, |extras| extras.cors.clone_from(rules))

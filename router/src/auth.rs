@@ -18,6 +18,7 @@ use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::row::role::Session;
 use vaultaire_proto::row::share::Share;
 use vaultaire_proto::row::{AccessKey, Bucket, RingKey};
+use vaultaire_proto::site::membership::{PROBE_PREFIX, probe_refusal};
 use vaultaire_proto::{BucketName, Catalog, CatalogError, Consistency, TimeMs, UserId};
 
 use crate::call::Context;
@@ -277,6 +278,10 @@ impl Auth {
         let (key, bucket) = futures::try_join!(key, bucket)?;
         remember_region(bucket.as_ref());
         let key = key.ok_or_else(|| {
+            if access_key.starts_with(PROBE_PREFIX) {
+                let message = probe_refusal(self.catalog.cluster().cluster, access_key);
+                return Error::with(Code::InvalidAccessKeyId, message);
+            }
             Error::new(Code::InvalidAccessKeyId).detail("AWSAccessKeyId", access_key)
         })?;
         Ok((key, bucket))

@@ -28,7 +28,7 @@ choice!(
     Problem => ProblemOneof in site_problem, "problem of an entry",
     units [
         NotSetUp, BeingDeleted, AdoptedName, DifferentOwners, KeptForOwner, KeptNotEmpty,
-        InvalidName, ReplicationKey, AccountBlocked, Forwarding,
+        InvalidName, ReplicationKey, AccountBlocked, Forwarding, NeedsReview,
     ],
     records {
         Awaits { subject },

@@ -275,13 +275,13 @@ impl SiteEntry {
     /// Begins the next epoch in which the subject does not exist.
     pub fn delete(&mut self) {
         self.epoch = (self.epoch | 1).saturating_add(1);
-        self.registers.clear();
+        self.registers.retain(|register| register.field == field::PREDECESSOR);
     }
 
     /// Begins the next epoch in which the subject exists.
     pub fn create(&mut self) {
         self.epoch = self.epoch.saturating_add(1) | 1;
-        self.registers.clear();
+        self.registers.retain(|register| register.field == field::PREDECESSOR);
     }
 
     /// Merges another site's copy. Returns whether this one has changed.
@@ -303,21 +303,23 @@ impl SiteEntry {
         self.registers != before
     }
 
-    /// A creation cannot write the elements that its sets lack. These are its empty values for the
-    /// elements that this copy has added without knowledge of that creation.
+    /// Neither a creation nor the emptying of a set can write the elements that its site does not know.
+    /// These are its empty values for the elements that this copy has added without knowledge of it.
     fn omitted_by(&self, other: &Self) -> Vec<Register> {
-        let known = self.register(field::CREATED);
-        let creations = other.register(field::CREATED).into_iter().flat_map(|one| &one.values);
-        let unknown = creations.filter(|one| known.is_none_or(|known| !known.has_seen(one.stamp)));
+        let unknown = [field::CREATED, field::EMPTIED].into_iter().flat_map(|event| {
+            let known = self.register(event);
+            let writes = other.register(event).into_iter().flat_map(|one| &one.values);
+            writes.filter(move |one| known.is_none_or(|known| !known.has_seen(one.stamp)))
+        });
 
         let mut omissions = Vec::new();
-        for creation in unknown {
+        for write in unknown {
             for Register { field: name, .. } in &self.registers {
                 if field::is_element(name) && other.register(name).is_none() {
                     omissions.push(Register {
                         field: name.clone(),
-                        seen: vec![creation.stamp],
-                        values: vec![StampedValue { stamp: creation.stamp, value: Vec::new() }],
+                        seen: vec![write.stamp],
+                        values: vec![StampedValue { stamp: write.stamp, value: Vec::new() }],
                     });
                 }
             }

@@ -48,6 +48,8 @@ pub const RETENTION: &str = "default retention";
 pub const EXCLUDED: &str = "excluded";
 /// The exclusion is the result of a conflict between owners, and no operator has confirmed it.
 pub const OWNERS_DIFFERED: &str = "owners differed";
+/// The permissions of an excluded bucket were in doubt, and no operator has reviewed them.
+pub const NEEDS_REVIEW: &str = "needs review";
 pub const SHARES_EXPIRATION: &str = "expiration option";
 pub const SHARES_RETENTION: &str = "retention option";
 
@@ -59,6 +61,11 @@ pub const OPTIONS: [(&str, &str); 2] =
 pub const SESSIONS_REVOKED: &str = "sessions revoked";
 pub const STATUS_CHANGED: &str = "status changed";
 pub const CREATED: &str = "created";
+/// A command has removed all groups of a user, or all grants of a bucket, including unknown ones.
+pub const EMPTIED: &str = "emptied";
+
+/// The entry of a bucket at the end of the last epoch in which it existed. Later epochs keep it.
+pub const PREDECESSOR: &str = "predecessor";
 
 // Sets have one field for each element, so that changes of different elements do not conflict. The
 // value is the epoch of the group or user that the rest of the field's name refers to.
@@ -151,12 +158,17 @@ pub fn to_number(value: &[u8]) -> Option<u64> {
 
 /// Whether the field records a write, so that different values are no conflict.
 pub fn is_event(field: &str) -> bool {
-    [SESSIONS_REVOKED, STATUS_CHANGED, CREATED, POLICY_USERS].contains(&field)
+    [SESSIONS_REVOKED, STATUS_CHANGED, CREATED, EMPTIED, POLICY_USERS, PREDECESSOR].contains(&field)
 }
 
 /// Whether the field is an option of a bucket's entry, or replicates only with such an option.
 pub fn is_optional(field: &str) -> bool {
     [EXCLUDED, SHARES_EXPIRATION, SHARES_RETENTION, EXPIRATION, RETENTION].contains(&field)
+}
+
+/// Whether the field of a bucket decides who may use it, so that `resolve` takes the strictest value.
+pub fn controls_access(field: &str) -> bool {
+    [POLICY, PUBLIC_ACCESS, OWNERSHIP, WEBSITE, SHARING].contains(&field) || is_element(field)
 }
 
 pub fn is_element(field: &str) -> bool {

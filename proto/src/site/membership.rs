@@ -1,5 +1,7 @@
 //! The sites that replicate with each other, and this cluster's place among them.
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use crate::convert::Stored;
 use crate::id::ClusterId;
 use crate::region;
@@ -13,6 +15,9 @@ pub const INVITATION_USER: &str = "remote@+site-token";
 
 /// The start of the access key of a site. No generated key contains the letter I.
 pub const KEY_PREFIX: &str = "VTSITE";
+
+/// The start of an access key that no cluster has. Its refusal tells which cluster a URL leads to.
+pub const PROBE_PREFIX: &str = "VTSITEPROBE";
 
 /// The start of the IDs of the replication rules that site replication maintains.
 pub const RULE_PREFIX: &str = "vaultaire-site:";
@@ -106,4 +111,11 @@ impl SiteEntry {
 pub fn is_local_user(name: &str) -> bool {
     let is_remote = name.starts_with(region::USER_PREFIX) && name != INVITATION_USER;
     is_remote || role::of_user(name).is_some()
+}
+
+/// The message with which a cluster refuses a probe. Only a caller who knows the cluster's ID learns
+/// anything from it.
+pub fn probe_refusal(cluster: ClusterId, access_key: &str) -> String {
+    let fingerprint = xxh3_64(&[cluster.0.as_slice(), access_key.as_bytes()].concat());
+    format!("The access key does not exist in the cluster with the fingerprint {fingerprint:016x}.")
 }

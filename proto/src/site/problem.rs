@@ -17,6 +17,7 @@ pub enum Problem {
     ReplicationKey,
     AccountBlocked,
     Forwarding,
+    NeedsReview,
     Awaits { subject: Subject },
     DeletedOwner { user: String },
     MissingKey { key: String },
@@ -56,6 +57,9 @@ impl Problem {
             Self::AccountBlocked => {
                 "is not linked, because its SSO account belongs to a deleted user; delete the user, or run `vaultaire user link` to allow the account again".to_owned()
             }
+            Self::NeedsReview => format!(
+                "was excluded while a change of its permissions was on its way, and may have lost grants; review its owner, policy and ACL at each site, then run `vaultaire site bucket {name} --exclude`"
+            ),
             Self::Forwarding => {
                 "was removed, and its objects are about to be offered to the other sites".to_owned()
             }
@@ -67,7 +71,7 @@ impl Problem {
             ),
             Self::Awaits { subject } => format!("waits for {subject}"),
             Self::DeletedOwner { user } => {
-                format!("belongs to the deleted user {user}; transfer it to another user")
+                format!("belongs to the deleted user {user}; transfer it to another user at the site that has the bucket")
             }
             Self::MissingKey { key } => {
                 format!("encrypts with the key {key}, and refuses uploads until you create a key of that name here")

@@ -15,7 +15,11 @@ use crate::row::lifecycle::LifecycleState;
 use crate::row::quota::Quota;
 use crate::row::replication::ReplicationRule;
 use crate::row::rules::{BucketRules, EncryptionRule};
-use crate::row::{Bucket, BucketExtras, BucketPhase, CopyPolicy, User, Versioning};
+use crate::row::{
+    Bucket, BucketExtras, BucketPhase, CopyPolicy, PublicAccessBlock, User, Versioning,
+};
+use crate::site::entry::SubjectKind;
+use crate::site::field;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
@@ -107,6 +111,7 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
         }
         BucketChange::Website(website) => {
             change_extras(context, id, |extras| extras.website.clone_from(website));
+            site::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::WEBSITE);
         }
         BucketChange::SwitchedOff(feature) => {
             change_extras(context, id, |extras| {
@@ -135,6 +140,7 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
         BucketChange::Owner(owner) => return transfer(context, row, *owner),
         BucketChange::Sharing(settings) => {
             change_extras(context, id, |extras| extras.sharing = *settings);
+            site::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::SHARING);
         }
         BucketChange::Ownership(ownership) => rules.ownership = Some(*ownership),
         BucketChange::Lock(_) if row.versioning != Versioning::Enabled => {
@@ -143,6 +149,9 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
         BucketChange::Lock(lock) => rules.lock = Some(*lock),
         BucketChange::Acl(acl) => {
             change_extras(context, id, |extras| extras.acl.clone_from(acl));
+            if acl.is_none() {
+                site::restate_empty_set(context, SubjectKind::Bucket.named(row.name.as_str()));
+            }
         }
         BucketChange::Lifecycle(new) | BucketChange::TieringLifecycle(new) => {
             if extras(context.tables, id).lifecycle == *new {
@@ -254,6 +263,8 @@ pub(crate) fn set_access(
 pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) -> Outcome {
     let name = open_bucket(context, id)?.name.to_string();
 
+    site::restate(context, SubjectKind::Bucket.named(&name), field::POLICY);
+
     // Deleting a policy that does not exist must not delete that of another region.
     let had_policy = !extras(context.tables, id).policy.is_empty();
     if had_policy || !policy.is_empty() || context.origin_time.is_some() {
@@ -262,6 +273,16 @@ pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) 
     }
 
     set_access(context, id, |extras| policy.clone_into(&mut extras.policy))
+}
+
+pub(crate) fn set_public_access(
+    context: &mut Context<'_>,
+    id: BucketId,
+    block: PublicAccessBlock,
+) -> Outcome {
+    let subject = SubjectKind::Bucket.named(open_bucket(context, id)?.name.as_str());
+    site::restate(context, subject, field::PUBLIC_ACCESS);
+    set_access(context, id, |extras| extras.public_access = Some(block))
 }
 
 pub(super) fn change_extras(

@@ -13,6 +13,7 @@ mod principals;
 mod quarantine;
 mod accounts;
 mod buckets;
+mod endings;
 mod rules;
 mod members;
 pub mod query;
@@ -23,7 +24,8 @@ use crate::response::Response;
 use crate::row::identity::{Entity, SsoAccount};
 use crate::row::{Bucket, User, role};
 use crate::site::change::SiteChange;
-use crate::site::entry::{Subject, SubjectKind};
+use crate::site::entry::{FieldDigest, SiteEntry, Subject, SubjectKind};
+use crate::site::field;
 use crate::site::membership::SiteMembership;
 use crate::state::context::{Context, Outcome};
 use crate::state::{key, revision, rows};
@@ -127,6 +129,27 @@ pub(crate) fn touch_account(context: &mut Context<'_>, account: &SsoAccount) {
 pub(crate) fn touch_bucket(context: &mut Context<'_>, id: BucketId) {
     if let Some(bucket) = rows::get::<Bucket>(context.tables, &key::bucket(id)) {
         touch(context, SubjectKind::Bucket.named(bucket.name.as_str()));
+    }
+}
+
+/// Makes a command count as a write of the field even if the value is unchanged here. It then wins over
+/// a concurrent grant, as the caller expects of a revocation that has succeeded.
+pub(crate) fn restate(context: &mut Context<'_>, subject: Subject, field: &str) {
+    let entry = store::get(context.tables, &subject).filter(SiteEntry::is_shared_here);
+    let Some(mut entry) = entry else { return };
+
+    // No value has this digest, so the capture finds the field changed.
+    entry.local.digests.push(FieldDigest { field: field.to_owned(), digest: [0; 16] });
+    store::put(context, entry);
+    touch(context, subject);
+}
+
+/// The same for a command that removes all groups of a user, or all grants of a bucket.
+pub(crate) fn restate_empty_set(context: &mut Context<'_>, subject: Subject) {
+    let Some(entry) = store::get(context.tables, &subject) else { return };
+    let names = entry.registers.iter().map(|register| register.field.as_str());
+    for name in names.filter(|name| field::is_element(name)).chain([field::EMPTIED]) {
+        restate(context, subject.clone(), name);
     }
 }
 

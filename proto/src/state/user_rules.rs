@@ -9,6 +9,8 @@ use crate::row::identity::Entity;
 use crate::row::role::SESSION_PREFIX;
 use crate::row::rules::{UserGroup, UserRules};
 use crate::row::{AccessKey, User};
+use crate::site::entry::{Subject, SubjectKind};
+use crate::site::field;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
@@ -49,11 +51,17 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
             }
             let policy = policy.clone();
             set_grants(context, *user, |former| UserRules { policy, ..former })?;
+            let subject = subject_of(context.tables, *user)?;
+            site::restate(context, subject, field::POLICY);
         }
         UserRulesChange::UserGroups { user, groups } => {
             check_groups(context.tables, groups)?;
             if !groups.is_empty() && *groups == of(context.tables, *user).groups {
                 note_repetition(context, *user, Entity::UserGroups)?;
+            }
+            if groups.is_empty() {
+                let subject = subject_of(context.tables, *user)?;
+                site::restate_empty_set(context, subject);
             }
             let groups = groups.clone();
             set_grants(context, *user, |former| UserRules { groups, ..former })?;
@@ -70,6 +78,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
             let row = UserGroup { name: name.clone(), policy: policy.clone(), changed };
             rows::put(context.tables, key::user_group(name), &row);
             revision::note(context, Entity::Group(name.clone()), Event::Changed);
+            site::restate(context, SubjectKind::Group.named(name), field::POLICY);
         }
         UserRulesChange::DeleteGroup { name } => {
             let row_key = key::user_group(name);
@@ -83,6 +92,10 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
         }
     }
     Ok(Response::Done)
+}
+
+fn subject_of(reader: &dyn Reader, id: UserId) -> Result<Subject, Rejection> {
+    Ok(SubjectKind::User.named(&user::get(reader, id)?.name))
 }
 
 /// Setting the same value again makes it the later change, which wins over that of another region.

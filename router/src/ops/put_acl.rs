@@ -5,6 +5,7 @@ use http::StatusCode;
 use s3s::dto;
 use vaultaire_proto::command::changes::{BucketChange, Guard, SetGuard};
 use vaultaire_proto::object::guards::Acl;
+use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{Operation, UserId};
 
@@ -16,18 +17,28 @@ use crate::error::code::Code;
 use crate::lookup::Manifest;
 use crate::ops::bucket_policy;
 use crate::reply::{self, Reply};
-use crate::{access, acl, query};
+use crate::{access, acl, query, sites};
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
-    let owner = match call.key.is_some() {
-        true => access::object::named(ctx, &call, &bucket, Manifest::LeaveOut).await?.owner,
-        false => bucket.owner,
-    };
+    let mut owner = bucket.owner;
+    let mut is_plain_replica = false;
+    if call.key.is_some() {
+        let version = access::object::named(ctx, &call, &bucket, Manifest::LeaveOut).await?;
+        owner = version.owner;
+        is_plain_replica = version.replication.status == ReplicationStatus::Replica
+            && version.attributes.guards.acl.is_none();
+    }
     let policy: Option<dto::AccessControlPolicy> = xml::read(ctx, &mut call).await?;
     if !acl::counts(ctx, &bucket) {
         check_idle(&call, policy, &bucket)?;
         return Ok(reply::empty(StatusCode::OK));
+    }
+    if is_plain_replica && sites::shares(ctx, &bucket).await? {
+        return Err(Error::with(
+            Code::InvalidRequest,
+            "This version was written at another site, and object ACLs do not replicate. Set its ACL at that site, or use a bucket policy, which applies at all sites.",
+        ));
     }
     let list = asked(ctx, &call, policy, owner, &bucket).await?;
     acl::refuse_public(ctx, &bucket, Some(&list)).await?;

@@ -280,7 +280,7 @@ def refused_joins(case):
         equal([site["name"] for site in eu.cli("site", "status")["sites"]], ["eu", "us"], "the sites")
 
     stops("site us exists already", line=[token, "--name", "us", "--url", ap.line.url])
-    stops("leads to a site that has joined already", line=[token, "--name", "ap", "--url", us.line.url])
+    stops("leads to another cluster", line=[token, "--name", "ap", "--url", us.line.url])
     stops("no complete site token", line=[eu.token_for(ap), *address(ap)], code=2)
     for site, words in (
         (us, ("nothing was joined", "site us", "cannot be reached")),

@@ -106,7 +106,9 @@ pub fn bucket_json(bucket: &admin::SiteBucket) -> Value {
 
 pub fn bucket_line(bucket: &admin::SiteBucket) -> String {
     let state = match (bucket.replicates_expiration, bucket.replicates_retention) {
-        _ if bucket.is_excluded => "is excluded from site replication",
+        _ if bucket.is_excluded => {
+            "is excluded from site replication; its other replication rules, if any, still apply"
+        }
         _ if bucket.is_absent => "is no longer excluded, and replicates once a site has it",
         (true, true) => "replicates with its expiration rules and its default retention",
         (true, false) => "replicates with its expiration rules",

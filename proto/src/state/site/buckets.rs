@@ -15,7 +15,7 @@ use crate::site::problem::Problem;
 use crate::state::context::Context;
 use crate::state::revision::{self, Event};
 use crate::state::site::merge::{self, Effect};
-use crate::state::site::{capture, export, identities, principals, rules, store};
+use crate::state::site::{capture, endings, export, identities, principals, rules, store};
 use crate::state::{bucket, named_key, user};
 use crate::tables::Reader;
 
@@ -32,8 +32,11 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
     separate_owners(context, entry);
     if entry.is_excluded() {
         capture::detach(entry);
-        let is_unconfirmed = existing.is_some() && entry.is_set(field::OWNERS_DIFFERED);
-        return if is_unconfirmed { Err(Problem::DifferentOwners) } else { Ok(()) };
+        return match existing {
+            Some(_) if entry.is_set(field::OWNERS_DIFFERED) => Err(Problem::DifferentOwners),
+            Some(_) if entry.is_set(field::NEEDS_REVIEW) => Err(Problem::NeedsReview),
+            Some(_) | None => Ok(()),
+        };
     }
 
     match &existing {
@@ -119,7 +122,7 @@ fn transfer(context: &mut Context<'_>, row: Bucket, wanted: &Fields) -> Effect {
 }
 
 /// Writes all settings as one generation of the bucket.
-fn update(context: &mut Context<'_>, entry: &SiteEntry, wanted: &Fields) -> Effect {
+pub(super) fn update(context: &mut Context<'_>, entry: &SiteEntry, wanted: &Fields) -> Effect {
     let former = export::find_bucket(context.tables, &entry.subject.name);
     let former = former.ok_or(Rejection::NoSuchBucket)?;
     let former_extras = bucket::extras(context.tables, former.id);
@@ -266,7 +269,8 @@ fn unused_id(id: &str, rules: &[LifecycleRule], local: &[LifecycleRule]) -> Stri
 
 pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
     let mut entry = store::get_or_new(context.tables, &SubjectKind::Bucket.named(name));
-    if !entry.is_excluded() || entry.is_set(field::OWNERS_DIFFERED) {
+    let is_unconfirmed = entry.is_set(field::OWNERS_DIFFERED) || entry.is_set(field::NEEDS_REVIEW);
+    if !entry.is_excluded() || is_unconfirmed {
         begin_exclusion(context, &mut entry);
         merge::put_into_effect(context, entry);
     }
@@ -274,7 +278,7 @@ pub(super) fn exclude(context: &mut Context<'_>, name: &str) {
 
 /// An exclusion begins an epoch, so it wins over concurrent changes as a deletion does.
 fn begin_exclusion(context: &Context<'_>, entry: &mut SiteEntry) {
-    entry.delete();
+    endings::end_epoch(entry, store::stamp(context));
     entry.epoch = (entry.epoch / EXCLUSION_STEP).saturating_add(1).saturating_mul(EXCLUSION_STEP);
     entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
 }

@@ -11,7 +11,7 @@ use crate::site::membership::{KEY_PREFIX, is_local_user};
 use crate::state::context::Context;
 use crate::state::revision;
 use crate::state::site::{
-    accounts, buckets, export, members, principals, quarantine, rules, store,
+    accounts, buckets, endings, export, members, principals, quarantine, rules, store,
 };
 use crate::tables::Reader;
 
@@ -90,10 +90,12 @@ fn record_deletion(context: &Context<'_>, entry: &mut SiteEntry) {
     let owner = owners.find(|one| entry.local.digests.contains(&digest(field::OWNER, &one.value)));
     let owner = owner.map(|one| one.value.clone());
 
-    entry.delete();
-    if entry.subject.kind == SubjectKind::Bucket
-        && let Some(owner) = owner
-    {
+    if entry.subject.kind != SubjectKind::Bucket {
+        return entry.delete();
+    }
+
+    endings::end_epoch(entry, store::stamp(context));
+    if let Some(owner) = owner {
         entry.write(field::OWNER, store::stamp(context), owner);
     }
 }

@@ -6,11 +6,19 @@ use crate::site::field;
 use crate::site::problem::Problem;
 use crate::state::context::Context;
 use crate::state::revision;
-use crate::state::site::{accounts, buckets, capture, export, identities, members, store};
+use crate::state::site::{accounts, buckets, capture, endings, export, identities, members, store};
 
 pub(super) type Effect = Result<(), Problem>;
 
 pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
+    if incoming.subject.kind == SubjectKind::Bucket {
+        endings::merge(context, incoming);
+    } else {
+        merge_entry(context, incoming);
+    }
+}
+
+pub(super) fn merge_entry(context: &mut Context<'_>, incoming: &SiteEntry) {
     let subject = &incoming.subject;
     let mut entry = store::get_or_new(context.tables, subject);
     let is_new = entry.epoch == 0;

@@ -12,7 +12,6 @@ use vaultaire_proto::region::{FarBucket, TierPrice};
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
-use vaultaire_proto::site::membership::RULE_PREFIX;
 use vaultaire_proto::{Consistency, ObjectKey};
 
 use super::tiers;
@@ -20,7 +19,7 @@ use crate::access::{self, Wanted, rules};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::limits;
+use crate::{limits, sites};
 
 #[derive(Debug)]
 pub struct Destination<'a> {
@@ -95,12 +94,7 @@ impl<'a> Destination<'a> {
     ) -> Result<Self, Error> {
         let is_from_own_copy = far.site_epoch != 0;
         let destination = Self::open(ctx, call, far).await?;
-        if is_from_own_copy || !destination.bucket.rules.has_site_replicas {
-            return Ok(destination);
-        }
-
-        let outgoing = rules::extras(ctx, destination.bucket.id).await?.replication.rules;
-        if outgoing.iter().any(|rule| rule.id.starts_with(RULE_PREFIX)) {
+        if !is_from_own_copy && sites::shares(ctx, &destination.bucket).await? {
             let name = &destination.bucket.name;
             return Err(unfit(format!(
                 "Destination bucket {name} replicates between sites, and takes replicas only from its copies at those sites; run `vaultaire site bucket {name} --exclude` there, or choose another destination."

@@ -272,7 +272,11 @@ impl Comparison<'_> {
             let outgoing = self.buckets_here.iter().map(|bucket| (bucket, self.own, site));
             let incoming = buckets.iter().map(|bucket| (bucket, site, self.own));
             for (bucket, from, to) in outgoing.chain(incoming) {
-                if self.is_excluded(&bucket.name) {
+                // A bucket that a site has kept after its deletion does not replicate.
+                let subject = SubjectKind::Bucket.named(&bucket.name);
+                let is_kept = from.name != self.own.name
+                    && self.there.get(&subject).is_some_and(|entry| !entry.exists());
+                if is_kept || self.is_excluded(&bucket.name) {
                     continue;
                 }
                 if !bucket.is_versioned {

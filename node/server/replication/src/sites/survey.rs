@@ -1,7 +1,7 @@
 //! What one site contributes to the plan of a join: conflicts with its remotes, and its buckets' sizes.
 
 use futures::future::join_all;
-use vaultaire_cluster::data_dir::secrets::Credentials;
+use vaultaire_cluster::data_dir::secrets::{Credentials, generate_token};
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
@@ -10,9 +10,10 @@ use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::row::{Bucket, Versioning};
 use vaultaire_proto::site::call::{BucketSurvey, SiteAnswer};
 use vaultaire_proto::site::entry::SubjectKind;
-use vaultaire_proto::site::membership::SiteMember;
+use vaultaire_proto::site::membership::{PROBE_PREFIX, SiteMember, probe_refusal};
 use vaultaire_proto::{BucketName, ClusterId};
 use vaultaire_router::regions::had_versions;
+use vaultaire_storage::region::RegionError;
 
 use crate::regions::remotes::REMOTES_MAX;
 use crate::regions::{ReplicationContext, cost};
@@ -38,7 +39,7 @@ pub async fn check_joining(
     })
 }
 
-/// The joining cluster has no key for this one yet, so a refusal of the token shows that it is reachable.
+/// The joining cluster has no key for this one yet, so it shows who it is by its refusal of a probe.
 async fn check_address(
     ctx: &ReplicationContext,
     joining: &SiteMember,
@@ -47,14 +48,24 @@ async fn check_address(
     let remotes = region_clients::all(ctx.proposer.catalog(), FRESH).await?;
     let route = client::route_to(joining, &remotes);
     let url = route.url.clone();
-    let client = SiteClient::new(ctx, route, token)?;
+    let access_key = format!("{PROBE_PREFIX}{}", token.access_key);
+    let expected = probe_refusal(joining.cluster, &access_key);
+    let probe = Credentials { access_key, secret_key: generate_token() };
+    let client = SiteClient::new(ctx, route, &probe)?;
 
-    let greeting = region_clients::ask(client.region(), RegionRequest::Greet).await;
-    Ok(match greeting.map_err(SiteError::from) {
-        Err(SiteError::UnknownKey) => None,
-        Ok(_) => Some(format!("{url} leads to a site that has joined already; correct --url")),
-        Err(error) => Some(format!("{} at {url} {error}; check --url and --ca-file", joining.name)),
-    })
+    let error = match region_clients::ask(client.region(), RegionRequest::Greet).await {
+        Err(RegionError::Refused { message, .. }) if message == expected => return Ok(None),
+        Err(error) => SiteError::from(error),
+        Ok(_) => SiteError::unexpected(),
+    };
+    Ok(Some(match error {
+        SiteError::UnknownKey => {
+            format!("{url} leads to another cluster than the one that is joining; correct --url")
+        }
+        SiteError::Other(why) => {
+            format!("{} at {url} {why}; check --url and --ca-file", joining.name)
+        }
+    }))
 }
 
 /// Each other site needs the remote of its name. Two remotes for one cluster would send everything twice.

@@ -1,0 +1,105 @@
+//! A bucket can outlast its epoch: an excluded one at every site, and a deleted one where it is not empty.
+//! The entry therefore keeps the last state of that epoch, so that a revocation which preceded the
+//! exclusion or deletion, or was concurrent with an exclusion, still takes effect.
+
+use crate::convert::Stored;
+use crate::site::entry::{LocalState, SiteEntry, Stamp};
+use crate::site::field;
+use crate::state::context::Context;
+use crate::state::site::{buckets, export, merge, store};
+
+/// Begins the next epoch in which the bucket does not exist.
+pub(super) fn end_epoch(entry: &mut SiteEntry, stamp: Stamp) {
+    if entry.exists() {
+        let last = encoded(entry);
+        entry.write(field::PREDECESSOR, stamp, last);
+    }
+    entry.delete();
+}
+
+fn encoded(entry: &SiteEntry) -> Vec<u8> {
+    let mut last = SiteEntry { local: LocalState::default(), ..entry.clone() };
+    last.registers.retain(|register| register.field != field::PREDECESSOR);
+    last.encode()
+}
+
+/// There are several if sites have ended the epoch, or changed the bucket, concurrently.
+fn predecessors(entry: &SiteEntry) -> Vec<SiteEntry> {
+    let values = entry.register(field::PREDECESSOR).into_iter().flat_map(|one| &one.values);
+    values.filter_map(|one| SiteEntry::decode(&one.value).ok()).collect()
+}
+
+/// Whether a copy of an entry has a change of permissions that none of the others has.
+fn has_news(copy: &SiteEntry, others: &[SiteEntry]) -> bool {
+    let mut names = copy.registers.iter().map(|register| register.field.as_str());
+    names.any(|name| {
+        let is_new = !others.is_empty() && others.iter().all(|one| one.lacks_write(copy, name));
+        is_new && (field::controls_access(name) || name == field::OWNER)
+    })
+}
+
+/// Merges the entry of a bucket.
+pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
+    let own = store::get_or_new(context.tables, &incoming.subject);
+    let mut ended = predecessors(incoming);
+    let mut unsent = None;
+    let mut needs_review = false;
+
+    if own.is_shared_here() && incoming.epoch > own.epoch {
+        // The last state of this site's bucket is unknown, because a later bucket has ended too.
+        needs_review = ended.iter().any(|last| last.epoch > own.epoch);
+        if needs_review {
+            restrict(context, &SiteEntry::new(own.subject.clone()));
+        }
+
+        ended.retain(|last| last.epoch == own.epoch);
+        unsent = has_news(&own, &ended).then(|| encoded(&own));
+        for last in &ended {
+            merge::merge_entry(context, last);
+        }
+    } else if own.is_excluded() && own.epoch == incoming.epoch && !is_separated(&own, incoming) {
+        let known = predecessors(&own);
+        for last in ended.iter().filter(|last| has_news(last, &known)) {
+            needs_review = true;
+            restrict(context, last);
+        }
+    }
+    merge::merge_entry(context, incoming);
+
+    let mut entry = store::get_or_new(context.tables, &incoming.subject);
+    let is_notable = needs_review || unsent.is_some();
+    if is_notable && entry.is_excluded() && !entry.is_set(field::OWNERS_DIFFERED) {
+        let stamp = store::stamp(context);
+        if let Some(unsent) = unsent {
+            entry.write_concurrently(field::PREDECESSOR, stamp, unsent);
+        }
+        entry.write(field::NEEDS_REVIEW, stamp, field::flag(true));
+        merge::put_into_effect(context, entry);
+    }
+}
+
+/// The settings of one owner's bucket never affect another's.
+fn is_separated(own: &SiteEntry, incoming: &SiteEntry) -> bool {
+    let all = [predecessors(own), predecessors(incoming)].concat();
+    let mut creations = all.iter().map(|last| last.register(field::CREATED));
+    let first = creations.next();
+    let is_one_bucket = creations.all(|other| Some(other) == first);
+    !is_one_bucket || own.is_set(field::OWNERS_DIFFERED) || incoming.is_set(field::OWNERS_DIFFERED)
+}
+
+/// Leaves the local bucket only the permissions that the other entry grants too.
+fn restrict(context: &mut Context<'_>, other: &SiteEntry) {
+    let mut combined = SiteEntry::new(other.subject.clone());
+    let Some(local) = export::fields(context.tables, &combined) else { return };
+
+    let stamp = store::stamp(context);
+    for (name, value) in local.0 {
+        combined.write(&name, stamp, value);
+        if field::controls_access(&name) {
+            combined.write_concurrently(&name, stamp, other.value(&name));
+        }
+    }
+
+    // It writes all that it can, and a grant that it cannot write is one fewer.
+    let _ = buckets::update(context, &combined, &combined.fields());
+}
