@@ -145,6 +145,8 @@ pub enum RegionAnswer {
     Lagging {
         receipts: Vec<ShardReceipt>,
         buckets: Vec<FarLag>,
+        /// The time since the answering node had a client's request to a replicated bucket.
+        idle_ms: u64,
     },
 }
 
@@ -163,6 +165,9 @@ pub struct FarLag {
     pub is_refilling: bool,
     /// Why the backlog is not being sent. Empty: it is, or the caller cannot be reached.
     pub problem: String,
+    /// The age of the oldest failed version. A refill whose versions have failed is incomplete at any
+    /// later time, so its age is 0.
+    pub failed_ms: Option<u64>,
 }
 
 /// A bucket of the region that is asked.

@@ -35,6 +35,9 @@ pub trait Regions: Send + Sync + Debug {
 
     /// While clients return to this region, waits for what they have written to the bucket in others.
     async fn catch_up(&self, bucket: &Bucket);
+
+    /// The time since the last client request to a replicated bucket, or `u64::MAX` without any.
+    fn idle_ms(&self) -> u64;
 }
 
 /// Sets `x-amz-replication-status`.

@@ -154,7 +154,7 @@ choice!(
         Begun { parts },
         Noted { cluster, receipt, is_mending, buckets, taken },
         Listed { page, has_attributes, archived },
-        Lagging { receipts, buckets },
+        Lagging { receipts, buckets, idle_ms },
     },
     renamed {
         Greeting in Greeting {
@@ -165,7 +165,7 @@ choice!(
 );
 wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(ShardReceipt, "receipt of a shard", { shard, receipt });
-record!(FarLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem });
+record!(FarLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem, failed_ms });
 record!(FarBucket, "bucket of a region", { name, owner, site_epoch });
 record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history });
 record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket });

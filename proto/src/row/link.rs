@@ -136,6 +136,17 @@ impl Link {
         self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.is_refill)
     }
 
+    /// Whether the destination has lost versions, and refuses to take some of them again.
+    pub fn has_failed_refill(&self) -> bool {
+        let is_of_refill = |pass: &Pass| pass.is_refill && self.parked.first < pass.awaited;
+        self.parked.count > 0 && self.pass.as_ref().is_some_and(is_of_refill)
+    }
+
+    /// Whether its rules are disabled, and the destination has missed changes for that reason.
+    pub fn is_skipping(&self) -> bool {
+        !self.is_removed && self.is_disabled && self.skipped > 0
+    }
+
     /// Whether skipped versions are still to arrive, which [`Self::except`] no longer counts.
     pub fn is_sending_skipped(&self) -> bool {
         self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.sends_skipped)

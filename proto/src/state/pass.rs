@@ -3,6 +3,7 @@
 
 use crate::catalog::{ListItem, ListVersions, ListedVersion};
 use crate::command::VersionSelector;
+use crate::name::ObjectKey;
 use crate::object::VersionEntry;
 use crate::object::replication::ReplicationStatus;
 use crate::row::link::{Contact, Lane, Link, Pass};
@@ -11,7 +12,7 @@ use crate::row::tombstone::{Removal, Revival, far_bucket_id};
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
-use crate::state::{key, removal, rows, skipped, tombstone, upgrade, version};
+use crate::state::{deletion_guard, key, removal, rows, skipped, tombstone, upgrade, version};
 
 /// Versions that one command looks at.
 const PAGE: usize = 250;
@@ -85,7 +86,7 @@ fn queue_versions(
     let page = list.page(context.tables);
     let far = destination_of(context, link);
     for item in page.items {
-        let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
+        let ListItem::Entry(ListedVersion { key, entry, latest }) = item else { continue };
         pass.seen_bytes = pass.seen_bytes.saturating_add(entry.size_bytes());
         let rule = rules.iter().find(|rule| rule.selects(&key, entry.tags()));
         if rule.is_some_and(|rule| skipped::is_left_in_archive(rule, &entry)) {
@@ -96,8 +97,14 @@ fn queue_versions(
         });
         let is_withheld = removed_in.is_some() && !pass.restores_removed;
         if let Some(rule) = rule.filter(|rule| wants(rule, &entry) && !is_withheld) {
-            let wanted =
-                Wanted { key: &key, entry: &entry, rule, lane: Lane::Existing, is_whole: true };
+            // Otherwise a new rule would send the deletions that the guard held under the last one.
+            let is_held = latest
+                && !pass.is_refill
+                && hides_replicated_object(context, link, &key, &entry)
+                && deletion_guard::admit(context, link, &key) == Lane::Held;
+            let lane = if is_held { Lane::Held } else { Lane::Existing };
+
+            let wanted = Wanted { key: &key, entry: &entry, rule, lane, is_whole: true };
             unsent::queue(context, link, wanted);
             if pass.restores_removed {
                 removal::allow_revival(context, link, (&key, entry.id()), Revival::Always);
@@ -115,6 +122,22 @@ fn queue_versions(
         pass.after = Some((key, entry.id()));
     }
     page.truncated
+}
+
+/// Whether an entry is a delete marker without a row, above a version that the destination may serve.
+fn hides_replicated_object(
+    context: &Context<'_>,
+    link: &Link,
+    key: &ObjectKey,
+    entry: &VersionEntry,
+) -> bool {
+    let VersionEntry::DeleteMarker(marker) = entry else { return false };
+    let places = unsent::places(context.tables, link.bucket, key, marker.id);
+
+    upgrade::is_complete(context.tables)
+        && places.iter().all(|place| place.link != link.id)
+        && removal::data_below(context.tables, link.bucket, key, marker.id)
+            .is_some_and(|below| removal::is_replicated(&below))
 }
 
 /// The destination as it is named in records of its removals. None: it has not answered yet.

@@ -128,7 +128,7 @@ fn is_unsent_deletion(reader: &dyn Reader, target: &Target, marker: &VersionEntr
 }
 
 /// Whether another region may have the entry.
-fn is_replicated(entry: &VersionEntry) -> bool {
+pub(super) fn is_replicated(entry: &VersionEntry) -> bool {
     !matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Local)
 }
 
@@ -159,17 +159,27 @@ fn is_undelete(context: &Context<'_>, target: &Target, marker: &DeleteMarker) ->
         && older.iter().all(|row| row.removal.is_of_marker())
 }
 
-/// Assumes that a data version follows if there are too many delete markers to read.
 fn has_data_below(reader: &dyn Reader, target: &Target, id: VersionId) -> bool {
-    let Target { bucket, key, .. } = target;
-    let from = key::version(*bucket, key, id);
-    let end = prefix_end(&key::rows_of_key(Prefix::Version, *bucket, key.as_str()));
+    data_below(reader, target.bucket, &target.key, id).is_some()
+}
+
+/// The newest data version that is older than `id`. If there are too many delete markers to read, the last
+/// one that was read stands for that version.
+pub(super) fn data_below(
+    reader: &dyn Reader,
+    bucket: BucketId,
+    key: &ObjectKey,
+    id: VersionId,
+) -> Option<VersionEntry> {
+    let from = key::version(bucket, key, id);
+    let end = prefix_end(&key::rows_of_key(Prefix::Version, bucket, key.as_str()));
     let end = end.unwrap_or_default();
 
     let older = reader.range(Bound::Excluded(&from), Bound::Excluded(&end));
-    older.enumerate().any(|(place, (row_key, value))| {
+    older.enumerate().find_map(|(place, (row_key, value))| {
         let entry: VersionEntry = rows::decode(&row_key, &value);
-        place == SEARCH_MAX || matches!(entry, VersionEntry::Object(_)) && entry.id() < id
+        let is_data = matches!(entry, VersionEntry::Object(_)) && entry.id() < id;
+        (place == SEARCH_MAX || is_data).then_some(entry)
     })
 }
 
@@ -241,10 +251,13 @@ pub(crate) fn queue(
         return;
     }
 
-    // A pass only repeats removals, and hides nothing by them.
+    // A pass only repeats removals, but a plain S3 service may have missed an erasure.
     let is_new = lane == Lane::New;
-    let hides = is_new && may_hide(context, link, rule, tombstone);
-    let lane = if hides { deletion_guard::admit(context, link, &tombstone.key) } else { lane };
+    let is_sending_existing = link.pass.as_ref().is_some_and(|pass| !pass.is_refill);
+    let may_be_missed = is_new || is_sending_existing && tombstone.removal == Removal::Erased;
+    let hides = may_be_missed && may_hide(context, link, rule, tombstone);
+    let is_held = hides && deletion_guard::admit(context, link, &tombstone.key) == Lane::Held;
+    let lane = if is_held { Lane::Held } else { lane };
     let is_undelete = is_new && tombstone.removal == Removal::Undeleted;
     if is_undelete && version::head(context.tables, link.bucket, &tombstone.key).is_some() {
         deletion_guard::note_restored(context, link, &tombstone.key);

@@ -167,3 +167,49 @@ def stalled_bucket(case):
 
         eu.cli("replication", "allow-stale-reads", "scratch")
         equal(read(eu, "state", "scratch"), b"old", "the object with the override")
+
+
+def idle_survivor(case):
+    """A survivor without recent requests stays ready when a region restarts with unsent writes."""
+    eu, us = case.both_ways()
+    becomes_ready(us)
+
+    with checked(us) as of_survivor:
+        eu.line.cut()
+        put(eu, "unsent", b"x")
+        eu.kill()
+        put(us, "state", b"new")
+        time.sleep(OUTAGE_S)
+
+        eu.start()
+        becomes_ready(eu)
+        time.sleep(3)
+    equal(set(of_survivor), {200}, "the answers of the survivor")
+
+
+def incomplete_region(case):
+    """A restored region is not ready while its sender is unreachable, nor while it refuses versions."""
+    eu, us = case.both_ways()
+    put(us, "state", b"old")
+    us.wait()
+    restore = back_up(eu)
+
+    us.cli("encryption", "export", f"{us.folder}/keys.json")
+    us.cli("encryption", "key", "create", "app")
+    restore()
+    us.s3.put_object(Bucket=BUCKET, Key="state", Body=b"new", ServerSideEncryption="aws:kms", SSEKMSKeyId="app")
+
+    for region in (eu, us):
+        region.line.cut()
+    eu.start()
+    stays_unready(eu, "was restored", "cannot be reached")
+
+    for region in (eu, us):
+        region.line.heal()
+    stays_unready(eu, "versions have failed")
+
+    eu.cli("encryption", "export", f"{eu.folder}/keys.json")
+    eu.cli("encryption", "key", "create", "app")
+    us.cli("replication", "retry", BUCKET)
+    becomes_ready(eu)
+    equal(read(eu, "state"), b"new", "the first read after the repair")

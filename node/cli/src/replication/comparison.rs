@@ -13,6 +13,8 @@ use crate::client::{Client, refused};
 /// So many differences of each sort are named for a remote. All are counted.
 const NAMED_MAX: usize = 1000;
 
+pub const DELETED_HERE: &str = "deleted here";
+
 /// The fields from `equal` to `differences` are about the version history.
 #[derive(Default, Serialize)]
 pub struct Comparison {
@@ -161,7 +163,7 @@ fn kind(kind: DifferenceKind) -> &'static str {
         DifferenceKind::OlderThere => "older there",
         DifferenceKind::NewerThere => "newer there",
         DifferenceKind::DeletedThere => "deleted there",
-        DifferenceKind::DeletedHere => "deleted here",
+        DifferenceKind::DeletedHere => DELETED_HERE,
         DifferenceKind::ArchivedThere => "archived there",
     }
 }

@@ -2,7 +2,7 @@
 
 use vaultaire_cluster::error::Error;
 
-use super::comparison::{self, Comparison, Difference, Differences};
+use super::comparison::{self, Comparison, DELETED_HERE, Difference, Differences};
 use crate::client::Client;
 use crate::output::{Output, table};
 
@@ -68,6 +68,12 @@ fn text(found: &Comparison, bucket: &str, remote: &str) -> String {
     if found.has_compared_objects {
         let same = format!("{} are the same, ", found.equal_objects);
         lines.push(format!("  current objects: {same}{}", summary(&found.objects)));
+        if found.objects.differences.iter().any(|one| one.kind == DELETED_HERE) {
+            lines.push(format!(
+                "    --existing deletes in {remote} the objects that are deleted here: if one was undeleted \
+                 there on an older release, first remove its delete marker here by version ID"
+            ));
+        }
     }
     if found.has_compared_attributes {
         lines.push(format!("  tags: {}", summary(&found.tags)));

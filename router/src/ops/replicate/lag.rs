@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use futures::future::try_join_all;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarLag, RegionAnswer, ShardReceipt};
-use vaultaire_proto::row::link::{Link, Links};
+use vaultaire_proto::row::link::{Lane, Link, Links};
 use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::{Consistency, settle};
+use vaultaire_proto::{Catalog, Consistency, GroupId, TimeMs, settle};
 
 use super::notes::Sender;
 use crate::call::Context;
@@ -31,7 +31,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
 
             for progress in &links.links {
                 let link = &progress.link;
-                if link.remote != remote.name || !link.is_reported() {
+                if link.remote != remote.name || !(link.is_reported() || link.is_skipping()) {
                     continue;
                 }
 
@@ -40,8 +40,13 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
                     lag_ms: 0,
                     is_refilling: false,
                     problem: String::new(),
+                    failed_ms: None,
                 });
-                sum.lag_ms = sum.lag_ms.max(progress.lag_ms(now));
+                let lag_ms = if link.is_skipping() { u64::MAX } else { progress.lag_ms(now) };
+                let failed_ms = failed_ms(catalog, shard, link, now).await?;
+
+                sum.lag_ms = sum.lag_ms.max(lag_ms);
+                sum.failed_ms = sum.failed_ms.into_iter().chain(failed_ms).min();
                 sum.is_refilling |= link.is_refilling();
                 if sum.problem.is_empty() {
                     problem(remote, link).clone_into(&mut sum.problem);
@@ -50,7 +55,28 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
         }
     }
 
-    Ok(RegionAnswer::Lagging { receipts, buckets: buckets.into_values().collect() })
+    let idle_ms = ctx.settings.regions.as_ref().map_or(u64::MAX, |regions| regions.idle_ms());
+    Ok(RegionAnswer::Lagging { receipts, buckets: buckets.into_values().collect(), idle_ms })
+}
+
+/// One shard's part of [`FarLag::failed_ms`].
+async fn failed_ms(
+    catalog: &dyn Catalog,
+    shard: GroupId,
+    link: &Link,
+    now: TimeMs,
+) -> Result<Option<u64>, Error> {
+    if link.parked.count == 0 {
+        return Ok(None);
+    }
+    if link.has_failed_refill() {
+        return Ok(Some(0));
+    }
+
+    let id = (link.bucket, link.id);
+    let first = link.parked.first;
+    let oldest = queries::unsent(catalog, Consistency::Stale, shard, id, Lane::Parked, first, 1);
+    Ok(oldest.await?.first().map(|row| now.since_ms(row.queued_at)))
 }
 
 /// The remotes that are the caller. A region that was created again has a new cluster ID, so only its

@@ -9,7 +9,8 @@
 //! had when it arrived.
 //!
 //! Lag alone never ends the readiness of a node that has clients: after a partition, the survivor lacks the
-//! last writes of the region that returns, and has to go on serving.
+//! last writes of the region that returns, and has to go on serving. Of two idle regions, the one with the
+//! later request stays ready.
 
 mod checks;
 mod senders;
@@ -27,7 +28,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_data::region_clients::RegionClients;
-use vaultaire_proto::catalog::queries;
+use vaultaire_proto::catalog::{ListVersions, queries};
 use vaultaire_proto::region::{FarLag, RegionRequest};
 use vaultaire_proto::row::replication::{MarkNote, Remote, ReplicationRule};
 use vaultaire_proto::row::{Bucket, BucketPhase};
@@ -46,6 +47,8 @@ pub const PAUSE: Duration = Duration::from_millis(500);
 const BEHIND_MAX_MS: u64 = 10_000;
 /// How long the first health check after a gap waits: long enough to find that a region is unreachable.
 const CHECK_MAX: Duration = Duration::from_secs(7);
+/// A region counts as empty if so many of its buckets are.
+const BUCKETS_READ: usize = 100;
 const STALE: Consistency = Consistency::Stale;
 
 #[derive(Debug)]
@@ -142,7 +145,21 @@ impl Homecoming {
         match senders::ask(self.proposer.catalog(), remote, &region, old_notes).await? {
             Report::Unreachable => return Ok(sender),
             Report::Unknown(why) => sender.unknown = Some(why),
-            Report::Known(Backlogs { buckets, has_lost_data, are_from_notes, noted_at }) => {
+            Report::Known(Backlogs {
+                buckets,
+                has_lost_data,
+                are_from_notes,
+                noted_at,
+                idle_ms,
+            }) => {
+                if are_from_notes && buckets.is_empty() && self.may_be_rebuilt().await? {
+                    sender.unknown = Some(format!(
+                        "this region has no objects, and {0} runs an older release and has not begun \
+                         to send any: run `vaultaire remote set` in {0}",
+                        remote.name
+                    ));
+                }
+                sender.idle_ms = idle_ms;
                 sender.has_lost_data = has_lost_data && !buckets.is_empty();
                 sender.is_from_notes = are_from_notes;
                 sender.region = (!buckets.is_empty()).then_some(region);
@@ -151,18 +168,49 @@ impl Homecoming {
                 let now = self.proposer.clock().now();
                 let is_silent = noted_at
                     .is_some_and(|at| at < self.started || now.since_ms(at) >= BEHIND_MAX_MS);
-                for lag in buckets {
+                let old = old_notes.iter().filter(|note| note.sender == remote.name);
+                let absent_ms = old.map(|note| now.since_ms(note.noted_at)).max();
+
+                for mut lag in buckets {
                     let is_behind = has_lost_data
                         || lag.is_refilling
                         || lag.lag_ms >= BEHIND_MAX_MS
                         || is_silent && lag.lag_ms > 0;
-                    if is_behind {
+
+                    // Earlier failures must not make a bucket unreadable after every restart.
+                    let has_failed = lag.failed_ms.is_some_and(|failed_ms| {
+                        absent_ms.is_none_or(|absent_ms| failed_ms <= absent_ms)
+                    });
+                    if has_failed && !is_behind {
+                        lag.problem = "versions have failed; `vaultaire replication status` there \
+                            shows why"
+                            .to_owned();
+                    }
+
+                    if is_behind || has_failed {
                         sender.lagging.extend(self.unless_allowed(lag).await?);
                     }
                 }
             }
         }
         Ok(Sender { is_reachable: true, ..sender })
+    }
+
+    /// Whether this cluster is declared to be one of several regions, and has no objects. An older release
+    /// cannot tell that it has objects for this cluster.
+    async fn may_be_rebuilt(&self) -> Result<bool, Error> {
+        if !self.requires_remote {
+            return Ok(false);
+        }
+
+        let catalog = self.proposer.catalog();
+        for bucket in queries::buckets(catalog, STALE, None, String::new(), BUCKETS_READ).await? {
+            let first = ListVersions { bucket: bucket.id, limit: 1, ..ListVersions::default() };
+            if !queries::list_versions(catalog, STALE, first).await?.items.is_empty() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// None: an operator has allowed stale reads of the bucket.
@@ -203,6 +251,10 @@ impl Regions for Homecoming {
         let message = "This region has not yet received the latest writes to the bucket; try again, \
             or read from another region.";
         Err(S3Error::with(Code::ServiceUnavailable, message))
+    }
+
+    fn idle_ms(&self) -> u64 {
+        self.state.lock().idle_ms(Instant::now())
     }
 
     async fn catch_up(&self, bucket: &Bucket) {

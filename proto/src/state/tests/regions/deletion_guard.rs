@@ -1,10 +1,11 @@
 //! Which deletions the mass-deletion guard counts.
 
 use super::removals::upgraded;
-use super::site::{Site, rule};
+use super::site::{Site, rule, with_existing};
 use crate::command::replication::{LinkChange, ReplicasSent};
 use crate::command::{Operation, VersionSelector};
 use crate::row::link::{Contact, Lane};
+use crate::row::replication::ReplicationRule;
 use crate::state::deletion_guard::HOUR_MS;
 use crate::state::key::{self, Prefix};
 use crate::tables::scan;
@@ -185,4 +186,17 @@ fn an_erased_write_frees_no_count_after_the_marker_was_delivered() {
     assert_eq!(counted(&eu), 0);
     eu.delete("lock", Some(VersionSelector::Id(version)));
     assert_eq!(counted(&eu), 1);
+}
+
+#[test]
+fn a_new_rule_for_existing_versions_does_not_pass_the_guard() {
+    let mut eu = guarded();
+    eu.set_rules(vec![ReplicationRule { is_enabled: false, ..rule("us") }]);
+    delete_old(&mut eu);
+
+    eu.set_rules(vec![with_existing("us")]);
+    while eu.change("us", LinkChange::ContinuePass) {}
+
+    assert_eq!(held(&eu), MANY - ALLOWED);
+    eu.check();
 }

@@ -133,6 +133,6 @@ fn an_erasure_that_a_plain_service_misses_is_skipped_until_a_pass_queues_it() {
         while eu.change("us", LinkChange::ContinuePass) {}
         let queued = eu.parcels("us", Lane::Existing);
         let erasures = queued.iter().filter(|one| one.row.removal == Some(Removal::Erased));
-        assert_eq!(erasures.count(), usize::from(is_foreign));
+        assert_eq!(erasures.filter(|one| one.row.hides).count(), usize::from(is_foreign));
     }
 }

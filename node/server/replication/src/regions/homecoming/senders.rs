@@ -33,6 +33,8 @@ pub struct Backlogs {
     pub are_from_notes: bool,
     /// The last time by which each of its shards had sent a note. None: that is not needed or known.
     pub noted_at: Option<TimeMs>,
+    /// The time since it had a client's request. 0 if that is unknown.
+    pub idle_ms: u64,
 }
 
 /// `old_notes` were here before the absence ended, and tell nothing of what was written meanwhile.
@@ -47,11 +49,17 @@ pub async fn ask(
     let notes = queries::mark_notes(catalog, Consistency::Linearizable).await?;
 
     match answer {
-        Ok(RegionAnswer::Lagging { receipts, buckets }) => {
+        Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms }) => {
             let has_lost_data = !receipts.iter().all(|one| note_of(&notes, one).is_some());
             let noted = receipts.iter().filter_map(|one| note_of(&notes, one));
             let noted_at = noted.map(|note| note.noted_at).min();
-            Ok(Report::Known(Backlogs { buckets, has_lost_data, are_from_notes: false, noted_at }))
+            Ok(Report::Known(Backlogs {
+                buckets,
+                has_lost_data,
+                are_from_notes: false,
+                noted_at,
+                idle_ms,
+            }))
         }
         Err(RegionError::OlderRelease) => {
             match region_clients::ask(&**region, RegionRequest::Greet).await {
@@ -61,7 +69,7 @@ pub async fn ask(
                 Ok(_) => {
                     Ok(Report::Known(Backlogs { are_from_notes: true, ..Backlogs::default() }))
                 }
-                Err(_) => Ok(Report::Unreachable),
+                Err(_) => unreachable(catalog, remote, &notes).await,
             }
         }
         Err(RegionError::Refused { code, .. }) if KEY_REFUSALS.contains(&code.as_str()) => {
@@ -79,8 +87,29 @@ pub async fn ask(
                 ))),
             }
         }
-        Ok(_) | Err(_) => Ok(Report::Unreachable),
+        Ok(_) | Err(_) => unreachable(catalog, remote, &notes).await,
     }
+}
+
+/// A restored region lacks whatever its senders wrote after the backup, until an operator decides otherwise.
+async fn unreachable(
+    catalog: &dyn Catalog,
+    remote: &Remote,
+    notes: &[MarkNote],
+) -> Result<Report, Error> {
+    let has_sent = notes.iter().any(|note| note.sender == remote.name && !note.marks.is_empty());
+    if !remote.is_paused || !has_sent {
+        return Ok(Report::Unreachable);
+    }
+    if queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since.is_none() {
+        return Ok(Report::Unreachable);
+    }
+
+    Ok(Report::Unknown(format!(
+        "this region was restored, and {0} cannot be reached to send the later writes: if that \
+         region is gone, run `vaultaire remote resume {0}`",
+        remote.name
+    )))
 }
 
 /// The history identifies the note. Its cluster does not: a rebuilt sender continues the note of its
@@ -119,6 +148,7 @@ async fn from_notes(
                 lag_ms: mark.until.map_or(u64::MAX, |until| note.sent_at.since_ms(until)),
                 is_refilling: false,
                 problem: String::new(),
+                failed_ms: None,
             }));
         }
     }

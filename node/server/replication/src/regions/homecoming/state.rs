@@ -18,7 +18,7 @@ const RETURN: Duration = Duration::from_secs(20);
 /// A bucket is stalled if its sender has reported a problem for so long.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
 /// A node without a request for so long has no clients to lose.
-const UNUSED_AFTER: Duration = Duration::from_secs(10);
+const UNUSED_AFTER_MS: u64 = 10_000;
 /// How often a ready node asks the other regions: while all is well, and while it waits for one.
 const LOOK_CALM: Duration = Duration::from_secs(5);
 const LOOK_ALERT: Duration = Duration::from_secs(1);
@@ -47,6 +47,8 @@ pub struct Sender {
     pub unknown: Option<String>,
     pub has_lost_data: bool,
     pub is_from_notes: bool,
+    /// The time since it had a client's request.
+    pub idle_ms: u64,
     pub lagging: Vec<Lagging>,
 }
 
@@ -145,6 +147,11 @@ impl State {
         }
     }
 
+    pub fn idle_ms(&self, now: Instant) -> u64 {
+        let idle = self.last_request.map(|at| now - at);
+        idle.and_then(|idle| u64::try_from(idle.as_millis()).ok()).unwrap_or(u64::MAX)
+    }
+
     pub fn is_held(&self, bucket: &BucketName, now: Instant) -> bool {
         self.held.contains_key(bucket) && self.has_failed_back(now)
     }
@@ -232,12 +239,15 @@ impl State {
         sender.has_lost_data && !sender.lagging.is_empty() || is_refilling && (is_new || is_empty)
     }
 
-    /// Whether a sender is back with a backlog, and the clients were not here. This finds an outage during
+    /// Whether a sender is back with a backlog, and the clients were there. This finds an outage during
     /// which health checks from within the site went on.
     fn shows_missed_outage(&self, sender: &Sender, now: Instant) -> bool {
         let was_unreachable = self.reachable.get(&sender.name) == Some(&false);
-        let is_unused = self.last_request.is_none_or(|at| now - at >= UNUSED_AFTER);
-        was_unreachable && is_unused && !sender.lagging.is_empty()
+        let were_clients_there = self.idle_ms(now) >= UNUSED_AFTER_MS.max(sender.idle_ms);
+
+        // A backlog with a problem, such as that of a restored region, is not due to the outage.
+        let has_backlog = sender.lagging.iter().any(|one| one.problem.is_empty());
+        was_unreachable && were_clients_there && has_backlog
     }
 
     /// Ends the absence if only stalled buckets are behind.
@@ -390,6 +400,22 @@ mod tests {
 
             assert_eq!(node.second(behind("")).is_ok(), has_clients);
             node.second(current()).unwrap();
+        }
+    }
+
+    #[test]
+    fn an_idle_survivor_stays_ready_beside_a_region_that_has_been_idle_for_longer() {
+        for (idle_ms, problem, is_ready) in
+            [(u64::MAX, "", true), (60_000, "", true), (15_000, "", false), (0, "paused", true)]
+        {
+            let mut node = Node::ready();
+            node.state.record_request(&photos(), node.now);
+            for _ in 0..30 {
+                node.second(unreachable()).unwrap();
+            }
+
+            let returned = Sender { idle_ms, ..behind(problem) };
+            assert_eq!(node.second(returned).is_ok(), is_ready, "{idle_ms} {problem}");
         }
     }
 
