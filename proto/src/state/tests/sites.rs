@@ -5,6 +5,7 @@ mod identities;
 mod accounts;
 mod joins;
 mod buckets;
+mod permissions;
 mod random;
 
 use self::world::{Site, allow, exchange, joined};

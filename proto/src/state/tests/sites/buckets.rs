@@ -1,12 +1,17 @@
-//! Buckets whose name is used again, or by different owners.
+//! Buckets whose name is used again, or by different owners, and the settings that stay local.
 
 use super::pair;
-use super::world::{Site, exchange, joined, new_bucket};
+use super::world::{Site, allow, exchange, joined, new_bucket};
 use crate::command::Operation;
+use crate::command::changes::BucketChange;
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::replication::LINKS_MAX;
+use crate::row::lifecycle::{LifecycleFilter, LifecycleRule, LifecycleTransition};
+use crate::row::replication::{LINKS_MAX, ReplicationRule};
+use crate::row::role::Role;
 use crate::site::change::SiteChange;
+use crate::site::field;
+use crate::state::bucket;
 
 fn delete(site: &mut Site, name: &str) {
     let bucket = site.bucket(name).unwrap().id;
@@ -65,4 +70,84 @@ fn a_bucket_beyond_the_limit_of_links_is_refused_unless_it_is_excluded() {
         eu.run(Operation::ChangeSites(SiteChange::Include { bucket: "more".into() })),
         refused
     );
+}
+
+fn set_lifecycle(site: &mut Site, name: &str, rule: LifecycleRule) {
+    let bucket = site.bucket(name).unwrap().id;
+    let change = BucketChange::TieringLifecycle(vec![rule]);
+    site.accepts(Operation::ChangeBucket { bucket, change });
+}
+
+fn lifecycle(site: &Site, name: &str) -> Vec<LifecycleRule> {
+    bucket::extras(&site.control.tables, site.bucket(name).unwrap().id).lifecycle
+}
+
+fn empty_rule() -> LifecycleRule {
+    LifecycleRule { id: "old".into(), is_enabled: true, ..LifecycleRule::default() }
+}
+
+fn share_expiration(site: &mut Site, name: &str) {
+    set_lifecycle(site, name, LifecycleRule { expire_days: Some(1), ..empty_rule() });
+    let field = field::SHARES_EXPIRATION.to_owned();
+    site.change(SiteChange::SetOption { bucket: name.into(), field, is_on: true });
+}
+
+#[test]
+fn a_bucket_that_existed_on_its_own_takes_no_expiration_rules() {
+    let mut sites = pair();
+    sites.iter_mut().for_each(|site| site.add_bucket("ann", "logs"));
+    share_expiration(&mut sites[0], "logs");
+    exchange(&mut sites);
+
+    assert_eq!(sites.each_ref().map(|site| lifecycle(site, "logs").len()), [1, 0]);
+    assert_eq!(sites[1].attention()[0].conflicts(), [field::SHARES_EXPIRATION]);
+}
+
+#[test]
+fn a_transition_keeps_its_filter() {
+    let mut sites = pair();
+    let own = LifecycleRule {
+        filter: LifecycleFilter { prefix: Some("logs/".into()), ..LifecycleFilter::default() },
+        transitions: vec![LifecycleTransition { days: Some(1), ..LifecycleTransition::default() }],
+        ..empty_rule()
+    };
+    set_lifecycle(&mut sites[1], "photos", own.clone());
+    share_expiration(&mut sites[0], "photos");
+    exchange(&mut sites);
+
+    let mut expected = lifecycle(&sites[0], "photos");
+    expected.push(LifecycleRule { id: "old-transitions-1".into(), ..own });
+    assert_eq!(lifecycle(&sites[1], "photos"), expected);
+}
+
+#[test]
+fn no_other_rule_withholds_anything_from_a_site() {
+    let [mut eu, _] = pair();
+    let id = eu.bucket("photos").unwrap().id;
+    let mut replication = bucket::extras(&eu.control.tables, id).replication;
+    let partial = ReplicationRule {
+        id: "own".into(),
+        priority: 1,
+        sends_markers: false,
+        skips_kms: true,
+        ..replication.rules[0].clone()
+    };
+    replication.rules.push(partial);
+    let change = BucketChange::Replication(replication);
+    eu.accepts(Operation::ChangeBucket { bucket: id, change });
+
+    let rules = bucket::extras(&eu.control.tables, id).replication.rules;
+    assert!(rules.len() == 2 && !rules.iter().any(ReplicationRule::withholds));
+}
+
+#[test]
+fn the_bucket_of_a_deleted_role_reaches_a_site_that_never_had_the_role() {
+    let mut sites = pair();
+    let eu = &mut sites[0];
+    let role = Role { name: "maker".into(), ..Role::default() };
+    eu.accepts(Operation::PutRole { role, policy: allow(&["s3:*"]) });
+    eu.add_bucket("role/maker", "made");
+    eu.accepts(Operation::DeleteRole { name: "maker".into() });
+    exchange(&mut sites);
+    assert_eq!(sites[1].destinations("made"), ["eu"]);
 }

@@ -1,0 +1,198 @@
+//! Concurrent changes never give anybody access that no site has granted, and lose no revocation.
+
+use serde_json::json;
+
+use super::pair;
+use super::world::{Site, allow, exchange};
+use crate::command::Operation;
+use crate::command::changes::{BucketChange, UserRulesChange};
+use crate::command::identity::IdentityChange;
+use crate::site::change::SiteChange;
+use crate::site::entry::SubjectKind;
+use crate::site::membership::QUARANTINE_GROUP;
+use crate::site::problem::Problem;
+use crate::state::{bucket, user_rules};
+
+fn grant_to(user: &str) -> String {
+    let principal = json!({ "AWS": format!("arn:aws:iam:::user/{user}") });
+    let statement = json!({ "Effect": "Allow", "Action": "s3:GetObject", "Principal": principal });
+    json!({ "Statement": [statement] }).to_string()
+}
+
+fn policy_of(site: &Site, name: &str) -> String {
+    bucket::extras(&site.control.tables, site.bucket(name).unwrap().id).policy
+}
+
+fn problems(site: &Site) -> Vec<Problem> {
+    site.attention().into_iter().filter_map(|entry| entry.local.problem).collect()
+}
+
+fn transfer(site: &mut Site, name: &str, owner: &str) {
+    let bucket = site.bucket(name).unwrap().id;
+    let change = BucketChange::Owner(site.user(owner).unwrap());
+    site.accepts(Operation::ChangeBucket { bucket, change });
+}
+
+fn recreate(site: &mut Site, name: &str) {
+    let user = site.user(name).unwrap();
+    site.accepts(IdentityChange::DeleteUser { user });
+    site.add_user(name);
+}
+
+fn set_groups(site: &mut Site, groups: &[&str]) {
+    let user = site.user("ann").unwrap();
+    let groups = groups.iter().map(|group| (*group).to_owned()).collect();
+    site.accepts(Operation::ChangeUserRules(UserRulesChange::UserGroups { user, groups }));
+}
+
+fn groups(site: &Site) -> Vec<String> {
+    user_rules::of(&site.control.tables, site.user("ann").unwrap()).groups
+}
+
+/// The sites of `pair`, with the user `bob` and the group `staff`.
+fn with_bob() -> [Site; 2] {
+    let mut sites = pair();
+    sites[0].add_user("bob");
+    let group = UserRulesChange::PutGroup { name: "staff".into(), policy: allow(&["s3:*"]) };
+    sites[0].accepts(Operation::ChangeUserRules(group));
+    exchange(&mut sites);
+    sites
+}
+
+#[test]
+fn no_change_of_one_owners_bucket_affects_anothers() {
+    let mut sites = with_bob();
+    sites[0].add_bucket("ann", "logs");
+    sites[1].add_bucket("bob", "logs");
+    exchange(&mut sites);
+
+    sites[0].set_bucket_policy("logs", &grant_to("cay"));
+    transfer(&mut sites[0], "logs", "bob");
+    exchange(&mut sites);
+    assert!(policy_of(&sites[1], "logs").is_empty() && sites[1].destinations("logs").is_empty());
+
+    sites[0].change(SiteChange::Include { bucket: "logs".into() });
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| policy_of(site, "logs").is_empty()));
+    assert_eq!(sites[1].destinations("logs"), ["eu"]);
+}
+
+#[test]
+fn the_buckets_of_namesakes_stay_apart() {
+    let mut sites = with_bob();
+    recreate(&mut sites[0], "bob");
+    sites.iter_mut().for_each(|site| site.add_bucket("bob", "logs"));
+
+    let subject = SubjectKind::Bucket.named("logs");
+    let [eu, us] = sites.each_ref().map(|site| site.entry(&subject).unwrap().lineage());
+    assert_ne!(eu, us);
+
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| site.destinations("logs").is_empty()));
+}
+
+#[test]
+fn a_bucket_policy_grants_nothing_to_a_namesake() {
+    let mut sites = with_bob();
+    recreate(&mut sites[0], "bob");
+    sites[1].set_bucket_policy("photos", &grant_to("bob"));
+    exchange(&mut sites);
+    assert!(!policy_of(&sites[0], "photos").contains("Allow") && sites[1].user("bob").is_none());
+    assert_eq!(problems(&sites[0]), [Problem::NamesDeletedUser { user: "bob".into() }]);
+
+    sites[0].set_bucket_policy("photos", &grant_to("bob"));
+    exchange(&mut sites);
+    for site in &sites {
+        assert_eq!(policy_of(site, "photos"), grant_to("bob"));
+        assert!(site.user("bob").is_some() && site.attention().is_empty());
+    }
+}
+
+#[test]
+fn a_recreated_user_can_own_the_same_bucket() {
+    let mut sites = with_bob();
+    transfer(&mut sites[0], "photos", "bob");
+    recreate(&mut sites[0], "ann");
+    transfer(&mut sites[0], "photos", "ann");
+    exchange(&mut sites);
+
+    let us = &sites[1];
+    assert_eq!(Some(us.bucket("photos").unwrap().owner), us.user("ann"));
+    assert!(!us.can_sign("ANN") && us.attention().is_empty());
+}
+
+#[test]
+fn the_member_of_a_deleted_group_is_quarantined_until_its_groups_are_set() {
+    let mut sites = with_bob();
+    let deletion = UserRulesChange::DeleteGroup { name: "staff".into() };
+    sites[0].accepts(Operation::ChangeUserRules(deletion));
+    set_groups(&mut sites[1], &["staff"]);
+    exchange(&mut sites);
+    for site in &sites {
+        assert_eq!(groups(site), [QUARANTINE_GROUP]);
+        assert_eq!(problems(site), [Problem::LostGroup { group: "staff".into() }]);
+    }
+
+    set_groups(&mut sites[0], &[]);
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| groups(site).is_empty() && site.attention().is_empty()));
+}
+
+#[test]
+fn a_revocation_that_finds_nothing_wins_over_a_concurrent_grant() {
+    let mut sites = with_bob();
+    let [eu, us] = &mut sites;
+    us.set_bucket_policy("photos", &grant_to("bob"));
+    us.set_policy("ann", &allow(&["s3:*"]));
+    set_groups(us, &["staff"]);
+    eu.set_bucket_policy("photos", "");
+    eu.set_policy("ann", "");
+    set_groups(eu, &[]);
+    exchange(&mut sites);
+
+    for site in &sites {
+        let rules = user_rules::of(&site.control.tables, site.user("ann").unwrap());
+        assert!(rules.policy.is_empty() && rules.groups.is_empty() && rules.is_restricted);
+        assert!(policy_of(site, "photos").is_empty());
+    }
+}
+
+fn with_grant() -> [Site; 2] {
+    let mut sites = with_bob();
+    sites[0].set_bucket_policy("photos", &grant_to("bob"));
+    sites[1].has_data = true;
+    exchange(&mut sites);
+    sites
+}
+
+#[test]
+fn a_revocation_holds_where_a_deleted_bucket_is_kept() {
+    for lifetimes in 1..=2 {
+        let mut sites = with_grant();
+        let eu = &mut sites[0];
+        eu.set_bucket_policy("photos", "");
+        for _ in 0..lifetimes {
+            let bucket = eu.bucket("photos").unwrap().id;
+            eu.accepts(Operation::DeleteBucket { bucket });
+            eu.add_bucket("ann", "photos");
+        }
+
+        exchange(&mut sites);
+        assert!(policy_of(&sites[1], "photos").is_empty());
+    }
+}
+
+#[test]
+fn a_revocation_holds_in_all_copies_of_an_excluded_bucket() {
+    for revoker in 0..2 {
+        let mut sites = with_grant();
+        sites[revoker].set_bucket_policy("photos", "");
+        sites[0].change(SiteChange::Exclude { bucket: "photos".into() });
+        exchange(&mut sites);
+
+        for site in &sites {
+            assert!(policy_of(site, "photos").is_empty());
+            assert_eq!(problems(site).contains(&Problem::NeedsReview), revoker == 1);
+        }
+    }
+}

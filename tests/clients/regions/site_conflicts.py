@@ -1,0 +1,116 @@
+"""Cases in which sites must grant no access and lose no object, although their changes conflict."""
+
+from case import equal, eventually, keys, put, refused, rules, set_rules
+from cluster import BUCKET
+from harness import check
+from sites import (
+    READ,
+    address,
+    join,
+    joined,
+    new_site,
+    notes,
+    outcome,
+    policy,
+    reader,
+    reads,
+    settled,
+    signed,
+    token_of,
+)
+
+
+def grant(user, bucket):
+    return policy(READ | {"Principal": {"AWS": f"arn:aws:iam:::user/{user}"}, "Resource": f"arn:aws:s3:::{bucket}/*"})
+
+
+def concurrent_permissions(case):
+    """After a partition, nobody reads by a namesake's grant, a lost Deny, a lost revocation or another's bucket."""
+    eu, us = sites = joined(case, "eu", "us")
+    put(eu, "a", b"a")
+    eu.cli("user", "create", "ann")
+    bob, cay = (eu.cli("access-key", "create", "--name", name) for name in ("bob", "cay"))
+    dan = reader(eu, "dan")
+    eu.cli("group", "policy", "no-data", "--file", eu.file("deny.json", policy(READ | {"Effect": "Deny"})))
+    eu.s3.create_bucket(Bucket="revoked")
+    put(eu, "a", b"a", "revoked")
+    eu.s3.put_bucket_policy(Bucket="revoked", Policy=grant("bob", "revoked"))
+    settled(*sites)
+
+    eu.line.cut()
+    us.line.cut()
+    us.s3.put_bucket_policy(Bucket=BUCKET, Policy=grant("ann", BUCKET))
+    eu.cli("user", "delete", "ann")
+    eu.cli("user", "create", "ann")
+    ann = eu.cli("access-key", "create", "--name", "ann")
+    us.cli("user", "groups", "dan", "no-data")
+    eu.cli("group", "delete", "no-data")
+    eu.s3.delete_bucket_policy(Bucket="revoked")
+    eu.cli("site", "bucket", "revoked", "--exclude")
+    signed(eu, bob).create_bucket(Bucket="reports")
+    signed(us, cay).create_bucket(Bucket="reports")
+    signed(us, cay).put_object(Bucket="reports", Key="a", Body=b"a")
+    eu.line.heal()
+    us.line.heal()
+    settled(*sites)
+
+    for site in sites:
+        readers = [reads(signed(site, key)) for key in (ann, dan)]
+        equal(readers, [False, False], f"who reads at {site.name}")
+        for bucket in ("revoked", "reports"):
+            check(outcome(signed(site, bob).get_object, Bucket=bucket, Key="a") != "ok", f"bob reads {bucket}")
+        for words in ("deleted user", "user dan: is denied everything", "different owners"):
+            check(words in notes(site), notes(site))
+
+    eu.refuses("site", "bucket", "reports", "--include", saying=["belongs to bob at site eu, and to cay at site us"])
+    eu.refuses("site", "bucket", "missing", "--include", saying=["missing"])
+    eu.cli("site", "bucket", "reports", "--exclude")
+    eu.cli("user", "groups", "dan")
+    eu.s3.put_bucket_policy(Bucket=BUCKET, Policy=grant("ann", BUCKET))
+    eventually(lambda: all(reads(signed(us, key)) for key in (ann, dan)), "the new grants")
+    eventually(lambda: not any(map(notes, sites)), "the end of the conflicts")
+
+
+def partial_replication(case):
+    """Whatever would leave the sites with different objects, or expire a joining site's, is refused."""
+    eu, us = case.pair()
+    eu.line, us.line = us.line, eu.line
+    eu.make_versioned("source")
+    us.make_versioned("copy")
+    eu.replicate(us, "--as", "copy", bucket="source")
+    eu.replicate(us, "--no-deletions")
+    for site in (eu, us):
+        site.s3.create_bucket(Bucket="logs")
+    expiration = {"ID": "all", "Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Days": 1}}
+    eu.s3.put_bucket_lifecycle_configuration(Bucket="logs", LifecycleConfiguration={"Rules": [expiration]})
+    token = token_of(eu, *address(eu))
+    eu.cli("site", "bucket", "logs", "--expiration", "on")
+
+    conflicts = ["withholds delete markers", "bucket copy receives replicas", "differs in: expiration rules"]
+    us.refuses("site", "join", token, *address(us), saying=conflicts)
+    other = new_site(case, "other")
+    us.refuses("site", "join", token, "--name", "us", "--url", other.line.url, saying=["another cluster"])
+
+    eu.cli("bucket", "replicate", BUCKET, "--to", "us", "--stop")
+    join(us, token, "--exclude", "copy", "--exclude", "logs")
+    eu.s3.create_bucket(Bucket="listed", ObjectOwnership="ObjectWriter")
+    put(eu, "a", b"a", "listed")
+    settled(eu, us)
+    with refused("InvalidRequest"):
+        set_rules(eu, rules(markers="Disabled"))
+    with refused("InvalidRequest"):
+        us.s3.put_object_acl(Bucket="listed", Key="a", ACL="private")
+    eu.refuses("bucket", "replicate", "source", "--to", "us", "--as", BUCKET, saying=["only from its copies"])
+
+
+def lost_site(case):
+    """The writes that a lost site has sent to only one site reach the other after its removal."""
+    eu, us, ap = joined(case, "eu", "us", "ap")
+    us.line.cut()
+    put(ap, "last", b"x")
+    eventually(lambda: keys(eu) == ["last"], "the write in eu")
+    ap.burn_down()
+    us.line.heal()
+
+    eu.cli("site", "remove", "ap", "--force")
+    eventually(lambda: keys(us) == ["last"], "the write in us")
