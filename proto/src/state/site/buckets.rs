@@ -29,6 +29,13 @@ const RULE_STEM_MAX: usize = 230;
 pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect {
     let name = entry.subject.name.clone();
     let existing = export::find_bucket(context.tables, &name);
+
+    // Concurrent transfers of one bucket must not lose the revocations that came with them.
+    let has_one_creation = entry.register(field::CREATED).is_some_and(|one| one.values.len() == 1);
+    if has_one_creation && entry.is_shared_here() && entry.has_conflict(field::OWNER) {
+        // The conflict is reported instead of any other problem.
+        let _ = update(context, entry, &entry.fields());
+    }
     separate_owners(context, entry);
     if entry.is_excluded() {
         capture::detach(entry);

@@ -196,3 +196,16 @@ fn a_revocation_holds_in_all_copies_of_an_excluded_bucket() {
         }
     }
 }
+
+#[test]
+fn a_revocation_holds_after_concurrent_transfers() {
+    let mut sites = with_grant();
+    sites[0].set_bucket_policy("photos", "");
+    transfer(&mut sites[0], "photos", "bob");
+    sites[1].add_user("cay");
+    transfer(&mut sites[1], "photos", "cay");
+    exchange(&mut sites);
+
+    assert!(policy_of(&sites[1], "photos").is_empty());
+    assert_eq!(problems(&sites[1]), [Problem::DifferentOwners]);
+}
