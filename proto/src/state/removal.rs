@@ -112,8 +112,21 @@ fn remove_unreplicated(context: &mut Context<'_>, target: &Target, entry: &Versi
             let row = new_tombstone(context, &target.key, version, Removal::Cleared);
             tombstone::put(context.tables, target.bucket, &row);
         }
+        // Lifecycle rules give their marker the same ID in every region, so others may have it too.
+        Removal::Undeleted if is_expiry_of_replicated(context.tables, target, entry) => {
+            let version = (entry.id(), entry.null());
+            let row = new_tombstone(context, &target.key, version, Removal::Undeleted);
+            record(context, target.bucket, &row, &[]);
+        }
         Removal::Cleared | Removal::Expired | Removal::Purged | Removal::Undeleted => {}
     }
+}
+
+/// Whether a lifecycle rule has created this delete marker above a replicated version.
+fn is_expiry_of_replicated(reader: &dyn Reader, target: &Target, marker: &VersionEntry) -> bool {
+    marker.replication() == ReplicationStatus::Local
+        && data_below(reader, target.bucket, &target.key, marker.id())
+            .is_some_and(|below| is_replicated(&below) && below.id().of_expiry() == marker.id())
 }
 
 /// Whether a removed marker was a client's deletion that a later pass would have sent. Buckets that
@@ -391,6 +404,12 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outc
         }
         (Some(entry @ VersionEntry::DeleteMarker(_)), true) if is_replicated(entry) => {
             receive_undelete(context, remove, Some(entry));
+        }
+        (Some(entry @ VersionEntry::DeleteMarker(_)), true)
+            if remove.removal == Removal::Undeleted
+                && is_expiry_of_replicated(context.tables, &remove.target, entry) =>
+        {
+            object::remove(context, &remove.target, entry);
         }
         (None, true) => receive_undelete(context, remove, None),
         // No request of another region removes data, or an entry that was never replicated.

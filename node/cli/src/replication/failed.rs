@@ -38,7 +38,7 @@ pub async fn run(
         let listed = table(&["TO", "KEY", "VERSION", "SIZE", "REASON"], failed.iter().map(row));
         format!(
             "{listed}\n\nremove the cause and run `vaultaire replication retry {bucket}`, or \
-             delete a version by its ID"
+             abandon a version by deleting it with its ID, which destroys its data"
         )
     })
 }

@@ -21,6 +21,9 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
     let all_remotes = queries::remotes(catalog, Consistency::Stale).await?;
     let remotes = leading_to(caller, all_remotes, &of_shards);
 
+    let status = queries::cluster_status(catalog, Consistency::Stale).await?;
+    let is_restored = status.unknown_since.is_some();
+
     let mut receipts = Vec::new();
     let mut buckets = BTreeMap::new();
     for (shard, links) in settle::shards(catalog).zip(&of_shards) {
@@ -28,6 +31,11 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
         for remote in &remotes {
             let heard = links.heard(&remote.name);
             receipts.extend(heard.map(|heard| ShardReceipt { shard, receipt: heard.receipt }));
+
+            // The queue of a backup is outdated, and this may be a test copy that never sends it.
+            if is_restored && remote.is_paused {
+                continue;
+            }
 
             for progress in &links.links {
                 let link = &progress.link;

@@ -412,3 +412,21 @@ fn the_tombstone_of_a_skipped_undelete_stays_until_a_pass_delivers_it() {
     eu.put(K);
     assert_eq!(tombstones_after(&mut eu, RETENTION_MS), 0);
 }
+
+#[test]
+fn an_undelete_after_expiry_reaches_a_region_that_has_expired_the_object_too() {
+    let (mut eu, mut us) = pair();
+    let version = eu.put(K);
+    exchange(&mut eu, &mut us);
+
+    for _ in 0..2 {
+        for site in [&mut eu, &mut us] {
+            site.expire(K, Expiring::Current(version)).unwrap();
+        }
+        remove(&mut eu, version.of_expiry());
+        exchange(&mut eu, &mut us);
+
+        assert_eq!((eu.head(K), us.head(K)), (Some(version), Some(version)));
+    }
+    eu.check();
+}
