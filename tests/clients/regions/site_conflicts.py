@@ -89,7 +89,7 @@ def partial_replication(case):
     conflicts = ["withholds delete markers", "bucket copy receives replicas", "differs in: expiration rules"]
     us.refuses("site", "join", token, *address(us), saying=conflicts)
     other = new_site(case, "other")
-    us.refuses("site", "join", token, "--name", "us", "--url", other.line.url, saying=["another cluster"])
+    us.refuses("site", "join", token, "--name", "ap", "--url", other.line.url, saying=["another cluster"])
 
     eu.cli("bucket", "replicate", BUCKET, "--to", "us", "--stop")
     join(us, token, "--exclude", "copy", "--exclude", "logs")
