@@ -217,7 +217,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             }
             carry_out(context, operation)
         }
-        Operation::PutRole { role, policy } => role::put(context, role, policy),
+        Operation::PutRole { role, policy } => role::set(context, role, policy),
         Operation::DeleteRole { name } => role::delete(context, name),
         Operation::CreateSession { key, role } => {
             role::create_session(context, key, role.as_deref())

@@ -118,13 +118,13 @@ choice!(
         Refused { reason },
         Entries { entries, until, has_more },
         Checked { cluster, conflicts, buckets, obstacles },
-        Inspected { owner, obstacle },
+        Inspected { owner, obstacle, epoch },
         Status { directions, notes },
         Listed { versions, has_more, has_unordered_versions },
     },
 );
 wrapped!(SiteAnswer in wire::SiteAnswer, answer);
-record!(BucketObstacle, "obstacle of a bucket", { bucket, reason });
+record!(BucketObstacle, "obstacle of a bucket", { bucket, reason, is_warning });
 record!(SiteObstacles, "obstacles of a site", { buckets, key_names });
 record!(DatedVersion, "dated version", { key, id }, renamed { modified: modified_ms });
 record!(

@@ -73,6 +73,8 @@ pub enum SiteAnswer {
     Inspected {
         owner: Option<String>,
         obstacle: Option<String>,
+        /// That of the bucket's entry.
+        epoch: u64,
     },
     Status {
         directions: Vec<SiteDirection>,
@@ -99,6 +101,8 @@ pub struct BucketObstacle {
     pub bucket: String,
     /// The text that follows the bucket's name, with the remedy.
     pub reason: String,
+    /// It concerns a rule that keeps working, and stops neither a join nor an inclusion.
+    pub is_warning: bool,
 }
 
 /// A version or a delete marker, with the time of its write.

@@ -142,7 +142,10 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
             change_extras(context, id, |extras| extras.sharing = *settings);
             site::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::SHARING);
         }
-        BucketChange::Ownership(ownership) => rules.ownership = Some(*ownership),
+        BucketChange::Ownership(ownership) => {
+            rules.ownership = Some(*ownership);
+            site::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::OWNERSHIP);
+        }
         BucketChange::Lock(_) if row.versioning != Versioning::Enabled => {
             return Err(Rejection::Malformed);
         }

@@ -4,8 +4,9 @@ use crate::command::identity::{ChangeIdentity, IdentityChange};
 use crate::rejection::Rejection;
 use crate::row::identity::KeyLimits;
 use crate::row::rules::UserRules;
+use crate::site::field;
 use crate::state::context::{Context, Outcome};
-use crate::state::{access_key, bucket, share, sso, user, user_rules};
+use crate::state::{access_key, bucket, share, site, sso, user, user_rules};
 
 /// Users who have this many keys cannot create more for themselves.
 pub const OWN_KEYS_MAX: usize = 100;
@@ -43,6 +44,8 @@ pub(crate) fn change(context: &mut Context<'_>, request: &ChangeIdentity) -> Out
         }
         IdentityChange::DeleteUser { user } => user::delete(context, *user),
         IdentityChange::SetRestricted { user, is_restricted } => {
+            let subject = user_rules::subject_of(context.tables, *user)?;
+            site::restate(context, subject, field::RESTRICTED);
             user_rules::set_restricted(context, *user, *is_restricted)
         }
         IdentityChange::LinkAccount { user, account } => {

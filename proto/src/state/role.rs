@@ -12,6 +12,8 @@ use crate::row::identity::{Entity, SsoAccount};
 use crate::row::role::{Role, Session, USER_PREFIX};
 use crate::row::rules::UserRules;
 use crate::row::{AccessKey, User};
+use crate::site::entry::SubjectKind;
+use crate::site::field;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
@@ -30,6 +32,21 @@ pub fn named(reader: &dyn Reader, name: Option<&str>) -> Vec<Role> {
         Some(name) => rows::get(reader, &key::role(name)).into_iter().collect(),
         None => rows::all(reader, &key::all(Prefix::Role)),
     }
+}
+
+/// An operator states the whole role, so that also wins over concurrent grants at other sites.
+pub(crate) fn set(context: &mut Context<'_>, role: &Role, policy: &str) -> Outcome {
+    let former: Option<Role> = rows::get(context.tables, &key::role(&role.name));
+    let response = put(context, role, policy)?;
+
+    let subject = SubjectKind::Role.named(&role.name);
+    for name in [field::POLICY, field::PROVIDER] {
+        site::restate(context, subject.clone(), name);
+    }
+    if former.is_some_and(|former| former.trusted_users == role.trusted_users) {
+        site::restate_empty_set(context, subject);
+    }
+    Ok(response)
 }
 
 /// Adds a role or replaces it. Without a policy its user would have no limits.

@@ -144,7 +144,7 @@ pub(crate) fn restate(context: &mut Context<'_>, subject: Subject, field: &str) 
     touch(context, subject);
 }
 
-/// The same for a command that removes all groups of a user, or all grants of a bucket.
+/// The same for a command that removes all elements of a set, or confirms the set as it is.
 pub(crate) fn restate_empty_set(context: &mut Context<'_>, subject: Subject) {
     let Some(entry) = store::get(context.tables, &subject) else { return };
     let names = entry.registers.iter().map(|register| register.field.as_str());

@@ -59,7 +59,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
             if !groups.is_empty() && *groups == of(context.tables, *user).groups {
                 note_repetition(context, *user, Entity::UserGroups)?;
             }
-            if groups.is_empty() {
+            if groups.is_empty() || *groups == of(context.tables, *user).groups {
                 let subject = subject_of(context.tables, *user)?;
                 site::restate_empty_set(context, subject);
             }
@@ -94,7 +94,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
     Ok(Response::Done)
 }
 
-fn subject_of(reader: &dyn Reader, id: UserId) -> Result<Subject, Rejection> {
+pub(crate) fn subject_of(reader: &dyn Reader, id: UserId) -> Result<Subject, Rejection> {
     Ok(SubjectKind::User.named(&user::get(reader, id)?.name))
 }
 

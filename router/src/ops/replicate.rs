@@ -51,7 +51,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
     }
     let (RegionCall { from, request }, payload) = read(&mut call).await?;
     let (call, sender) = (&call, Sender { name, cluster: from });
-    let open = async |bucket| Destination::open_for_writes(ctx, call, bucket).await;
+    let open = async |bucket| Destination::open(ctx, call, bucket).await;
     let answer: RegionAnswer = match request {
         RegionRequest::Greet => notes::greet(ctx, sender, None, Vec::new()).await?,
         RegionRequest::Inspect { to, storage_classes, needs_lock } => {
@@ -82,9 +82,7 @@ pub async fn handle(ctx: &Arc<Context>, mut call: Call) -> Result<Reply, Error> 
             notes::catch_up(ctx, sender, &destination).await?
         }
         RegionRequest::Lag => lag::report(ctx, sender).await?,
-        RegionRequest::List { of, after } => {
-            reads::list(&Destination::open(ctx, call, of).await?, after).await?
-        }
+        RegionRequest::List { of, after } => reads::list(&open(of).await?, after).await?,
         RegionRequest::Fetch { of, key, version, null, place } => {
             let wanted = reads::WantedBytes { key, version, null, place };
             return reads::fetch(ctx, call, sender, of, &wanted).await;

@@ -72,7 +72,7 @@ def concurrent_permissions(case):
 
 
 def partial_replication(case):
-    """Whatever would leave the sites with different objects, or expire a joining site's, is refused."""
+    """Whatever would leave the sites with different objects, or expire a joining site's, is refused or reported."""
     eu, us = case.pair()
     eu.line, us.line = us.line, eu.line
     eu.make_versioned("source")
@@ -86,13 +86,13 @@ def partial_replication(case):
     token = token_of(eu, *address(eu))
     eu.cli("site", "bucket", "logs", "--expiration", "on")
 
-    conflicts = ["withholds delete markers", "bucket copy receives replicas", "differs in: expiration rules"]
+    conflicts = ["withholds delete markers", "differs in: expiration rules"]
     us.refuses("site", "join", token, *address(us), saying=conflicts)
     other = new_site(case, "other")
     us.refuses("site", "join", token, "--name", "ap", "--url", other.line.url, saying=["another cluster"])
 
     eu.cli("bucket", "replicate", BUCKET, "--to", "us", "--stop")
-    join(us, token, "--exclude", "copy", "--exclude", "logs")
+    join(us, token, "--exclude", "logs")
     eu.s3.create_bucket(Bucket="listed", ObjectOwnership="ObjectWriter")
     put(eu, "a", b"a", "listed")
     settled(eu, us)
@@ -100,7 +100,16 @@ def partial_replication(case):
         set_rules(eu, rules(markers="Disabled"))
     with refused("InvalidRequest"):
         us.s3.put_object_acl(Bucket="listed", Key="a", ACL="private")
-    eu.refuses("bucket", "replicate", "source", "--to", "us", "--as", BUCKET, saying=["only from its copies"])
+
+    put(eu, "b", b"b", "source")
+    eventually(lambda: keys(us, "copy") == ["b"], "a write under the existing rule")
+    status = eu.attempt("site", "status").stdout
+    check("bucket copy receives replicas" in status, f"the status does not name the rule: {status}")
+
+    for option in ("--exclude", "--include"):
+        eu.cli("site", "bucket", "listed", option)
+    put(us, "c", b"c", "listed")
+    eventually(lambda: keys(eu, "listed") == ["a", "c"], "a write after a prompt inclusion")
 
 
 def lost_site(case):

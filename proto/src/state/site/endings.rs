@@ -1,6 +1,6 @@
 //! A bucket can outlast its epoch: an excluded one at every site, and a deleted one where it is not empty.
 //! The entry therefore keeps the last state of that epoch, so that a revocation which preceded the
-//! exclusion or deletion, or was concurrent with an exclusion, still takes effect.
+//! exclusion or deletion, or was concurrent with it, still takes effect.
 
 use crate::convert::Stored;
 use crate::site::entry::{LocalState, SiteEntry, Stamp};
@@ -57,7 +57,7 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         for last in &ended {
             merge::merge_entry(context, last);
         }
-    } else if own.is_excluded() && own.epoch == incoming.epoch && !is_separated(&own, incoming) {
+    } else if has_outlasted(&own) && own.epoch == incoming.epoch && !is_separated(&own, incoming) {
         let known = predecessors(&own);
         for last in ended.iter().filter(|last| has_news(last, &known)) {
             needs_review = true;
@@ -68,14 +68,20 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
 
     let mut entry = store::get_or_new(context.tables, &incoming.subject);
     let is_notable = needs_review || unsent.is_some();
-    if is_notable && entry.is_excluded() && !entry.is_set(field::OWNERS_DIFFERED) {
+    if is_notable && !entry.is_set(field::OWNERS_DIFFERED) {
         let stamp = store::stamp(context);
         if let Some(unsent) = unsent {
             entry.write_concurrently(field::PREDECESSOR, stamp, unsent);
         }
-        entry.write(field::NEEDS_REVIEW, stamp, field::flag(true));
+        if entry.is_excluded() {
+            entry.write(field::NEEDS_REVIEW, stamp, field::flag(true));
+        }
         merge::put_into_effect(context, entry);
     }
+}
+
+fn has_outlasted(own: &SiteEntry) -> bool {
+    own.is_excluded() || own.local.is_kept
 }
 
 /// The settings of one owner's bucket never affect another's.

@@ -19,7 +19,7 @@ use crate::access::{self, Wanted, rules};
 use crate::call::{Call, Context};
 use crate::error::Error;
 use crate::error::code::Code;
-use crate::{limits, sites};
+use crate::limits;
 
 #[derive(Debug)]
 pub struct Destination<'a> {
@@ -83,24 +83,6 @@ impl<'a> Destination<'a> {
                 Err(unfit("Destination bucket must have versioning enabled."))
             }
         }
-    }
-
-    /// A site does not pass replicas on, so a bucket that sites share takes them only from its own copies.
-    /// Any others would be missing at the remaining sites.
-    pub async fn open_for_writes(
-        ctx: &'a Arc<Context>,
-        call: &'a Call,
-        far: FarBucket,
-    ) -> Result<Self, Error> {
-        let is_from_own_copy = far.site_epoch != 0;
-        let destination = Self::open(ctx, call, far).await?;
-        if !is_from_own_copy && sites::shares(ctx, &destination.bucket).await? {
-            let name = &destination.bucket.name;
-            return Err(unfit(format!(
-                "Destination bucket {name} replicates between sites, and takes replicas only from its copies at those sites; run `vaultaire site bucket {name} --exclude` there, or choose another destination."
-            )));
-        }
-        Ok(destination)
     }
 
     /// Checks what new rules would need, and tells what each of their classes costs.

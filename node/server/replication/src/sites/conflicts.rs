@@ -84,13 +84,10 @@ impl Comparison<'_> {
         plan.conflicts.extend(self.blocked_accounts());
         plan.conflicts.extend(self.exclusion_conflicts());
         for bucket in all.values().filter(|entry| entry.subject.kind == SubjectKind::Bucket) {
-            plan.conflicts.extend(obstacles::conflicts(
-                bucket,
-                &self.own.name,
-                self.obstacles_here,
-            ));
-            for (site, found) in self.sites.iter().zip(self.obstacles_there) {
+            let others = self.sites.iter().zip(self.obstacles_there);
+            for (site, found) in [(self.own, self.obstacles_here)].into_iter().chain(others) {
                 plan.conflicts.extend(obstacles::conflicts(bucket, &site.name, found));
+                plan.notes.extend(obstacles::warnings(bucket, &site.name, found));
             }
         }
         let narrowed = all.values().filter(|entry| entry.is_narrowed());

@@ -20,6 +20,7 @@ use crate::sites::entries::{self, FRESH, Roster};
 use crate::sites::{obstacles, order, status, token};
 
 const ANSWER_MAX: Duration = Duration::from_secs(6);
+const INSPECT_PAUSE: Duration = Duration::from_millis(250);
 
 /// How long a removal waits for changes that are on their way.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
@@ -172,7 +173,7 @@ async fn include(ctx: &ReplicationContext, roster: &Roster, bucket: &str) -> Res
         let client = SiteClient::of_peer(ctx, roster, &peer).await?;
         clients.push((peer.name, client));
     }
-    check_copies(ctx, roster, bucket, &clients).await?;
+    check_copies(ctx, roster, &entry, &clients).await?;
     if let Some(conflict) = order::conflict(ctx, bucket, &clients).await? {
         return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
     }
@@ -196,23 +197,29 @@ fn refuse_unshared(entry: &SiteEntry) -> Result<(), Error> {
 async fn check_copies(
     ctx: &ReplicationContext,
     roster: &Roster,
-    bucket: &str,
+    entry: &SiteEntry,
     clients: &[(String, SiteClient)],
 ) -> Result<(), Error> {
+    let bucket = entry.subject.name.as_str();
     let unchanged = |why: String| Error::Unmet(format!("nothing was changed: {why}"));
     let own = obstacles::inspect(ctx, bucket).await?;
     let mut answers = vec![(&roster.membership.name, own)];
     for (site, client) in clients {
-        let answer =
-            client.ask(SiteRequest::Inspect { bucket: bucket.to_owned() }, ANSWER_MAX).await;
+        let answer = inspect(client, entry).await;
         answers.push((site, answer.map_err(|error| unchanged(format!("site {site} {error}")))?));
     }
 
     let mut first_owner = None;
     for (site, answer) in answers {
-        let SiteAnswer::Inspected { owner, obstacle } = answer else {
+        let SiteAnswer::Inspected { owner, obstacle, epoch } = answer else {
             return Err(unchanged(format!("site {site} {}", SiteError::unexpected())));
         };
+        // To a site that has missed the exclusion, the inclusion would look like a deletion.
+        if epoch < entry.epoch {
+            return Err(unchanged(format!(
+                "site {site} has not received the last change of bucket {bucket}; try again when `vaultaire site status` shows no pending changes"
+            )));
+        }
         if let Some(obstacle) = obstacle {
             return Err(unchanged(format!("at site {site}: bucket {bucket} {obstacle}")));
         }
@@ -226,6 +233,22 @@ async fn check_copies(
         }
     }
     Ok(())
+}
+
+/// Gives a site a moment to receive the entry.
+async fn inspect(client: &SiteClient, entry: &SiteEntry) -> Result<SiteAnswer, SiteError> {
+    let deadline = Instant::now() + ANSWER_MAX;
+    loop {
+        let request = SiteRequest::Inspect { bucket: entry.subject.name.clone() };
+        let answer = client.ask(request, ANSWER_MAX).await?;
+
+        let is_behind =
+            matches!(answer, SiteAnswer::Inspected { epoch, .. } if epoch < entry.epoch);
+        if !is_behind || Instant::now() >= deadline {
+            return Ok(answer);
+        }
+        sleep(INSPECT_PAUSE).await;
+    }
 }
 
 async fn propose(ctx: &ReplicationContext, change: SiteChange) -> Result<(), Error> {

@@ -1,20 +1,21 @@
 //! Local settings that keep a bucket from replicating completely. A join and an inclusion check them
-//! at every site before they change anything.
+//! at every site before they change anything. Sites do not pass replicas on, so the rules of other buckets
+//! and regions get warnings, which the status repeats.
 
 use vaultaire_cluster::error::Error;
-use vaultaire_data::buckets;
+use vaultaire_data::{buckets, region_clients};
 use vaultaire_proto::BucketName;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::named_key::{self, OF_RING};
 use vaultaire_proto::row::replication::{MarkNote, ReplicationRule};
 use vaultaire_proto::row::{Bucket, BucketExtras};
 use vaultaire_proto::site::call::{BucketObstacle, SiteAnswer, SiteObstacles};
-use vaultaire_proto::site::entry::SiteEntry;
+use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
 use vaultaire_proto::site::field;
 use vaultaire_proto::site::membership::SiteMember;
 
 use crate::regions::ReplicationContext;
-use crate::sites::entries::{FRESH, Roster, STALE};
+use crate::sites::entries::{self, FRESH, Roster, STALE};
 
 /// A region that has been silent for longer no longer counts as a sender.
 const SILENCE_MAX_MS: u64 = 3_600_000;
@@ -32,13 +33,20 @@ pub async fn all(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<Site
             && sites.iter().all(|site| site.cluster != note.cluster)
     });
 
+    // Plain S3 services receive the replicas of other sites too.
+    let mut regions = region_clients::all(catalog, STALE).await?;
+    regions.retain(|remote| remote.foreign_region.is_none());
+
     let mut found = Vec::new();
     for bucket in buckets::all(&ctx.proposer).await? {
         let extras = queries::bucket_extras(catalog, STALE, bucket.id).await?;
-        let mut rules = extras.replication.rules;
-        rules.retain(|rule| rule.is_enabled && sites.iter().any(|site| site.name == rule.remote));
-
-        found.extend(rules.iter().filter_map(|rule| of_rule(&bucket, rule)));
+        for rule in extras.replication.rules.iter().filter(|rule| rule.is_enabled) {
+            if sites.iter().any(|site| site.name == rule.remote) {
+                found.extend(of_rule(&bucket, rule));
+            } else if regions.iter().any(|region| region.name == rule.remote) {
+                found.push(of_rule_to_region(&bucket, rule));
+            }
+        }
         found.extend(of_bucket(&bucket, &notes));
     }
 
@@ -49,25 +57,35 @@ pub async fn all(ctx: &ReplicationContext, others: &[SiteMember]) -> Result<Site
 
 /// `notes` are those of the regions that are not sites.
 fn of_bucket(bucket: &Bucket, notes: &[MarkNote]) -> Option<BucketObstacle> {
-    let reason = if bucket.rules.adoption.is_some() {
+    let is_adopted = bucket.rules.adoption.is_some();
+    let reason = if is_adopted {
         "is an adopted bucket, which cannot replicate; detach it".to_owned()
     } else {
         let note =
             notes.iter().find(|note| note.marks.iter().any(|mark| mark.bucket == bucket.id))?;
         format!(
-            "receives replicas from region {}, which would not reach the other sites; stop that region's rule",
+            "receives replicas from region {}, and does not pass them on; that region needs a rule for each site",
             note.sender
         )
     };
-    Some(BucketObstacle { bucket: bucket.name.to_string(), reason })
+    Some(BucketObstacle { bucket: bucket.name.to_string(), reason, is_warning: !is_adopted })
+}
+
+fn of_rule_to_region(source: &Bucket, rule: &ReplicationRule) -> BucketObstacle {
+    let reason = format!(
+        "sends only this site's writes to region {}; each site needs a rule for that region",
+        rule.remote
+    );
+    BucketObstacle { bucket: source.name.to_string(), reason, is_warning: true }
 }
 
 /// A rule for another site can be an obstacle to its destination bucket.
 fn of_rule(source: &Bucket, rule: &ReplicationRule) -> Option<BucketObstacle> {
     let ReplicationRule { id, remote, destination, .. } = rule;
-    let reason = if *destination != source.name {
+    let is_to_another = *destination != source.name;
+    let reason = if is_to_another {
         format!(
-            "receives replicas at {remote} from bucket {}, which would not reach the other sites; remove that bucket's rule {id:?}",
+            "receives replicas at {remote} from bucket {}, and does not pass them on; the other sites lack the objects of rule {id:?}",
             source.name
         )
     } else if rule.withholds() {
@@ -77,7 +95,7 @@ fn of_rule(source: &Bucket, rule: &ReplicationRule) -> Option<BucketObstacle> {
     } else {
         return None;
     };
-    Some(BucketObstacle { bucket: destination.to_string(), reason })
+    Some(BucketObstacle { bucket: destination.to_string(), reason, is_warning: is_to_another })
 }
 
 /// Answers `SiteRequest::Inspect`.
@@ -90,14 +108,37 @@ pub async fn inspect(ctx: &ReplicationContext, bucket: &str) -> Result<SiteAnswe
         None => None,
     };
 
-    let found = all(ctx, &[]).await?.buckets.into_iter().find(|one| one.bucket == bucket);
-    Ok(SiteAnswer::Inspected { owner, obstacle: found.map(|one| one.reason) })
+    let entry = entries::find(ctx, FRESH, SubjectKind::Bucket.named(bucket)).await?;
+    let epoch = entry.map_or(0, |entry| entry.epoch);
+
+    let mut found = all(ctx, &[]).await?.buckets.into_iter();
+    let obstacle = found.find(|one| one.bucket == bucket && !one.is_warning);
+    Ok(SiteAnswer::Inspected { owner, obstacle: obstacle.map(|one| one.reason), epoch })
+}
+
+/// The warnings about this site's buckets that replicate.
+pub async fn notes(ctx: &ReplicationContext) -> Result<Vec<String>, Error> {
+    let mut notes = Vec::new();
+    for one in all(ctx, &[]).await?.buckets.into_iter().filter(|one| one.is_warning) {
+        let entry = entries::find(ctx, STALE, SubjectKind::Bucket.named(&one.bucket)).await?;
+        if entry.is_some_and(|entry| entry.exists()) {
+            notes.push(format!("bucket {} {}", one.bucket, one.reason));
+        }
+    }
+    Ok(notes)
+}
+
+/// The warnings about a bucket at a site that has these obstacles.
+pub fn warnings(bucket: &SiteEntry, site: &str, obstacles: &SiteObstacles) -> Vec<String> {
+    let name = &bucket.subject.name;
+    let own = obstacles.buckets.iter().filter(|one| one.bucket == *name && one.is_warning);
+    own.map(|one| format!("at site {site}: bucket {name} {}", one.reason)).collect()
 }
 
 /// Why a bucket cannot replicate with a site that has these obstacles.
 pub fn conflicts(bucket: &SiteEntry, site: &str, obstacles: &SiteObstacles) -> Vec<String> {
     let name = &bucket.subject.name;
-    let own = obstacles.buckets.iter().filter(|one| one.bucket == *name);
+    let own = obstacles.buckets.iter().filter(|one| one.bucket == *name && !one.is_warning);
     let mut reasons: Vec<String> = own.map(|one| one.reason.clone()).collect();
 
     let extras: BucketExtras = bucket.fields().decoded(field::ENCRYPTION_RULE).unwrap_or_default();

@@ -22,6 +22,7 @@ use crate::regions::{self, ReplicationContext};
 use crate::sites::client::{SiteClient, SiteError};
 use crate::sites::conflicts::narrowed_note;
 use crate::sites::entries::{self, FRESH, Roster, STALE};
+use crate::sites::obstacles;
 
 const ANSWER_MAX: Duration = Duration::from_secs(4);
 const COUNTED_MAX: usize = 1000;
@@ -194,6 +195,7 @@ pub(super) async fn notes(ctx: &ReplicationContext, roster: &Roster) -> Result<V
     let query = SiteQuery::Attention { after: None, limit: NOTES_MAX };
     let view = entries::view(ctx, STALE, query).await?;
     notes.extend(view.entries.iter().map(note_of));
+    notes.extend(obstacles::notes(ctx).await?.into_iter().take(NOTES_MAX));
     Ok(notes)
 }
 

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::pair;
-use super::world::{Site, allow, exchange};
+use super::world::{Site, allow, exchange, joined};
 use crate::command::Operation;
 use crate::command::changes::{BucketChange, UserRulesChange};
 use crate::command::identity::IdentityChange;
@@ -194,6 +194,48 @@ fn a_revocation_holds_in_all_copies_of_an_excluded_bucket() {
             assert!(policy_of(site, "photos").is_empty());
             assert_eq!(problems(site).contains(&Problem::NeedsReview), revoker == 1);
         }
+    }
+}
+
+#[test]
+fn a_revocation_that_is_concurrent_with_a_deletion_holds_in_all_kept_copies() {
+    let mut sites = joined(["eu", "us", "ap"]);
+    for user in ["ann", "bob"] {
+        sites[0].add_user(user);
+    }
+    sites[0].add_bucket("ann", "photos");
+    sites[0].set_bucket_policy("photos", &grant_to("bob"));
+    exchange(&mut sites);
+
+    let [eu, us, ap] = &mut sites;
+    us.has_data = true;
+    ap.has_data = true;
+    us.set_bucket_policy("photos", "");
+    let bucket = eu.bucket("photos").unwrap().id;
+    eu.accepts(Operation::DeleteBucket { bucket });
+
+    // The deletion overtakes the revocation.
+    for site in [us, ap] {
+        site.receive(&eu.changes());
+    }
+    exchange(&mut sites);
+    assert!(sites[1..].iter().all(|site| policy_of(site, "photos").is_empty()));
+}
+
+#[test]
+fn a_repeated_list_of_groups_wins_over_a_concurrent_membership() {
+    let mut sites = with_bob();
+    let group = UserRulesChange::PutGroup { name: "admins".into(), policy: allow(&["s3:*"]) };
+    sites[0].accepts(Operation::ChangeUserRules(group));
+    set_groups(&mut sites[0], &["staff"]);
+    exchange(&mut sites);
+
+    set_groups(&mut sites[1], &["admins", "staff"]);
+    set_groups(&mut sites[0], &["staff"]);
+    exchange(&mut sites);
+
+    for site in &sites {
+        assert_eq!(groups(site), ["staff"]);
     }
 }
 
