@@ -54,7 +54,7 @@ pub(crate) fn create(context: &mut Context<'_>, new: &NewBucket) -> Outcome {
     match new.rules.as_ref().and_then(|(rules, _)| rules.adoption) {
         None => {
             if by_name(context.tables, &new.name).is_none() {
-                site::check_room(context.tables, new.name.as_str())?;
+                site::rules::check_room(context.tables, new.name.as_str())?;
             }
             add(context, new).map(Response::Bucket)
         }

@@ -14,7 +14,7 @@ mod quarantine;
 mod accounts;
 mod buckets;
 mod endings;
-mod rules;
+pub(crate) mod rules;
 mod members;
 pub mod query;
 
@@ -29,8 +29,6 @@ use crate::site::field;
 use crate::site::membership::SiteMembership;
 use crate::state::context::{Context, Outcome};
 use crate::state::{key, revision, rows};
-
-pub(crate) use self::rules::check_room;
 
 /// Capturing a bucket can change its rules, which touches it once more.
 const CAPTURE_ROUNDS: usize = 3;

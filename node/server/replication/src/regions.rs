@@ -15,6 +15,7 @@ pub mod foreign;
 pub mod sender;
 pub mod shipment;
 mod destination;
+mod lineage;
 pub mod board;
 pub mod transfer;
 pub mod newest;

@@ -27,8 +27,8 @@ use vaultaire_runtime::admin;
 use vaultaire_storage::region::RegionError;
 
 use crate::regions::ReplicationContext;
+use crate::regions::lineage::shared_epoch;
 use crate::regions::transfer::RESTORED_DAYS;
-use crate::sites::entries::shared_epoch;
 
 const FRESH: Consistency = Consistency::Linearizable;
 const PAGE: usize = 5000;

@@ -25,9 +25,9 @@ use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::region::RegionError;
 
 use crate::regions;
+use crate::regions::lineage::shared_epoch;
 use crate::regions::mixing::{self, LocalListing, RegionListing};
 use crate::regions::{ReplicationContext, cost, status};
-use crate::sites::entries::shared_epoch;
 
 const FRESH: Consistency = Consistency::Linearizable;
 

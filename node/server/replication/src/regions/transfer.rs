@@ -28,7 +28,7 @@ use vaultaire_storage::error::Class;
 use vaultaire_storage::region::{Payload, Region, RegionError};
 
 use crate::regions::board::{Job, Outcome, Parcel};
-use crate::sites::entries::shared_epoch;
+use crate::regions::lineage::shared_epoch;
 
 /// Parts of one object that are on their way at a time, so that the line is busy while one is synced.
 const PARTS_AT_ONCE: usize = 4;

@@ -12,9 +12,7 @@ use vaultaire_proto::site::change::{SiteChange, SiteQuery};
 use vaultaire_proto::site::entry::{LocalState, SiteEntry, Subject, SubjectKind};
 use vaultaire_proto::site::field::{self, SiteSecret};
 use vaultaire_proto::site::membership::{JoinPhase, SiteMember, SiteMembership, SiteView};
-use vaultaire_proto::{
-    BucketId, BucketName, Catalog, CatalogError, Consistency, GroupId, Operation,
-};
+use vaultaire_proto::{Consistency, GroupId, Operation};
 
 use crate::regions::ReplicationContext;
 
@@ -113,29 +111,6 @@ pub fn stored(after: Option<Subject>) -> SiteQuery {
 
 pub fn needing_attention(after: Option<Subject>) -> SiteQuery {
     SiteQuery::Attention { after, limit: PAGE }
-}
-
-/// The lineage of a bucket that is sent to its own copy at another site. 0: the destination is not that.
-pub async fn shared_epoch(
-    catalog: &dyn Catalog,
-    bucket: BucketId,
-    remote: &str,
-    destination: &BucketName,
-) -> Result<u64, CatalogError> {
-    let row = queries::bucket_by_id(catalog, STALE, bucket).await?;
-    if !row.is_some_and(|row| row.rules.has_site_replicas && row.name == *destination) {
-        return Ok(0);
-    }
-
-    let query = SiteQuery::Entry { subject: SubjectKind::Member.named(remote) };
-    let site = queries::sites(catalog, STALE, query).await?.entries.pop();
-    if site.and_then(|entry| entry.member()).is_none_or(|site| site.is_pending) {
-        return Ok(0);
-    }
-
-    let query = SiteQuery::Entry { subject: SubjectKind::Bucket.named(destination.as_str()) };
-    let entry = queries::sites(catalog, STALE, query).await?.entries.pop();
-    Ok(entry.map_or(0, |entry| entry.lineage()))
 }
 
 /// The users, keys and roles that this cluster has deleted. Some may exist again.
