@@ -285,7 +285,7 @@ impl Operation {
             Self::RemoveReplica(remove)    => row(22, ShardOf(&remove.target), Harmless)
                 .with_bytes(remove.target.key.as_str().len()),
             Self::RejoinRemote { .. }      => row(22, Shards, Harmless),
-            Self::ChangeLink { change: LinkChange::BeginRestoringPass, .. } => row(22, Shards, Harmless),
+            Self::ChangeLink { change: LinkChange::BeginRestoringPass | LinkChange::BeginRecentPass, .. } => row(22, Shards, Harmless),
             // A late repeat would clear what was counted since.
             Self::ChangeLink { change: LinkChange::Acknowledge | LinkChange::ForgetLoss, .. } => row(22, Shards, Remembered),
             Self::ChangeLink { .. }        => row(13, Shards, Harmless),

@@ -111,6 +111,8 @@ pub enum LinkChange {
     BeginPass,
     /// Begins a pass that also sends the data versions which the destination has removed.
     BeginRestoringPass,
+    /// Begins a pass that cannot bring back a version which the destination has removed.
+    BeginRecentPass,
     /// Does nothing while many existing versions wait already.
     ContinuePass,
     /// Lets held markers go, and those of the next hour.

@@ -273,7 +273,7 @@ plain_enum! {
     FunctionInput { Unspecified, Decoded, Raw };
     ShareStanding { Legacy, Authorized, Restored };
     Lane { New, Existing, Parked, Held };
-    LinkChange { BeginPass, ContinuePass, Release, Retry, Purge, BeginRestoringPass, Acknowledge, ForgetLoss } or Unspecified;
+    LinkChange { BeginPass, ContinuePass, Release, Retry, Purge, BeginRestoringPass, BeginRecentPass, Acknowledge, ForgetLoss } or Unspecified;
     Removal { Undeleted, Purged, Cleared, Erased, Expired } or Unspecified;
     Revival { Never, IfExpired, Always };
 }

@@ -78,7 +78,7 @@ record!(
     renamed { lost_at: lost_at_ms }
 );
 record!(Backlog, "backlog", { count, size_bytes, first }, absent Some(Self::default()));
-record!(Pass, "pass over a bucket", { is_refill, has_ended, after, seen_bytes, awaited, is_at_tombstones, restores_removed, sends_skipped });
+record!(Pass, "pass over a bucket", { is_refill, has_ended, after, seen_bytes, awaited, is_at_tombstones, restores_removed, sends_skipped, omits_old });
 record!(
     MarkerBrake, "brake for markers", { left }, renamed { ends_at: ends_at_ms },
     absent Some(Self::default())

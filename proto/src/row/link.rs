@@ -82,6 +82,8 @@ pub struct Pass {
     pub restores_removed: bool,
     /// Whether it sends versions that the link has stopped counting as skipped.
     pub sends_skipped: bool,
+    /// Whether it omits the versions whose tombstones may have expired at the destination.
+    pub omits_old: bool,
 }
 
 /// How many more existing keys may be deleted at the destination within this hour.

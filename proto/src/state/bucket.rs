@@ -158,6 +158,11 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
         }
         BucketChange::Lifecycle(new) | BucketChange::TieringLifecycle(new) => {
             if extras(context.tables, id).lifecycle == *new {
+                site::restate(
+                    context,
+                    SubjectKind::Bucket.named(row.name.as_str()),
+                    field::EXPIRATION,
+                );
                 return Ok(Response::Bucket(row));
             }
             change_extras(context, id, |extras| extras.lifecycle.clone_from(new));

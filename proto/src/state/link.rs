@@ -226,6 +226,10 @@ pub(crate) fn change(
                 pass::begin_restoring(link);
                 false
             }
+            LinkChange::BeginRecentPass => {
+                pass::begin_recent(link);
+                false
+            }
             LinkChange::ContinuePass => pass::go_on(context, link),
             LinkChange::Release => {
                 link.brake = MarkerBrake {

@@ -8,7 +8,7 @@ use crate::object::VersionEntry;
 use crate::object::replication::ReplicationStatus;
 use crate::row::link::{Contact, Lane, Link, Pass};
 use crate::row::replication::ReplicationRule;
-use crate::row::tombstone::{Removal, Revival, far_bucket_id};
+use crate::row::tombstone::{RETENTION_MS, Removal, Revival, far_bucket_id};
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
@@ -18,6 +18,8 @@ use crate::state::{deletion_guard, key, removal, rows, skipped, tombstone, upgra
 const PAGE: usize = 250;
 /// A pass pauses while so many of its versions wait.
 pub const AHEAD_MAX: u64 = 10_000;
+/// A younger version still has its tombstone wherever it was removed, with two days left for the transfer.
+const RECENT_MS: u64 = RETENTION_MS - 2 * 24 * 60 * 60 * 1000;
 
 /// Starts at the first key. A refill that has not ended stays one, also if its last versions are parked.
 pub(crate) fn begin(link: &mut Link) {
@@ -32,6 +34,16 @@ pub(crate) fn begin_restoring(link: &mut Link) {
     begin(link);
     if let Some(pass) = &mut link.pass {
         pass.restores_removed = true;
+    }
+}
+
+/// Like [`begin`], for recent versions only. A pass over all versions that has not ended stays one.
+pub(crate) fn begin_recent(link: &mut Link) {
+    let was_complete = link.is_copying() && link.pass.as_ref().is_some_and(|pass| !pass.omits_old);
+
+    begin(link);
+    if let Some(pass) = &mut link.pass {
+        pass.omits_old = !was_complete && !pass.is_refill;
     }
 }
 
@@ -50,7 +62,8 @@ pub(crate) fn go_on(context: &mut Context<'_>, link: &mut Link) -> bool {
     rules.retain(|rule| rule.link() == link.id && rule.is_enabled);
 
     let is_at_start = pass.after.is_none() && !pass.is_at_tombstones;
-    if is_at_start && !link.is_removed && rules.iter().all(|rule| rule.sends_existing) {
+    let sends_all = !pass.omits_old && rules.iter().all(|rule| rule.sends_existing);
+    if is_at_start && !link.is_removed && sends_all {
         // This pass queues every skipped version, or counts it again.
         pass.sends_skipped |= link.skipped > 0;
         link.skipped = 0;
@@ -89,16 +102,23 @@ fn queue_versions(
         let ListItem::Entry(ListedVersion { key, entry, latest }) = item else { continue };
         pass.seen_bytes = pass.seen_bytes.saturating_add(entry.size_bytes());
         let rule = rules.iter().find(|rule| rule.selects(&key, entry.tags()));
-        if rule.is_some_and(|rule| skipped::is_left_in_archive(rule, &entry)) {
+        if !pass.omits_old && rule.is_some_and(|rule| skipped::is_left_in_archive(rule, &entry)) {
             skipped::count(context, link);
         }
         let removed_in = far.filter(|far| {
             tombstone::is_removed_in(context.tables, link.bucket, &key, entry.id(), *far)
         });
-        let is_withheld = removed_in.is_some() && !pass.restores_removed;
+        let is_old = pass.omits_old && context.now.since_ms(entry.modified()) > RECENT_MS;
+        let is_withheld = is_old || removed_in.is_some() && !pass.restores_removed;
         if let Some(rule) = rule.filter(|rule| wants(rule, &entry) && !is_withheld) {
             // Otherwise a new rule would send the deletions that the guard held under the last one.
+            let may_be_unsent = pass.sends_skipped
+                || matches!(
+                    entry.replication(),
+                    ReplicationStatus::Unasked | ReplicationStatus::Failed
+                );
             let is_held = latest
+                && may_be_unsent
                 && !pass.is_refill
                 && hides_replicated_object(context, link, &key, &entry)
                 && deletion_guard::admit(context, link, &key) == Lane::Held;

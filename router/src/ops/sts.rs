@@ -12,6 +12,7 @@ use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::IDENTITY_LEVEL;
 use vaultaire_proto::row::AccessKey;
 use vaultaire_proto::row::role::{Role, SESSION_PREFIX, Session, TrustedTokens};
+use vaultaire_proto::site::membership::QUARANTINE_GROUP;
 use vaultaire_proto::{CatalogError, Consistency, Operation as Command, TimeMs, UserId};
 use vaultaire_storage::pipeline::seal;
 
@@ -134,6 +135,8 @@ async fn assume(
     let (name, session) = (asked.role()?, call.identity.session.as_ref());
     // A key or session must not gain permissions beyond its own policy.
     let is_free = !call.identity.is_narrowed();
+    refuse_quarantined(ctx, call).await?;
+
     let trusts = |role: &Role| is_free && role.trusted_users.iter().any(|user| user == caller);
     let role = find(ctx, name).await?.filter(trusts).ok_or_else(|| {
         let message = format!(
@@ -149,6 +152,17 @@ async fn assume(
     let assumed_by = principal.keyless_user();
     let grant = Grant { web_identity: principal.web_identity(), assumed_by, ..grant };
     issue(ctx, key_expiry(call), grant, answer).await
+}
+
+/// Only the role's trust decides who may assume it, so the quarantine group's policy has no effect here.
+async fn refuse_quarantined(ctx: &Context, call: &Call) -> Result<(), Error> {
+    let user = call.identity.signer()?;
+    let (rules, _) = queries::user_rules(&*ctx.catalog, Consistency::Stale, user).await?;
+    if rules.groups.iter().any(|group| group == QUARANTINE_GROUP) {
+        let message = "The user is quarantined; `vaultaire site status` shows why.";
+        return Err(Error::with(Code::AccessDenied, message));
+    }
+    Ok(())
 }
 
 async fn assume_by_token(

@@ -172,7 +172,7 @@ impl SiteWorker {
         entries::settle_buckets(&self.ctx).await?;
         let before = self.unapplied().await?;
         if before.iter().any(|entry| entry.local.problem == Some(Problem::Forwarding)) {
-            self.offer_all_versions().await?;
+            self.offer_recent_versions().await?;
         }
         for page in before.chunks(entries::PAGE) {
             let retry =
@@ -188,7 +188,7 @@ impl SiteWorker {
 
     /// A site sends only its own writes, so the versions that a removed site has sent here would never
     /// reach the others. A pass offers replicas too.
-    async fn offer_all_versions(&self) -> Result<(), Error> {
+    async fn offer_recent_versions(&self) -> Result<(), Error> {
         let proposer = &self.ctx.proposer;
         for bucket in buckets::all(proposer).await? {
             let extras = queries::bucket_extras(proposer.catalog(), STALE, bucket.id).await?;
@@ -196,7 +196,7 @@ impl SiteWorker {
             rules.retain(|rule| rule.id.starts_with(RULE_PREFIX) && rule.is_enabled);
 
             for rule in rules {
-                let change = LinkChange::BeginPass;
+                let change = LinkChange::BeginRecentPass;
                 let begin = Operation::ChangeLink { bucket: bucket.id, link: rule.link(), change };
                 for shard in proposer.shards() {
                     proposer.commit_accepted("site replication", shard, begin.clone()).await?;

@@ -430,3 +430,23 @@ fn an_undelete_after_expiry_reaches_a_region_that_has_expired_the_object_too() {
     }
     eu.check();
 }
+
+#[test]
+fn a_recent_pass_brings_back_no_version_whose_tombstone_has_expired() {
+    let mut eu = upgraded("eu", &[]);
+    let mut us = upgraded("us", &["eu"]);
+    let old = us.put(K);
+    us.send_all(&mut eu);
+    remove(&mut eu, old);
+
+    us.wait_ms(RETENTION_MS - 1);
+    us.send_all(&mut eu);
+    assert_eq!(tombstones_after(&mut eu, RETENTION_MS + 1), 0);
+    let recent = us.put("recent");
+    us.send_all(&mut eu);
+
+    us.change("eu", LinkChange::BeginRecentPass);
+    while us.change("eu", LinkChange::ContinuePass) {}
+    let offered = us.parcels("eu", Lane::Existing);
+    assert_eq!(offered.iter().map(|one| one.row.version).collect::<Vec<_>>(), [recent]);
+}
