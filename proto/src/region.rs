@@ -165,7 +165,7 @@ pub struct FarLag {
     pub is_refilling: bool,
     /// Why the backlog is not being sent. Empty: it is, or the caller cannot be reached.
     pub problem: String,
-    /// The age of the oldest failed version. A refill whose versions have failed is incomplete at any
+    /// The age of the newest failed version. A refill whose versions have failed is incomplete at any
     /// later time, so its age is 0.
     pub failed_ms: Option<u64>,
 }

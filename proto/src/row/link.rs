@@ -144,11 +144,6 @@ impl Link {
         self.parked.count > 0 && self.pass.as_ref().is_some_and(is_of_refill)
     }
 
-    /// Whether its rules are disabled, and the destination has missed changes for that reason.
-    pub fn is_skipping(&self) -> bool {
-        !self.is_removed && self.is_disabled && self.skipped > 0
-    }
-
     /// Whether skipped versions are still to arrive, which [`Self::except`] no longer counts.
     pub fn is_sending_skipped(&self) -> bool {
         self.is_copying() && self.pass.as_ref().is_some_and(|pass| pass.sends_skipped)

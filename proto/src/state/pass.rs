@@ -99,7 +99,7 @@ fn queue_versions(
     let page = list.page(context.tables);
     let far = destination_of(context, link);
     for item in page.items {
-        let ListItem::Entry(ListedVersion { key, entry, latest }) = item else { continue };
+        let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
         pass.seen_bytes = pass.seen_bytes.saturating_add(entry.size_bytes());
         let rule = rules.iter().find(|rule| rule.selects(&key, entry.tags()));
         if !pass.omits_old && rule.is_some_and(|rule| skipped::is_left_in_archive(rule, &entry)) {
@@ -117,8 +117,7 @@ fn queue_versions(
                     entry.replication(),
                     ReplicationStatus::Unasked | ReplicationStatus::Failed
                 );
-            let is_held = latest
-                && may_be_unsent
+            let is_held = may_be_unsent
                 && !pass.is_refill
                 && hides_replicated_object(context, link, &key, &entry)
                 && deletion_guard::admit(context, link, &key) == Lane::Held;
@@ -144,7 +143,8 @@ fn queue_versions(
     page.truncated
 }
 
-/// Whether an entry is a delete marker without a row, above a version that the destination may serve.
+/// Whether an entry is a delete marker of a deleted key, without a row, and above a version that the
+/// destination may serve.
 fn hides_replicated_object(
     context: &Context<'_>,
     link: &Link,
@@ -156,6 +156,7 @@ fn hides_replicated_object(
 
     upgrade::is_complete(context.tables)
         && places.iter().all(|place| place.link != link.id)
+        && version::head(context.tables, link.bucket, key).is_none()
         && removal::data_below(context.tables, link.bucket, key, marker.id)
             .is_some_and(|below| removal::is_replicated(&below))
 }

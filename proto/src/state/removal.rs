@@ -116,7 +116,8 @@ fn remove_unreplicated(context: &mut Context<'_>, target: &Target, entry: &Versi
         Removal::Undeleted if is_expiry_of_replicated(context.tables, target, entry) => {
             let version = (entry.id(), entry.null());
             let row = new_tombstone(context, &target.key, version, Removal::Undeleted);
-            record(context, target.bucket, &row, &[]);
+            let purge_until = context.now.plus_ms(PURGE_MS);
+            record(context, target.bucket, &Tombstone { purge_until, ..row }, &[]);
         }
         Removal::Cleared | Removal::Expired | Removal::Purged | Removal::Undeleted => {}
     }

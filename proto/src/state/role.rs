@@ -43,7 +43,7 @@ pub(crate) fn set(context: &mut Context<'_>, role: &Role, policy: &str) -> Outco
     for name in [field::POLICY, field::PROVIDER] {
         site::restate(context, subject.clone(), name);
     }
-    if former.is_some_and(|former| former.trusted_users == role.trusted_users) {
+    if former.is_some_and(|former| !site::is_addition(&former.trusted_users, &role.trusted_users)) {
         site::restate_empty_set(context, subject);
     }
     Ok(response)

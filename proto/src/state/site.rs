@@ -142,7 +142,12 @@ pub(crate) fn restate(context: &mut Context<'_>, subject: Subject, field: &str) 
     touch(context, subject);
 }
 
-/// The same for a command that removes all elements of a set, or confirms the set as it is.
+/// Whether a command only adds elements to a set. Any other command revokes those that it omits.
+pub(crate) fn is_addition(former: &[String], new: &[String]) -> bool {
+    new.len() > former.len() && former.iter().all(|element| new.contains(element))
+}
+
+/// Restates a whole set, including the absence of elements that this site does not know.
 pub(crate) fn restate_empty_set(context: &mut Context<'_>, subject: Subject) {
     let Some(entry) = store::get(context.tables, &subject) else { return };
     let names = entry.registers.iter().map(|register| register.field.as_str());

@@ -59,7 +59,7 @@ pub(crate) fn change(context: &mut Context<'_>, change: &UserRulesChange) -> Out
             if !groups.is_empty() && *groups == of(context.tables, *user).groups {
                 note_repetition(context, *user, Entity::UserGroups)?;
             }
-            if groups.is_empty() || *groups == of(context.tables, *user).groups {
+            if !site::is_addition(&of(context.tables, *user).groups, groups) {
                 let subject = subject_of(context.tables, *user)?;
                 site::restate_empty_set(context, subject);
             }

@@ -21,7 +21,7 @@ use crate::tables::Reader;
 
 /// An exclusion advances the epoch to the next multiple of this, which no number of concurrent deletions
 /// and creations reaches.
-pub(super) const EXCLUSION_STEP: u64 = 1 << 32;
+const EXCLUSION_STEP: u64 = 1 << 32;
 
 /// The characters of a lifecycle rule's ID that leave room for a suffix, within S3's limit of 255.
 const RULE_STEM_MAX: usize = 230;

@@ -6,8 +6,7 @@ use crate::convert::Stored;
 use crate::site::entry::{LocalState, SiteEntry, Stamp};
 use crate::site::field;
 use crate::state::context::Context;
-use crate::state::site::buckets::EXCLUSION_STEP;
-use crate::state::site::{buckets, capture, export, merge, store};
+use crate::state::site::{buckets, export, merge, store};
 
 /// Begins the next epoch in which the bucket does not exist.
 pub(super) fn end_epoch(entry: &mut SiteEntry, stamp: Stamp) {
@@ -58,7 +57,6 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         for last in &ended {
             merge::merge_entry(context, last);
         }
-        detach_if_excluded_meanwhile(context, incoming);
     } else if has_outlasted(&own) && own.epoch <= incoming.epoch && !is_separated(&own, incoming) {
         let known = predecessors(&own);
         for last in ended.iter().filter(|last| has_news(last, &known)) {
@@ -79,17 +77,6 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
             entry.write(field::NEEDS_REVIEW, stamp, field::flag(true));
         }
         merge::put_into_effect(context, entry);
-    }
-}
-
-/// A site that was away or restored can learn of an exclusion only after the inclusion. Its bucket was
-/// never deleted, and is combined with the others.
-fn detach_if_excluded_meanwhile(context: &mut Context<'_>, incoming: &SiteEntry) {
-    let mut own = store::get_or_new(context.tables, &incoming.subject);
-    let has_missed_exclusion = own.epoch / EXCLUSION_STEP < incoming.epoch / EXCLUSION_STEP;
-    if has_missed_exclusion {
-        capture::detach(&mut own);
-        store::put(context, own);
     }
 }
 

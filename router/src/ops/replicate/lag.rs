@@ -13,6 +13,9 @@ use super::notes::Sender;
 use crate::call::Context;
 use crate::error::Error;
 
+/// So many failed versions of a link are read to find the newest.
+const FAILED_READ: usize = 1000;
+
 pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, Error> {
     let catalog = &*ctx.catalog;
     let asked = settle::shards(catalog)
@@ -39,7 +42,7 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
 
             for progress in &links.links {
                 let link = &progress.link;
-                if link.remote != remote.name || !(link.is_reported() || link.is_skipping()) {
+                if link.remote != remote.name || !link.is_reported() {
                     continue;
                 }
 
@@ -50,10 +53,9 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
                     problem: String::new(),
                     failed_ms: None,
                 });
-                let lag_ms = if link.is_skipping() { u64::MAX } else { progress.lag_ms(now) };
                 let failed_ms = failed_ms(catalog, shard, link, now).await?;
 
-                sum.lag_ms = sum.lag_ms.max(lag_ms);
+                sum.lag_ms = sum.lag_ms.max(progress.lag_ms(now));
                 sum.failed_ms = sum.failed_ms.into_iter().chain(failed_ms).min();
                 sum.is_refilling |= link.is_refilling();
                 if sum.problem.is_empty() {
@@ -83,8 +85,9 @@ async fn failed_ms(
 
     let id = (link.bucket, link.id);
     let first = link.parked.first;
-    let oldest = queries::unsent(catalog, Consistency::Stale, shard, id, Lane::Parked, first, 1);
-    Ok(oldest.await?.first().map(|row| now.since_ms(row.queued_at)))
+    let rows =
+        queries::unsent(catalog, Consistency::Stale, shard, id, Lane::Parked, first, FAILED_READ);
+    Ok(rows.await?.iter().map(|row| now.since_ms(row.queued_at)).min())
 }
 
 /// The remotes that are the caller. A region that was created again has a new cluster ID, so only its

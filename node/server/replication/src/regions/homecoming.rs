@@ -254,7 +254,7 @@ impl Regions for Homecoming {
     }
 
     fn idle_ms(&self) -> u64 {
-        self.state.lock().idle_ms(Instant::now())
+        self.state.lock().reported_idle_ms(Instant::now())
     }
 
     async fn catch_up(&self, bucket: &Bucket) {

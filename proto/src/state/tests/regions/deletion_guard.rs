@@ -193,10 +193,11 @@ fn a_new_rule_for_existing_versions_does_not_pass_the_guard() {
     let mut eu = guarded();
     eu.set_rules(vec![ReplicationRule { is_enabled: false, ..rule("us") }]);
     delete_old(&mut eu);
+    delete_old(&mut eu);
 
     eu.set_rules(vec![with_existing("us")]);
     while eu.change("us", LinkChange::ContinuePass) {}
 
-    assert_eq!(held(&eu), MANY - ALLOWED);
+    assert_eq!(held(&eu), 2 * (MANY - ALLOWED), "both markers of each key wait");
     eu.check();
 }

@@ -450,3 +450,24 @@ fn a_recent_pass_brings_back_no_version_whose_tombstone_has_expired() {
     let offered = us.parcels("eu", Lane::Existing);
     assert_eq!(offered.iter().map(|one| one.row.version).collect::<Vec<_>>(), [recent]);
 }
+
+#[test]
+fn an_expired_key_that_is_purged_stays_deleted_in_the_other_region() {
+    for is_undelete_delivered in [false, true] {
+        let (mut eu, mut us) = pair();
+        let version = eu.put(K);
+        exchange(&mut eu, &mut us);
+        for site in [&mut eu, &mut us] {
+            site.expire(K, Expiring::Current(version)).unwrap();
+        }
+
+        remove(&mut eu, version.of_expiry());
+        if is_undelete_delivered {
+            exchange(&mut eu, &mut us);
+        }
+        remove(&mut eu, version);
+        exchange(&mut eu, &mut us);
+
+        assert_eq!((eu.head(K), us.head(K)), (None, None));
+    }
+}

@@ -240,18 +240,6 @@ fn a_repeated_list_of_groups_wins_over_a_concurrent_membership() {
 }
 
 #[test]
-fn a_site_that_misses_an_exclusion_keeps_its_bucket_after_the_inclusion() {
-    let mut sites = with_grant();
-    let bucket = sites[1].bucket("photos").unwrap().id;
-    sites[0].change(SiteChange::Exclude { bucket: "photos".into() });
-    sites[0].change(SiteChange::Include { bucket: "photos".into() });
-    exchange(&mut sites);
-
-    assert_eq!(sites[1].bucket("photos").unwrap().id, bucket);
-    assert_eq!((problems(&sites[1]), sites[1].destinations("photos").len()), (Vec::new(), 1));
-}
-
-#[test]
 fn a_revocation_holds_after_a_confirmed_exclusion() {
     let mut sites = with_grant();
     let [eu, us] = &mut sites;

@@ -69,7 +69,7 @@ pub async fn ask(
                 Ok(_) => {
                     Ok(Report::Known(Backlogs { are_from_notes: true, ..Backlogs::default() }))
                 }
-                Err(_) => unreachable(catalog, remote, &notes).await,
+                Err(_) => unreachable(catalog, remote).await,
             }
         }
         Err(RegionError::Refused { code, .. }) if KEY_REFUSALS.contains(&code.as_str()) => {
@@ -87,18 +87,13 @@ pub async fn ask(
                 ))),
             }
         }
-        Ok(_) | Err(_) => unreachable(catalog, remote, &notes).await,
+        Ok(_) | Err(_) => unreachable(catalog, remote).await,
     }
 }
 
 /// A restored region lacks whatever its senders wrote after the backup, until an operator decides otherwise.
-async fn unreachable(
-    catalog: &dyn Catalog,
-    remote: &Remote,
-    notes: &[MarkNote],
-) -> Result<Report, Error> {
-    let has_sent = notes.iter().any(|note| note.sender == remote.name && !note.marks.is_empty());
-    if !remote.is_paused || !has_sent {
+async fn unreachable(catalog: &dyn Catalog, remote: &Remote) -> Result<Report, Error> {
+    if !remote.is_paused {
         return Ok(Report::Unreachable);
     }
     if queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since.is_none() {

@@ -147,7 +147,12 @@ impl State {
         }
     }
 
-    pub fn idle_ms(&self, now: Instant) -> u64 {
+    /// A stray request to a region that is still catching up does not mean that the clients are there.
+    pub fn reported_idle_ms(&self, now: Instant) -> u64 {
+        if matches!(self.phase, Phase::Away { .. }) { u64::MAX } else { self.idle_ms(now) }
+    }
+
+    fn idle_ms(&self, now: Instant) -> u64 {
         let idle = self.last_request.map(|at| now - at);
         idle.and_then(|idle| u64::try_from(idle.as_millis()).ok()).unwrap_or(u64::MAX)
     }
@@ -417,6 +422,16 @@ mod tests {
             let returned = Sender { idle_ms, ..behind(problem) };
             assert_eq!(node.second(returned).is_ok(), is_ready, "{idle_ms} {problem}");
         }
+    }
+
+    #[test]
+    fn a_region_that_is_away_reports_no_clients() {
+        let mut node = Node::ready();
+        node.state.record_request(&photos(), node.now);
+        assert_eq!(node.state.reported_idle_ms(node.now), 0);
+
+        node.state.leave();
+        assert_eq!(node.state.reported_idle_ms(node.now), u64::MAX);
     }
 
     #[test]
