@@ -11,7 +11,7 @@ use crate::rejection::Rejection;
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Cause, Happening};
 use crate::state::key::{self, Prefix};
-use crate::state::{object, transition, unsent, upload, version};
+use crate::state::{object, removal, transition, unsent, upload, version};
 use crate::tables::scan;
 
 pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> Outcome {
@@ -42,12 +42,11 @@ pub(crate) fn expire(context: &mut Context<'_>, expire: &Expire) -> Outcome {
     object::delete(context, &delete, DeleteMode::Plain)
 }
 
-/// Fails while another region waits for a version.
+/// Fails while another region waits for a version, or could come to differ without it.
 fn check_sent(context: &Context<'_>, target: &Target, id: VersionId) -> Result<(), Rejection> {
-    match unsent::delays_lifecycle(context.tables, target.bucket, &target.key, id) {
-        true => Err(Rejection::Superseded),
-        false => Ok(()),
-    }
+    let is_needed = unsent::delays_lifecycle(context.tables, target.bucket, &target.key, id)
+        || removal::is_needed_after_undelete(context.tables, target, id);
+    if is_needed { Err(Rejection::Superseded) } else { Ok(()) }
 }
 
 /// A version that is not the newest one: that may have become current again.

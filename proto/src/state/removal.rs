@@ -123,6 +123,23 @@ fn remove_unreplicated(context: &mut Context<'_>, target: &Target, entry: &Versi
     }
 }
 
+/// Whether an entry is a replicated delete marker between a deleted key's data and a newer marker. Other
+/// regions keep it when it expires here, so an undelete would then uncover the data in this region only.
+pub(crate) fn is_needed_after_undelete(
+    reader: &dyn Reader,
+    target: &Target,
+    id: VersionId,
+) -> bool {
+    let Target { bucket, key, .. } = target;
+    let entry = version::find(reader, *bucket, key, VersionSelector::Id(id));
+    let Some(marker @ VersionEntry::DeleteMarker(_)) = entry else { return false };
+
+    is_replicated(&marker)
+        && upgrade::is_complete(reader)
+        && version::head(reader, *bucket, key).is_none()
+        && has_data_below(reader, target, id)
+}
+
 /// Whether a lifecycle rule has created this delete marker above a replicated version.
 fn is_expiry_of_replicated(reader: &dyn Reader, target: &Target, marker: &VersionEntry) -> bool {
     marker.replication() == ReplicationStatus::Local

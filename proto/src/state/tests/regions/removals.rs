@@ -471,3 +471,14 @@ fn an_expired_key_that_is_purged_stays_deleted_in_the_other_region() {
         assert_eq!((eu.head(K), us.head(K)), (None, None));
     }
 }
+
+#[test]
+fn a_noncurrent_marker_expires_only_after_the_data_behind_it() {
+    let (mut eu, mut us, version, marker) = deleted();
+    eu.hide(K);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!(eu.expire(K, Expiring::Noncurrent(marker)), Err(Rejection::Superseded));
+    eu.expire(K, Expiring::Noncurrent(version)).unwrap();
+    eu.expire(K, Expiring::Noncurrent(marker)).unwrap();
+}
