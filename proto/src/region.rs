@@ -165,8 +165,8 @@ pub struct FarLag {
     pub is_refilling: bool,
     /// Why the backlog is not being sent. Empty: it is, or the caller cannot be reached.
     pub problem: String,
-    /// The age of the newest failed version. A refill whose versions have failed is incomplete at any
-    /// later time, so its age is 0.
+    /// The age of the newest version that has failed, or that a disabled rule has skipped. A refill whose
+    /// versions have failed is incomplete at any later time, so its age is 0.
     pub failed_ms: Option<u64>,
 }
 

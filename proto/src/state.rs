@@ -186,9 +186,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::SetPublicAccess { bucket, block } => {
             bucket::set_public_access(context, *bucket, *block)
         }
-        Operation::SetCors { bucket, rules } => {
-            bucket::set_extras(context, *bucket, |extras| extras.cors.clone_from(rules))
-        }
+        Operation::SetCors { bucket, rules } => bucket::set_cors(context, *bucket, rules),
         Operation::SetVersioning { bucket, versioning } => {
             bucket::set_versioning(context, *bucket, *versioning)
         }

@@ -9,7 +9,7 @@ use vaultaire_runtime::grpc::names::BUCKETS;
 
 use crate::client::Client;
 use crate::output::{Output, bytes};
-use crate::provider;
+use crate::{provider, replication};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -75,7 +75,15 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
     };
     let admin::ReplicateBucketResponse { objects, size_bytes, cost, store } =
         client.call(request).await?;
-    let value = json!({ "bucket": name, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run, "cost": cost.as_ref().map(cost::json), "store": store.as_ref().map(provider::to_json) });
+
+    // A plain S3 service gets the replicas too.
+    let others = if *dry_run || store.is_some() {
+        Vec::new()
+    } else {
+        // The rule is in effect, so a failure of this query must not fail the command.
+        replication::other_sources(&client, name, Some(to)).await.unwrap_or_default()
+    };
+    let value = json!({ "bucket": name, "other_sources": others, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run, "cost": cost.as_ref().map(cost::json), "store": store.as_ref().map(provider::to_json) });
     output.print(&value, || {
         let held = format!("{objects} object(s), {}", bytes(size_bytes));
         let outcome = match (dry_run, existing, objects) {
@@ -87,6 +95,16 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
             (false, false, 0) => format!("{name} replicates to {to}"),
             (false, false, _) => format!("{name} replicates to {to} from now on; add --existing to also replicate existing objects: {held}"),
         };
-        outcome + &provider::notes(to, store.as_ref())
+        outcome + &provider::notes(to, store.as_ref()) + &forwarding_note(&others, to)
     })
+}
+
+fn forwarding_note(sources: &[String], to: &str) -> String {
+    if sources.is_empty() {
+        return String::new();
+    }
+    format!(
+        "\nnote: writes made in {} are not forwarded; each of those regions needs its own rule for {to}",
+        sources.join(", ")
+    )
 }

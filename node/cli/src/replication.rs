@@ -82,9 +82,19 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Status { bucket } => status(&client, bucket.as_deref(), output).await,
         Command::Wait { bucket, to, timeout } => {
             let until_ms = wait(&client, &bucket, to.as_deref(), timeout).await?;
-            let value = json!({ "bucket": bucket, "complete_until_ms": until_ms });
+            let others = other_sources(&client, &bucket, to.as_deref()).await?;
+            let value =
+                json!({ "bucket": bucket, "complete_until_ms": until_ms, "other_sources": others });
             output.print(&value, || {
-                format!("all writes to {bucket} until {} have been replicated", time(until_ms))
+                let until = time(until_ms);
+                let text = format!("all writes to {bucket} until {until} have been replicated");
+                if others.is_empty() {
+                    return text;
+                }
+                format!(
+                    "{text} from this region; for the writes made in {}, run the command there",
+                    others.join(", ")
+                )
             })
         }
         Command::Verify { bucket, to } => verify::run(&client, &bucket, to, output).await,
@@ -105,6 +115,20 @@ async fn ask(
 ) -> Result<admin::GetReplicationStatusResponse, Error> {
     let bucket = bucket.map(|name| format!("{BUCKETS}{name}")).unwrap_or_default();
     client.call(admin::GetReplicationStatusRequest { bucket }).await
+}
+
+/// The regions besides the destination that replicate to a bucket. Their writes are not forwarded.
+pub async fn other_sources(
+    client: &Client,
+    bucket: &str,
+    to: Option<&str>,
+) -> Result<Vec<String>, Error> {
+    let admin::GetReplicationStatusResponse { links, received, .. } =
+        ask(client, Some(bucket)).await?;
+    let destinations = links.iter().filter(|link| to.is_none_or(|to| link.remote == to));
+
+    let is_other = |sender: &String| destinations.clone().any(|link| link.remote != *sender);
+    Ok(received.into_iter().map(|mark| mark.sender).filter(is_other).collect())
 }
 
 async fn status(client: &Client, bucket: Option<&str>, output: Output) -> Result<(), Error> {

@@ -12,10 +12,14 @@ use ring::digest;
 use serde_json::Value;
 use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::level::SITES_LEVEL;
 use vaultaire_proto::policy::NO_RIGHTS;
 use vaultaire_proto::row::User;
 use vaultaire_proto::row::audit::Attribution;
-use vaultaire_proto::{Operation, Rejection, Response, region};
+use vaultaire_proto::site::change::SiteQuery;
+use vaultaire_proto::site::membership::QUARANTINE_GROUP;
+use vaultaire_proto::{Consistency, Operation, Rejection, Response, region};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::http::OidcSettings;
 use vaultaire_runtime::grpc::names;
@@ -177,9 +181,26 @@ async fn follow_groups(
             )
             .await?;
         }
+        let set = admin::SetUserGroupsRequest { user: user.clone(), groups: groups.clone() };
+        call(ctx, caller(), set).await?;
+    }
+
+    // Only a repetition also removes the groups that an earlier sign-in has added at another site.
+    let is_quarantined = groups.iter().any(|name| name == QUARANTINE_GROUP);
+    if !oidc.groups.is_empty() && !is_quarantined && is_site(request).await? {
         call(ctx, caller(), admin::SetUserGroupsRequest { user, groups }).await?;
     }
     Ok(missing)
+}
+
+async fn is_site(request: &PageRequest) -> Result<bool, Error> {
+    let catalog = request.console.admin.proposer.catalog();
+    if !catalog.supports(SITES_LEVEL) {
+        return Ok(false);
+    }
+
+    let members = queries::sites(catalog, Consistency::Stale, SiteQuery::Members).await?;
+    Ok(!members.entries.is_empty())
 }
 
 fn settings(request: &PageRequest) -> Outcome<&OidcSettings> {

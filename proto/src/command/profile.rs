@@ -9,7 +9,7 @@ use super::custody::{OriginalChange, REVERT_LEVEL};
 use super::identity::IdentityChange;
 use super::members::MemberChange;
 use super::replication::{
-    BeginReplica, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes,
+    BeginReplica, LinkChange, LinkNews, PutReplica, RemoveReplica, ReplicaBytes, ReplicasSent,
 };
 use super::{
     CompleteUpload, CreateUpload, DeleteMode, DeleteVersion, Expire, NewBucket, Operation, PutPart,
@@ -279,7 +279,7 @@ impl Operation {
             Self::BeginReplica(begin)      => row(level_of_upload(&begin.upload).max(13), ShardOf(&begin.upload.target), Harmless)
                 .with_bytes(object_bytes(&begin.upload.target, &begin.upload.attributes)),
             // Numbers of rows are never used again, so a repeat finds none.
-            Self::ReplicasSent(sent)       => row(if sent.contact.is_foreign { 22 } else { 13 }, Shards, Harmless)
+            Self::ReplicasSent(sent)       => row(level_of_news(sent), Shards, Harmless)
                 .with_bytes(sent.links.iter().map(news_bytes).sum()),
             Self::ReserveLinkNumber { .. } => row(21, Shards, Remembered),
             Self::RemoveReplica(remove)    => row(22, ShardOf(&remove.target), Harmless)
@@ -419,6 +419,11 @@ fn profile_of_role(role: &Role, policy: &str) -> CommandProfile<'static> {
         Some(tokens) => profile.with_endpoint(&tokens.endpoint),
         None => profile,
     }
+}
+
+fn level_of_news(sent: &ReplicasSent) -> u32 {
+    let mut deliveries = sent.links.iter().flat_map(|news| &news.deliveries);
+    if sent.contact.is_foreign || deliveries.any(|one| one.is_missing) { 22 } else { 13 }
 }
 
 fn level_of_remote(remote: &Remote) -> u32 {

@@ -103,6 +103,8 @@ pub struct Delivery {
     pub revision: u64,
     /// Why it is parked. None: it has arrived.
     pub refusal: Option<String>,
+    /// From level 22 on: the destination lacks the version, and a pass has not offered its data.
+    pub is_missing: bool,
 }
 
 /// Changes of a link. Each touches one page of rows, and answers whether there are more.

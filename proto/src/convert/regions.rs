@@ -51,7 +51,7 @@ impl Field for Option<Box<LockHistory>> {
     }
 }
 
-record!(Remote, "remote", { name, url, access_key, sealed_secret, authority, endpoint, is_paused, foreign_region, omits_encryption, omits_tags });
+record!(Remote, "remote", { name, url, access_key, sealed_secret, authority, endpoint, is_paused, is_restored, foreign_region, omits_encryption, omits_tags });
 record!(Replication, "replication of a bucket", { role, rules }, absent Some(Self::default()));
 record!(
     ReplicationRule, "replication rule",
@@ -66,7 +66,10 @@ record!(Receipt, "receipt", { history, round }, absent Some(Self::default()));
 record!(Mark, "mark", { bucket, except }, renamed { until: until_ms });
 record!(
     MarkNote, "note of marks", { sender, cluster, shard, shards, receipt, marks },
-    renamed { sent_at: sent_at_ms, noted_at: noted_at_ms, lost_at: lost_at_ms, put_back_at: put_back_at_ms }
+    renamed {
+        sent_at: sent_at_ms, noted_at: noted_at_ms, lost_at: lost_at_ms, put_back_at: put_back_at_ms,
+        silent_from: silent_from_ms, silent_until: silent_until_ms
+    }
 );
 
 record!(
@@ -75,7 +78,7 @@ record!(
         bucket, id, remote, destination, destination_id, is_removed, next, new, existing, parked,
         held, pass, brake, problem, is_disabled, skipped,
     },
-    renamed { lost_at: lost_at_ms }
+    renamed { lost_at: lost_at_ms, skipped_at: skipped_at_ms }
 );
 record!(Backlog, "backlog", { count, size_bytes, first }, absent Some(Self::default()));
 record!(Pass, "pass over a bucket", { is_refill, has_ended, after, seen_bytes, awaited, is_at_tombstones, restores_removed, sends_skipped, omits_old });
@@ -105,7 +108,12 @@ record!(
 record!(RemovedElsewhere, "removals in other regions", { buckets, erased_in });
 record!(Taken, "taken row", { source, number, version });
 record!(Heard, "answer of a remote", { cluster, receipt, is_mending }, renamed { at: at_ms, put_back_at: put_back_at_ms });
-record!(LinkProgress, "progress of a link", { link }, renamed { oldest: oldest_ms });
+record!(
+    LinkProgress,
+    "progress of a link",
+    { link },
+    renamed { oldest: oldest_ms, newest_failed: newest_failed_ms }
+);
 record!(Links, "links", { contacts, links }, renamed { clock: clock_ms });
 tuple! {
     (ObjectKey: key, VersionId: version) => wire::VersionOfKey, "version of a key";
@@ -123,7 +131,7 @@ embedded!(ReplicaBytes);
 record!(BeginReplica, "start of a replica", { upload, version });
 record!(ReplicasSent, "sent replicas", { contact, links });
 record!(LinkNews, "news of a link", { bucket, link, destination_id, problem, deliveries, taken });
-record!(Delivery, "delivery", { lane, number, revision, refusal });
+record!(Delivery, "delivery", { lane, number, revision, refusal, is_missing });
 
 record!(RegionCall, "call of a region", { from, request });
 choice!(

@@ -33,9 +33,11 @@ pub struct Link {
     /// All its rules are disabled. The backlog stays, and nothing is sent.
     pub is_disabled: bool,
     /// Versions that the rules select, and that have no row: a pass has left them in an archive, they were
-    /// written while the link was disabled, or their rows were purged. An upper bound, since some may have
-    /// been deleted. A pass for existing versions counts them again.
+    /// written while the link was disabled, their rows were purged, or a pass has found old versions missing.
+    /// An upper bound, since some may have been deleted. A pass for existing versions counts them again.
     pub skipped: u64,
+    /// When a change was last skipped because the link was disabled. 0: never.
+    pub skipped_at: TimeMs,
     /// When the destination turned out to have writes that this shard has lost. 0: never, or it has them back.
     pub lost_at: TimeMs,
 }
@@ -82,7 +84,7 @@ pub struct Pass {
     pub restores_removed: bool,
     /// Whether it sends versions that the link has stopped counting as skipped.
     pub sends_skipped: bool,
-    /// Whether it omits the versions whose tombstones may have expired at the destination.
+    /// Whether it omits the data of the versions whose tombstones may have expired at the destination.
     pub omits_old: bool,
 }
 
@@ -161,6 +163,17 @@ impl Link {
     /// Whether the destination is told a recovery point. A disabled link has one while it keeps a backlog.
     pub fn is_reported(&self) -> bool {
         !self.is_removed && (!self.is_disabled || self.has_rows() || self.is_passing())
+    }
+
+    /// When the link last skipped a change while it was disabled, if the destination may still lack that.
+    pub fn last_skipped(&self) -> Option<TimeMs> {
+        let has_gap = !self.is_removed && (self.skipped > 0 || self.is_sending_skipped());
+        Some(self.skipped_at).filter(|at| has_gap && *at != TimeMs(0))
+    }
+
+    /// Whether the destination receives notes. They also tell it how long it has been absent.
+    pub fn needs_notes(&self) -> bool {
+        self.is_reported() || self.last_skipped().is_some()
     }
 
     /// Whether a removed link has rows to delete, or is to be deleted itself.
@@ -278,6 +291,8 @@ pub struct LinkProgress {
     pub link: Link,
     /// When the oldest of the changes that wait was made. What a refill has queued counts as a change.
     pub oldest: Option<TimeMs>,
+    /// When the newest of the failed changes was made.
+    pub newest_failed: Option<TimeMs>,
 }
 
 impl LinkProgress {
@@ -303,7 +318,7 @@ impl Links {
 
     /// The mark: all changes until then have arrived, except those that [`Link::except`] counts. None: it
     /// is withdrawn.
-    pub fn mark(&self, LinkProgress { link, oldest }: &LinkProgress) -> Option<TimeMs> {
+    pub fn mark(&self, LinkProgress { link, oldest, .. }: &LinkProgress) -> Option<TimeMs> {
         let heard = self.heard(&link.remote).filter(|heard| !heard.is_mending)?;
         link.destination_id
             .filter(|id| id.0 != 0 && !link.is_refilling() && !link.is_sending_skipped())?;

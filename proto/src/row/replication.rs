@@ -21,6 +21,8 @@ pub struct Remote {
     pub authority: String,
     /// Whether nothing is sent to it.
     pub is_paused: bool,
+    /// From level 22 on: whether a restore has paused it. Only `apply` sets it.
+    pub is_restored: bool,
     /// What requests are signed for, if it is any S3 service and no cluster of this kind.
     pub foreign_region: Option<String>,
     /// For an S3 service, from level 22 on: whether replicas go without encryption headers, and
@@ -162,6 +164,24 @@ pub struct MarkNote {
     pub lost_at: TimeMs,
     /// When that last changed, by this cluster's clock. 0: never. Only `apply` sets it.
     pub put_back_at: TimeMs,
+    /// From level 22 on: the last interruption of the notes, by this cluster's clock. 0: there was none.
+    /// Only `apply` sets them.
+    pub silent_from: TimeMs,
+    pub silent_until: TimeMs,
+}
+
+/// A sender's notes are interrupted if none arrives for so long.
+pub const SILENCE_MIN_MS: u64 = 5_000;
+/// A node may first read the notes this long after they have resumed.
+const RESUMPTION_MS: u64 = 60_000;
+
+impl MarkNote {
+    /// When the absence began that ends with this note, or is still to end.
+    pub fn absent_since(&self) -> TimeMs {
+        let has_just_resumed = self.silent_until != TimeMs(0)
+            && self.noted_at.since_ms(self.silent_until) < RESUMPTION_MS;
+        if has_just_resumed { self.silent_from } else { self.noted_at }
+    }
 }
 
 /// When a region last turned out to have lost what it had sent here. 0: never.

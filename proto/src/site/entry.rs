@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::row::identity::SsoAccount;
 use crate::site::field::{self, Fields};
+use crate::site::membership::INVITATION_USER;
 use crate::site::problem::Problem;
 use crate::time::TimeMs;
 
@@ -243,7 +244,15 @@ impl SiteEntry {
     /// Whether an operator should know about the entry.
     pub fn needs_attention(&self) -> bool {
         let is_notable = self.exists() && (!self.conflicts().is_empty() || self.is_narrowed());
-        is_notable || self.local.problem.is_some()
+        is_notable || self.has_namesakes() || self.local.problem.is_some()
+    }
+
+    /// Whether several sites have created a user of this name, and no SSO account shows that it is one person.
+    pub fn has_namesakes(&self) -> bool {
+        self.subject.kind == SubjectKind::User
+            && self.subject.name != INVITATION_USER
+            && self.register(field::CREATED).is_some_and(|created| created.values.len() > 1)
+            && !self.is_set(field::ACCOUNT)
     }
 
     /// Whether a policy of the subject is stricter at other sites than where it was set.

@@ -58,7 +58,7 @@ impl Problem {
                 "is not linked, because its SSO account belongs to a deleted user; delete the user, or run `vaultaire user link` to allow the account again".to_owned()
             }
             Self::NeedsReview => format!(
-                "was excluded while a change of its permissions was on its way, and may have lost grants; review its owner, policy and ACL at each site, then run `vaultaire site bucket {name} --exclude`"
+                "was excluded while a change of its permissions or expiration rules was on its way, and may have lost some of them; review its owner, policy, ACL and lifecycle rules at each site, then run `vaultaire site bucket {name} --exclude`"
             ),
             Self::Forwarding => {
                 "was removed, and its objects are about to be offered to the other sites".to_owned()

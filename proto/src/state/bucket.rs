@@ -16,7 +16,7 @@ use crate::row::quota::Quota;
 use crate::row::replication::ReplicationRule;
 use crate::row::rules::{BucketRules, EncryptionRule};
 use crate::row::{
-    Bucket, BucketExtras, BucketPhase, CopyPolicy, PublicAccessBlock, User, Versioning,
+    Bucket, BucketExtras, BucketPhase, CopyPolicy, CorsRule, PublicAccessBlock, User, Versioning,
 };
 use crate::site::entry::SubjectKind;
 use crate::site::field;
@@ -96,6 +96,7 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
     let row = open_bucket(context, id)?;
     origin::check_change(&row, change)?;
     let mut rules = row.rules;
+    let subject = SubjectKind::Bucket.named(row.name.as_str());
     match change {
         BucketChange::Encryption(encrypts) => {
             change_extras(context, id, |extras| extras.encryption = EncryptionRule::default());
@@ -111,7 +112,6 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
         }
         BucketChange::Website(website) => {
             change_extras(context, id, |extras| extras.website.clone_from(website));
-            site::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::WEBSITE);
         }
         BucketChange::SwitchedOff(feature) => {
             change_extras(context, id, |extras| {
@@ -140,29 +140,24 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
         BucketChange::Owner(owner) => return transfer(context, row, *owner),
         BucketChange::Sharing(settings) => {
             change_extras(context, id, |extras| extras.sharing = *settings);
-            site::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::SHARING);
         }
         BucketChange::Ownership(ownership) => {
             rules.ownership = Some(*ownership);
-            site::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::OWNERSHIP);
         }
         BucketChange::Lock(_) if row.versioning != Versioning::Enabled => {
             return Err(Rejection::Malformed);
         }
         BucketChange::Lock(lock) => rules.lock = Some(*lock),
         BucketChange::Acl(acl) => {
-            change_extras(context, id, |extras| extras.acl.clone_from(acl));
-            if acl.is_none() {
-                site::restate_empty_set(context, SubjectKind::Bucket.named(row.name.as_str()));
+            let former = extras(context.tables, id).acl.map(|acl| acl.grants).unwrap_or_default();
+            if !acl.as_ref().is_some_and(|acl| site::is_addition(&former, &acl.grants)) {
+                site::restate_empty_set(context, subject.clone());
             }
+            change_extras(context, id, |extras| extras.acl.clone_from(acl));
         }
         BucketChange::Lifecycle(new) | BucketChange::TieringLifecycle(new) => {
             if extras(context.tables, id).lifecycle == *new {
-                site::restate(
-                    context,
-                    SubjectKind::Bucket.named(row.name.as_str()),
-                    field::EXPIRATION,
-                );
+                site::restate_settings(context, &subject, change);
                 return Ok(Response::Bucket(row));
             }
             change_extras(context, id, |extras| extras.lifecycle.clone_from(new));
@@ -218,6 +213,8 @@ pub(crate) fn change(context: &mut Context<'_>, id: BucketId, change: &BucketCha
             rules.adoption = Some(*mode);
         }
     }
+
+    site::restate_settings(context, &subject, change);
     Ok(put_changed(context, Bucket { rules, ..row }))
 }
 
@@ -281,6 +278,15 @@ pub(crate) fn set_policy(context: &mut Context<'_>, id: BucketId, policy: &str) 
     }
 
     set_access(context, id, |extras| policy.clone_into(&mut extras.policy))
+}
+
+pub(crate) fn set_cors(context: &mut Context<'_>, id: BucketId, rules: &[CorsRule]) -> Outcome {
+    let response = set_extras(context, id, |extras| extras.cors = rules.to_vec())?;
+
+    if let Some(row) = rows::get::<Bucket>(context.tables, &key::bucket(id)) {
+        site::restate(context, SubjectKind::Bucket.named(row.name.as_str()), field::CORS);
+    }
+    Ok(response)
 }
 
 pub(crate) fn set_public_access(

@@ -25,10 +25,15 @@ pub fn get(reader: &(impl Reader + ?Sized)) -> ClusterStatus {
 pub(crate) fn raise_kinds(context: &mut Context<'_>, kinds: u32) -> Response {
     let status = get(context.tables);
     let enables_identities = status.kinds < IDENTITY_LEVEL && kinds >= IDENTITY_LEVEL;
+    let is_restored = status.unknown_since.is_some();
     let response = put(context, ClusterStatus { kinds: status.kinds.max(kinds), ..status });
 
     if enables_identities {
         sso::copy_all_to_rules(context);
+    }
+    // The backup of an older release is restored at its own level.
+    if enables_identities && is_restored {
+        remote::mark_paused_as_restored(context);
     }
     response
 }

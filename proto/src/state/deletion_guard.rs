@@ -22,6 +22,8 @@ use crate::tables::{Reader, prefix_end};
 use crate::time::TimeMs;
 
 pub(crate) const HOUR_MS: u64 = 60 * 60 * 1000;
+/// A pass counts the deletions of so long a time. The guard would have admitted those of a longer one.
+pub(crate) const LOOKBACK_MS: u64 = 24 * HOUR_MS;
 /// So many objects of a bucket may be deleted within an hour, however small it is.
 const DELETIONS_MIN: u64 = 1000;
 /// Keys are not spread evenly, so each shard gets a quarter more than its share of these, and this many.
@@ -31,6 +33,37 @@ const UNLIMITED: u64 = u64::MAX;
 
 /// The lane for a change that deletes a key at the destination. Call it before a marker gets its row.
 pub(crate) fn admit(context: &mut Context<'_>, link: &mut Link, key: &ObjectKey) -> Lane {
+    admit_if(context, link, key, |context, link| {
+        existed_at(context, link, key, start_of_hour(link))
+    })
+}
+
+/// Whether a deletion that a pass has found must wait for an operator. Versions do not record which
+/// destinations have them, so a recent deletion counts even if another rule may have sent it.
+pub(crate) fn holds_repeated(
+    context: &mut Context<'_>,
+    link: &mut Link,
+    key: &ObjectKey,
+    is_unsent: bool,
+) -> bool {
+    let lane = admit_if(context, link, key, |context, link| {
+        let earlier = TimeMs(context.now.0.saturating_sub(LOOKBACK_MS));
+        existed_at(context, link, key, earlier)
+            || is_unsent && existed_at(context, link, key, start_of_hour(link))
+    });
+    lane == Lane::Held
+}
+
+fn start_of_hour(link: &Link) -> TimeMs {
+    TimeMs(link.brake.ends_at.0.saturating_sub(HOUR_MS))
+}
+
+fn admit_if(
+    context: &mut Context<'_>,
+    link: &mut Link,
+    key: &ObjectKey,
+    counts: impl FnOnce(&Context<'_>, &Link) -> bool,
+) -> Lane {
     if link.brake.ends_at <= context.now {
         let contact: Option<Contact> = rows::get(context.tables, &key::contact(&link.remote));
         let percent = contact.map_or(0, |contact| contact.brake_percent);
@@ -48,7 +81,7 @@ pub(crate) fn admit(context: &mut Context<'_>, link: &mut Link, key: &ObjectKey)
     let row_key = key::guarded_key(link.bucket, link.id, link.brake.ends_at, key);
     let is_free = link.brake.left == UNLIMITED
         || context.tables.get(&row_key).is_some()
-        || !existed_before(context, link, key);
+        || !counts(context, link);
     if is_free {
         return Lane::New;
     }
@@ -115,10 +148,8 @@ fn spend(link: &mut Link) -> Lane {
     Lane::New
 }
 
-/// Whether the destination may have had an object under this key at the start of the hour.
-fn existed_before(context: &Context<'_>, link: &Link, key: &ObjectKey) -> bool {
-    let start = TimeMs(link.brake.ends_at.0.saturating_sub(HOUR_MS));
-
+/// Whether the destination may have had an object under this key at that time.
+fn existed_at(context: &Context<'_>, link: &Link, key: &ObjectKey, start: TimeMs) -> bool {
     // A replica from a clock that is ahead may be of any age.
     let head = version::head(context.tables, link.bucket, key);
     if head.is_some_and(|head| head.modified <= start || head.modified > context.now) {

@@ -49,7 +49,10 @@ pub(crate) fn change(context: &mut Context<'_>, request: &ChangeIdentity) -> Out
             user_rules::set_restricted(context, *user, *is_restricted)
         }
         IdentityChange::LinkAccount { user, account } => {
-            sso::link(context, *user, account.as_ref())
+            let response = sso::link(context, *user, account.as_ref())?;
+            let subject = user_rules::subject_of(context.tables, *user)?;
+            site::restate(context, subject, field::ACCOUNT);
+            Ok(response)
         }
         IdentityChange::CreateKey { key } => access_key::create(context, key.clone()),
         IdentityChange::SetKeyStatus { access_key, is_inactive } => {

@@ -81,6 +81,7 @@ fn of_rule(context: &Context<'_>, bucket: BucketId, rule: &ReplicationRule) -> L
         problem: String::new(),
         is_disabled: false,
         skipped: 0,
+        skipped_at: TimeMs(0),
         lost_at: TimeMs(0),
     }
 }
@@ -196,6 +197,9 @@ fn deliver(context: &mut Context<'_>, link: &mut Link, delivery: &Delivery) {
     let row: Option<Unsent> = rows::get(context.tables, &key::unsent(link.bucket, place));
     let Some(row) = row.filter(|row| row.revision == delivery.revision) else { return };
     unsent::take(context.tables, link, place.lane, place.number);
+    if delivery.is_missing {
+        skipped::count(context, link);
+    }
     if delivery.refusal.is_none() && row.removal == Some(Removal::Undeleted) {
         removal::offer_uncovered(context, link, place.lane, &row);
     }
@@ -316,7 +320,9 @@ pub fn progress(reader: &dyn Reader, bucket: Option<BucketId>) -> Links {
             rows::get::<Unsent>(reader, &key::unsent(link.bucket, first)).map(|row| row.queued_at)
         };
         let of_refill = link.is_refilling().then(|| queued_at(Lane::Existing)).flatten();
-        LinkProgress { oldest: queued_at(Lane::New).into_iter().chain(of_refill).min(), link }
+        let oldest = queued_at(Lane::New).into_iter().chain(of_refill).min();
+        let newest_failed = unsent::last(reader, &link, Lane::Parked).map(|row| row.queued_at);
+        LinkProgress { link, oldest, newest_failed }
     };
     Links {
         clock: dedupe::clock(reader).0,

@@ -8,11 +8,12 @@ use crate::object::VersionEntry;
 use crate::object::replication::ReplicationStatus;
 use crate::row::link::{Contact, Lane, Link, Pass};
 use crate::row::replication::ReplicationRule;
-use crate::row::tombstone::{RETENTION_MS, Removal, Revival, far_bucket_id};
+use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone, far_bucket_id};
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
 use crate::state::{deletion_guard, key, removal, rows, skipped, tombstone, upgrade, version};
+use crate::time::TimeMs;
 
 /// Versions that one command looks at.
 const PAGE: usize = 250;
@@ -37,7 +38,8 @@ pub(crate) fn begin_restoring(link: &mut Link) {
     }
 }
 
-/// Like [`begin`], for recent versions only. A pass over all versions that has not ended stays one.
+/// Like [`begin`], but of old versions it only sends tags and locks, and counts those that the destination
+/// lacks as skipped. A pass over all versions that has not ended stays one.
 pub(crate) fn begin_recent(link: &mut Link) {
     let was_complete = link.is_copying() && link.pass.as_ref().is_some_and(|pass| !pass.omits_old);
 
@@ -109,21 +111,23 @@ fn queue_versions(
             tombstone::is_removed_in(context.tables, link.bucket, &key, entry.id(), *far)
         });
         let is_old = pass.omits_old && context.now.since_ms(entry.modified()) > RECENT_MS;
-        let is_withheld = is_old || removed_in.is_some() && !pass.restores_removed;
+        let is_unsent =
+            matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Failed);
+        let is_withheld = is_old && is_unsent || removed_in.is_some() && !pass.restores_removed;
         if let Some(rule) = rule.filter(|rule| wants(rule, &entry) && !is_withheld) {
             // Otherwise a new rule would send the deletions that the guard held under the last one.
-            let may_be_unsent = pass.sends_skipped
-                || matches!(
-                    entry.replication(),
-                    ReplicationStatus::Unasked | ReplicationStatus::Failed
-                );
-            let is_held = may_be_unsent
-                && !pass.is_refill
+            let is_held = !pass.is_refill
                 && hides_replicated_object(context, link, &key, &entry)
-                && deletion_guard::admit(context, link, &key) == Lane::Held;
+                && deletion_guard::holds_repeated(
+                    context,
+                    link,
+                    &key,
+                    is_unsent || pass.sends_skipped,
+                );
             let lane = if is_held { Lane::Held } else { Lane::Existing };
 
-            let wanted = Wanted { key: &key, entry: &entry, rule, lane, is_whole: true };
+            let is_whole = !is_old || matches!(entry, VersionEntry::DeleteMarker(_));
+            let wanted = Wanted { key: &key, entry: &entry, rule, lane, is_whole };
             unsent::queue(context, link, wanted);
             if pass.restores_removed {
                 removal::allow_revival(context, link, (&key, entry.id()), Revival::Always);
@@ -132,8 +136,7 @@ fn queue_versions(
                 let version = (link.bucket, &key, entry.id());
                 tombstone::set_removed_in(context.tables, version, far, None);
             }
-            if matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Failed)
-            {
+            if is_unsent {
                 let queued = entry.clone().with_replication(ReplicationStatus::Completed);
                 version::update_entry(context, link.bucket, &key, &queued);
             }
@@ -187,11 +190,28 @@ fn queue_tombstones(
             Removal::Erased | Removal::Expired => pass.is_refill,
         };
         if let Some(rule) = rule.filter(is_wanted) {
-            removal::queue(context, link, rule, Lane::Existing, row);
+            let is_held = !pass.is_refill
+                && !is_foreign
+                && rule.sends_markers
+                && is_recent_deletion(context, link, row)
+                && deletion_guard::holds_repeated(context, link, &row.key, false);
+            let lane = if is_held { Lane::Held } else { Lane::Existing };
+            removal::queue(context, link, rule, lane, row);
         }
         pass.after = Some((row.key.clone(), row.version));
     }
     page.len() == PAGE
+}
+
+/// Whether a tombstone without a row deletes its key at a destination that has missed a recent deletion.
+fn is_recent_deletion(context: &Context<'_>, link: &Link, row: &Tombstone) -> bool {
+    let places = unsent::places(context.tables, link.bucket, &row.key, row.version);
+    let is_recent = |at: TimeMs| context.now.since_ms(at) < deletion_guard::LOOKBACK_MS;
+
+    matches!(row.removal, Removal::Cleared | Removal::Purged)
+        && row.version.time().is_some_and(is_recent)
+        && places.iter().all(|place| place.link != link.id)
+        && version::head(context.tables, link.bucket, &row.key).is_none()
 }
 
 /// What other regions wrote is sent too: they may be lost.

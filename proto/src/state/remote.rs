@@ -3,10 +3,10 @@
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::BucketExtras;
-use crate::row::replication::{MarkNote, Receipt, Remote};
+use crate::row::replication::{MarkNote, Receipt, Remote, SILENCE_MIN_MS};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
-use crate::state::{rows, site};
+use crate::state::{revision, rows, site};
 use crate::tables::Reader;
 use crate::time::TimeMs;
 
@@ -26,8 +26,9 @@ pub(crate) fn put(context: &mut Context<'_>, remote: &Remote) -> Outcome {
         return Err(Rejection::RoleAndRemote);
     }
     let row_key = key::remote(&remote.name);
-    let is_paused = rows::get::<Remote>(context.tables, &row_key).is_some_and(|row| row.is_paused);
-    rows::put(context.tables, row_key, &Remote { is_paused, ..remote.clone() });
+    let Remote { is_paused, is_restored, .. } =
+        rows::get(context.tables, &row_key).unwrap_or_default();
+    rows::put(context.tables, row_key, &Remote { is_paused, is_restored, ..remote.clone() });
     Ok(Response::Done)
 }
 
@@ -45,7 +46,8 @@ pub(crate) fn delete(context: &mut Context<'_>, name: &str) -> Outcome {
 pub(crate) fn pause(context: &mut Context<'_>, name: &str, is_paused: bool) -> Outcome {
     let row: Remote =
         rows::get(context.tables, &key::remote(name)).ok_or(Rejection::NoSuchRemote)?;
-    rows::put(context.tables, key::remote(name), &Remote { is_paused, ..row });
+    let is_restored = row.is_restored && is_paused;
+    rows::put(context.tables, key::remote(name), &Remote { is_paused, is_restored, ..row });
     if !is_paused {
         site::set_restored(context, false);
     }
@@ -57,6 +59,15 @@ pub(crate) fn pause_all(context: &mut Context<'_>) {
     for row in all(context.tables) {
         rows::put(context.tables, key::remote(&row.name), &Remote { is_paused: true, ..row });
         site::set_restored(context, true);
+    }
+    if revision::is_enabled(context.tables) {
+        mark_paused_as_restored(context);
+    }
+}
+
+pub(crate) fn mark_paused_as_restored(context: &mut Context<'_>) {
+    for row in all(context.tables).into_iter().filter(|row| row.is_paused) {
+        rows::put(context.tables, key::remote(&row.name), &Remote { is_restored: true, ..row });
     }
 }
 
@@ -83,7 +94,16 @@ pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> Outcome 
         Some(row) => (row.lost_at, row.put_back_at),
         None => (note.lost_at, TimeMs(0)),
     };
-    let note = MarkNote { noted_at: context.now, lost_at, put_back_at, ..note.clone() };
+    let (silent_from, silent_until) =
+        former.as_ref().map(|row| last_silence(context, row)).unwrap_or_default();
+    let note = MarkNote {
+        noted_at: context.now,
+        lost_at,
+        put_back_at,
+        silent_from,
+        silent_until,
+        ..note.clone()
+    };
     let row = match former {
         Some(row) if row.receipt.history != note.receipt.history => {
             MarkNote { lost_at, put_back_at, ..row }
@@ -103,4 +123,14 @@ pub(crate) fn note_marks(context: &mut Context<'_>, note: &MarkNote) -> Outcome 
     };
     rows::put(context.tables, row_key, &row);
     Ok(Response::Noted { receipt: row.receipt })
+}
+
+/// The last interruption of a sender's notes, if the next note arrives now.
+fn last_silence(context: &Context<'_>, former: &MarkNote) -> (TimeMs, TimeMs) {
+    let is_resuming = context.now.since_ms(former.noted_at) >= SILENCE_MIN_MS;
+    if is_resuming && revision::is_enabled(context.tables) {
+        (former.noted_at, context.now)
+    } else {
+        (former.silent_from, former.silent_until)
+    }
 }

@@ -18,6 +18,7 @@ pub(crate) mod rules;
 mod members;
 pub mod query;
 
+use crate::command::changes::BucketChange;
 use crate::id::{BucketId, UserId};
 use crate::rejection::Rejection;
 use crate::response::Response;
@@ -136,14 +137,54 @@ pub(crate) fn restate(context: &mut Context<'_>, subject: Subject, field: &str) 
     let entry = store::get(context.tables, &subject).filter(SiteEntry::is_shared_here);
     let Some(mut entry) = entry else { return };
 
+    // Without its option, the setting is local.
+    if field::OPTIONS.iter().any(|(option, setting)| *setting == field && !entry.is_set(option)) {
+        return;
+    }
+
     // No value has this digest, so the capture finds the field changed.
     entry.local.digests.push(FieldDigest { field: field.to_owned(), digest: [0; 16] });
     store::put(context, entry);
     touch(context, subject);
 }
 
+/// Restates the shared settings that a change of a bucket sets.
+pub(crate) fn restate_settings(context: &mut Context<'_>, bucket: &Subject, change: &BucketChange) {
+    let names: &[&str] = match change {
+        BucketChange::Encryption(_) | BucketChange::EncryptionRule(_) => {
+            &[field::ENCRYPTION, field::ENCRYPTION_RULE]
+        }
+        BucketChange::Lifecycle(_) | BucketChange::TieringLifecycle(_) => &[field::EXPIRATION],
+        BucketChange::Lock(_) => &[field::RETENTION],
+        BucketChange::Ownership(_) => &[field::OWNERSHIP],
+        BucketChange::Quota(_) => &[field::QUOTA],
+        BucketChange::Sharing(_) => &[field::SHARING],
+        BucketChange::Website(_) => &[field::WEBSITE],
+        BucketChange::Compression(_) => &[field::COMPRESSION],
+        // Grants are a set, and a conflict of owners excludes the bucket.
+        BucketChange::Acl(_) | BucketChange::Owner(_) => &[],
+        // These stay local.
+        BucketChange::AllowStaleReads(_)
+        | BucketChange::Archive(_)
+        | BucketChange::CheckLifecycle { .. }
+        | BucketChange::Events(_)
+        | BucketChange::HandOver(_)
+        | BucketChange::Origin { .. }
+        | BucketChange::Packing(_)
+        | BucketChange::Replication(_)
+        | BucketChange::SetFunction { .. }
+        | BucketChange::SetFunctionInput { .. }
+        | BucketChange::Subscribe { .. }
+        | BucketChange::SwitchedOff(_) => &[],
+    };
+
+    for name in names {
+        restate(context, bucket.clone(), name);
+    }
+}
+
 /// Whether a command only adds elements to a set. Any other command revokes those that it omits.
-pub(crate) fn is_addition(former: &[String], new: &[String]) -> bool {
+pub(crate) fn is_addition<T: PartialEq>(former: &[T], new: &[T]) -> bool {
     new.len() > former.len() && former.iter().all(|element| new.contains(element))
 }
 

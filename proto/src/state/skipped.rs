@@ -32,8 +32,9 @@ pub(crate) fn count_while_disabled(
 
     for id in links {
         unsent::with_link(context, bucket, id, |context, link| {
-            if link.is_disabled {
+            if link.is_disabled && upgrade::is_complete(context.tables) {
                 count(context, link);
+                link.skipped_at = context.now;
             }
         });
     }

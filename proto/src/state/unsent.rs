@@ -335,3 +335,15 @@ pub fn page(
     let found = reader.range(Bound::Included(&from), Bound::Excluded(&end)).take(limit);
     found.map(|(row_key, value)| rows::decode(&row_key, &value)).collect()
 }
+
+/// The row with the highest number in a lane.
+pub(crate) fn last(reader: &dyn Reader, link: &Link, lane: Lane) -> Option<Unsent> {
+    if link.backlog(lane).count == 0 {
+        return None;
+    }
+
+    let first = key::lane(link.bucket, link.id, lane);
+    let end = prefix_end(&first)?;
+    let last = reader.range_reverse(Bound::Included(&first), Bound::Excluded(&end)).next();
+    last.map(|(row_key, value)| rows::decode(&row_key, &value))
+}

@@ -75,7 +75,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             return Err(error.detail("BucketName", bucket.name.as_str()));
         }
     };
-    if new != former {
+    if !bucket_policy::is_redundant(&bucket, new == former) {
         let change = match new {
             Some(rule) if rule != EncryptionRule::default() => BucketChange::EncryptionRule(rule),
             plain => BucketChange::Encryption(plain.is_some()),

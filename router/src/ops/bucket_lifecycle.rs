@@ -31,6 +31,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let bucket = access::bucket(ctx, &mut call).await?;
+    let is_absent = bucket.rules.lifecycle == LifecycleState::Absent;
     let (lifecycle, mut answer) = match call.operation {
         Operation::GetBucketLifecycleConfiguration => {
             let lifecycle = rules::extras(ctx, bucket.id).await?.lifecycle;
@@ -54,7 +55,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             (lifecycle, reply::empty(StatusCode::OK))
         }
         // `s3.rs` sends no other operation but the deletion here.
-        _ if bucket.rules.lifecycle == LifecycleState::Absent => {
+        _ if bucket_policy::is_redundant(&bucket, is_absent) => {
             return Ok(reply::empty(StatusCode::NO_CONTENT));
         }
         _ => (Vec::new(), reply::empty(StatusCode::NO_CONTENT)),

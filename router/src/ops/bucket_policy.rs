@@ -48,6 +48,12 @@ pub async fn set_access(ctx: &Context, call: &Call, set: Command) -> Result<(), 
     change_bucket(ctx, call.request_id(), audit::of_bucket(ctx, call, set).await?).await
 }
 
+/// Whether a request needs no command. Between sites it always needs one, since it must also win over a
+/// concurrent change that has not arrived yet.
+pub fn is_redundant(bucket: &Bucket, is_unchanged: bool) -> bool {
+    is_unchanged && !bucket.rules.has_site_replicas
+}
+
 /// Commits a change of a bucket, and returns once every shard knows it.
 pub async fn change_bucket(ctx: &Context, request: RequestId, set: Command) -> Result<(), Error> {
     let Response::Bucket(row) = commit::control(ctx, request, set).await? else {

@@ -35,7 +35,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             return reply::xml(&shown(website));
         }
     };
-    if new != former {
+    if !bucket_policy::is_redundant(&bucket, new == former) {
         let set = Command::ChangeBucket { bucket: bucket.id, change: BucketChange::Website(new) };
         bucket_policy::set_access(ctx, &call, set).await?;
     }

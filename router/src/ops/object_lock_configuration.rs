@@ -41,7 +41,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration",
         ));
     }
-    if bucket.rules.lock != Some(lock) {
+    if !bucket_policy::is_redundant(&bucket, bucket.rules.lock == Some(lock)) {
         let change = BucketChange::Lock(lock);
         let set = Command::ChangeBucket { bucket: bucket.id, change };
         bucket_policy::set_access(ctx, &call, set).await?;

@@ -47,7 +47,7 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
             return Err(Error::new(Code::InvalidBucketAclWithObjectOwnership));
         }
     }
-    if bucket.rules.ownership != Some(ownership) {
+    if !bucket_policy::is_redundant(&bucket, bucket.rules.ownership == Some(ownership)) {
         let change = BucketChange::Ownership(ownership);
         let set = Command::ChangeBucket { bucket: bucket.id, change };
         if acl::ownership(ctx, &bucket) == ownership && !commit::can_store_rules(ctx).await? {

@@ -32,6 +32,11 @@ pub async fn handle(ctx: &Context, mut call: Call) -> Result<Reply, Error> {
     let policy: Option<dto::AccessControlPolicy> = xml::read(ctx, &mut call).await?;
     if !acl::counts(ctx, &bucket) {
         check_idle(&call, policy, &bucket)?;
+        if call.key.is_none() && !bucket_policy::is_redundant(&bucket, true) {
+            let set =
+                Operation::ChangeBucket { bucket: bucket.id, change: BucketChange::Acl(None) };
+            bucket_policy::set_access(ctx, &call, set).await?;
+        }
         return Ok(reply::empty(StatusCode::OK));
     }
     if is_plain_replica && sites::shares(ctx, &bucket).await? {

@@ -5,7 +5,7 @@ import http.client
 import threading
 import time
 
-from case import client, equal, eventually, fill, put, refused
+from case import client, equal, eventually, fill, put, refused, rules, set_rules
 from cluster import BUCKET
 from harness import check
 from load import at_work
@@ -203,6 +203,8 @@ def incomplete_region(case):
         region.line.cut()
     eu.start()
     stays_unready(eu, "was restored", "cannot be reached")
+    eu.cli("catalog", "reconcile", "--discard", 0)
+    stays_unready(eu, "was restored", "cannot be reached")
 
     for region in (eu, us):
         region.line.heal()
@@ -213,3 +215,32 @@ def incomplete_region(case):
     us.cli("replication", "retry", BUCKET)
     becomes_ready(eu)
     equal(read(eu, "state"), b"new", "the first read after the repair")
+
+
+def skipped_writes(case):
+    """Writes that a disabled rule skips during an absence hold the bucket back. Earlier ones do not."""
+    eu, us = case.both_ways()
+    put(us, "state", b"old")
+    us.wait()
+    set_rules(us, rules("eu", Status="Disabled"))
+    put(us, "earlier", b"x")
+    time.sleep(OUTAGE_S)
+
+    eu.stop()
+    eu.start()
+    with checked(eu):
+        becomes_ready(eu)
+        equal(read(eu, "state"), b"old", "the object after an absence without writes")
+
+    eu.stop()
+    put(us, "state", b"new")
+    eu.start()
+    with checked(eu):
+        becomes_ready(eu)
+        with refused("ServiceUnavailable", "latest writes"):
+            read(eu, "state")
+
+        set_rules(us, rules("eu"))
+        us.replicate(eu, "--existing")
+        eventually(lambda: "allow-stale-reads" not in eu.attempt("info").stdout, "the end of the hold")
+        equal(read(eu, "state"), b"new", "the first read after the hold")

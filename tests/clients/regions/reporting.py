@@ -317,3 +317,16 @@ def restored_source(case):
     us.replicate(eu, "--existing")
     eventually(lambda: not eu.sending()["note"], "the end of the report")
     equal(eu.s3.get_object(Bucket=BUCKET, Key="state")["Body"].read(), b"new", "the object in eu")
+
+
+def repeated_switchover(case):
+    """A second switchover leaves the block of the first in place, whether it succeeds or fails."""
+    eu, us = case.one_way()
+    put(eu, "a", b"x")
+    eu.cli("replication", "switchover", BUCKET, "--to", "us", "--hold-until-cancel")
+
+    eu.cli(*switchover(BUCKET))
+    check(eu.sending()["writes_blocked_until_ms"], "a success has ended the block")
+    us.s3.delete_object(Bucket=BUCKET, Key="a")
+    eu.refuses(*switchover(BUCKET), saying=["Writes stay blocked"])
+    check(eu.sending()["writes_blocked_until_ms"], "a failure has ended the block")

@@ -1,6 +1,6 @@
 """Cases in which sites must grant no access and lose no object, although their changes conflict."""
 
-from case import equal, eventually, keys, put, refused, rules, set_rules
+from case import each, equal, eventually, keys, put, refused, rules, set_rules
 from cluster import BUCKET
 from harness import check
 from sites import (
@@ -123,3 +123,57 @@ def lost_site(case):
 
     eu.cli("site", "remove", "ap", "--force")
     eventually(lambda: keys(us) == ["last"], "the write in us")
+
+
+def long_lost_site(case):
+    """Four weeks later, its deletions still reach the other site. Its versions are reported, and sent on request."""
+    eu, us, ap = sites = joined(case, "eu", "us", "ap")
+    put(ap, "deleted", b"x")
+    settled(*sites)
+    us.line.cut()
+    put(ap, "last", b"x")
+    ap.s3.delete_object(Bucket=BUCKET, Key="deleted")
+    eventually(lambda: keys(eu) == ["last"], "the changes in eu")
+    ap.burn_down()
+    us.line.heal()
+    for site in (eu, us):
+        site.stop()
+    each(lambda site: site.start_ahead(29 * 86400), (eu, us))
+
+    eu.cli("site", "remove", "ap", "--force")
+    eventually(lambda: "1 version(s) were skipped" in eu.attempt("replication", "status", BUCKET).stdout, "the report")
+    eu.refuses("replication", "wait", BUCKET, saying=["--existing"])
+    eu.replicate(us, "--existing")
+    eu.wait()
+    eu.cli("replication", "verify", BUCKET)
+
+
+def redundant_revocations(case):
+    """An S3 request that changes nothing at its own site still wins over a concurrent grant."""
+    eu, us = sites = joined(case, "eu", "us")
+    eu.cli("site", "bucket", BUCKET, "--expiration", "on")
+    enforced = {"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
+    eu.s3.put_bucket_ownership_controls(Bucket=BUCKET, OwnershipControls=enforced)
+    settled(*sites)
+
+    eu.line.cut()
+    us.line.cut()
+    expiration = {"ID": "all", "Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Days": 1}}
+    us.s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration={"Rules": [expiration]})
+    us.s3.put_bucket_ownership_controls(
+        Bucket=BUCKET, OwnershipControls={"Rules": [{"ObjectOwnership": "ObjectWriter"}]}
+    )
+    us.s3.put_bucket_website(Bucket=BUCKET, WebsiteConfiguration={"IndexDocument": {"Suffix": "index.html"}})
+    eu.s3.delete_bucket_lifecycle(Bucket=BUCKET)
+    eu.s3.put_bucket_ownership_controls(Bucket=BUCKET, OwnershipControls=enforced)
+    eu.s3.delete_bucket_website(Bucket=BUCKET)
+    eu.line.heal()
+    us.line.heal()
+    settled(*sites)
+
+    for site in sites:
+        equal(site.s3.get_bucket_ownership_controls(Bucket=BUCKET)["OwnershipControls"], enforced, "the ownership")
+        with refused("NoSuchLifecycleConfiguration"):
+            site.s3.get_bucket_lifecycle_configuration(Bucket=BUCKET)
+        with refused("NoSuchWebsiteConfiguration"):
+            site.s3.get_bucket_website(Bucket=BUCKET)

@@ -396,7 +396,8 @@ impl Site {
             }
             &Change::Sent { to, is_new, number, revision } => {
                 let lane = if is_new { Lane::New } else { Lane::Existing };
-                let delivery = Delivery { lane, number, revision, refusal: None };
+                let delivery =
+                    Delivery { lane, number, revision, refusal: None, is_missing: false };
                 sent(to, self.heard_of(to), vec![delivery])
             }
         }

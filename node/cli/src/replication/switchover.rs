@@ -70,11 +70,20 @@ pub async fn run(client: &Client, args: Args, output: Output) -> Result<(), Erro
     wait(client, bucket, Some(to), args.timeout).await?;
     check_uploads(client, &args).await?;
 
-    block(args.timeout.saturating_add(BLOCK_MARGIN)).await?;
+    // Clients may have moved after an earlier switchover, so only --cancel ends its block.
+    let links = ask(client, Some(bucket)).await?.links;
+    let was_held = links.iter().any(|link| link.writes_blocked_until_ms == Some(u64::MAX));
+    if !was_held {
+        block(args.timeout.saturating_add(BLOCK_MARGIN)).await?;
+    }
+
     let caught_up = catch_up(client, &args, to).await;
-    let hold = if args.hold_until_cancel { Duration::MAX } else { args.hold };
-    block(if caught_up.is_ok() { hold } else { Duration::ZERO }).await?;
-    let (until_ms, found) = caught_up?;
+    let is_held = was_held || args.hold_until_cancel;
+    if !was_held {
+        let hold = if is_held { Duration::MAX } else { args.hold };
+        block(if caught_up.is_ok() { hold } else { Duration::ZERO }).await?;
+    }
+    let (until_ms, found) = caught_up.map_err(|error| with_state(error, bucket, was_held))?;
 
     let value = json!({
         "bucket": bucket,
@@ -82,7 +91,18 @@ pub async fn run(client: &Client, args: Args, output: Output) -> Result<(), Erro
         "complete_until_ms": until_ms,
         "is_verified": found.is_some(),
     });
-    output.print(&value, || success(&args, to, found.as_ref()))
+    output.print(&value, || success(&args, to, found.as_ref(), is_held))
+}
+
+/// Adds to a failure whether the bucket accepts writes.
+fn with_state(error: Error, bucket: &str, is_held: bool) -> Error {
+    let Error::Unmet(why) = error else { return error };
+    let state = if is_held {
+        format!("Writes stay blocked until `vaultaire replication switchover {bucket} --cancel`")
+    } else {
+        format!("{bucket} accepts writes here again")
+    };
+    Error::Unmet(format!("{why}. {state}"))
 }
 
 /// While writes are blocked: returns the recovery point, and the comparison that has confirmed it.
@@ -102,8 +122,8 @@ async fn catch_up(
     let found = match began.checked_add(args.timeout) {
         Some(deadline) => timeout_at(deadline, compared).await.map_err(|_| {
             Error::Unmet(format!(
-                "{} could not be confirmed to be the same in {to} within {}, and accepts writes \
-                 again: raise --timeout, or run `vaultaire replication verify` and pass --no-verify",
+                "{} could not be confirmed to be the same in {to} within {}: raise --timeout, or \
+                 run `vaultaire replication verify` and pass --no-verify",
                 args.bucket,
                 humantime::format_duration(args.timeout)
             ))
@@ -133,8 +153,8 @@ async fn compare(
             let mut steps = verify::advice(&found, bucket, to);
             steps.push(format!("`vaultaire replication verify {bucket} --to {to}`"));
             return Err(Error::Unmet(format!(
-                "clients would not find the same {bucket} in {to}, so it accepts writes here again: \
-                 {differences}. Run {}, or accept the differences with --no-verify",
+                "clients would not find the same {bucket} in {to}: {differences}. Run {}, or \
+                 accept the differences with --no-verify",
                 steps.join(" and ")
             )));
         }
@@ -194,13 +214,13 @@ async fn check_uploads(client: &Client, args: &Args) -> Result<(), Error> {
     )))
 }
 
-fn success(args: &Args, to: &str, found: Option<&Comparison>) -> String {
+fn success(args: &Args, to: &str, found: Option<&Comparison>, is_held: bool) -> String {
     let bucket = &args.bucket;
     let has = match found {
         Some(_) => format!("{to} has all current objects of {bucket}"),
         None => format!("{to} has received the backlog of {bucket}, which was not compared"),
     };
-    let how_long = if args.hold_until_cancel {
+    let how_long = if is_held {
         format!("until `vaultaire replication switchover {bucket} --cancel`")
     } else {
         format!("for {} more", humantime::format_duration(args.hold))

@@ -109,6 +109,8 @@ fn control_commands() -> Vec<(&'static str, Operation)> {
         marks: vec![Mark { bucket: BUCKET, until: Some(NOW), except: 3 }],
         lost_at: TimeMs(0),
         put_back_at: TimeMs(0),
+        silent_from: TimeMs(0),
+        silent_until: TimeMs(0),
     };
     let change = |change| Operation::ChangeBucket { bucket: BUCKET, change };
     vec![
@@ -163,6 +165,7 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
         number: 9,
         revision: 1,
         refusal: Some("no".to_owned()),
+        is_missing: false,
     }];
     let news = LinkNews {
         bucket: BUCKET,
@@ -246,6 +249,7 @@ fn rows(golden: &mut Golden) {
         problem: "full".to_owned(),
         is_disabled: false,
         skipped: 0,
+        skipped_at: TimeMs(0),
         lost_at: TimeMs(0),
     };
     golden.check("link", &link);

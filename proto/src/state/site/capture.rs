@@ -174,6 +174,11 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
         record_bucket(context, entry, stamp, fields);
     }
 
+    // A join has confirmed that the two are one user.
+    if entry.subject.kind == SubjectKind::User && !store::is_receiving(context.tables) {
+        entry.write_concurrently(field::CREATED, stamp, Vec::new());
+    }
+
     for name in differences {
         if entry.register(name).is_none() {
             entry.write(name, stamp, Vec::new());
@@ -233,6 +238,17 @@ fn record_changes(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields)
     }
     if !fields.agrees(&shared, field::RESTRICTED) {
         changed.insert(field::RESTRICTED.to_owned());
+    }
+
+    // Setting the groups resolves the conflict behind a quarantine, which must not end for that reason.
+    if fields.is_set(field::QUARANTINED) && changed.iter().any(|name| field::is_element(name)) {
+        changed.insert(field::QUARANTINED.to_owned());
+    }
+
+    // An operator who enables the user has confirmed that its creations were for one person.
+    if entry.has_namesakes() && changed.contains(field::DISABLED) && !fields.is_set(field::DISABLED)
+    {
+        changed.insert(field::CREATED.to_owned());
     }
 
     // An operator who ends a quarantine has decided on the memberships that were in doubt.

@@ -29,13 +29,20 @@ fn predecessors(entry: &SiteEntry) -> Vec<SiteEntry> {
     values.filter_map(|one| SiteEntry::decode(&one.value).ok()).collect()
 }
 
-/// Whether a copy of an entry has a change of permissions that none of the others has.
+/// Whether a copy of an entry has a change of permissions or of shared expiration rules that none of the
+/// others has.
 fn has_news(copy: &SiteEntry, others: &[SiteEntry]) -> bool {
-    let mut names = copy.registers.iter().map(|register| register.field.as_str());
-    names.any(|name| {
-        let is_new = !others.is_empty() && others.iter().all(|one| one.lacks_write(copy, name));
-        is_new && (field::controls_access(name) || name == field::OWNER)
-    })
+    let names = copy.registers.iter().map(|register| register.field.as_str());
+    let mut of_access = names.filter(|name| field::controls_access(name) || *name == field::OWNER);
+    of_access.any(|name| is_new(copy, others, name)) || has_new_expiration(copy, others)
+}
+
+fn has_new_expiration(copy: &SiteEntry, others: &[SiteEntry]) -> bool {
+    copy.is_set(field::SHARES_EXPIRATION) && is_new(copy, others, field::EXPIRATION)
+}
+
+fn is_new(copy: &SiteEntry, others: &[SiteEntry], name: &str) -> bool {
+    !others.is_empty() && others.iter().all(|one| one.lacks_write(copy, name))
 }
 
 /// Merges the entry of a bucket.
@@ -49,7 +56,7 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         // The last state of this site's bucket is unknown, because a later bucket has ended too.
         needs_review = ended.iter().any(|last| last.epoch > own.epoch);
         if needs_review {
-            restrict(context, &SiteEntry::new(own.subject.clone()));
+            restrict(context, &SiteEntry::new(own.subject.clone()), false);
         }
 
         ended.retain(|last| last.epoch == own.epoch);
@@ -61,7 +68,7 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         let known = predecessors(&own);
         for last in ended.iter().filter(|last| has_news(last, &known)) {
             needs_review = true;
-            restrict(context, last);
+            restrict(context, last, has_new_expiration(last, &known));
         }
     }
     merge::merge_entry(context, incoming);
@@ -93,15 +100,17 @@ fn is_separated(own: &SiteEntry, incoming: &SiteEntry) -> bool {
     !is_one_bucket || own.is_set(field::OWNERS_DIFFERED) || incoming.is_set(field::OWNERS_DIFFERED)
 }
 
-/// Leaves the local bucket only the permissions that the other entry grants too.
-fn restrict(context: &mut Context<'_>, other: &SiteEntry) {
+/// Leaves the local bucket only the permissions that the other entry grants too. With
+/// `includes_expiration`, it also keeps its expiration rules only if the other entry has the same.
+fn restrict(context: &mut Context<'_>, other: &SiteEntry, includes_expiration: bool) {
+    let stamp = store::stamp(context);
     let mut combined = SiteEntry::new(other.subject.clone());
+    combined.write(field::SHARES_EXPIRATION, stamp, field::flag(includes_expiration));
     let Some(local) = export::fields(context.tables, &combined) else { return };
 
-    let stamp = store::stamp(context);
     for (name, value) in local.0 {
         combined.write(&name, stamp, value);
-        if field::controls_access(&name) {
+        if field::controls_access(&name) || name == field::EXPIRATION {
             combined.write_concurrently(&name, stamp, other.value(&name));
         }
     }

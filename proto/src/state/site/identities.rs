@@ -56,7 +56,7 @@ fn delete_group(context: &mut Context<'_>, name: &str) -> Effect {
     for user in rows::all::<User>(context.tables, &key::all(Prefix::User)) {
         let mut groups = user_rules::of(context.tables, user.id).groups;
         if groups.iter().any(|group| group == name) {
-            quarantine::create_group(context)?;
+            quarantine::begin(context, user.id)?;
             groups.retain(|group| group != name && group != QUARANTINE_GROUP);
             groups.push(QUARANTINE_GROUP.to_owned());
             user_rules::set_grants(context, user.id, |former| UserRules { groups, ..former })?;
@@ -110,7 +110,7 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     let lost = quarantine::lost_groups(context.tables, entry).pop();
     let is_quarantined = lost.is_some() || wanted.is_set(field::QUARANTINED);
     if is_quarantined {
-        quarantine::create_group(context)?;
+        quarantine::begin(context, id)?;
         groups.names.push(QUARANTINE_GROUP.to_owned());
     }
     update_user(context, entry, id, groups.names)?;
@@ -189,8 +189,9 @@ fn update_user(
         user_rules::set_restricted(context, id, is_restricted)?;
     }
 
-    // Different SSO accounts mean that two people have received the same name.
-    let is_disabled = wanted.is_set(field::DISABLED) || entry.has_conflict(field::ACCOUNT);
+    // Two people may have received the same name, and each would get the other's buckets.
+    let is_ambiguous = entry.has_conflict(field::ACCOUNT) || entry.has_namesakes();
+    let is_disabled = wanted.is_set(field::DISABLED) || is_ambiguous;
     if rules.is_disabled != is_disabled {
         user::set_status(context, id, is_disabled)?;
     }

@@ -5,16 +5,13 @@ use std::collections::BTreeMap;
 use futures::future::try_join_all;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarLag, RegionAnswer, ShardReceipt};
-use vaultaire_proto::row::link::{Lane, Link, Links};
+use vaultaire_proto::row::link::{Link, LinkProgress, Links};
 use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::{Catalog, Consistency, GroupId, TimeMs, settle};
+use vaultaire_proto::{Consistency, TimeMs, settle};
 
 use super::notes::Sender;
 use crate::call::Context;
 use crate::error::Error;
-
-/// So many failed versions of a link are read to find the newest.
-const FAILED_READ: usize = 1000;
 
 pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, Error> {
     let catalog = &*ctx.catalog;
@@ -23,9 +20,6 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
     let of_shards = try_join_all(asked).await?;
     let all_remotes = queries::remotes(catalog, Consistency::Stale).await?;
     let remotes = leading_to(caller, all_remotes, &of_shards);
-
-    let status = queries::cluster_status(catalog, Consistency::Stale).await?;
-    let is_restored = status.unknown_since.is_some();
 
     let mut receipts = Vec::new();
     let mut buckets = BTreeMap::new();
@@ -36,13 +30,13 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
             receipts.extend(heard.map(|heard| ShardReceipt { shard, receipt: heard.receipt }));
 
             // The queue of a backup is outdated, and this may be a test copy that never sends it.
-            if is_restored && remote.is_paused {
+            if remote.is_restored {
                 continue;
             }
 
             for progress in &links.links {
                 let link = &progress.link;
-                if link.remote != remote.name || !link.is_reported() {
+                if link.remote != remote.name || !link.needs_notes() {
                     continue;
                 }
 
@@ -53,10 +47,9 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
                     problem: String::new(),
                     failed_ms: None,
                 });
-                let failed_ms = failed_ms(catalog, shard, link, now).await?;
 
                 sum.lag_ms = sum.lag_ms.max(progress.lag_ms(now));
-                sum.failed_ms = sum.failed_ms.into_iter().chain(failed_ms).min();
+                sum.failed_ms = sum.failed_ms.into_iter().chain(failed_ms(progress, now)).min();
                 sum.is_refilling |= link.is_refilling();
                 if sum.problem.is_empty() {
                     problem(remote, link).clone_into(&mut sum.problem);
@@ -70,24 +63,14 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
 }
 
 /// One shard's part of [`FarLag::failed_ms`].
-async fn failed_ms(
-    catalog: &dyn Catalog,
-    shard: GroupId,
-    link: &Link,
-    now: TimeMs,
-) -> Result<Option<u64>, Error> {
-    if link.parked.count == 0 {
-        return Ok(None);
-    }
+fn failed_ms(progress: &LinkProgress, now: TimeMs) -> Option<u64> {
+    let link = &progress.link;
     if link.has_failed_refill() {
-        return Ok(Some(0));
+        return Some(0);
     }
 
-    let id = (link.bucket, link.id);
-    let first = link.parked.first;
-    let rows =
-        queries::unsent(catalog, Consistency::Stale, shard, id, Lane::Parked, first, FAILED_READ);
-    Ok(rows.await?.iter().map(|row| now.since_ms(row.queued_at)).min())
+    let newest = progress.newest_failed.max(link.last_skipped());
+    newest.map(|at| now.since_ms(at))
 }
 
 /// The remotes that are the caller. A region that was created again has a new cluster ID, so only its

@@ -108,6 +108,8 @@ pub async fn note(
         marks,
         lost_at,
         put_back_at: TimeMs(0),
+        silent_from: TimeMs(0),
+        silent_until: TimeMs(0),
     };
     match commit::control(ctx, request_id::fresh(), Operation::NoteMarks(note)).await? {
         Response::Noted { receipt } => Ok(RegionAnswer::Noted {

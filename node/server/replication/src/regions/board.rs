@@ -37,6 +37,8 @@ pub enum Job {
 pub enum Outcome {
     /// It is there, or there is nothing to send.
     Arrived,
+    /// The destination lacks an old version, and may have removed it.
+    Missing,
     /// The destination lacks it.
     Wanted,
     /// This version will not be taken until somebody does something.
@@ -190,9 +192,10 @@ impl Board {
         self.running -= 1;
         for (parcel, outcome) in outcomes {
             let Parcel { lane, row: Unsent { number, revision, .. } } = parcel;
+            let is_missing = outcome == Outcome::Missing;
             let refusal = match outcome {
                 Outcome::Failed(_) if planted::is(PlantedFault::SentBeforeTaken) => None,
-                Outcome::Arrived => {
+                Outcome::Arrived | Outcome::Missing => {
                     self.recover(&parcel.row, now);
                     None
                 }
@@ -221,7 +224,7 @@ impl Board {
                     continue;
                 }
             };
-            self.deliveries.push(Delivery { lane, number, revision, refusal });
+            self.deliveries.push(Delivery { lane, number, revision, refusal, is_missing });
         }
     }
 
@@ -308,6 +311,7 @@ mod tests {
             problem: String::new(),
             is_disabled: false,
             skipped: 0,
+            skipped_at: TimeMs(0),
             lost_at: TimeMs(0),
         }
     }

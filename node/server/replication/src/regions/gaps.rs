@@ -29,8 +29,9 @@ pub fn notes(link: &ReplicationLink) -> Vec<String> {
 
     if *skipped > 0 {
         notes.push(format!(
-            "{skipped} version(s) were skipped, because they are archived or the rule was disabled \
-             or removed: replicate them with `vaultaire bucket replicate {bucket} --to {remote} \
+            "{skipped} version(s) were skipped, because they are archived, the rule was disabled or \
+             removed, or they are too old to be sent after the removal of a site: replicate them \
+             with `vaultaire bucket replicate {bucket} --to {remote} \
              --as {destination} --existing`, adding --with-archives to restore archived ones, or \
              accept the gap with {accept}"
         ));

@@ -169,7 +169,7 @@ impl Homecoming {
                 let is_silent = noted_at
                     .is_some_and(|at| at < self.started || now.since_ms(at) >= BEHIND_MAX_MS);
                 let old = old_notes.iter().filter(|note| note.sender == remote.name);
-                let absent_ms = old.map(|note| now.since_ms(note.noted_at)).max();
+                let absent_ms = old.map(|note| now.since_ms(note.absent_since())).max();
 
                 for mut lag in buckets {
                     let is_behind = has_lost_data
@@ -181,10 +181,11 @@ impl Homecoming {
                     let has_failed = lag.failed_ms.is_some_and(|failed_ms| {
                         absent_ms.is_none_or(|absent_ms| failed_ms <= absent_ms)
                     });
-                    if has_failed && !is_behind {
-                        lag.problem = "versions have failed; `vaultaire replication status` there \
-                            shows why"
-                            .to_owned();
+                    if has_failed && !is_behind && lag.problem.is_empty() {
+                        lag.problem =
+                            "versions have failed or were skipped; `vaultaire replication \
+                            status` there shows why"
+                                .to_owned();
                     }
 
                     if is_behind || has_failed {

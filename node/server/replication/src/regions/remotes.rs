@@ -123,6 +123,7 @@ async fn put(
         authority,
         endpoint,
         is_paused,
+        is_restored: false,
         foreign_region: s3_region,
         omits_encryption,
         omits_tags,

@@ -1,7 +1,7 @@
 //! The worker that sends to other regions, from the shards that this node leads. It keeps one shipment
 //! running for each shard and remote, so that a region that never answers delays no other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,10 +84,13 @@ impl ReplicaSender {
             };
             context.proposer.commit(shard, purge).await?;
         }
+
+        let noted = links.links.iter().filter(|progress| progress.link.needs_notes());
+        let noted: BTreeSet<String> = noted.map(|progress| progress.link.remote.clone()).collect();
         links.links.retain(|progress| progress.link.is_reported());
         gaps::forget_repaired_losses(&context.proposer, shard, &links).await?;
         self.measure(context, shard, &links, gauges).await?;
-        if links.links.is_empty() && self.shipments.is_empty() {
+        if noted.is_empty() && self.shipments.is_empty() {
             return Ok(());
         }
         let mut remotes = region_clients::all(catalog, Consistency::Stale).await?;
@@ -95,7 +98,7 @@ impl ReplicaSender {
         self.shipments.retain(|(of, _), running| *of != shard || remotes.contains(&running.remote));
         for remote in remotes {
             let name = (shard, remote.name.clone());
-            let has_links = links.links.iter().any(|one| one.link.remote == remote.name);
+            let has_links = noted.contains(&remote.name);
             if has_links == self.shipments.get(&name).is_some_and(|running| running.has_links) {
                 continue;
             }

@@ -117,8 +117,10 @@ impl Transfer {
         for (place, Verdict { is_wanted, refusal }) in places.into_iter().zip(verdicts) {
             outcomes[place] = match refusal {
                 Some(why) => Outcome::Refused(format!("{} refuses: {why}", self.remote)),
-                // New tags do not bring back a version that somebody has removed there.
                 None if is_wanted && parcels[place].row.is_whole => Outcome::Wanted,
+                // Neither a pass over old versions nor new tags bring back a version that somebody
+                // has removed there.
+                None if is_wanted && parcels[place].lane == Lane::Existing => Outcome::Missing,
                 None => Outcome::Arrived,
             };
         }

@@ -2,7 +2,7 @@
 //! these two can derive: by ECDH on P-521 and HKDF-SHA-256. A removed site therefore knows no secret
 //! that the remaining sites accept from each other.
 
-use p521::elliptic_curve::point::AffineCoordinates;
+use p521::ecdh::diffie_hellman;
 use p521::elliptic_curve::sec1::ToSec1Point;
 use p521::{PublicKey, SecretKey};
 use rand::RngExt;
@@ -67,8 +67,8 @@ impl SiteKey {
 
         // Parsing refuses the identity, and points that are not on the curve.
         let public_key = PublicKey::from_sec1_bytes(&peer.public_key).map_err(|_| invalid())?;
-        let shared = public_key.to_projective() * *self.private_key.to_nonzero_scalar();
-        let extracted = Salt::new(HKDF_SHA256, SALT).extract(&shared.to_affine().x());
+        let shared = diffie_hellman(self.private_key.to_nonzero_scalar(), public_key.as_affine());
+        let extracted = Salt::new(HKDF_SHA256, SALT).extract(shared.raw_secret_bytes());
 
         let direction = |from: &str, to: &str| -> Result<Credentials, Error> {
             let info = [from.as_bytes(), b"/".as_slice(), to.as_bytes()];

@@ -205,6 +205,13 @@ fn note_of(entry: &SiteEntry) -> String {
         return format!("{subject}: {}", problem.describe(&subject.name));
     }
 
+    if entry.has_namesakes() {
+        return format!(
+            "{subject} was created at several sites concurrently, and is disabled; if these are different people, delete the access keys of one and transfer their buckets; then run `vaultaire user enable {}`",
+            subject.name
+        );
+    }
+
     let conflicts = entry.conflicts().join(", ");
     if conflicts.is_empty() {
         return narrowed_note(subject);

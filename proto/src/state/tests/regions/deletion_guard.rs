@@ -6,7 +6,7 @@ use crate::command::replication::{LinkChange, ReplicasSent};
 use crate::command::{Operation, VersionSelector};
 use crate::row::link::{Contact, Lane};
 use crate::row::replication::ReplicationRule;
-use crate::state::deletion_guard::HOUR_MS;
+use crate::state::deletion_guard::{HOUR_MS, LOOKBACK_MS};
 use crate::state::key::{self, Prefix};
 use crate::tables::scan;
 
@@ -200,4 +200,40 @@ fn a_new_rule_for_existing_versions_does_not_pass_the_guard() {
 
     assert_eq!(held(&eu), 2 * (MANY - ALLOWED), "both markers of each key wait");
     eu.check();
+}
+
+/// Removes the rule for us, deletes day-old objects, and sends the existing versions with a new rule.
+fn held_after_new_rule(others: &[ReplicationRule], delete: impl Fn(&mut Site, &str)) -> usize {
+    let mut eu = guarded();
+    eu.set_rules(others.to_vec());
+    while eu.change("us", LinkChange::Purge) {}
+    eu.wait_ms(LOOKBACK_MS);
+    for key in keys("old") {
+        delete(&mut eu, &key);
+    }
+
+    eu.wait_ms(2 * HOUR_MS);
+    eu.set_rules([others, &[with_existing("us")]].concat());
+    while eu.change("us", LinkChange::ContinuePass) {}
+    eu.check();
+    held(&eu)
+}
+
+#[test]
+fn deletions_that_only_another_destination_has_received_count() {
+    let held = held_after_new_rule(&[rule("ap")], |eu, key| {
+        eu.change("ap", LinkChange::Release);
+        eu.hide(key);
+    });
+    assert_eq!(held, MANY - ALLOWED);
+}
+
+#[test]
+fn keys_that_were_purged_without_a_rule_count() {
+    let held = held_after_new_rule(&[], |eu, key| {
+        for id in [eu.head(key).unwrap(), eu.hide(key)] {
+            eu.delete(key, Some(VersionSelector::Id(id)));
+        }
+    });
+    assert_eq!(held, MANY - ALLOWED);
 }

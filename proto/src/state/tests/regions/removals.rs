@@ -447,8 +447,29 @@ fn a_recent_pass_brings_back_no_version_whose_tombstone_has_expired() {
 
     us.change("eu", LinkChange::BeginRecentPass);
     while us.change("eu", LinkChange::ContinuePass) {}
-    let offered = us.parcels("eu", Lane::Existing);
-    assert_eq!(offered.iter().map(|one| one.row.version).collect::<Vec<_>>(), [recent]);
+    us.send_all(&mut eu);
+    assert_eq!((eu.head(K), eu.head("recent")), (None, Some(recent)));
+    assert_eq!(us.link("eu").skipped, 1, "the old version is reported");
+}
+
+#[test]
+fn a_recent_pass_sends_old_deletions_and_tags() {
+    let mut eu = upgraded("eu", &["us"]);
+    let mut us = upgraded("us", &["eu"]);
+    let mut ap = upgraded("ap", &["eu", "us"]);
+    ap.put(K);
+    ap.put("tagged");
+    ap.send_all(&mut us);
+    ap.hide(K);
+    ap.tag("tagged", None, "last");
+    ap.send_all(&mut eu);
+
+    eu.wait_ms(RETENTION_MS - 1);
+    eu.change("us", LinkChange::BeginRecentPass);
+    eu.send_all(&mut us);
+    assert_eq!(us.head(K), None);
+    assert_eq!(us.versions("tagged")[0].tags(), eu.versions("tagged")[0].tags());
+    assert_eq!(eu.link("us").skipped, 0);
 }
 
 #[test]

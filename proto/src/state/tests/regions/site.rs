@@ -54,7 +54,7 @@ pub struct Parcel {
 impl Parcel {
     pub fn arrived(&self) -> Delivery {
         let Unsent { number, revision, .. } = self.row;
-        Delivery { lane: self.lane, number, revision, refusal: None }
+        Delivery { lane: self.lane, number, revision, refusal: None, is_missing: false }
     }
 
     pub fn refused(&self) -> Delivery {
@@ -177,7 +177,7 @@ impl Site {
         version::head(&self.shard.tables, BUCKET, &self.shard.target(key).key).map(|head| head.id)
     }
 
-    fn progress(&self, remote: &str) -> (Links, LinkProgress) {
+    pub fn progress(&self, remote: &str) -> (Links, LinkProgress) {
         let links = link::progress(&self.shard.tables, Some(BUCKET));
         let progress = links.links.iter().find(|one| one.link.remote == remote).unwrap().clone();
         (links, progress)
@@ -292,7 +292,9 @@ impl Site {
     pub fn accept(&mut self, parcel: &Parcel) -> Delivery {
         match self.take(parcel) {
             Response::Replicated { .. } => {}
-            Response::Rejected(Rejection::NoSuchVersion) if !parcel.row.is_whole => {}
+            Response::Rejected(Rejection::NoSuchVersion) if !parcel.row.is_whole => {
+                return Delivery { is_missing: parcel.lane == Lane::Existing, ..parcel.arrived() };
+            }
             other => panic!("{} answers {other:?} to {parcel:?}", self.name),
         }
         parcel.arrived()
@@ -315,6 +317,8 @@ impl Site {
             marks: vec![Mark { bucket: to.bucket, until, except: link.except() }],
             lost_at: links.contact(to.name).map(|contact| contact.lost_at).unwrap_or_default(),
             put_back_at: TimeMs(0),
+            silent_from: TimeMs(0),
+            silent_until: TimeMs(0),
         };
         to.control.now += 1;
         let Response::Noted { receipt } = to.control.run(Operation::NoteMarks(note)) else {

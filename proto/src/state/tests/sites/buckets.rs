@@ -151,3 +151,20 @@ fn the_bucket_of_a_deleted_role_reaches_a_site_that_never_had_the_role() {
     exchange(&mut sites);
     assert_eq!(sites[1].destinations("made"), ["eu"]);
 }
+
+#[test]
+fn the_deletion_of_expiration_rules_holds_in_all_copies_of_an_excluded_bucket() {
+    for deleter in 0..2 {
+        let mut sites = pair();
+        share_expiration(&mut sites[0], "photos");
+        exchange(&mut sites);
+
+        let bucket = sites[deleter].bucket("photos").unwrap().id;
+        let change = BucketChange::Lifecycle(Vec::new());
+        sites[deleter].accepts(Operation::ChangeBucket { bucket, change });
+        sites[0].change(SiteChange::Exclude { bucket: "photos".into() });
+        exchange(&mut sites);
+
+        assert!(sites.iter().all(|site| lifecycle(site, "photos").is_empty()));
+    }
+}

@@ -264,3 +264,41 @@ fn a_revocation_holds_after_concurrent_transfers() {
     assert!(policy_of(&sites[1], "photos").is_empty());
     assert_eq!(problems(&sites[1]), [Problem::DifferentOwners]);
 }
+
+#[test]
+fn a_quarantine_ends_sessions_and_outlasts_a_repeated_list_of_groups() {
+    let mut sites = with_bob();
+    let deletion = UserRulesChange::DeleteGroup { name: "staff".into() };
+    sites[0].accepts(Operation::ChangeUserRules(deletion));
+    set_groups(&mut sites[1], &["staff"]);
+    exchange(&mut sites);
+    for site in &sites {
+        let rules = user_rules::of(&site.control.tables, site.user("ann").unwrap());
+        assert!(rules.sessions_revoked > 0);
+    }
+
+    set_groups(&mut sites[0], &[QUARANTINE_GROUP]);
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| groups(site) == [QUARANTINE_GROUP]));
+}
+
+#[test]
+fn users_that_are_created_concurrently_under_one_name_are_disabled_until_one_is_enabled() {
+    let mut sites = pair();
+    for (site, key) in sites.iter_mut().zip(["EU", "US"]) {
+        site.add_user("bob");
+        site.add_key("bob", key);
+    }
+    exchange(&mut sites);
+    sites[1].set_policy("bob", &allow(&["s3:GetObject"]));
+    exchange(&mut sites);
+    for site in &sites {
+        assert!(!site.can_sign("EU") && !site.can_sign("US"));
+        assert!(site.attention()[0].has_namesakes());
+    }
+
+    let user = sites[0].user("bob").unwrap();
+    sites[0].accepts(IdentityChange::SetUserStatus { user, is_disabled: false });
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| site.can_sign("US") && site.attention().is_empty()));
+}

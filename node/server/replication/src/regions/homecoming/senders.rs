@@ -69,12 +69,13 @@ pub async fn ask(
                 Ok(_) => {
                     Ok(Report::Known(Backlogs { are_from_notes: true, ..Backlogs::default() }))
                 }
-                Err(_) => unreachable(catalog, remote).await,
+                Err(_) => Ok(unreachable(remote)),
             }
         }
         Err(RegionError::Refused { code, .. }) if KEY_REFUSALS.contains(&code.as_str()) => {
             // Unless this region was restored, the other one may be the region that lost its keys.
-            if queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since.is_none() {
+            let status = queries::cluster_status(catalog, Consistency::Stale).await?;
+            if !remote.is_restored && status.unknown_since.is_none() {
                 return Ok(Report::Unreachable);
             }
 
@@ -87,24 +88,21 @@ pub async fn ask(
                 ))),
             }
         }
-        Ok(_) | Err(_) => unreachable(catalog, remote).await,
+        Ok(_) | Err(_) => Ok(unreachable(remote)),
     }
 }
 
 /// A restored region lacks whatever its senders wrote after the backup, until an operator decides otherwise.
-async fn unreachable(catalog: &dyn Catalog, remote: &Remote) -> Result<Report, Error> {
-    if !remote.is_paused {
-        return Ok(Report::Unreachable);
-    }
-    if queries::cluster_status(catalog, Consistency::Stale).await?.unknown_since.is_none() {
-        return Ok(Report::Unreachable);
+fn unreachable(remote: &Remote) -> Report {
+    if !remote.is_restored {
+        return Report::Unreachable;
     }
 
-    Ok(Report::Unknown(format!(
+    Report::Unknown(format!(
         "this region was restored, and {0} cannot be reached to send the later writes: if that \
          region is gone, run `vaultaire remote resume {0}`",
         remote.name
-    )))
+    ))
 }
 
 /// The history identifies the note. Its cluster does not: a rebuilt sender continues the note of its
