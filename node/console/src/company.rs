@@ -17,8 +17,9 @@ use vaultaire_proto::command::level::SITES_LEVEL;
 use vaultaire_proto::policy::NO_RIGHTS;
 use vaultaire_proto::row::User;
 use vaultaire_proto::row::audit::Attribution;
-use vaultaire_proto::site::change::SiteQuery;
-use vaultaire_proto::site::membership::QUARANTINE_GROUP;
+use vaultaire_proto::site::change::{SiteChange, SiteQuery};
+use vaultaire_proto::site::entry::SubjectKind;
+use vaultaire_proto::site::field::GROUP_PREFIX;
 use vaultaire_proto::{Consistency, Operation, Rejection, Response, region};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::http::OidcSettings;
@@ -171,6 +172,9 @@ async fn follow_groups(
     );
     groups.sort();
     groups.dedup();
+
+    let omitted: Vec<&String> =
+        oidc.groups.values().filter(|name| !groups.contains(name)).collect();
     if groups != former.groups {
         // Who has neither a policy nor a group has no limits.
         if former.policy.is_empty() {
@@ -181,26 +185,31 @@ async fn follow_groups(
             )
             .await?;
         }
-        let set = admin::SetUserGroupsRequest { user: user.clone(), groups: groups.clone() };
-        call(ctx, caller(), set).await?;
-    }
-
-    // Only a repetition also removes the groups that an earlier sign-in has added at another site.
-    let is_quarantined = groups.iter().any(|name| name == QUARANTINE_GROUP);
-    if !oidc.groups.is_empty() && !is_quarantined && is_site(request).await? {
         call(ctx, caller(), admin::SetUserGroupsRequest { user, groups }).await?;
     }
+    revoke_at_other_sites(request, row, &omitted).await?;
     Ok(missing)
 }
 
-async fn is_site(request: &PageRequest) -> Result<bool, Error> {
-    let catalog = request.console.admin.proposer.catalog();
-    if !catalog.supports(SITES_LEVEL) {
-        return Ok(false);
+/// An earlier sign-in at another site may have added these groups, and that change may still be on its way.
+async fn revoke_at_other_sites(
+    request: &PageRequest,
+    user: &User,
+    groups: &[&String],
+) -> Result<(), Error> {
+    let admin = &request.console.admin;
+    let catalog = admin.proposer.catalog();
+    if groups.is_empty() || !catalog.supports(SITES_LEVEL) {
+        return Ok(());
+    }
+    if queries::sites(catalog, Consistency::Stale, SiteQuery::Members).await?.entries.is_empty() {
+        return Ok(());
     }
 
-    let members = queries::sites(catalog, Consistency::Stale, SiteQuery::Members).await?;
-    Ok(!members.entries.is_empty())
+    let subject = SubjectKind::User.named(&user.name);
+    let fields = groups.iter().map(|group| format!("{GROUP_PREFIX}{group}")).collect();
+    let restate = Operation::ChangeSites(SiteChange::Restate { subject, fields });
+    admin.control.propose_anywhere("the groups of your account", restate).await.map(drop)
 }
 
 fn settings(request: &PageRequest) -> Outcome<&OidcSettings> {

@@ -90,7 +90,7 @@ record!(
     Unsent, "unsent version",
     {
         number, key, version, null, size_bytes, is_whole, revision, storage_class, restores, refusal,
-        removal, revival, has_lock_history, hides,
+        removal, revival, has_lock_history, hides, reports_absence,
     },
     renamed { queued_at: queued_at_ms }
 );

@@ -80,6 +80,7 @@ choice!(
         Exclude { bucket },
         Include { bucket },
         SetOption { bucket, field, is_on },
+        Restate { subject, fields },
     },
 );
 wrapped!(SiteChange in wire::SiteChange, change);

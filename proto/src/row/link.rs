@@ -171,11 +171,6 @@ impl Link {
         Some(self.skipped_at).filter(|at| has_gap && *at != TimeMs(0))
     }
 
-    /// Whether the destination receives notes. They also tell it how long it has been absent.
-    pub fn needs_notes(&self) -> bool {
-        self.is_reported() || self.last_skipped().is_some()
-    }
-
     /// Whether a removed link has rows to delete, or is to be deleted itself.
     pub fn needs_purge(&self) -> bool {
         self.is_removed && (self.has_rows() || self.skipped == 0)
@@ -208,6 +203,8 @@ pub struct Unsent {
     pub has_lock_history: bool,
     /// From level 22 on: whether sending it may leave the key without a current object at the destination.
     pub hides: bool,
+    /// From level 22 on: a pass omits the version's data, and counts it as skipped if the destination lacks it.
+    pub reports_absence: bool,
 }
 
 /// The row with the highest number that a shard has taken from one source. A sender that never had this row

@@ -1,10 +1,12 @@
 //! Replication as the control group knows it: other regions, the rules of buckets, and how far others
 //! have got with what they send here. What a shard has still to send is in `link.rs`.
 
+use crate::command::level::SITES_LEVEL;
 use crate::id::{BucketId, ClusterId, GroupId, LinkId};
 use crate::name::{BucketName, ObjectKey};
 use crate::object::guards::Encryption;
 use crate::object::{Version, VersionEntry};
+use crate::row::ClusterStatus;
 use crate::row::endpoint::EndpointOptions;
 use crate::row::lifecycle::LifecycleFilter;
 use crate::time::TimeMs;
@@ -33,6 +35,12 @@ pub struct Remote {
 }
 
 impl Remote {
+    /// The backup of an older release has no flag until the command level rises.
+    pub fn is_paused_by_restore(&self, status: &ClusterStatus) -> bool {
+        let is_older = status.kinds < SITES_LEVEL && status.unknown_since.is_some();
+        self.is_restored || self.is_paused && is_older
+    }
+
     /// Whether each node signs with the credentials that AWS's own tools would find.
     pub fn uses_credential_chain(&self) -> bool {
         self.foreign_region.is_some() && self.access_key.is_empty()

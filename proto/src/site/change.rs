@@ -69,6 +69,11 @@ pub enum SiteChange {
         field: String,
         is_on: bool,
     },
+    /// Writes the local values of these fields again, so that they conflict with concurrent changes.
+    Restate {
+        subject: Subject,
+        fields: Vec<String>,
+    },
 }
 
 /// A page ends early if it grows large, so only an empty page is the last.
@@ -112,6 +117,7 @@ impl SiteChange {
             Self::Connect { remote } => remote.authority.len(),
             Self::Publish { subjects } => subjects.iter().map(|subject| subject.name.len()).sum(),
             Self::Merge { entry } => value_bytes(entry),
+            Self::Restate { fields, .. } => fields.iter().map(String::len).sum(),
             Self::Remove { .. }
             | Self::Withdraw { .. }
             | Self::AcceptKey { .. }

@@ -247,12 +247,17 @@ impl SiteEntry {
         is_notable || self.has_namesakes() || self.local.problem.is_some()
     }
 
-    /// Whether several sites have created a user of this name, and no SSO account shows that it is one person.
+    /// Whether several sites have created a user of this name, and nothing shows that it is one person:
+    /// see [`field::CREATED`].
     pub fn has_namesakes(&self) -> bool {
+        let creations = self.register(field::CREATED).map_or(&[][..], |one| &one.values);
+        let differ = |pair: &[StampedValue]| {
+            pair.iter().any(|one| one.value.is_empty() || one.value != pair[0].value)
+        };
+
         self.subject.kind == SubjectKind::User
             && self.subject.name != INVITATION_USER
-            && self.register(field::CREATED).is_some_and(|created| created.values.len() > 1)
-            && !self.is_set(field::ACCOUNT)
+            && creations.windows(2).any(differ)
     }
 
     /// Whether a policy of the subject is stricter at other sites than where it was set.

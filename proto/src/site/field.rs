@@ -60,6 +60,8 @@ pub const OPTIONS: [(&str, &str); 2] =
 // Events. Their values mean nothing at another site: each new write is one occurrence.
 pub const SESSIONS_REVOKED: &str = "sessions revoked";
 pub const STATUS_CHANGED: &str = "status changed";
+/// For a user, the value is the SSO account at the creation, or a flag once an operator has confirmed that
+/// concurrent creations were for one person.
 pub const CREATED: &str = "created";
 /// A command has removed all groups of a user, or all grants of a bucket, including unknown ones.
 pub const EMPTIED: &str = "emptied";

@@ -9,6 +9,7 @@ use crate::object::replication::ReplicationStatus;
 use crate::row::link::{Contact, Lane, Link, Pass};
 use crate::row::replication::ReplicationRule;
 use crate::row::tombstone::{RETENTION_MS, Removal, Revival, Tombstone, far_bucket_id};
+use crate::site::membership::RULE_PREFIX;
 use crate::state::context::Context;
 use crate::state::query::merge::Listing;
 use crate::state::unsent::{self, Wanted};
@@ -116,14 +117,14 @@ fn queue_versions(
         let is_withheld = is_old && is_unsent || removed_in.is_some() && !pass.restores_removed;
         if let Some(rule) = rule.filter(|rule| wants(rule, &entry) && !is_withheld) {
             // Otherwise a new rule would send the deletions that the guard held under the last one.
+            let may_be_unsent = is_unsent || pass.sends_skipped;
             let is_held = !pass.is_refill
                 && hides_replicated_object(context, link, &key, &entry)
-                && deletion_guard::holds_repeated(
-                    context,
-                    link,
-                    &key,
-                    is_unsent || pass.sends_skipped,
-                );
+                && if is_of_sites(rules) {
+                    may_be_unsent && deletion_guard::admit(context, link, &key) == Lane::Held
+                } else {
+                    deletion_guard::holds_repeated(context, link, &key, may_be_unsent)
+                };
             let lane = if is_held { Lane::Held } else { Lane::Existing };
 
             let is_whole = !is_old || matches!(entry, VersionEntry::DeleteMarker(_));
@@ -192,6 +193,7 @@ fn queue_tombstones(
         if let Some(rule) = rule.filter(is_wanted) {
             let is_held = !pass.is_refill
                 && !is_foreign
+                && !is_of_sites(rules)
                 && rule.sends_markers
                 && is_recent_deletion(context, link, row)
                 && deletion_guard::holds_repeated(context, link, &row.key, false);
@@ -201,6 +203,11 @@ fn queue_tombstones(
         pass.after = Some((row.key.clone(), row.version));
     }
     page.len() == PAGE
+}
+
+/// No tenant can remove or narrow the rule of a site, so its link has missed no deletion that was replicated.
+fn is_of_sites(rules: &[ReplicationRule]) -> bool {
+    rules.iter().any(|rule| rule.id.starts_with(RULE_PREFIX) && rule.xml.is_empty())
 }
 
 /// Whether a tombstone without a row deletes its key at a destination that has missed a recent deletion.

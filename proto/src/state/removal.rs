@@ -296,6 +296,7 @@ pub(crate) fn queue(
 
     let row = Unsent {
         hides,
+        reports_absence: false,
         number: unsent::next_number(link),
         key: tombstone.key.clone(),
         version: tombstone.version,

@@ -14,6 +14,7 @@ use crate::row::rules::UserRules;
 use crate::row::{AccessKey, User};
 use crate::site::entry::SubjectKind;
 use crate::site::field;
+use crate::site::membership::QUARANTINE_GROUP;
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::revision::{self, Event};
@@ -240,7 +241,11 @@ fn digest_of(issuer: &AccessKey) -> u64 {
 /// Whether a key is a session that ended with all of its user or caller, or with its issuer.
 pub fn is_revoked(reader: &(impl Reader + ?Sized), row: &AccessKey, rules: &UserRules) -> bool {
     let Some(session) = &row.session else { return false };
-    let ends = |caller: UserRules| caller.is_disabled || session.issued < caller.sessions_revoked;
+    let ends = |caller: UserRules| {
+        // The policy of a group does not limit its members' role sessions.
+        let is_quarantined = caller.groups.iter().any(|name| name == QUARANTINE_GROUP);
+        caller.is_disabled || is_quarantined || session.issued < caller.sessions_revoked
+    };
     if session.issued < rules.sessions_revoked || rules_of_callers(reader, session).any(ends) {
         return true;
     }

@@ -78,6 +78,11 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
         SiteChange::SetOption { bucket, field, is_on } => {
             buckets::set_option(context, bucket, field, *is_on)?;
         }
+        SiteChange::Restate { subject, fields } => {
+            for name in fields {
+                restate(context, subject.clone(), name);
+            }
+        }
     }
     Ok(Response::Done)
 }

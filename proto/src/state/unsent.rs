@@ -162,11 +162,14 @@ pub(crate) fn with_link<T>(
 /// Adds a row, or revises the one that the version has.
 pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'_>) {
     let Wanted { key, entry, rule, lane, is_whole } = wanted;
+    let reports_absence = lane == Lane::Existing && !is_whole;
     let places = places(context.tables, link.bucket, key, entry.id());
     if let Some(place) = places.into_iter().find(|place| place.link == link.id) {
         let Some(row) = take(context.tables, link, place.lane, place.number) else { return };
         let (is_whole, revision) = (row.is_whole || is_whole, row.revision.saturating_add(1));
-        let row = Unsent { is_whole, revision, restores: rule.restores_archives, ..row };
+        let reports_absence = reports_absence || row.reports_absence;
+        let row =
+            Unsent { is_whole, revision, reports_absence, restores: rule.restores_archives, ..row };
         // The mark does not wait for what a pass has found, and has to wait for this change.
         if (place.lane, lane) != (Lane::Existing, Lane::New) {
             return insert(context.tables, link, place.lane, &row);
@@ -194,6 +197,7 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
         has_lock_history: upgrade::is_complete(context.tables),
         hides: matches!(entry, VersionEntry::DeleteMarker(_))
             && upgrade::is_complete(context.tables),
+        reports_absence,
     };
     insert(context.tables, link, lane, &row);
 }

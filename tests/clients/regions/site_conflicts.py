@@ -16,6 +16,7 @@ from sites import (
     reads,
     settled,
     signed,
+    temporary_client,
     token_of,
 )
 
@@ -32,10 +33,14 @@ def concurrent_permissions(case):
     bob, cay = (eu.cli("access-key", "create", "--name", name) for name in ("bob", "cay"))
     dan = reader(eu, "dan")
     eu.cli("group", "policy", "no-data", "--file", eu.file("deny.json", policy(READ | {"Effect": "Deny"})))
+    eu.cli("role", "set", "etl", "--policy", eu.file("role.json", policy(READ)), "--trust-user", "dan")
     eu.s3.create_bucket(Bucket="revoked")
     put(eu, "a", b"a", "revoked")
     eu.s3.put_bucket_policy(Bucket="revoked", Policy=grant("bob", "revoked"))
     settled(*sites)
+    role = {"RoleArn": "arn:aws:iam::000000000000:role/etl", "RoleSessionName": "dan"}
+    session = temporary_client(us, signed(us, dan, "sts").assume_role(**role))
+    check(reads(session), "the role session does not read")
 
     eu.line.cut()
     us.line.cut()
@@ -61,6 +66,7 @@ def concurrent_permissions(case):
             check(outcome(signed(site, bob).get_object, Bucket=bucket, Key="a") != "ok", f"bob reads {bucket}")
         for words in ("deleted user", "user dan: is denied everything", "different owners"):
             check(words in notes(site), notes(site))
+    check(not reads(session), "a role session outlasts the quarantine")
 
     eu.refuses("site", "bucket", "reports", "--include", saying=["belongs to bob at site eu, and to cay at site us"])
     eu.refuses("site", "bucket", "missing", "--include", saying=["missing"])

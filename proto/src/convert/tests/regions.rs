@@ -269,6 +269,7 @@ fn rows(golden: &mut Golden) {
         revival: Revival::Never,
         has_lock_history: false,
         hides: false,
+        reports_absence: false,
     };
     golden.check("unsent", &unsent);
     let tombstone = Tombstone {

@@ -143,7 +143,7 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
 
     if !entry.exists() {
         entry.create();
-        entry.write(field::CREATED, stamp, Vec::new());
+        entry.write(field::CREATED, stamp, fields.get(field::ACCOUNT).to_vec());
         // Defaults are written too, so that they conflict with the values of a concurrent creation.
         for (name, value) in fields.0.iter().filter(|(name, _)| !field::is_event(name)) {
             entry.write(name, stamp, value.clone());
@@ -176,7 +176,7 @@ fn record_creation(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields
 
     // A join has confirmed that the two are one user.
     if entry.subject.kind == SubjectKind::User && !store::is_receiving(context.tables) {
-        entry.write_concurrently(field::CREATED, stamp, Vec::new());
+        entry.write_concurrently(field::CREATED, stamp, fields.get(field::ACCOUNT).to_vec());
     }
 
     for name in differences {
@@ -245,12 +245,6 @@ fn record_changes(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields)
         changed.insert(field::QUARANTINED.to_owned());
     }
 
-    // An operator who enables the user has confirmed that its creations were for one person.
-    if entry.has_namesakes() && changed.contains(field::DISABLED) && !fields.is_set(field::DISABLED)
-    {
-        changed.insert(field::CREATED.to_owned());
-    }
-
     // An operator who ends a quarantine has decided on the memberships that were in doubt.
     if changed.contains(field::QUARANTINED) && !fields.is_set(field::QUARANTINED) {
         let lost = quarantine::lost_groups(context.tables, entry);
@@ -258,6 +252,10 @@ fn record_changes(context: &Context<'_>, entry: &mut SiteEntry, fields: &Fields)
     }
 
     let stamp = store::stamp(context);
+    let is_enabled_now = changed.contains(field::DISABLED) && !fields.is_set(field::DISABLED);
+    if is_enabled_now && entry.has_namesakes() {
+        entry.write(field::CREATED, stamp, field::flag(true));
+    }
     if entry.subject.kind == SubjectKind::Bucket && changed.contains(field::POLICY) {
         let users = principals::bind(context.tables, &fields.text(field::POLICY));
         entry.write(field::POLICY_USERS, stamp, users);

@@ -56,7 +56,7 @@ fn delete_group(context: &mut Context<'_>, name: &str) -> Effect {
     for user in rows::all::<User>(context.tables, &key::all(Prefix::User)) {
         let mut groups = user_rules::of(context.tables, user.id).groups;
         if groups.iter().any(|group| group == name) {
-            quarantine::begin(context, user.id)?;
+            quarantine::create_group(context)?;
             groups.retain(|group| group != name && group != QUARANTINE_GROUP);
             groups.push(QUARANTINE_GROUP.to_owned());
             user_rules::set_grants(context, user.id, |former| UserRules { groups, ..former })?;
@@ -110,7 +110,7 @@ pub(super) fn apply_user(context: &mut Context<'_>, entry: &mut SiteEntry) -> Ef
     let lost = quarantine::lost_groups(context.tables, entry).pop();
     let is_quarantined = lost.is_some() || wanted.is_set(field::QUARANTINED);
     if is_quarantined {
-        quarantine::begin(context, id)?;
+        quarantine::create_group(context)?;
         groups.names.push(QUARANTINE_GROUP.to_owned());
     }
     update_user(context, entry, id, groups.names)?;

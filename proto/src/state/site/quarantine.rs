@@ -3,7 +3,6 @@
 //! user's groups.
 
 use crate::command::changes::UserRulesChange;
-use crate::id::UserId;
 use crate::row::rules::UserGroup;
 use crate::site::entry::{Register, SiteEntry, SubjectKind};
 use crate::site::field;
@@ -12,7 +11,7 @@ use crate::site::policy::has_deny;
 use crate::state::context::Context;
 use crate::state::site::merge::Effect;
 use crate::state::site::store::{self, Referent};
-use crate::state::{key, role, rows, user_rules};
+use crate::state::{key, rows, user_rules};
 use crate::tables::Reader;
 
 const DENY_ALL: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["*","vaultaire:*"],"Resource":"*"}]}"#;
@@ -33,15 +32,7 @@ pub(super) fn lost_groups(reader: &dyn Reader, user: &SiteEntry) -> Vec<String> 
     user.registers.iter().filter_map(lost).collect()
 }
 
-/// Prepares a user for the group. The group does not limit the user's role sessions, so those end.
-pub(super) fn begin(context: &mut Context<'_>, user: UserId) -> Effect {
-    if !user_rules::of(context.tables, user).groups.iter().any(|name| name == QUARANTINE_GROUP) {
-        role::revoke_sessions(context, user)?;
-    }
-    create_group(context)
-}
-
-fn create_group(context: &mut Context<'_>) -> Effect {
+pub(super) fn create_group(context: &mut Context<'_>) -> Effect {
     let row: Option<UserGroup> = rows::get(context.tables, &key::user_group(QUARANTINE_GROUP));
     if row.is_none_or(|row| row.policy != DENY_ALL) {
         let name = QUARANTINE_GROUP.to_owned();

@@ -21,6 +21,8 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
     let all_remotes = queries::remotes(catalog, Consistency::Stale).await?;
     let remotes = leading_to(caller, all_remotes, &of_shards);
 
+    let status = queries::cluster_status(catalog, Consistency::Stale).await?;
+
     let mut receipts = Vec::new();
     let mut buckets = BTreeMap::new();
     for (shard, links) in settle::shards(catalog).zip(&of_shards) {
@@ -30,13 +32,14 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
             receipts.extend(heard.map(|heard| ShardReceipt { shard, receipt: heard.receipt }));
 
             // The queue of a backup is outdated, and this may be a test copy that never sends it.
-            if remote.is_restored {
+            if remote.is_paused_by_restore(&status) {
                 continue;
             }
 
             for progress in &links.links {
                 let link = &progress.link;
-                if link.remote != remote.name || !link.needs_notes() {
+                let is_relevant = link.is_reported() || link.last_skipped().is_some();
+                if link.remote != remote.name || !is_relevant {
                     continue;
                 }
 

@@ -333,6 +333,7 @@ mod tests {
             revival: Revival::Never,
             has_lock_history: true,
             hides: false,
+            reports_absence: false,
         }
     }
 

@@ -85,7 +85,8 @@ impl ReplicaSender {
             context.proposer.commit(shard, purge).await?;
         }
 
-        let noted = links.links.iter().filter(|progress| progress.link.needs_notes());
+        // Notes also tell a region how long it has been absent, so a disabled link needs them too.
+        let noted = links.links.iter().filter(|progress| !progress.link.is_removed);
         let noted: BTreeSet<String> = noted.map(|progress| progress.link.remote.clone()).collect();
         links.links.retain(|progress| progress.link.is_reported());
         gaps::forget_repaired_losses(&context.proposer, shard, &links).await?;

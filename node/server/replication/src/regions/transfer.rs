@@ -120,7 +120,7 @@ impl Transfer {
                 None if is_wanted && parcels[place].row.is_whole => Outcome::Wanted,
                 // Neither a pass over old versions nor new tags bring back a version that somebody
                 // has removed there.
-                None if is_wanted && parcels[place].lane == Lane::Existing => Outcome::Missing,
+                None if is_wanted && parcels[place].row.reports_absence => Outcome::Missing,
                 None => Outcome::Arrived,
             };
         }

@@ -293,7 +293,7 @@ impl Site {
         match self.take(parcel) {
             Response::Replicated { .. } => {}
             Response::Rejected(Rejection::NoSuchVersion) if !parcel.row.is_whole => {
-                return Delivery { is_missing: parcel.lane == Lane::Existing, ..parcel.arrived() };
+                return Delivery { is_missing: parcel.row.reports_absence, ..parcel.arrived() };
             }
             other => panic!("{} answers {other:?} to {parcel:?}", self.name),
         }

@@ -7,6 +7,7 @@ use super::world::{Site, allow, exchange, joined};
 use crate::command::Operation;
 use crate::command::changes::{BucketChange, UserRulesChange};
 use crate::command::identity::IdentityChange;
+use crate::row::identity::SsoAccount;
 use crate::site::change::SiteChange;
 use crate::site::entry::SubjectKind;
 use crate::site::membership::QUARANTINE_GROUP;
@@ -266,16 +267,12 @@ fn a_revocation_holds_after_concurrent_transfers() {
 }
 
 #[test]
-fn a_quarantine_ends_sessions_and_outlasts_a_repeated_list_of_groups() {
+fn a_quarantine_outlasts_a_repeated_list_of_groups() {
     let mut sites = with_bob();
     let deletion = UserRulesChange::DeleteGroup { name: "staff".into() };
     sites[0].accepts(Operation::ChangeUserRules(deletion));
     set_groups(&mut sites[1], &["staff"]);
     exchange(&mut sites);
-    for site in &sites {
-        let rules = user_rules::of(&site.control.tables, site.user("ann").unwrap());
-        assert!(rules.sessions_revoked > 0);
-    }
 
     set_groups(&mut sites[0], &[QUARANTINE_GROUP]);
     exchange(&mut sites);
@@ -301,4 +298,38 @@ fn users_that_are_created_concurrently_under_one_name_are_disabled_until_one_is_
     sites[0].accepts(IdentityChange::SetUserStatus { user, is_disabled: false });
     exchange(&mut sites);
     assert!(sites.iter().all(|site| site.can_sign("US") && site.attention().is_empty()));
+}
+
+#[test]
+fn neither_a_link_nor_two_confirmations_change_whether_namesakes_are_disabled() {
+    let mut sites = pair();
+    for (site, key) in sites.iter_mut().zip(["EU", "US"]) {
+        site.add_user("bob");
+        site.add_key("bob", key);
+    }
+    exchange(&mut sites);
+
+    let user = sites[0].user("bob").unwrap();
+    let account = SsoAccount { issuer: "https://id.example.com".into(), subject: "bob".into() };
+    sites[0].accepts(IdentityChange::LinkAccount { user, account: Some(account) });
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| !site.can_sign("US")));
+
+    for site in &mut sites {
+        let user = site.user("bob").unwrap();
+        site.accepts(IdentityChange::SetUserStatus { user, is_disabled: false });
+    }
+    exchange(&mut sites);
+    assert!(sites.iter().all(|site| site.can_sign("US")));
+}
+
+#[test]
+fn a_restated_absence_wins_over_a_concurrent_membership() {
+    let mut sites = with_bob();
+    set_groups(&mut sites[1], &["staff"]);
+    let subject = SubjectKind::User.named("ann");
+    sites[0].change(SiteChange::Restate { subject, fields: vec!["group/staff".into()] });
+    exchange(&mut sites);
+
+    assert!(sites.iter().all(|site| groups(site).is_empty()));
 }

@@ -6,6 +6,7 @@ use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarLag, RegionAnswer, RegionRequest, ShardReceipt};
+use vaultaire_proto::row::ClusterStatus;
 use vaultaire_proto::row::replication::{MarkNote, Remote};
 use vaultaire_proto::{Catalog, ClusterId, Consistency, TimeMs};
 use vaultaire_storage::region::{Region, RegionError};
@@ -47,6 +48,7 @@ pub async fn ask(
     let answer = region_clients::ask(&**region, RegionRequest::Lag).await;
     // Read after the answer, these are at least as new as its receipts.
     let notes = queries::mark_notes(catalog, Consistency::Linearizable).await?;
+    let status = queries::cluster_status(catalog, Consistency::Stale).await?;
 
     match answer {
         Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms }) => {
@@ -69,12 +71,11 @@ pub async fn ask(
                 Ok(_) => {
                     Ok(Report::Known(Backlogs { are_from_notes: true, ..Backlogs::default() }))
                 }
-                Err(_) => Ok(unreachable(remote)),
+                Err(_) => Ok(unreachable(remote, &status)),
             }
         }
         Err(RegionError::Refused { code, .. }) if KEY_REFUSALS.contains(&code.as_str()) => {
             // Unless this region was restored, the other one may be the region that lost its keys.
-            let status = queries::cluster_status(catalog, Consistency::Stale).await?;
             if !remote.is_restored && status.unknown_since.is_none() {
                 return Ok(Report::Unreachable);
             }
@@ -88,13 +89,13 @@ pub async fn ask(
                 ))),
             }
         }
-        Ok(_) | Err(_) => Ok(unreachable(remote)),
+        Ok(_) | Err(_) => Ok(unreachable(remote, &status)),
     }
 }
 
 /// A restored region lacks whatever its senders wrote after the backup, until an operator decides otherwise.
-fn unreachable(remote: &Remote) -> Report {
-    if !remote.is_restored {
+fn unreachable(remote: &Remote, status: &ClusterStatus) -> Report {
+    if !remote.is_paused_by_restore(status) {
         return Report::Unreachable;
     }
 
