@@ -147,6 +147,8 @@ pub enum RegionAnswer {
         buckets: Vec<FarLag>,
         /// The time since the answering node had a client's request to a replicated bucket.
         idle_ms: u64,
+        /// The number of its latest change of identities and settings. 0: it is not a site.
+        site_sequence: u64,
     },
 }
 
@@ -211,6 +213,8 @@ pub struct Replica {
     pub revival: Revival,
     /// Whether every change of its locks has an ID.
     pub has_lock_history: bool,
+    /// The buckets of other regions in which a client has removed the version: see `RemovedElsewhere`.
+    pub erased_in: Vec<u64>,
 }
 
 /// A removal in the region that sends it.

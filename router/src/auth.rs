@@ -18,7 +18,7 @@ use vaultaire_proto::row::origin::OriginBucket;
 use vaultaire_proto::row::role::Session;
 use vaultaire_proto::row::share::Share;
 use vaultaire_proto::row::{AccessKey, Bucket, RingKey};
-use vaultaire_proto::site::membership::{PROBE_PREFIX, probe_refusal};
+use vaultaire_proto::site::membership::{PROBE_PREFIX, REMOVED_MESSAGE, probe_refusal};
 use vaultaire_proto::{BucketName, Catalog, CatalogError, Consistency, TimeMs, UserId};
 
 use crate::call::Context;
@@ -277,6 +277,10 @@ impl Auth {
         };
         let (key, bucket) = futures::try_join!(key, bucket)?;
         remember_region(bucket.as_ref());
+        if key.is_none() && crate::sites::was_removed(&*self.catalog, access_key).await? {
+            return Err(Error::with(Code::InvalidAccessKeyId, REMOVED_MESSAGE));
+        }
+
         let key = key.ok_or_else(|| {
             if access_key.starts_with(PROBE_PREFIX) {
                 let message = probe_refusal(self.catalog.cluster().cluster, access_key);

@@ -3,9 +3,13 @@
 use std::fmt::Debug;
 
 use async_trait::async_trait;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::level::SITES_LEVEL;
 use vaultaire_proto::region::RegionAnswer;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::site::membership::RULE_PREFIX;
+use vaultaire_proto::site::change::SiteQuery;
+use vaultaire_proto::site::membership::{KEY_PREFIX, RULE_PREFIX, SiteView};
+use vaultaire_proto::{Catalog, CatalogError, Consistency};
 
 use crate::access::rules;
 use crate::call::{Call, Context};
@@ -32,4 +36,22 @@ pub async fn shares(ctx: &Context, bucket: &Bucket) -> Result<bool, Error> {
 
     let outgoing = rules::extras(ctx, bucket.id).await?.replication.rules;
     Ok(outgoing.iter().any(|rule| rule.id.starts_with(RULE_PREFIX)))
+}
+
+/// This cluster's membership, and the entries of all sites. Empty: it is not a site.
+pub async fn members(catalog: &dyn Catalog) -> Result<SiteView, CatalogError> {
+    if queries::cluster_status(catalog, Consistency::Stale).await?.kinds < SITES_LEVEL {
+        return Ok(SiteView::default());
+    }
+    queries::sites(catalog, Consistency::Stale, SiteQuery::Members).await
+}
+
+/// Whether an unknown access key was that of a site.
+pub async fn was_removed(catalog: &dyn Catalog, access_key: &str) -> Result<bool, CatalogError> {
+    if !access_key.starts_with(KEY_PREFIX) {
+        return Ok(false);
+    }
+
+    let membership = members(catalog).await?.membership;
+    Ok(membership.is_some_and(|own| own.removed_keys.iter().any(|key| key == access_key)))
 }

@@ -12,15 +12,14 @@ use ring::digest;
 use serde_json::Value;
 use vaultaire_cluster::catalog::commands::unexpected;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::queries;
-use vaultaire_proto::command::level::SITES_LEVEL;
 use vaultaire_proto::policy::NO_RIGHTS;
 use vaultaire_proto::row::User;
 use vaultaire_proto::row::audit::Attribution;
-use vaultaire_proto::site::change::{SiteChange, SiteQuery};
+use vaultaire_proto::site::change::SiteChange;
 use vaultaire_proto::site::entry::SubjectKind;
 use vaultaire_proto::site::field::GROUP_PREFIX;
-use vaultaire_proto::{Consistency, Operation, Rejection, Response, region};
+use vaultaire_proto::{Operation, Rejection, Response, region};
+use vaultaire_router::sites;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::config::http::OidcSettings;
 use vaultaire_runtime::grpc::names;
@@ -198,11 +197,7 @@ async fn revoke_at_other_sites(
     groups: &[&String],
 ) -> Result<(), Error> {
     let admin = &request.console.admin;
-    let catalog = admin.proposer.catalog();
-    if groups.is_empty() || !catalog.supports(SITES_LEVEL) {
-        return Ok(());
-    }
-    if queries::sites(catalog, Consistency::Stale, SiteQuery::Members).await?.entries.is_empty() {
+    if groups.is_empty() || sites::members(admin.proposer.catalog()).await?.membership.is_none() {
         return Ok(());
     }
 

@@ -458,7 +458,10 @@ fn profile_of_replica(put: &PutReplica) -> CommandProfile<'_> {
         }
         VersionEntry::DeleteMarker(_) => (1, put.target.key.as_str().len()),
     };
-    let has_new_fields = put.has_lock_history || put.keeps_locks || put.revival != Revival::Never;
+    let has_new_fields = put.has_lock_history
+        || put.keeps_locks
+        || put.revival != Revival::Never
+        || !put.erased_in.is_empty();
     let level_min = if has_new_fields { 22 } else { 13 };
     let profile =
         row(level.max(level_min), ShardOf(&put.target), ByDigest(&put.digest)).with_bytes(bytes);

@@ -29,6 +29,8 @@ pub struct PutReplica {
     pub has_lock_history: bool,
     /// Whether it is refused if it would lift a legal hold or shorten an active retention.
     pub keeps_locks: bool,
+    /// The buckets of other regions in which a client has removed the version: see `RemovedElsewhere`.
+    pub erased_in: Vec<u64>,
 }
 
 /// Applies a removal in another region. It removes a delete marker, and never data.

@@ -90,7 +90,7 @@ record!(
     Unsent, "unsent version",
     {
         number, key, version, null, size_bytes, is_whole, revision, storage_class, restores, refusal,
-        removal, revival, has_lock_history, hides, reports_absence,
+        removal, revival, has_lock_history, hides, reports_absence, erased_in,
     },
     renamed { queued_at: queued_at_ms }
 );
@@ -119,7 +119,7 @@ tuple! {
     (ObjectKey: key, VersionId: version) => wire::VersionOfKey, "version of a key";
 }
 
-record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest, taken, revival, has_lock_history, keeps_locks });
+record!(PutReplica, "put of a replica", { target, entry, bytes, tier, is_new, digest, taken, revival, has_lock_history, keeps_locks, erased_in });
 record!(RemoveReplica, "removal of a replica", { target, version, null, removal, sender, owner, taken });
 choice!(
     ReplicaBytes => BytesOneof in put_replica, "bytes of a replica",
@@ -162,7 +162,7 @@ choice!(
         Begun { parts },
         Noted { cluster, receipt, is_mending, buckets, taken },
         Listed { page, has_attributes, archived },
-        Lagging { receipts, buckets, idle_ms },
+        Lagging { receipts, buckets, idle_ms, site_sequence },
     },
     renamed {
         Greeting in Greeting {
@@ -175,7 +175,7 @@ wrapped!(RegionAnswer in wire::RegionAnswer, answer);
 record!(ShardReceipt, "receipt of a shard", { shard, receipt });
 record!(FarLag, "lag of a bucket", { bucket, lag_ms, is_refilling, problem, failed_ms });
 record!(FarBucket, "bucket of a region", { name, owner, site_epoch });
-record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history });
+record!(Replica, "replica", { key, entry, number, storage_class, is_new, source, key_id, revival, has_lock_history, erased_in });
 record!(FarRemoval, "removal in a region", { key, row, null, removal, bucket });
 record!(TierPrice, "price of a tier", { tier, gibibyte_month, object_month, billed_bytes_min, put });
 record!(Verdict, "verdict", { is_wanted, refusal });

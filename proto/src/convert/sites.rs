@@ -58,15 +58,16 @@ record!(
 record!(PeerProgress, "progress of a site", { access_key, pulled, acknowledged });
 record!(
     SiteMembership, "site membership",
-    { name, access_key, phase, sequence, peers, is_restored, sealed_private_key },
+    { name, access_key, phase, sequence, peers, is_restored, sealed_private_key, is_filling, removed_keys },
     renamed { joined_at: joined_at_ms }
 );
 record!(SiteView, "view of sites", { membership, entries });
 
 choice!(
     SiteChange => ChangeOneof in site_change, "change of sites",
+    units [EndFilling],
     records {
-        Begin { member, sealed_private_key, known, excluded },
+        Begin { member, sealed_private_key, known, excluded, is_empty },
         Admit { member, sealed_secret },
         Remove { name },
         Withdraw { name },

@@ -205,6 +205,8 @@ pub struct Unsent {
     pub hides: bool,
     /// From level 22 on: a pass omits the version's data, and counts it as skipped if the destination lacks it.
     pub reports_absence: bool,
+    /// The buckets of other regions in which a client has removed the version: see `RemovedElsewhere`.
+    pub erased_in: Vec<u64>,
 }
 
 /// The row with the highest number that a shard has taken from one source. A sender that never had this row

@@ -53,7 +53,8 @@ pub struct Tombstone {
     pub null: bool,
     pub removal: Removal,
     pub expires_at: TimeMs,
-    /// Until then, erasing the versions behind an undeleted marker makes the removal a purge.
+    /// Until then, erasing the versions behind an undeleted marker makes the removal a purge. 0: the marker
+    /// never hid the object in both regions.
     pub purge_until: TimeMs,
 }
 

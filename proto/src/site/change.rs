@@ -13,7 +13,11 @@ pub enum SiteChange {
         sealed_private_key: Vec<u8>,
         known: Vec<SiteEntry>,
         excluded: Vec<String>,
+        /// The joining cluster has no objects.
+        is_empty: bool,
     },
+    /// A site that has joined empty has received the objects of all others.
+    EndFilling,
     /// Reserves a name for a joining site, and accepts its key.
     Admit {
         member: SiteMember,
@@ -118,7 +122,8 @@ impl SiteChange {
             Self::Publish { subjects } => subjects.iter().map(|subject| subject.name.len()).sum(),
             Self::Merge { entry } => value_bytes(entry),
             Self::Restate { fields, .. } => fields.iter().map(String::len).sum(),
-            Self::Remove { .. }
+            Self::EndFilling
+            | Self::Remove { .. }
             | Self::Withdraw { .. }
             | Self::AcceptKey { .. }
             | Self::Advance { .. }

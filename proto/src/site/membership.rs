@@ -19,6 +19,9 @@ pub const KEY_PREFIX: &str = "VTSITE";
 /// The start of an access key that no cluster has. Its refusal tells which cluster a URL leads to.
 pub const PROBE_PREFIX: &str = "VTSITEPROBE";
 
+/// The message with which a site refuses the key of a site that it has removed. Other releases compare it.
+pub const REMOVED_MESSAGE: &str = "The site with this access key has been removed.";
+
 /// The start of the IDs of the replication rules that site replication maintains.
 pub const RULE_PREFIX: &str = "vaultaire-site:";
 
@@ -59,6 +62,10 @@ pub struct SiteMembership {
     pub is_restored: bool,
     /// Sealed by `secrets.key`. It never leaves this site.
     pub sealed_private_key: Vec<u8>,
+    /// The site had no objects at its join, and has not received all of them yet. It takes no clients.
+    pub is_filling: bool,
+    /// The access keys of the sites that were removed last, so that one which returns can be told.
+    pub removed_keys: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -311,6 +311,7 @@ pub(crate) fn queue(
         removal: Some(tombstone.removal),
         revival: Revival::Never,
         has_lock_history: true,
+        erased_in: Vec::new(),
     };
     unsent::insert(context.tables, link, lane, &row);
 }
@@ -355,7 +356,7 @@ pub(crate) fn offer_uncovered(
     // The destination's own tombstone may have expired.
     let uncovered = (link.bucket, key, entry.id());
     let far = pass::destination_of(context, link);
-    if far.is_some_and(|far| tombstone::is_erased_in(context.tables, uncovered, far)) {
+    if far.is_some_and(|far| tombstone::erased_in(context.tables, uncovered).contains(&far)) {
         return;
     }
 
@@ -420,6 +421,14 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outc
         (Some(entry @ VersionEntry::Object(_)), false) if is_replicated(entry) => {
             let version = (*bucket, key, remove.version);
             tombstone::set_removed_in(context.tables, version, remove.sender, Some(remove.removal));
+
+            // A region that is still to receive the version has ignored its removal.
+            let erased_in = tombstone::erased_in(context.tables, version);
+            for place in unsent::places(context.tables, *bucket, key, remove.version) {
+                rows::update::<Unsent>(context.tables, key::unsent(*bucket, place), |row| {
+                    row.erased_in.clone_from(&erased_in);
+                });
+            }
         }
         (Some(entry @ VersionEntry::DeleteMarker(_)), true) if is_replicated(entry) => {
             receive_undelete(context, remove, Some(entry));
@@ -429,6 +438,9 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outc
                 && is_expiry_of_replicated(context.tables, &remove.target, entry) =>
         {
             object::remove(context, &remove.target, entry);
+            let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+            let row = of_present_marker(context, row);
+            tombstone::put(context.tables, *bucket, &row);
         }
         (None, true) => receive_undelete(context, remove, None),
         // No request of another region removes data, or an entry that was never replicated.
@@ -446,7 +458,15 @@ fn receive_undelete(
 ) {
     let Target { bucket, key, .. } = &remove.target;
     let former = tombstone::find(context.tables, *bucket, key, remove.version);
+    let had_marker = former.as_ref().is_some_and(|row| row.purge_until != TimeMs(0));
     if former.is_some_and(|row| row.removal == remove.removal || row.removal == Removal::Purged) {
+        return;
+    }
+
+    // An expiration stays local, so its purge deletes only an object that had expired here too.
+    let below = data_below(context.tables, *bucket, key, remove.version);
+    let is_expiry = below.is_some_and(|data| data.id().of_expiry() == remove.version);
+    if remove.removal == Removal::Purged && is_expiry && !had_marker {
         return;
     }
 
@@ -471,6 +491,7 @@ fn receive_undelete(
     }
 
     let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+    let row = if marker.is_some() { of_present_marker(context, row) } else { row };
     if marker.is_some_and(|marker| marker.replication() != ReplicationStatus::Replica) {
         // The sender may have no link to some region that received the marker from here.
         record(context, *bucket, &row, &[]);
@@ -480,6 +501,11 @@ fn receive_undelete(
             queue_for_services(context, *bucket, &row);
         }
     }
+}
+
+/// Records that a marker was here when its removal arrived. The time has passed, so no local erasure purges it.
+fn of_present_marker(context: &Context<'_>, row: Tombstone) -> Tombstone {
+    Tombstone { purge_until: context.now, ..row }
 }
 
 /// Plain S3 services follow the current version, whichever region has changed it.

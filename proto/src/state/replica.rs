@@ -10,7 +10,7 @@ use crate::planted::{self, PlantedFault};
 use crate::rejection::Rejection;
 use crate::response::Response;
 use crate::row::link::Taken;
-use crate::row::tombstone::Revival;
+use crate::row::tombstone::{Removal, Revival};
 use crate::row::{BlobOwner, ShardBucket, Versioning};
 use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
@@ -164,6 +164,12 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
         // This replica has overridden any tombstone that it has.
         tombstone::delete(context.tables, *bucket, key, entry.id());
         unsent::forget(context, *bucket, key, entry.id());
+    }
+
+    // Their tombstones expire, and this region must not send the version back afterwards.
+    for far in &put.erased_in {
+        let version = (*bucket, key, entry.id());
+        tombstone::set_removed_in(context.tables, version, *far, Some(Removal::Erased));
     }
 
     let newer = sort_in(context, &put.target, &entry);

@@ -242,9 +242,7 @@ fn digest_of(issuer: &AccessKey) -> u64 {
 pub fn is_revoked(reader: &(impl Reader + ?Sized), row: &AccessKey, rules: &UserRules) -> bool {
     let Some(session) = &row.session else { return false };
     let ends = |caller: UserRules| {
-        // The policy of a group does not limit its members' role sessions.
-        let is_quarantined = caller.groups.iter().any(|name| name == QUARANTINE_GROUP);
-        caller.is_disabled || is_quarantined || session.issued < caller.sessions_revoked
+        caller.is_disabled || is_quarantined(&caller) || session.issued < caller.sessions_revoked
     };
     if session.issued < rules.sessions_revoked || rules_of_callers(reader, session).any(ends) {
         return true;
@@ -254,8 +252,15 @@ pub fn is_revoked(reader: &(impl Reader + ?Sized), row: &AccessKey, rules: &User
     }
 
     rows::get(reader, &key::access_key(&session.issuer)).is_none_or(|issuer: AccessKey| {
-        digest_of(&issuer) != session.issuer_digest || session.issued < issuer.sessions_revoked
+        digest_of(&issuer) != session.issuer_digest
+            || session.issued < issuer.sessions_revoked
+            || issuer.user != row.user && is_quarantined(&user_rules::of(reader, issuer.user))
     })
+}
+
+/// The policy of the group does not limit the role sessions of its members.
+fn is_quarantined(rules: &UserRules) -> bool {
+    rules.groups.iter().any(|name| name == QUARANTINE_GROUP)
 }
 
 /// Of the sessions of a user that expire last, those that were not revoked.

@@ -41,8 +41,8 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
         SiteChange::Begin { .. } if !revision::is_enabled(context.tables) => {
             return Err(Rejection::Malformed);
         }
-        SiteChange::Begin { member, sealed_private_key, known, excluded } => {
-            members::begin(context, member, sealed_private_key, known);
+        SiteChange::Begin { member, sealed_private_key, known, excluded, is_empty } => {
+            members::begin(context, member, sealed_private_key, known, *is_empty);
             for bucket in excluded {
                 buckets::exclude(context, bucket);
             }
@@ -60,6 +60,9 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
         SiteChange::Advance { phase } => {
             let row = membership?;
             store::put_membership(context, &SiteMembership { phase: row.phase.max(*phase), ..row });
+        }
+        SiteChange::EndFilling => {
+            store::put_membership(context, &SiteMembership { is_filling: false, ..membership? });
         }
         SiteChange::Publish { subjects } => context.touched.extend(subjects.iter().cloned()),
         SiteChange::Merge { entry } => {

@@ -125,15 +125,14 @@ pub fn is_removed_in(
     row.is_some_and(|row| row.buckets.contains(&far))
 }
 
-/// The same, by a client and not by a lifecycle rule.
-pub(crate) fn is_erased_in(
+/// The buckets in which a client, and not a lifecycle rule, has removed a version.
+pub(crate) fn erased_in(
     reader: &dyn Reader,
     (bucket, key, version): (BucketId, &ObjectKey, VersionId),
-    far: u64,
-) -> bool {
+) -> Vec<u64> {
     let row: Option<RemovedElsewhere> =
         rows::get(reader, &key::removed_elsewhere(bucket, key, version));
-    row.is_some_and(|row| row.erased_in.contains(&far))
+    row.unwrap_or_default().erased_in
 }
 
 /// Records how the bucket `far` has removed its copy. None: it is offered the version again.

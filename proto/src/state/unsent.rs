@@ -14,7 +14,7 @@ use crate::row::replication::{ReplicationRule, ShardReplication};
 use crate::row::tombstone::Revival;
 use crate::state::context::Context;
 use crate::state::events::Cause;
-use crate::state::{deletion_guard, key, rows, skipped, upgrade, version};
+use crate::state::{deletion_guard, key, rows, skipped, tombstone, upgrade, version};
 use crate::tables::{Reader, Tables, prefix_end};
 
 /// A version that is queued.
@@ -198,6 +198,11 @@ pub(crate) fn queue(context: &mut Context<'_>, link: &mut Link, wanted: Wanted<'
         hides: matches!(entry, VersionEntry::DeleteMarker(_))
             && upgrade::is_complete(context.tables),
         reports_absence,
+        erased_in: if lane == Lane::Existing {
+            tombstone::erased_in(context.tables, (link.bucket, key, entry.id()))
+        } else {
+            Vec::new()
+        },
     };
     insert(context.tables, link, lane, &row);
 }

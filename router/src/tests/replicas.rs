@@ -65,6 +65,7 @@ impl Receiver {
             key_id: None,
             revival: Revival::Never,
             has_lock_history: true,
+            erased_in: Vec::new(),
         };
         self.ask(RegionRequest::Put { to, replica }, bytes)
     }

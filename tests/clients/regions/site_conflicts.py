@@ -1,7 +1,8 @@
 """Cases in which sites must grant no access and lose no object, although their changes conflict."""
 
-from case import each, equal, eventually, keys, put, refused, rules, set_rules
+from case import client, each, equal, eventually, keys, put, refused, rules, set_rules
 from cluster import BUCKET
+from failback import becomes_ready, checked, home, read, stays_unready
 from harness import check
 from sites import (
     READ,
@@ -183,3 +184,41 @@ def redundant_revocations(case):
             site.s3.get_bucket_lifecycle_configuration(Bucket=BUCKET)
         with refused("NoSuchWebsiteConfiguration"):
             site.s3.get_bucket_website(Bucket=BUCKET)
+
+
+def site_readiness(case):
+    """A site takes no clients while it lacks revocations, after its removal, or while it replaces a lost one."""
+    eu, us = sites = joined(case, "eu", "us")
+    put(eu, "a", b"old")
+    ann = reader(eu, "ann")
+    settled(*sites)
+    becomes_ready(us)
+
+    with checked(us, has_clients=True) as of_survivor:
+        eu.kill()
+        us.cli("access-key", "delete", ann["access_key"])
+        eu.start()
+        becomes_ready(eu)
+        check(not reads(signed(eu, ann)), "a revoked key works after failback")
+
+        eu.kill()
+        put(us, "a", b"new")
+        us.cli("site", "remove", "eu", "--force")
+        eu.start()
+        stays_unready(eu, "us has removed this site")
+        eu.refuses("info", saying=["site leave --force"])
+
+        eu.burn_down()
+        eu.found()
+        eu.s3 = client(eu.endpoint)
+        us.cli("encryption", "export", f"{us.folder}/keys.json")
+        us.cli("encryption", "key", "create", "app")
+        put(us, "b", b"b", ServerSideEncryption="aws:kms", SSEKMSKeyId="app")
+        join(eu, token_of(us))
+        stays_unready(eu, "joined without objects", BUCKET)
+
+        eu.cli("encryption", "export", f"{eu.folder}/keys.json")
+        eu.cli("encryption", "key", "create", "app")
+        eventually(lambda: us.cli("replication", "retry", BUCKET) and home(eu)[0] == 200, "the readiness of eu")
+        equal([read(eu, key) for key in "ab"], [b"new", b"b"], "the first reads at the new site")
+    equal(set(of_survivor), {200}, "the answers of the survivor")

@@ -391,6 +391,7 @@ impl Site {
                     taken: None,
                     revival: row.revival,
                     has_lock_history: row.has_lock_history,
+                    erased_in: row.erased_in.clone(),
                     keeps_locks: false,
                 })
             }

@@ -22,6 +22,7 @@ pub mod newest;
 
 pub mod status;
 pub mod gaps;
+pub(crate) mod filling;
 mod directions;
 pub mod failed;
 pub mod compare;

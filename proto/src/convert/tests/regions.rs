@@ -137,6 +137,7 @@ fn shard_commands() -> Vec<(&'static str, Operation)> {
             taken: None,
             revival: Revival::Never,
             has_lock_history: false,
+            erased_in: Vec::new(),
             keeps_locks: false,
         })
     };
@@ -268,6 +269,7 @@ fn rows(golden: &mut Golden) {
         removal: None,
         revival: Revival::Never,
         has_lock_history: false,
+        erased_in: Vec::new(),
         hides: false,
         reports_absence: false,
     };
@@ -310,6 +312,7 @@ fn requests() -> Vec<(&'static str, RegionRequest)> {
             key_id: None,
             revival: Revival::Never,
             has_lock_history: false,
+            erased_in: Vec::new(),
         }
     };
     let marks =

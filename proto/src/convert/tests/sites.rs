@@ -37,6 +37,8 @@ pub fn check(golden: &mut Golden) {
         peers: vec![PeerProgress { access_key: access_key.clone(), pulled: 5, acknowledged: 6 }],
         is_restored: false,
         sealed_private_key: Vec::new(),
+        is_filling: false,
+        removed_keys: Vec::new(),
     };
     golden.check("site.membership", &membership);
 

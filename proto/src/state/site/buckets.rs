@@ -290,6 +290,10 @@ fn begin_exclusion(context: &Context<'_>, entry: &mut SiteEntry) {
     entry.write(field::EXCLUDED, store::stamp(context), field::flag(true));
 }
 
+pub(super) fn has_missed_exclusion(own: &SiteEntry, incoming: &SiteEntry) -> bool {
+    incoming.epoch / EXCLUSION_STEP > own.epoch / EXCLUSION_STEP
+}
+
 /// Shares an excluded bucket again, or one that was kept after its deletion at another site.
 pub(super) fn include(context: &mut Context<'_>, name: &str) -> Result<(), Rejection> {
     let entry = store::get(context.tables, &SubjectKind::Bucket.named(name));

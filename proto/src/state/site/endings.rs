@@ -64,6 +64,11 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         for last in &ended {
             merge::merge_entry(context, last);
         }
+
+        // Its permissions may have been revoked between an exclusion and an inclusion that it has missed.
+        if incoming.exists() && buckets::has_missed_exclusion(&own, incoming) {
+            restrict(context, incoming, false);
+        }
     } else if has_outlasted(&own) && own.epoch <= incoming.epoch && !is_separated(&own, incoming) {
         let known = predecessors(&own);
         for last in ended.iter().filter(|last| has_news(last, &known)) {

@@ -20,12 +20,14 @@ use crate::time::TimeMs;
 
 /// The expiry of a key whose token was revoked.
 const EXPIRED: TimeMs = TimeMs(1);
+const REMOVED_KEYS_MAX: usize = 32;
 
 pub(super) fn begin(
     context: &mut Context<'_>,
     member: &SiteMember,
     sealed_private_key: &[u8],
     known: &[SiteEntry],
+    is_empty: bool,
 ) {
     delete_tokens(context);
     let membership = SiteMembership {
@@ -37,6 +39,8 @@ pub(super) fn begin(
         peers: Vec::new(),
         is_restored: false,
         sealed_private_key: sealed_private_key.to_vec(),
+        is_filling: is_empty,
+        removed_keys: Vec::new(),
     };
     store::put_membership(context, &membership);
 
@@ -144,9 +148,10 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
 
     // The site that has removed it may not have known all tokens.
     let former = store::get(context.tables, &entry.subject).and_then(|former| former.member());
-    let is_removed =
-        former.is_some_and(|former| !former.is_pending && former.access_key != kept_key);
-    if is_removed {
+    let removed = former.filter(|former| !former.is_pending && former.access_key != kept_key);
+    let is_removed = removed.is_some();
+    if let Some(removed) = removed {
+        remember_removal(context, removed.access_key);
         revoke_tokens(context);
     }
 
@@ -166,6 +171,14 @@ pub(super) fn put_into_effect(context: &mut Context<'_>, mut entry: SiteEntry) {
     if member.is_none() {
         delete_remote(context, &name);
     }
+}
+
+fn remember_removal(context: &mut Context<'_>, access_key: String) {
+    let Some(mut membership) = store::membership(context.tables) else { return };
+
+    membership.removed_keys.insert(0, access_key);
+    membership.removed_keys.truncate(REMOVED_KEYS_MAX);
+    store::put_membership(context, &membership);
 }
 
 /// The node derives the secret, since `apply` cannot read this site's private key.

@@ -12,6 +12,7 @@ use vaultaire_proto::{Consistency, TimeMs, settle};
 use super::notes::Sender;
 use crate::call::Context;
 use crate::error::Error;
+use crate::sites;
 
 pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, Error> {
     let catalog = &*ctx.catalog;
@@ -62,7 +63,9 @@ pub async fn report(ctx: &Context, caller: Sender<'_>) -> Result<RegionAnswer, E
     }
 
     let idle_ms = ctx.settings.regions.as_ref().map_or(u64::MAX, |regions| regions.idle_ms());
-    Ok(RegionAnswer::Lagging { receipts, buckets: buckets.into_values().collect(), idle_ms })
+    let site_sequence = sites::members(catalog).await?.membership.map_or(0, |own| own.sequence);
+    let buckets = buckets.into_values().collect();
+    Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms, site_sequence })
 }
 
 /// One shard's part of [`FarLag::failed_ms`].

@@ -39,6 +39,8 @@ const TAGS: &[&str] = &["s3:ReplicateObject", "s3:ReplicateTags"];
 const WEAKEN_LOCKS: &[&str] = &["s3:BypassGovernanceRetention"];
 /// Versions of one offer that are looked up or committed at a time.
 const OFFERED_AT_ONCE: usize = 64;
+/// More buckets than replicate one version.
+const ERASED_IN_MAX: usize = 64;
 
 pub async fn offer(to: &Destination<'_>, replicas: Vec<Replica>) -> Result<RegionAnswer, Error> {
     if replicas.len() > OFFERED_MAX {
@@ -323,6 +325,8 @@ async fn commit(
     };
     let tier = to.tier(&replica.storage_class).await?;
     let is_upgraded = to.ctx.catalog.supports(TOMBSTONES_LEVEL);
+    let known = if is_upgraded { replica.erased_in.as_slice() } else { &[] };
+    let erased_in: Vec<u64> = known.iter().copied().take(ERASED_IN_MAX).collect();
     let taken = Taken { source: replica.source, number: replica.number, version: entry.id() };
     let command =
         command(to, &replica.key, actions(&entry), RequestId(digest)).adding(entry.size_bytes());
@@ -341,6 +345,7 @@ async fn commit(
             taken: Some(taken),
             revival: if is_upgraded { replica.revival } else { Revival::Never },
             has_lock_history: is_upgraded && replica.has_lock_history,
+            erased_in: erased_in.clone(),
             keeps_locks: is_upgraded && (keeps_locks || is_outdated),
         })
     });

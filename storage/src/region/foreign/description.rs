@@ -241,6 +241,7 @@ mod tests {
             key_id: None,
             revival: Revival::Never,
             has_lock_history: true,
+            erased_in: Vec::new(),
         };
         let is_locked = |version: &Version| {
             headers(version, &replica, TimeMs(2000)).unwrap().contains_key(LOCK_MODE)

@@ -332,6 +332,7 @@ mod tests {
             removal: None,
             revival: Revival::Never,
             has_lock_history: true,
+            erased_in: Vec::new(),
             hides: false,
             reports_absence: false,
         }

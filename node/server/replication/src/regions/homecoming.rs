@@ -36,11 +36,12 @@ use vaultaire_proto::{BucketId, Consistency, TimeMs};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
 use vaultaire_router::regions::Regions;
+use vaultaire_router::sites;
 use vaultaire_storage::region::{Region, RegionError};
 
 use self::senders::{Backlogs, Report};
 use self::state::{Lagging, Observation, Sender, State};
-use crate::regions::{foreign, rules};
+use crate::regions::{filling, foreign, rules};
 
 pub const PAUSE: Duration = Duration::from_millis(500);
 /// How far another region may be behind when clients return.
@@ -49,6 +50,8 @@ const BEHIND_MAX_MS: u64 = 10_000;
 const CHECK_MAX: Duration = Duration::from_secs(7);
 /// A region counts as empty if so many of its buckets are.
 const BUCKETS_READ: usize = 100;
+const LACKS_REMOTE: &str = "`replication.require_remote` is set, and this cluster has no other region \
+    as a remote: add one with `vaultaire remote set`";
 const STALE: Consistency = Consistency::Stale;
 
 #[derive(Debug)]
@@ -123,9 +126,11 @@ impl Homecoming {
     async fn observe(&self) -> Result<Observation, Error> {
         let catalog = self.proposer.catalog();
         let remotes = self.remotes(Consistency::Linearizable).await?;
+        let obstacle = filling::obstacle(&self.proposer, &sites::members(catalog).await?).await?;
         if remotes.is_empty() {
+            let lacks_remote = self.requires_remote.then(|| LACKS_REMOTE.to_owned());
             return Ok(Observation {
-                lacks_remote: self.requires_remote,
+                obstacle: obstacle.or(lacks_remote),
                 ..Observation::default()
             });
         }
@@ -135,7 +140,7 @@ impl Homecoming {
         let asked = remotes.iter().map(|remote| self.sender(remote, &old_notes));
         let senders = try_join_all(asked).await?;
         let is_empty = queries::buckets(catalog, STALE, None, String::new(), 1).await?.is_empty();
-        Ok(Observation { senders, is_empty, lacks_remote: false })
+        Ok(Observation { senders, is_empty, obstacle })
     }
 
     async fn sender(&self, remote: &Remote, old_notes: &[MarkNote]) -> Result<Sender, Error> {
@@ -145,13 +150,25 @@ impl Homecoming {
         match senders::ask(self.proposer.catalog(), remote, &region, old_notes).await? {
             Report::Unreachable => return Ok(sender),
             Report::Unknown(why) => sender.unknown = Some(why),
+            Report::Removed => sender.has_removed_this_site = true,
             Report::Known(Backlogs {
                 buckets,
                 has_lost_data,
                 are_from_notes,
                 noted_at,
                 idle_ms,
+                site_sequence,
             }) => {
+                let catalog = self.proposer.catalog();
+                if site_sequence > 0
+                    && senders::lacks_changes(catalog, &remote.name, site_sequence).await?
+                {
+                    sender.unknown = Some(format!(
+                        "this site lacks changes of identities or settings from {}: `vaultaire site \
+                         status` shows why",
+                        remote.name
+                    ));
+                }
                 if are_from_notes && buckets.is_empty() && self.may_be_rebuilt().await? {
                     sender.unknown = Some(format!(
                         "this region has no objects, and {0} runs an older release and has not begun \

@@ -335,6 +335,7 @@ impl Transfer {
             source: self.source,
             revival: row.revival,
             has_lock_history: row.has_lock_history,
+            erased_in: row.erased_in.clone(),
         })
     }
 }

@@ -20,7 +20,7 @@ use vaultaire_proto::site::membership::{JoinPhase, SiteMember};
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::{admin, handlers};
 
-use crate::regions::{ReplicationContext, remotes};
+use crate::regions::{ReplicationContext, filling, remotes};
 use crate::sites::client::{self, SiteClient, SiteError};
 use crate::sites::conflicts::{Comparison, Entries};
 use crate::sites::entries::{self, ENTRIES_MAX, FRESH, Roster};
@@ -68,6 +68,7 @@ async fn join(
         return Ok(plan);
     }
 
+    let is_empty = filling::has_no_objects(&ctx.proposer).await?;
     let admitted = sponsor.entries(SiteRequest::Admit { member: own.clone() }).await?;
     if let Err(error) = refuse_parallel_join(ctx, &own, &token, &there).await {
         // If this fails, the pending site stays in `site status`, with the next step.
@@ -90,6 +91,7 @@ async fn join(
         sealed_private_key: key.sealed(&ctx.sealer),
         member: own,
         excluded: request.excluded_buckets,
+        is_empty,
     };
     ctx.control.propose("site replication", Operation::ChangeSites(begin)).await?;
 

@@ -205,14 +205,18 @@ fn note_of(entry: &SiteEntry) -> String {
         return format!("{subject}: {}", problem.describe(&subject.name));
     }
 
+    let conflicts = entry.conflicts().join(", ");
     if entry.has_namesakes() {
+        let review = match conflicts.as_str() {
+            "" => String::new(),
+            fields => format!(", and set these again, which differed: {fields}"),
+        };
         return format!(
-            "{subject} was created at several sites concurrently, and is disabled; if these are different people, delete the access keys of one and transfer their buckets; then run `vaultaire user enable {}`",
+            "{subject} was created at several sites concurrently, and is disabled; if these are different people, delete the access keys of one and transfer their buckets; then run `vaultaire user enable {}`{review}",
             subject.name
         );
     }
 
-    let conflicts = entry.conflicts().join(", ");
     if conflicts.is_empty() {
         return narrowed_note(subject);
     }

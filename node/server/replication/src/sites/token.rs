@@ -149,6 +149,7 @@ async fn found(ctx: &ReplicationContext, address: admin::SiteAddress) -> Result<
         sealed_private_key: key.sealed(&ctx.sealer),
         known: Vec::new(),
         excluded: Vec::new(),
+        is_empty: false,
     };
     ctx.control.propose("site replication", Operation::ChangeSites(begin)).await?;
     entries::publish(ctx).await?;

@@ -13,14 +13,14 @@ use vaultaire_data::{buckets, region_clients};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::replication::LinkChange;
 use vaultaire_proto::row::replication::Remote;
-use vaultaire_proto::site::change::SiteChange;
+use vaultaire_proto::site::change::{SiteChange, SiteQuery};
 use vaultaire_proto::site::entry::SiteEntry;
 use vaultaire_proto::site::membership::{JoinPhase, RULE_PREFIX, SiteMember};
 use vaultaire_proto::site::problem::Problem;
 use vaultaire_proto::{GroupId, Operation, TimeMs};
 use vaultaire_runtime::workers::WorkerContext;
 
-use crate::regions::ReplicationContext;
+use crate::regions::{ReplicationContext, filling};
 use crate::sites::client::{self, SiteClient};
 use crate::sites::entries::{self, Roster, STALE};
 use crate::sites::keys::PairKeys;
@@ -87,8 +87,17 @@ impl SiteWorker {
                     .await
             }
             JoinPhase::Publishing => entries::publish(&self.ctx).await,
+            JoinPhase::Joined if roster.membership.is_filling => self.end_filling().await,
             JoinPhase::Receiving | JoinPhase::Joined => Ok(()),
         }
+    }
+
+    async fn end_filling(&self) -> Result<(), Error> {
+        let sites = entries::view(&self.ctx, STALE, SiteQuery::Members).await?;
+        if filling::obstacle(&self.ctx.proposer, &sites).await?.is_some() {
+            return Ok(());
+        }
+        entries::commit(&self.ctx, SiteChange::EndFilling).await
     }
 
     /// Other sites count an entry as delivered once it has arrived, so this site reports under its own name

@@ -503,3 +503,50 @@ fn a_noncurrent_marker_expires_only_after_the_data_behind_it() {
     eu.expire(K, Expiring::Noncurrent(version)).unwrap();
     eu.expire(K, Expiring::Noncurrent(marker)).unwrap();
 }
+
+#[test]
+fn purging_a_key_that_has_expired_in_one_region_leaves_it_in_the_other() {
+    for is_undelete_delivered in [false, true] {
+        let (mut eu, mut us) = pair();
+        let version = eu.put(K);
+        exchange(&mut eu, &mut us);
+        eu.expire(K, Expiring::Current(version)).unwrap();
+
+        remove(&mut eu, version.of_expiry());
+        if is_undelete_delivered {
+            exchange(&mut eu, &mut us);
+        }
+        remove(&mut eu, version);
+        exchange(&mut eu, &mut us);
+
+        assert_eq!((eu.head(K), us.head(K)), (None, Some(version)));
+    }
+}
+
+#[test]
+fn a_later_region_learns_where_a_version_was_erased() {
+    for is_queued_first in [false, true] {
+        let (mut eu, mut us) = pair();
+        let mut ap = upgraded("ap", &["eu"]);
+        let version = us.put(K);
+        exchange(&mut eu, &mut us);
+
+        let add_ap = |us: &mut Site| {
+            us.set_rules(vec![rule("eu"), with_existing("ap")]);
+            us.change("ap", LinkChange::ContinuePass);
+        };
+        if is_queued_first {
+            add_ap(&mut us);
+        }
+        remove(&mut eu, version);
+        eu.send_all(&mut us);
+        add_ap(&mut us);
+        us.send_all(&mut ap);
+        assert_eq!(tombstones_after(&mut eu, RETENTION_MS + 1), 0);
+
+        ap.send_all(&mut eu);
+        ap.change("eu", LinkChange::BeginPass);
+        ap.send_all(&mut eu);
+        assert_eq!((eu.head(K), ap.head(K)), (None, Some(version)));
+    }
+}

@@ -262,6 +262,7 @@ impl Site {
             taken,
             revival,
             has_lock_history,
+            erased_in: parcel.row.erased_in.clone(),
             keeps_locks: self.keeps_locks,
         };
         self.shard.apply(Operation::PutReplica(put))

@@ -333,3 +333,15 @@ fn a_restated_absence_wins_over_a_concurrent_membership() {
 
     assert!(sites.iter().all(|site| groups(site).is_empty()));
 }
+
+#[test]
+fn a_revocation_holds_at_a_site_that_has_missed_an_exclusion_and_an_inclusion() {
+    let mut sites = with_grant();
+    let [eu, us] = &mut sites;
+    eu.change(SiteChange::Exclude { bucket: "photos".into() });
+    eu.set_bucket_policy("photos", "");
+    eu.change(SiteChange::Include { bucket: "photos".into() });
+
+    us.receive(&eu.changes());
+    assert!(policy_of(us, "photos").is_empty());
+}

@@ -102,6 +102,7 @@ impl Site {
             sealed_private_key: vec![1],
             known,
             excluded: Vec::new(),
+            is_empty: false,
         });
     }
 

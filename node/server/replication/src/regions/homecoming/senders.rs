@@ -1,18 +1,27 @@
 //! Asks the regions that send here what this one lacks.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use tokio::time::sleep;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::region_clients;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::region::{FarLag, RegionAnswer, RegionRequest, ShardReceipt};
 use vaultaire_proto::row::ClusterStatus;
 use vaultaire_proto::row::replication::{MarkNote, Remote};
+use vaultaire_proto::site::entry::SiteEntry;
+use vaultaire_proto::site::membership::REMOVED_MESSAGE;
 use vaultaire_proto::{Catalog, ClusterId, Consistency, TimeMs};
+use vaultaire_router::sites;
 use vaultaire_storage::region::{Region, RegionError};
 
 /// The errors of a region that runs, and does not accept this region's access key.
 const KEY_REFUSALS: [&str; 3] = ["AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch"];
+
+/// How often, and at which interval, a check looks whether the changes of a site have arrived.
+const CHANGE_LOOKS: usize = 10;
+const CHANGE_PAUSE: Duration = Duration::from_millis(100);
 
 /// What a remote has told.
 #[derive(Debug)]
@@ -21,6 +30,8 @@ pub enum Report {
     Unreachable,
     /// It runs, but what this region lacks is unknown, for this reason.
     Unknown(String),
+    /// It has removed this site.
+    Removed,
     Known(Backlogs),
 }
 
@@ -36,6 +47,8 @@ pub struct Backlogs {
     pub noted_at: Option<TimeMs>,
     /// The time since it had a client's request. 0 if that is unknown.
     pub idle_ms: u64,
+    /// The number of its latest change of identities and settings. 0: it is not a site.
+    pub site_sequence: u64,
 }
 
 /// `old_notes` were here before the absence ended, and tell nothing of what was written meanwhile.
@@ -51,7 +64,7 @@ pub async fn ask(
     let status = queries::cluster_status(catalog, Consistency::Stale).await?;
 
     match answer {
-        Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms }) => {
+        Ok(RegionAnswer::Lagging { receipts, buckets, idle_ms, site_sequence }) => {
             let has_lost_data = !receipts.iter().all(|one| note_of(&notes, one).is_some());
             let noted = receipts.iter().filter_map(|one| note_of(&notes, one));
             let noted_at = noted.map(|note| note.noted_at).min();
@@ -61,6 +74,7 @@ pub async fn ask(
                 are_from_notes: false,
                 noted_at,
                 idle_ms,
+                site_sequence,
             }))
         }
         Err(RegionError::OlderRelease) => {
@@ -73,6 +87,9 @@ pub async fn ask(
                 }
                 Err(_) => Ok(unreachable(remote, &status)),
             }
+        }
+        Err(RegionError::Refused { message, .. }) if message == REMOVED_MESSAGE => {
+            Ok(Report::Removed)
         }
         Err(RegionError::Refused { code, .. }) if KEY_REFUSALS.contains(&code.as_str()) => {
             // Unless this region was restored, the other one may be the region that lost its keys.
@@ -91,6 +108,24 @@ pub async fn ask(
         }
         Ok(_) | Err(_) => Ok(unreachable(remote, &status)),
     }
+}
+
+/// Whether this site still lacks changes of identities or settings that another one had when it answered.
+pub async fn lacks_changes(
+    catalog: &dyn Catalog,
+    site: &str,
+    sequence: u64,
+) -> Result<bool, Error> {
+    for _ in 0..CHANGE_LOOKS {
+        let view = sites::members(catalog).await?;
+        let peer = view.entries.iter().filter_map(SiteEntry::member).find(|one| one.name == site);
+        let Some((own, peer)) = view.membership.zip(peer) else { return Ok(false) };
+        if own.progress(&peer.access_key).pulled >= sequence {
+            return Ok(false);
+        }
+        sleep(CHANGE_PAUSE).await;
+    }
+    Ok(true)
 }
 
 /// A restored region lacks whatever its senders wrote after the backup, until an operator decides otherwise.

@@ -33,8 +33,8 @@ pub struct Observation {
     pub senders: Vec<Sender>,
     /// This cluster has no bucket.
     pub is_empty: bool,
-    /// `replication.require_remote` is not met.
-    pub lacks_remote: bool,
+    /// Why this region takes no clients, whatever the senders report.
+    pub obstacle: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -46,6 +46,7 @@ pub struct Sender {
     /// Why its backlog is unknown.
     pub unknown: Option<String>,
     pub has_lost_data: bool,
+    pub has_removed_this_site: bool,
     pub is_from_notes: bool,
     /// The time since it had a client's request.
     pub idle_ms: u64,
@@ -103,6 +104,8 @@ pub struct State {
     recovering_from: BTreeSet<String>,
     /// The stalled buckets that the last absence did not wait for, each with its description.
     held: BTreeMap<BucketName, String>,
+    /// The site that has removed this one.
+    removed_by: Option<String>,
 }
 
 impl State {
@@ -162,7 +165,26 @@ impl State {
     }
 
     pub fn problems(&self, now: Instant) -> Vec<String> {
-        self.held.values().filter(|_| self.has_failed_back(now)).cloned().collect()
+        let held = self.held.values().filter(|_| self.has_failed_back(now));
+        held.cloned().chain(self.removal()).collect()
+    }
+
+    fn removal(&self) -> Option<String> {
+        self.removed_by.as_ref().map(|site| {
+            format!(
+                "{site} has removed this site, so it receives no writes and no revocations: keep \
+                 clients away, and run `vaultaire site leave --force` here"
+            )
+        })
+    }
+
+    /// A removal holds while its site is unreachable, and ends with that site's remote.
+    fn note_removal(&mut self, senders: &[Sender]) {
+        let former = self.removed_by.take();
+        let is_remover = |one: &&Sender| {
+            one.has_removed_this_site || !one.is_reachable && former.as_ref() == Some(&one.name)
+        };
+        self.removed_by = senders.iter().find(is_remover).map(|one| one.name.clone());
     }
 
     /// Whether a load balancer sends clients here. A single check by hand must not make a bucket unreadable.
@@ -194,7 +216,8 @@ impl State {
             return;
         }
 
-        let Observation { senders, is_empty, lacks_remote } = observation;
+        let Observation { senders, is_empty, obstacle } = observation;
+        self.note_removal(&senders);
         self.note_problems(&senders, now);
         let lost = senders.iter().filter(|sender| self.shows_loss(sender, is_empty));
         let lost: Vec<String> = lost.map(|sender| sender.name.clone()).collect();
@@ -203,10 +226,8 @@ impl State {
         self.recovering_from.extend(lost);
         self.reachable = senders.iter().map(|one| (one.name.clone(), one.is_reachable)).collect();
 
-        if lacks_remote {
-            let why = "`replication.require_remote` is set, and this cluster has no other region as \
-                a remote: add one with `vaultaire remote set`";
-            self.phase = Phase::Away { why: why.to_owned() };
+        if let Some(why) = self.removal().or(obstacle) {
+            self.phase = Phase::Away { why };
         } else if has_lost_data || is_stale || matches!(self.phase, Phase::Away { .. }) {
             self.decide(&senders, now);
         } else {
