@@ -58,7 +58,7 @@ record!(
 record!(PeerProgress, "progress of a site", { access_key, pulled, acknowledged });
 record!(
     SiteMembership, "site membership",
-    { name, access_key, phase, sequence, peers, is_restored, sealed_private_key, is_filling, removed_keys },
+    { name, access_key, phase, sequence, peers, is_restored, sealed_private_key, is_filling, removed_keys, removed_by },
     renamed { joined_at: joined_at_ms }
 );
 record!(SiteView, "view of sites", { membership, entries });
@@ -82,6 +82,7 @@ choice!(
         Include { bucket },
         SetOption { bucket, field, is_on },
         Restate { subject, fields },
+        NoteRemoval { access_key, by },
     },
 );
 wrapped!(SiteChange in wire::SiteChange, change);

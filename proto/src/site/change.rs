@@ -13,11 +13,16 @@ pub enum SiteChange {
         sealed_private_key: Vec<u8>,
         known: Vec<SiteEntry>,
         excluded: Vec<String>,
-        /// The joining cluster has no objects.
+        /// The joining cluster has no objects, or takes no clients yet.
         is_empty: bool,
     },
     /// A site that has joined empty has received the objects of all others.
     EndFilling,
+    /// Another site has refused this one's key, because it has removed this site.
+    NoteRemoval {
+        access_key: String,
+        by: String,
+    },
     /// Reserves a name for a joining site, and accepts its key.
     Admit {
         member: SiteMember,
@@ -123,6 +128,7 @@ impl SiteChange {
             Self::Merge { entry } => value_bytes(entry),
             Self::Restate { fields, .. } => fields.iter().map(String::len).sum(),
             Self::EndFilling
+            | Self::NoteRemoval { .. }
             | Self::Remove { .. }
             | Self::Withdraw { .. }
             | Self::AcceptKey { .. }

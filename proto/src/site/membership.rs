@@ -66,6 +66,8 @@ pub struct SiteMembership {
     pub is_filling: bool,
     /// The access keys of the sites that were removed last, so that one which returns can be told.
     pub removed_keys: Vec<String>,
+    /// The site that has removed this one while it was unreachable. Empty: none is known to have.
+    pub removed_by: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,6 +98,16 @@ pub struct SiteView {
 }
 
 impl SiteMembership {
+    /// Why a removed site takes no clients.
+    pub fn removal(&self) -> Option<String> {
+        (!self.removed_by.is_empty()).then(|| {
+            format!(
+                "{} has removed this site, so it receives no writes and no revocations: keep clients away, and run `vaultaire site leave --force` here",
+                self.removed_by
+            )
+        })
+    }
+
     pub fn progress(&self, access_key: &str) -> PeerProgress {
         let found = self.peers.iter().find(|peer| peer.access_key == access_key);
         found.cloned().unwrap_or_default()

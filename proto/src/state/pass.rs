@@ -184,7 +184,9 @@ fn queue_tombstones(
     for row in &page {
         let rule = rules.iter().find(|rule| rule.selects(&row.key, &[]));
         let is_wanted = |rule: &&ReplicationRule| match row.removal {
-            Removal::Undeleted | Removal::Purged => true,
+            // Only a region that has the version can tell whether it had expired there too.
+            Removal::Purged => row.version != row.version.of_expiry(),
+            Removal::Undeleted => true,
             // The marker may have been removed before any rule asked for it.
             Removal::Cleared => pass.is_refill || rule.sends_existing,
             Removal::Erased if is_foreign => pass.is_refill || rule.sends_existing,

@@ -467,7 +467,8 @@ fn receive_undelete(
     let below = data_below(context.tables, *bucket, key, remove.version);
     let is_expiry = below.is_some_and(|data| data.id().of_expiry() == remove.version);
     if remove.removal == Removal::Purged && is_expiry && !had_marker {
-        return;
+        let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+        return tombstone::put(context.tables, *bucket, &row);
     }
 
     // No ID follows that of a replacement, so a purged replacement stays, or returns after its undelete.

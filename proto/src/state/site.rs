@@ -64,6 +64,13 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
         SiteChange::EndFilling => {
             store::put_membership(context, &SiteMembership { is_filling: false, ..membership? });
         }
+        SiteChange::NoteRemoval { access_key, by } => {
+            let row = membership?;
+            // The site may have left and joined again meanwhile.
+            if row.access_key == *access_key {
+                store::put_membership(context, &SiteMembership { removed_by: by.clone(), ..row });
+            }
+        }
         SiteChange::Publish { subjects } => context.touched.extend(subjects.iter().cloned()),
         SiteChange::Merge { entry } => {
             merge::merge(context, entry);

@@ -205,7 +205,7 @@ def site_readiness(case):
         put(us, "a", b"new")
         us.cli("site", "remove", "eu", "--force")
         eu.start()
-        stays_unready(eu, "us has removed this site")
+        stays_unready(eu, "us has removed this site", "--force")
         eu.refuses("info", saying=["site leave --force"])
 
         eu.burn_down()
@@ -215,7 +215,7 @@ def site_readiness(case):
         us.cli("encryption", "key", "create", "app")
         put(us, "b", b"b", ServerSideEncryption="aws:kms", SSEKMSKeyId="app")
         join(eu, token_of(us))
-        stays_unready(eu, "joined without objects", BUCKET)
+        stays_unready(eu, "this site is new", BUCKET)
 
         eu.cli("encryption", "export", f"{eu.folder}/keys.json")
         eu.cli("encryption", "key", "create", "app")

@@ -52,6 +52,8 @@ pub struct ReplicationContext {
     pub objects: InternalBucket,
     /// The certificate authority of the S3 port, if this node has made its own.
     pub ca_file: Option<PathBuf>,
+    /// `replication.require_remote`.
+    pub requires_remote: bool,
     /// Ends long streams when the node stops.
     pub stop: CancellationToken,
 }

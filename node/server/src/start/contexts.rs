@@ -403,6 +403,7 @@ impl NodeParts<'_> {
             reader: self.service.reader(),
             objects: self.planner.objects.clone(),
             ca_file: self.announcement.ca_file.clone(),
+            requires_remote: self.settings.replication_requires_remote,
             stop: self.stop.clone(),
         })
     }

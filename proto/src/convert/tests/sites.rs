@@ -39,6 +39,7 @@ pub fn check(golden: &mut Golden) {
         sealed_private_key: Vec::new(),
         is_filling: false,
         removed_keys: Vec::new(),
+        removed_by: String::new(),
     };
     golden.check("site.membership", &membership);
 

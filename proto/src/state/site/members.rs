@@ -41,6 +41,7 @@ pub(super) fn begin(
         sealed_private_key: sealed_private_key.to_vec(),
         is_filling: is_empty,
         removed_keys: Vec::new(),
+        removed_by: String::new(),
     };
     store::put_membership(context, &membership);
 

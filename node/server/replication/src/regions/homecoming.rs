@@ -32,6 +32,7 @@ use vaultaire_proto::catalog::{ListVersions, queries};
 use vaultaire_proto::region::{FarLag, RegionRequest};
 use vaultaire_proto::row::replication::{MarkNote, Remote, ReplicationRule};
 use vaultaire_proto::row::{Bucket, BucketPhase};
+use vaultaire_proto::site::membership::SiteMembership;
 use vaultaire_proto::{BucketId, Consistency, TimeMs};
 use vaultaire_router::error::Error as S3Error;
 use vaultaire_router::error::code::Code;
@@ -126,7 +127,15 @@ impl Homecoming {
     async fn observe(&self) -> Result<Observation, Error> {
         let catalog = self.proposer.catalog();
         let remotes = self.remotes(Consistency::Linearizable).await?;
-        let obstacle = filling::obstacle(&self.proposer, &sites::members(catalog).await?).await?;
+        let sites = sites::members(catalog).await?;
+        let removal = sites.membership.as_ref().and_then(SiteMembership::removal);
+        if removal.is_some() {
+            return Ok(Observation { removal, ..Observation::default() });
+        }
+
+        let obstacle =
+            filling::obstacle(&self.proposer, &sites, |bucket| self.allows_stale_reads(bucket))
+                .await?;
         if remotes.is_empty() {
             let lacks_remote = self.requires_remote.then(|| LACKS_REMOTE.to_owned());
             return Ok(Observation {
@@ -140,7 +149,7 @@ impl Homecoming {
         let asked = remotes.iter().map(|remote| self.sender(remote, &old_notes));
         let senders = try_join_all(asked).await?;
         let is_empty = queries::buckets(catalog, STALE, None, String::new(), 1).await?.is_empty();
-        Ok(Observation { senders, is_empty, obstacle })
+        Ok(Observation { senders, is_empty, obstacle, removal: None })
     }
 
     async fn sender(&self, remote: &Remote, old_notes: &[MarkNote]) -> Result<Sender, Error> {
@@ -150,7 +159,6 @@ impl Homecoming {
         match senders::ask(self.proposer.catalog(), remote, &region, old_notes).await? {
             Report::Unreachable => return Ok(sender),
             Report::Unknown(why) => sender.unknown = Some(why),
-            Report::Removed => sender.has_removed_this_site = true,
             Report::Known(Backlogs {
                 buckets,
                 has_lost_data,

@@ -13,7 +13,7 @@ use vaultaire_proto::convert::Stored;
 use vaultaire_proto::region::{RegionAnswer, RegionRequest};
 use vaultaire_proto::row::replication::Remote;
 use vaultaire_proto::site::call::{SiteAnswer, SiteCall, SiteRequest};
-use vaultaire_proto::site::membership::{KEY_PREFIX, SiteMember};
+use vaultaire_proto::site::membership::{KEY_PREFIX, REMOVED_MESSAGE, SiteMember};
 use vaultaire_router::error::code::Code;
 use vaultaire_storage::region::{Region, RegionError};
 
@@ -40,6 +40,7 @@ pub struct SiteClient {
 #[derive(Debug)]
 pub enum SiteError {
     UnknownKey,
+    Removed,
     Other(String),
 }
 
@@ -47,6 +48,7 @@ impl std::fmt::Display for SiteError {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str(match self {
             Self::UnknownKey => "does not know this site's key: either it was created again, or it has removed this site",
+            Self::Removed => "has removed this site",
             Self::Other(text) => text,
         })
     }
@@ -55,6 +57,7 @@ impl std::fmt::Display for SiteError {
 impl From<RegionError> for SiteError {
     fn from(error: RegionError) -> Self {
         match error {
+            RegionError::Refused { message, .. } if message == REMOVED_MESSAGE => Self::Removed,
             RegionError::Refused { code, .. } if code == Code::InvalidAccessKeyId.name() => {
                 Self::UnknownKey
             }

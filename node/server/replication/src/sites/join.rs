@@ -68,7 +68,7 @@ async fn join(
         return Ok(plan);
     }
 
-    let is_empty = filling::has_no_objects(&ctx.proposer).await?;
+    let is_empty = filling::is_unused(&ctx.proposer, ctx.requires_remote).await?;
     let admitted = sponsor.entries(SiteRequest::Admit { member: own.clone() }).await?;
     if let Err(error) = refuse_parallel_join(ctx, &own, &token, &there).await {
         // If this fails, the pending site stays in `site status`, with the next step.
@@ -189,7 +189,7 @@ impl Sponsor {
 
 fn not_joined(site: &str, error: SiteError) -> Error {
     Error::Unmet(match error {
-        SiteError::UnknownKey => format!(
+        SiteError::UnknownKey | SiteError::Removed => format!(
             "nothing was joined: {site} does not accept the token, which may have expired or been revoked; create another with `vaultaire site token`, and check `vaultaire site status` there"
         ),
         SiteError::Other(why) => format!("nothing was joined: {site} {why}"),

@@ -35,6 +35,8 @@ pub struct Puller {
     ctx: Arc<ReplicationContext>,
     client: SiteClient,
     peer: SiteMember,
+    /// That of this site.
+    access_key: String,
     pulled: u64,
     /// The position of an audit in progress.
     audited: Option<u64>,
@@ -56,7 +58,16 @@ impl Puller {
     ) -> Self {
         let pulled = membership.progress(&peer.access_key).pulled;
         let is_receiving = membership.phase == JoinPhase::Receiving;
-        Self { ctx, client, peer, pulled, audited: (pulled > 0).then_some(0), is_receiving }
+        let access_key = membership.access_key.clone();
+        Self {
+            ctx,
+            client,
+            peer,
+            access_key,
+            pulled,
+            audited: (pulled > 0).then_some(0),
+            is_receiving,
+        }
     }
 
     pub async fn run(mut self) {
@@ -128,9 +139,25 @@ impl Puller {
         Ok(())
     }
 
+    async fn note_removal(&self) -> Result<(), Error> {
+        let membership = entries::view(&self.ctx, STALE, SiteQuery::Members).await?.membership;
+        if membership.is_none_or(|own| !own.removed_by.is_empty()) {
+            return Ok(());
+        }
+
+        let access_key = self.access_key.clone();
+        let by = self.peer.name.clone();
+        entries::commit(&self.ctx, SiteChange::NoteRemoval { access_key, by }).await
+    }
+
     async fn pull(&self, request: SiteRequest) -> Result<Progress, Error> {
         let failed = |error: SiteError| Error::Unmet(format!("site {} {error}", self.peer.name));
-        let answer = self.ask(request).await.map_err(failed)?;
+        let answer = self.ask(request).await;
+        if matches!(answer, Err(SiteError::Removed)) {
+            self.note_removal().await?;
+        }
+
+        let answer = answer.map_err(failed)?;
         let SiteAnswer::Entries { mut entries, until, has_more } = answer else {
             return Err(failed(SiteError::unexpected()));
         };

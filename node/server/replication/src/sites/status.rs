@@ -179,6 +179,7 @@ pub(super) async fn notes(ctx: &ReplicationContext, roster: &Roster) -> Result<V
         notes.push("the first exchange of identities and settings is in progress".to_owned());
     }
 
+    notes.extend(roster.membership.removal());
     if roster.membership.is_restored {
         let note = "the site was restored, and acknowledges no change until you run `vaultaire remote resume SITE`";
         notes.push(note.to_owned());

@@ -59,7 +59,7 @@ async fn check_address(
         Ok(_) => SiteError::unexpected(),
     };
     Ok(Some(match error {
-        SiteError::UnknownKey => {
+        SiteError::UnknownKey | SiteError::Removed => {
             format!("{url} leads to another cluster than the one that is joining; correct --url")
         }
         SiteError::Other(why) => {

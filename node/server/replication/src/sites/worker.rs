@@ -94,7 +94,7 @@ impl SiteWorker {
 
     async fn end_filling(&self) -> Result<(), Error> {
         let sites = entries::view(&self.ctx, STALE, SiteQuery::Members).await?;
-        if filling::obstacle(&self.ctx.proposer, &sites).await?.is_some() {
+        if filling::obstacle(&self.ctx.proposer, &sites, |_| false).await?.is_some() {
             return Ok(());
         }
         entries::commit(&self.ctx, SiteChange::EndFilling).await

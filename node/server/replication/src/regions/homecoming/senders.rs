@@ -30,8 +30,6 @@ pub enum Report {
     Unreachable,
     /// It runs, but what this region lacks is unknown, for this reason.
     Unknown(String),
-    /// It has removed this site.
-    Removed,
     Known(Backlogs),
 }
 
@@ -89,7 +87,12 @@ pub async fn ask(
             }
         }
         Err(RegionError::Refused { message, .. }) if message == REMOVED_MESSAGE => {
-            Ok(Report::Removed)
+            // A remote can outlast the membership, if a rule names it.
+            let membership = sites::members(catalog).await?.membership;
+            if membership.is_none_or(|own| own.access_key != remote.access_key) {
+                return Ok(Report::Unreachable);
+            }
+            Ok(Report::Unknown(format!("{} has removed this site", remote.name)))
         }
         Err(RegionError::Refused { code, .. }) if KEY_REFUSALS.contains(&code.as_str()) => {
             // Unless this region was restored, the other one may be the region that lost its keys.

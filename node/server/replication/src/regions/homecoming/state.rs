@@ -35,6 +35,8 @@ pub struct Observation {
     pub is_empty: bool,
     /// Why this region takes no clients, whatever the senders report.
     pub obstacle: Option<String>,
+    /// The same, if another site has removed this one.
+    pub removal: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -46,7 +48,6 @@ pub struct Sender {
     /// Why its backlog is unknown.
     pub unknown: Option<String>,
     pub has_lost_data: bool,
-    pub has_removed_this_site: bool,
     pub is_from_notes: bool,
     /// The time since it had a client's request.
     pub idle_ms: u64,
@@ -104,8 +105,8 @@ pub struct State {
     recovering_from: BTreeSet<String>,
     /// The stalled buckets that the last absence did not wait for, each with its description.
     held: BTreeMap<BucketName, String>,
-    /// The site that has removed this one.
-    removed_by: Option<String>,
+    /// As last observed.
+    removal: Option<String>,
 }
 
 impl State {
@@ -166,25 +167,7 @@ impl State {
 
     pub fn problems(&self, now: Instant) -> Vec<String> {
         let held = self.held.values().filter(|_| self.has_failed_back(now));
-        held.cloned().chain(self.removal()).collect()
-    }
-
-    fn removal(&self) -> Option<String> {
-        self.removed_by.as_ref().map(|site| {
-            format!(
-                "{site} has removed this site, so it receives no writes and no revocations: keep \
-                 clients away, and run `vaultaire site leave --force` here"
-            )
-        })
-    }
-
-    /// A removal holds while its site is unreachable, and ends with that site's remote.
-    fn note_removal(&mut self, senders: &[Sender]) {
-        let former = self.removed_by.take();
-        let is_remover = |one: &&Sender| {
-            one.has_removed_this_site || !one.is_reachable && former.as_ref() == Some(&one.name)
-        };
-        self.removed_by = senders.iter().find(is_remover).map(|one| one.name.clone());
+        held.cloned().chain(self.removal.clone()).collect()
     }
 
     /// Whether a load balancer sends clients here. A single check by hand must not make a bucket unreadable.
@@ -216,8 +199,8 @@ impl State {
             return;
         }
 
-        let Observation { senders, is_empty, obstacle } = observation;
-        self.note_removal(&senders);
+        let Observation { senders, is_empty, obstacle, removal } = observation;
+        self.removal.clone_from(&removal);
         self.note_problems(&senders, now);
         let lost = senders.iter().filter(|sender| self.shows_loss(sender, is_empty));
         let lost: Vec<String> = lost.map(|sender| sender.name.clone()).collect();
@@ -226,7 +209,7 @@ impl State {
         self.recovering_from.extend(lost);
         self.reachable = senders.iter().map(|one| (one.name.clone(), one.is_reachable)).collect();
 
-        if let Some(why) = self.removal().or(obstacle) {
+        if let Some(why) = removal.or(obstacle) {
             self.phase = Phase::Away { why };
         } else if has_lost_data || is_stale || matches!(self.phase, Phase::Away { .. }) {
             self.decide(&senders, now);
