@@ -206,7 +206,7 @@ def site_readiness(case):
         us.cli("site", "remove", "eu", "--force")
         eu.start()
         stays_unready(eu, "us has removed this site", "--force")
-        eu.refuses("info", saying=["site leave --force"])
+        check("site leave --force" in eu.attempt("info").stdout, "info does not report the removal")
 
         eu.burn_down()
         eu.found()
@@ -221,4 +221,27 @@ def site_readiness(case):
         eu.cli("encryption", "key", "create", "app")
         eventually(lambda: us.cli("replication", "retry", BUCKET) and home(eu)[0] == 200, "the readiness of eu")
         equal([read(eu, key) for key in "ab"], [b"new", b"b"], "the first reads at the new site")
+    equal(set(of_survivor), {200}, "the answers of the survivor")
+
+
+def replacement_with_token(case):
+    """With `require_remote`, the survivor stays ready, and a new first site waits for the survivor's objects."""
+    eu, us = sites = joined(case, "eu", "us")
+    put(eu, "a", b"a")
+    settled(*sites)
+    eu.burn_down()
+    us.cli("site", "remove", "eu", "--force")
+    eu.found()
+    for site in sites:
+        site.configure("", "[replication]\nrequire_remote = true\n")
+        site.s3 = client(site.endpoint)
+    becomes_ready(us)
+
+    with checked(us, has_clients=True) as of_survivor:
+        token = token_of(eu, *address(eu))
+        stays_unready(eu, "require_remote")
+        us.cli("site", "leave")
+        join(us, token, "--merge-bucket", BUCKET)
+        becomes_ready(eu)
+        equal(read(eu, "a"), b"a", "the first read at the new site")
     equal(set(of_survivor), {200}, "the answers of the survivor")

@@ -1,23 +1,48 @@
-//! A site that joins without objects, as the replacement of a lost one does, is an empty region until the
+//! A site that begins without objects, as the replacement of a lost one does, is an empty region until the
 //! other sites have copied theirs. Its own recovery points tell when that is.
+
+use std::collections::BTreeSet;
 
 use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_data::{buckets, region_clients};
-use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
-use vaultaire_proto::row::{Bucket, replication};
+use vaultaire_proto::row::replication;
 use vaultaire_proto::site::change::SiteQuery;
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
-use vaultaire_proto::site::membership::{JoinPhase, SiteView};
+use vaultaire_proto::site::membership::{SiteMember, SiteView};
+use vaultaire_proto::{BucketId, BucketName, Catalog, Consistency, GroupId};
+use vaultaire_router::sites;
 
 const STALE: Consistency = Consistency::Stale;
 
-/// Whether a joining cluster has no clients to lose: it has no objects, or it is not ready anyway.
+/// A shared bucket that lacks objects of another site.
+#[derive(Debug)]
+pub struct Gap {
+    pub bucket: BucketName,
+    pub site: String,
+    /// An operator has allowed stale reads.
+    pub is_accepted: bool,
+}
+
+/// Whether this cluster has ever had another region. A survivor remembers that after its last remote was deleted.
+pub async fn knows_another_region(catalog: &dyn Catalog) -> Result<bool, Error> {
+    if !queries::knows_regions(catalog, STALE).await? {
+        return Ok(false);
+    }
+
+    let remotes = region_clients::all(catalog, STALE).await?;
+    let membership = sites::members(catalog).await?.membership;
+    let contacts = queries::links(catalog, STALE, GroupId(1), None).await?.contacts;
+    Ok(remotes.iter().any(|remote| remote.foreign_region.is_none())
+        || membership.is_some_and(|own| !own.removed_keys.is_empty())
+        || contacts.iter().any(|contact| contact.heard.is_some() && !contact.is_foreign))
+}
+
+/// Whether a cluster has no clients to lose: it has no objects, or it is not ready anyway.
 pub async fn is_unused(proposer: &Proposer, requires_remote: bool) -> Result<bool, Error> {
     let catalog = proposer.catalog();
-    let remotes = region_clients::all(catalog, STALE).await?;
-    if requires_remote && remotes.iter().all(|remote| remote.foreign_region.is_some()) {
+    if requires_remote && !knows_another_region(catalog).await? {
         return Ok(true);
     }
 
@@ -32,50 +57,60 @@ pub async fn is_unused(proposer: &Proposer, requires_remote: bool) -> Result<boo
     Ok(true)
 }
 
-/// Why a site that has joined empty cannot take clients yet. `sites` has the entries of all sites.
-pub async fn obstacle(
-    proposer: &Proposer,
-    sites: &SiteView,
-    is_waived: impl Fn(&Bucket) -> bool,
-) -> Result<Option<String>, Error> {
-    let Some(own) = sites.membership.as_ref().filter(|own| own.is_filling) else { return Ok(None) };
-    if own.phase != JoinPhase::Joined {
-        return Ok(Some("this site is still receiving buckets and identities".to_owned()));
+/// Why a site that is being filled cannot take clients yet. `sites` has the entries of all sites.
+pub async fn obstacle(proposer: &Proposer, sites: &SiteView) -> Result<Option<String>, Error> {
+    let is_filling = sites.membership.as_ref().is_some_and(|own| own.is_filling);
+    if !is_filling || peers(sites).is_empty() {
+        return Ok(None);
     }
 
+    let gaps = gaps(proposer, sites).await?;
+    let why = match gaps.iter().find(|gap| !gap.is_accepted) {
+        Some(Gap { bucket, site, .. }) => format!(
+            "this site is new, and bucket {bucket} still lacks objects from {site}: `vaultaire \
+             replication status` there shows why, and `vaultaire replication allow-stale-reads \
+             {bucket}` accepts the gap"
+        ),
+        None => "this site is new, and is still receiving buckets and identities: `vaultaire site \
+            status` shows the progress"
+            .to_owned(),
+    };
+    Ok(Some(why))
+}
+
+pub async fn gaps(proposer: &Proposer, sites: &SiteView) -> Result<Vec<Gap>, Error> {
     let catalog = proposer.catalog();
     let notes = queries::mark_notes(catalog, STALE).await?;
-    let mut peers: Vec<_> = sites.entries.iter().filter_map(SiteEntry::member).collect();
-    peers.retain(|peer| peer.name != own.name && !peer.is_pending);
 
-    let mut marks_of_peers = Vec::new();
-    for peer in &peers {
-        let is_of_peer = notes.iter().filter(|note| note.cluster == peer.cluster);
-        let of_peer: Vec<_> = is_of_peer.cloned().collect();
-        let marks: Vec<_> =
-            replication::marks(&of_peer).into_iter().map(|(_, mark)| mark).collect();
-        marks_of_peers.push((peer.name.as_str(), marks));
+    let mut complete_buckets = Vec::new();
+    for peer in peers(sites) {
+        let of_peer: Vec<_> =
+            notes.iter().filter(|note| note.cluster == peer.cluster).cloned().collect();
+        let marks = replication::marks(&of_peer).into_iter().map(|(_, mark)| mark);
+        let complete = marks.filter(|mark| mark.until.is_some() && mark.except == 0);
+        let ids: BTreeSet<BucketId> = complete.map(|mark| mark.bucket).collect();
+        complete_buckets.push((peer.name, ids));
     }
 
+    let now = proposer.clock().now();
+    let mut gaps = Vec::new();
     for bucket in buckets::all(proposer).await? {
-        let subject = SubjectKind::Bucket.named(bucket.name.as_str());
-        let entry =
-            queries::sites(catalog, STALE, SiteQuery::Entry { subject }).await?.entries.pop();
-        if is_waived(&bucket) || !entry.is_some_and(|entry| entry.is_shared_here()) {
-            continue;
-        }
+        let behind = complete_buckets.iter().find(|(_, ids)| !ids.contains(&bucket.id));
+        let Some((peer, _)) = behind else { continue };
 
-        for (peer, marks) in &marks_of_peers {
-            let mark = marks.iter().find(|mark| mark.bucket == bucket.id);
-            if !mark.is_some_and(|mark| mark.until.is_some() && mark.except == 0) {
-                return Ok(Some(format!(
-                    "this site is new, and bucket {0} still lacks objects from \
-                     {peer}: `vaultaire replication status` there shows why, and `vaultaire \
-                     replication allow-stale-reads {0}` stops waiting for the bucket",
-                    bucket.name
-                )));
-            }
+        let subject = SubjectKind::Bucket.named(bucket.name.as_str());
+        let entries = queries::sites(catalog, STALE, SiteQuery::Entry { subject }).await?.entries;
+        if entries.iter().any(SiteEntry::is_shared_here) {
+            let is_accepted = bucket.rules.stale_reads_until.is_some_and(|until| until > now);
+            gaps.push(Gap { bucket: bucket.name, site: peer.clone(), is_accepted });
         }
     }
-    Ok(None)
+    Ok(gaps)
+}
+
+/// The other sites that have completed their join.
+pub fn peers(sites: &SiteView) -> Vec<SiteMember> {
+    let own = sites.membership.as_ref().map(|own| &own.name);
+    let members = sites.entries.iter().filter_map(SiteEntry::member);
+    members.filter(|member| Some(&member.name) != own && !member.is_pending).collect()
 }

@@ -129,15 +129,18 @@ impl Homecoming {
         let remotes = self.remotes(Consistency::Linearizable).await?;
         let sites = sites::members(catalog).await?;
         let removal = sites.membership.as_ref().and_then(SiteMembership::removal);
-        if removal.is_some() {
+        if let Some(why) = removal {
+            let removal = Some(format!(
+                "{why}. That command makes it an independent cluster, which is ready and accepts \
+                 its old access keys, so first remove it from every load balancer"
+            ));
             return Ok(Observation { removal, ..Observation::default() });
         }
 
-        let obstacle =
-            filling::obstacle(&self.proposer, &sites, |bucket| self.allows_stale_reads(bucket))
-                .await?;
+        let obstacle = filling::obstacle(&self.proposer, &sites).await?;
         if remotes.is_empty() {
-            let lacks_remote = self.requires_remote.then(|| LACKS_REMOTE.to_owned());
+            let is_new = self.requires_remote && !filling::knows_another_region(catalog).await?;
+            let lacks_remote = is_new.then(|| LACKS_REMOTE.to_owned());
             return Ok(Observation {
                 obstacle: obstacle.or(lacks_remote),
                 ..Observation::default()

@@ -102,11 +102,14 @@ pub(super) async fn outgoing(
     let attention = entries::read_all(ctx, first_bucket, entries::needing_attention).await?;
     let has_unsent_buckets = attention.iter().any(is_unsent_bucket);
 
+    // A site that is still joining has subjects without entries.
+    let unpublished = u64::from(roster.membership.phase != JoinPhase::Joined);
+
     let mut directions = Vec::new();
     for peer in roster.peers().filter(|peer| !peer.is_pending) {
         let pending = unacknowledged(ctx, roster, &peer, COUNTED_MAX).await?;
         let mut direction = SiteDirection {
-            pending_changes: pending.len() as u64,
+            pending_changes: (pending.len() as u64).max(unpublished),
             change_lag_ms: lag_ms(ctx, &pending),
             to: peer.name,
             has_unsent_buckets,

@@ -14,7 +14,7 @@ use vaultaire_proto::{BucketName, Operation, UserId};
 use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::{admin, handlers};
 
-use crate::regions::{ReplicationContext, remotes};
+use crate::regions::{ReplicationContext, filling, remotes};
 use crate::sites::client::{self, SiteClient};
 use crate::sites::entries::{self, Roster};
 use crate::sites::keys::SiteKey;
@@ -149,7 +149,7 @@ async fn found(ctx: &ReplicationContext, address: admin::SiteAddress) -> Result<
         sealed_private_key: key.sealed(&ctx.sealer),
         known: Vec::new(),
         excluded: Vec::new(),
-        is_empty: false,
+        is_empty: filling::is_unused(&ctx.proposer, ctx.requires_remote).await?,
     };
     ctx.control.propose("site replication", Operation::ChangeSites(begin)).await?;
     entries::publish(ctx).await?;

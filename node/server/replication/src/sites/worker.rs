@@ -87,17 +87,47 @@ impl SiteWorker {
                     .await
             }
             JoinPhase::Publishing => entries::publish(&self.ctx).await,
-            JoinPhase::Joined if roster.membership.is_filling => self.end_filling().await,
+            JoinPhase::Joined if roster.membership.is_filling => self.end_filling(&roster).await,
             JoinPhase::Receiving | JoinPhase::Joined => Ok(()),
         }
     }
 
-    async fn end_filling(&self) -> Result<(), Error> {
-        let sites = entries::view(&self.ctx, STALE, SiteQuery::Members).await?;
-        if filling::obstacle(&self.ctx.proposer, &sites, |_| false).await?.is_some() {
+    async fn end_filling(&self, roster: &Roster) -> Result<(), Error> {
+        let ctx = &self.ctx;
+        let sites = entries::view(ctx, STALE, SiteQuery::Members).await?;
+        let peers = filling::peers(&sites);
+
+        // A first site is filled by the sites that join it, unless clients begin to use it before.
+        if peers.is_empty() && filling::is_unused(&ctx.proposer, ctx.requires_remote).await? {
             return Ok(());
         }
-        entries::commit(&self.ctx, SiteChange::EndFilling).await
+
+        // An operator who accepts the gaps does not wait for other sites either, since they may be lost.
+        let gaps = filling::gaps(&ctx.proposer, &sites).await?;
+        let is_done = if gaps.is_empty() {
+            // Their last changes may have added buckets.
+            self.has_all_changes(roster, &peers).await?
+                && filling::gaps(&ctx.proposer, &sites).await?.is_empty()
+        } else {
+            gaps.iter().all(|gap| gap.is_accepted)
+        };
+        if !is_done {
+            return Ok(());
+        }
+
+        entries::commit(ctx, SiteChange::EndFilling).await
+    }
+
+    async fn has_all_changes(&self, roster: &Roster, peers: &[SiteMember]) -> Result<bool, Error> {
+        for peer in peers {
+            let report = status::report_of(&self.ctx, roster, peer).await?;
+            let (directions, _) = report.unwrap_or_default();
+            let to_here = directions.iter().find(|one| one.to == roster.membership.name);
+            if to_here.is_none_or(|one| one.pending_changes > 0) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Other sites count an entry as delivered once it has arrived, so this site reports under its own name
