@@ -19,7 +19,7 @@ pub enum Removal {
     /// keep those versions, so they replace the marker and the object stays deleted.
     Purged,
     /// A delete marker that hid nothing here was removed. A destination that has lost the marker,
-    /// or has never received it, adds it.
+    /// or has never received it, adds it. So does any region at which an older version arrives later.
     Cleared,
     /// A client removed a data version. Other regions keep it, but do not send it back.
     Erased,

@@ -184,6 +184,9 @@ fn delete_one(context: &mut Context<'_>, target: &Target, selector: VersionSelec
             VersionSelector::Id(id) => (Some(id), false),
             VersionSelector::Null => (None, true),
         };
+        if let Some(id) = version {
+            removal::remove_absent(context, target, id);
+        }
         return Response::Deleted(DeleteOutcome { version, null, marker: false });
     };
 

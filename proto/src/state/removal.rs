@@ -11,10 +11,10 @@ use std::ops::Bound;
 
 use crate::command::replication::RemoveReplica;
 use crate::command::{Target, VersionSelector};
-use crate::id::{BucketId, VersionId};
+use crate::id::{BucketId, UserId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::replication::ReplicationStatus;
-use crate::object::{DeleteMarker, VersionEntry};
+use crate::object::{DeleteMarker, Version, VersionEntry};
 use crate::response::Response;
 use crate::row::ShardBucket;
 use crate::row::link::{Lane, Link, Unsent, UnsentPlace};
@@ -32,6 +32,9 @@ use crate::time::TimeMs;
 
 /// Tools that purge a key remove its delete marker and its versions within this time.
 const PURGE_MS: u64 = 60 * 60 * 1000;
+/// A delete marker that lifecycle rules remove within this time has never hidden a version, since that
+/// would have had to expire first.
+const LONE_MARKER_MS: u64 = 24 * 60 * 60 * 1000;
 /// The most versions or tombstones of one key that a removal reads.
 const SEARCH_MAX: usize = 100;
 
@@ -80,6 +83,21 @@ pub(crate) fn remove(context: &mut Context<'_>, target: &Target, entry: &Version
     }
 }
 
+/// A client removes a delete marker that a lifecycle rule has just removed. Unless the client only cleans
+/// up after removed versions, that is an undelete, and the marker must not return.
+pub(crate) fn remove_absent(context: &mut Context<'_>, target: &Target, id: VersionId) {
+    let Target { bucket, key, .. } = target;
+    let row = tombstone::find(context.tables, *bucket, key, id);
+    let Some(row) = row.filter(|row| row.removal == Removal::Cleared) else { return };
+
+    let older = tombstone::of_key(context.tables, *bucket, key, Some(id), SEARCH_MAX);
+    let is_recent = id.time().is_some_and(|at| context.now.since_ms(at) < LONE_MARKER_MS);
+    if is_recent && older.iter().all(|row| row.removal.is_of_marker()) {
+        let undelete = new_tombstone(context, key, (id, row.null), Removal::Undeleted);
+        record(context, *bucket, &undelete, &[]);
+    }
+}
+
 /// Puts the removal of a marker in the place of that marker's undelivered rows. Those destinations
 /// still serve the versions behind it, and add the marker themselves.
 fn keep_deletions(
@@ -107,7 +125,7 @@ fn remove_unreplicated(context: &mut Context<'_>, target: &Target, entry: &Versi
 
     match classify(context, target, entry) {
         Removal::Erased => complete_purge(context, target),
-        Removal::Cleared if is_unsent_deletion(context.tables, target, entry) => {
+        Removal::Cleared if is_unsent_deletion(context, target, entry) => {
             let version = (entry.id(), entry.null());
             let row = new_tombstone(context, &target.key, version, Removal::Cleared);
             tombstone::put(context.tables, target.bucket, &row);
@@ -147,15 +165,19 @@ fn is_expiry_of_replicated(reader: &dyn Reader, target: &Target, marker: &Versio
             .is_some_and(|below| is_replicated(&below) && below.id().of_expiry() == marker.id())
 }
 
-/// Whether a removed marker was a client's deletion that a later pass would have sent. Buckets that
-/// never took part in replication get no tombstones.
-fn is_unsent_deletion(reader: &dyn Reader, target: &Target, marker: &VersionEntry) -> bool {
-    let bucket: Option<ShardBucket> = rows::get(reader, &key::shard_bucket(target.bucket));
+/// Whether a removed marker was a client's deletion that a later pass would have sent. A bucket that has
+/// never replicated may replace a lost one, whose objects clients delete before they have been sent back.
+/// It keeps tombstones of such markers only, which are rare in other buckets.
+fn is_unsent_deletion(context: &Context<'_>, target: &Target, marker: &VersionEntry) -> bool {
+    let Some(created) = marker.id().time() else { return false };
+    let bucket: Option<ShardBucket> = rows::get(context.tables, &key::shard_bucket(target.bucket));
+    let is_shared = bucket.is_some_and(|bucket| bucket.shared.is_some());
+    let hid_nothing = matches!(context.cause, Some(Cause::Lifecycle))
+        && context.now.since_ms(created) < LONE_MARKER_MS;
 
-    bucket.is_some_and(|bucket| bucket.shared.is_some())
+    (is_shared || hid_nothing)
         && marker.replication() == ReplicationStatus::Unasked
-        && marker.id().time().is_some()
-        && version::head(reader, target.bucket, &target.key).is_none()
+        && version::head(context.tables, target.bucket, &target.key).is_none()
 }
 
 /// Whether another region may have the entry.
@@ -414,8 +436,8 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outc
 
     match (&found, remove.removal.is_of_marker()) {
         _ if remove.removal == Removal::Cleared => {
-            if found.is_none() && has_data_below(context.tables, &remove.target, remove.version) {
-                add_marker(context, remove, remove.version);
+            if found.is_none() {
+                receive_cleared(context, remove);
             }
         }
         (Some(entry @ VersionEntry::Object(_)), false) if is_replicated(entry) => {
@@ -449,6 +471,37 @@ pub(crate) fn receive(context: &mut Context<'_>, remove: &RemoveReplica) -> Outc
 
     replica::note_taken(context, *bucket, remove.taken);
     Ok(Response::Replicated { index: context.version_id().index, is_newest: false })
+}
+
+/// Adds the marker, or remembers it for a version that a third region is still to send.
+fn receive_cleared(context: &mut Context<'_>, remove: &RemoveReplica) {
+    let Target { bucket, key, .. } = &remove.target;
+    if has_data_below(context.tables, &remove.target, remove.version) {
+        return add_marker(context, remove, remove.version);
+    }
+
+    if tombstone::find(context.tables, *bucket, key, remove.version).is_none() {
+        let row = new_tombstone(context, key, (remove.version, remove.null), remove.removal);
+        tombstone::put(context.tables, *bucket, &row);
+    }
+}
+
+/// Brings back a delete marker that was removed because it hid nothing, before an older version arrives.
+/// The tombstone stays, since it may be all that tells other regions of the deletion.
+pub(crate) fn restore_cleared_marker(
+    context: &mut Context<'_>,
+    target: &Target,
+    arriving: &Version,
+) {
+    let Target { bucket, key, .. } = target;
+    let removed = tombstone::of_key(context.tables, *bucket, key, None, SEARCH_MAX);
+    let cleared = removed.into_iter().find(|row| row.removal == Removal::Cleared && !row.null);
+    let Some(id) = cleared.map(|row| row.version).filter(|id| *id > arriving.id) else { return };
+    if version::find(context.tables, *bucket, key, VersionSelector::Id(id)).is_some() {
+        return;
+    }
+
+    sort_in_marker(context, target, id, arriving.owner);
 }
 
 fn receive_undelete(
@@ -525,17 +578,20 @@ fn queue_for_services(context: &mut Context<'_>, bucket: BucketId, row: &Tombsto
 fn add_marker(context: &mut Context<'_>, remove: &RemoveReplica, id: VersionId) {
     let Target { bucket, key, .. } = &remove.target;
     let is_known = version::find(context.tables, *bucket, key, VersionSelector::Id(id)).is_some()
-        || tombstone::find(context.tables, *bucket, key, id).is_some();
-    if is_known {
-        return;
+        || tombstone::find(context.tables, *bucket, key, id)
+            .is_some_and(|row| row.removal != Removal::Cleared);
+    if !is_known {
+        sort_in_marker(context, &remove.target, id, remove.owner);
     }
+}
 
+fn sort_in_marker(context: &mut Context<'_>, target: &Target, id: VersionId, owner: UserId) {
     let marker = DeleteMarker {
         id,
         null: false,
-        owner: remove.owner,
+        owner,
         modified: id.time().unwrap_or(context.now),
         replication: ReplicationStatus::Replica,
     };
-    replica::sort_in(context, &remove.target, &VersionEntry::DeleteMarker(marker));
+    replica::sort_in(context, target, &VersionEntry::DeleteMarker(marker));
 }

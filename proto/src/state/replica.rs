@@ -16,7 +16,7 @@ use crate::state::context::{Context, Outcome};
 use crate::state::events::{self, Happening};
 use crate::state::guard::{self, Intent};
 use crate::state::{
-    blob, key, order, quota, rows, tombstone, transition, unsent, upgrade, upload, version,
+    blob, key, order, quota, removal, rows, tombstone, transition, unsent, upgrade, upload, version,
 };
 
 pub(crate) fn put(context: &mut Context<'_>, put: &PutReplica) -> Outcome {
@@ -164,6 +164,10 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
         // This replica has overridden any tombstone that it has.
         tombstone::delete(context.tables, *bucket, key, entry.id());
         unsent::forget(context, *bucket, key, entry.id());
+    }
+
+    if let VersionEntry::Object(version) = &entry {
+        removal::restore_cleared_marker(context, &put.target, version);
     }
 
     // Their tombstones expire, and this region must not send the version back afterwards.

@@ -550,3 +550,42 @@ fn a_later_region_learns_where_a_version_was_erased() {
         assert_eq!((eu.head(K), ap.head(K)), (None, Some(version)));
     }
 }
+
+#[test]
+fn a_deletion_in_a_bucket_that_replaces_a_lost_one_outlasts_its_lone_marker() {
+    let mut us = upgraded("us", &["eu"]);
+    let mut eu = upgraded("eu", &[]);
+    us.put(K);
+
+    eu.wait_ms(10);
+    let marker = eu.hide(K);
+    eu.expire(K, Expiring::Marker(marker)).unwrap();
+    eu.set_rules(vec![with_existing("us")]);
+    exchange(&mut eu, &mut us);
+
+    assert_eq!((eu.head(K), us.head(K)), (None, None));
+}
+
+#[test]
+fn a_third_region_applies_the_deletion_of_a_lone_marker_unless_it_was_undeleted() {
+    for is_undeleted in [false, true] {
+        let mut us = upgraded("us", &["eu", "ap"]);
+        let mut ap = upgraded("ap", &[]);
+        let mut eu = upgraded("eu", &[]);
+        let version = us.put(K);
+
+        eu.wait_ms(10);
+        let marker = eu.hide(K);
+        eu.expire(K, Expiring::Marker(marker)).unwrap();
+        if is_undeleted {
+            remove(&mut eu, marker);
+        }
+        eu.set_rules(vec![with_existing("us"), with_existing("ap")]);
+        eu.send_all(&mut ap);
+        us.send_all(&mut ap);
+        exchange(&mut eu, &mut us);
+
+        let expected = is_undeleted.then_some(version);
+        assert_eq!([&eu, &us, &ap].map(|site| site.head(K)), [expected; 3]);
+    }
+}
