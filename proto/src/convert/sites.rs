@@ -132,7 +132,7 @@ record!(SiteObstacles, "obstacles of a site", { buckets, key_names });
 record!(DatedVersion, "dated version", { key, id }, renamed { modified: modified_ms });
 record!(
     BucketSurvey, "survey of a bucket",
-    { name, objects, size_bytes, egress_nano_usd, is_versioned, has_unordered_versions, is_linked }
+    { name, objects, size_bytes, egress_nano_usd, is_versioned, has_unordered_versions, is_linked, has_replicated }
 );
 record!(
     SiteDirection, "direction between sites",

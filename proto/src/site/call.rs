@@ -127,6 +127,8 @@ pub struct BucketSurvey {
     pub has_unordered_versions: bool,
     /// A rule replicates it to the bucket of the same name on the other side of the join.
     pub is_linked: bool,
+    /// It has replicated before, so it may have tombstones.
+    pub has_replicated: bool,
 }
 
 /// What a site has still to send to another.

@@ -1,6 +1,6 @@
 """Cases in which sites must grant no access and lose no object, although their changes conflict."""
 
-from case import client, each, equal, eventually, keys, put, refused, rules, set_rules
+from case import client, each, equal, eventually, keys, put, refused, rules, set_rules, versions
 from cluster import BUCKET
 from failback import becomes_ready, checked, home, read, stays_unready
 from harness import check
@@ -245,3 +245,25 @@ def replacement_with_token(case):
         becomes_ready(eu)
         equal(read(eu, "a"), b"a", "the first read at the new site")
     equal(set(of_survivor), {200}, "the answers of the survivor")
+
+
+def emptied_site(case):
+    """A site that has left takes no clients, and emptying its bucket deletes nothing when it joins again."""
+    eu, us = sites = joined(case, "eu", "us")
+    put(eu, "a", b"a")
+    settled(*sites)
+    us.cli("site", "leave")
+    us.configure("", "[replication]\nrequire_remote = true\n")
+    us.s3 = client(us.endpoint)
+    stays_unready(us, "require_remote")
+
+    us.s3.delete_object(Bucket=BUCKET, Key="a")
+    for version in versions(us):
+        us.s3.delete_object(Bucket=BUCKET, Key=version.key, VersionId=version.id)
+    token = token_of(eu)
+    us.refuses("site", "join", token, *address(us), saying=["its deletions would apply"])
+
+    us.s3.delete_bucket(Bucket=BUCKET)
+    join(us, token)
+    becomes_ready(us)
+    equal([read(site, "a") for site in sites], [b"a", b"a"], "the object after the join")

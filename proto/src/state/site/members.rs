@@ -259,11 +259,24 @@ fn leave(context: &mut Context<'_>) {
     rules::maintain_all(context);
     store::delete_all(context);
 
-    for peer in peers {
+    for peer in &peers {
         delete_keys(context, &peer.name, "");
         delete_remote(context, &peer.name);
     }
     delete_tokens(context);
+
+    if peers.iter().any(|peer| !peer.is_pending) {
+        forget_former_senders(context);
+    }
+}
+
+/// Notes without a remote show that a cluster has outlasted the other regions. A site that leaves them has not.
+fn forget_former_senders(context: &mut Context<'_>) {
+    for note in remote::notes(context.tables) {
+        if note.marks.is_empty() && context.tables.get(&key::remote(&note.sender)).is_none() {
+            context.tables.delete(&key::mark_note(&note.sender, note.shard));
+        }
+    }
 }
 
 /// Deletes the site keys of a remote's user. Its remote tokens stay.

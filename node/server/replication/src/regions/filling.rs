@@ -25,7 +25,7 @@ pub struct Gap {
     pub is_accepted: bool,
 }
 
-/// Whether this cluster has ever had another region. A survivor remembers that after its last remote was deleted.
+/// Whether this cluster has another region, or has outlasted the last one. A site that has left others has not.
 pub async fn knows_another_region(catalog: &dyn Catalog) -> Result<bool, Error> {
     if !queries::knows_regions(catalog, STALE).await? {
         return Ok(false);
@@ -34,9 +34,12 @@ pub async fn knows_another_region(catalog: &dyn Catalog) -> Result<bool, Error> 
     let remotes = region_clients::all(catalog, STALE).await?;
     let membership = sites::members(catalog).await?.membership;
     let contacts = queries::links(catalog, STALE, GroupId(1), None).await?.contacts;
+    let has_sent = contacts.iter().any(|contact| contact.heard.is_some() && !contact.is_foreign);
+    let has_received = !queries::mark_notes(catalog, STALE).await?.is_empty();
+
     Ok(remotes.iter().any(|remote| remote.foreign_region.is_none())
         || membership.is_some_and(|own| !own.removed_keys.is_empty())
-        || contacts.iter().any(|contact| contact.heard.is_some() && !contact.is_foreign))
+        || has_sent && has_received)
 }
 
 /// Whether a cluster has no clients to lose: it has no objects, or it is not ready anyway.

@@ -225,8 +225,21 @@ impl Comparison<'_> {
                 "bucket {name} has versions from before replication on both sides, and their order is unknown; copy the objects of one into the other with `aws s3 sync` and empty it, or pass --exclude {name}"
             ));
         }
-        let would_mix = has_data(here) && there.iter().copied().any(has_data) && !is_linked;
-        (would_mix && self.request.merged_buckets.iter().all(|merged| merged != name)).then(|| format!(
+        if is_linked || self.request.merged_buckets.iter().any(|merged| merged == name) {
+            return None;
+        }
+
+        // A bucket that was emptied on its own still has tombstones. Those of several sites are current.
+        let has_data_there = there.iter().copied().any(has_data);
+        let is_emptied = |bucket: &BucketSurvey| bucket.has_replicated && !has_data(bucket);
+        let is_emptied_there = self.sites.len() == 1 && there.iter().copied().any(is_emptied);
+        if is_emptied(here) && has_data_there || is_emptied_there && has_data(here) {
+            return Some(format!(
+                "bucket {name} is empty on one side, but has replicated before, so its deletions would apply to the objects of the other side; delete the empty bucket, or pass --exclude {name}, or --merge-bucket {name} to apply them"
+            ));
+        }
+
+        (has_data(here) && has_data_there).then(|| format!(
             "bucket {name} has objects on both sides; pass --merge-bucket {name} to combine them, or --exclude {name}"
         ))
     }
