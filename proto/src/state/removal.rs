@@ -492,6 +492,7 @@ pub(crate) fn restore_cleared_marker(
     context: &mut Context<'_>,
     target: &Target,
     arriving: &Version,
+    revival: Revival,
 ) {
     let Target { bucket, key, .. } = target;
     let removed = tombstone::of_key(context.tables, *bucket, key, None, SEARCH_MAX);
@@ -499,6 +500,12 @@ pub(crate) fn restore_cleared_marker(
     let Some(id) = cleared.map(|row| row.version).filter(|id| *id > arriving.id) else { return };
     if version::find(context.tables, *bucket, key, VersionSelector::Id(id)).is_some() {
         return;
+    }
+
+    // An operator recovers the object. If the sender still has the marker, it sends that too.
+    if revival == Revival::Always {
+        unsent::forget(context, *bucket, key, id);
+        return tombstone::delete(context.tables, *bucket, key, id);
     }
 
     sort_in_marker(context, target, id, arriving.owner);

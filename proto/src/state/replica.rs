@@ -167,7 +167,7 @@ fn add(context: &mut Context<'_>, put: &PutReplica, row: &ShardBucket) -> Result
     }
 
     if let VersionEntry::Object(version) = &entry {
-        removal::restore_cleared_marker(context, &put.target, version);
+        removal::restore_cleared_marker(context, &put.target, version, put.revival);
     }
 
     // Their tombstones expire, and this region must not send the version back afterwards.

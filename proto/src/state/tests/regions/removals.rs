@@ -589,3 +589,20 @@ fn a_third_region_applies_the_deletion_of_a_lone_marker_unless_it_was_undeleted(
         assert_eq!([&eu, &us, &ap].map(|site| site.head(K)), [expected; 3]);
     }
 }
+
+#[test]
+fn a_restoring_pass_recovers_a_key_whose_deletion_has_not_replicated() {
+    let mut eu = upgraded("eu", &[]);
+    eu.set_rules(vec![ReplicationRule { sends_markers: false, ..rule("us") }]);
+    let mut us = upgraded("us", &["eu"]);
+    let version = eu.put(K);
+    exchange(&mut eu, &mut us);
+    let marker = eu.hide(K);
+    for id in [version, marker] {
+        remove(&mut eu, id);
+    }
+    exchange(&mut eu, &mut us);
+
+    resynchronize(&mut us, &mut eu, LinkChange::BeginRestoringPass);
+    assert_eq!((eu.head(K), us.head(K)), (Some(version), Some(version)));
+}
