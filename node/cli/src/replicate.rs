@@ -78,10 +78,10 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
 
     // A plain S3 service gets the replicas too.
     let others = if *dry_run || store.is_some() {
-        Vec::new()
+        Some(Vec::new())
     } else {
         // The rule is in effect, so a failure of this query must not fail the command.
-        replication::other_sources(&client, name, Some(to)).await.unwrap_or_default()
+        replication::other_sources(&client, name, Some(to)).await.ok()
     };
     let value = json!({ "bucket": name, "other_sources": others, "remote": to, "objects": objects, "size_bytes": size_bytes, "dry_run": dry_run, "cost": cost.as_ref().map(cost::json), "store": store.as_ref().map(provider::to_json) });
     output.print(&value, || {
@@ -95,11 +95,16 @@ pub async fn run(client: Client, args: Args, output: Output) -> Result<(), Error
             (false, false, 0) => format!("{name} replicates to {to}"),
             (false, false, _) => format!("{name} replicates to {to} from now on; add --existing to also replicate existing objects: {held}"),
         };
-        outcome + &provider::notes(to, store.as_ref()) + &forwarding_note(&others, to)
+        outcome + &provider::notes(to, store.as_ref()) + &forwarding_note(others.as_deref(), to)
     })
 }
 
-fn forwarding_note(sources: &[String], to: &str) -> String {
+fn forwarding_note(sources: Option<&[String]>, to: &str) -> String {
+    let Some(sources) = sources else {
+        return format!(
+            "\nnote: the bucket's source regions could not be read; each one that `vaultaire replication status` lists needs its own rule for {to}"
+        );
+    };
     if sources.is_empty() {
         return String::new();
     }

@@ -32,8 +32,8 @@ use crate::time::TimeMs;
 
 /// Tools that purge a key remove its delete marker and its versions within this time.
 const PURGE_MS: u64 = 60 * 60 * 1000;
-/// A delete marker that lifecycle rules remove within this time has never hidden a version, since that
-/// would have had to expire first.
+/// A delete marker that lifecycle rules remove within this time has hidden no version, unless a client
+/// has erased that version: none expires so soon.
 const LONE_MARKER_MS: u64 = 24 * 60 * 60 * 1000;
 /// The most versions or tombstones of one key that a removal reads.
 const SEARCH_MAX: usize = 100;

@@ -131,8 +131,8 @@ impl Homecoming {
         let removal = sites.membership.as_ref().and_then(SiteMembership::removal);
         if let Some(why) = removal {
             let removal = Some(format!(
-                "{why}. That command makes it an independent cluster, which is ready and accepts \
-                 its old access keys, so first remove it from every load balancer"
+                "{why}. That command makes it an independent cluster, which may be ready and \
+                 accepts its old access keys, so first remove it from every load balancer"
             ));
             return Ok(Observation { removal, ..Observation::default() });
         }
