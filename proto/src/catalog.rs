@@ -243,6 +243,13 @@ pub enum Query {
     Taken { shard: GroupId },
     /// The record of a replicated version that was removed.
     TombstoneOf { shard: GroupId, bucket: BucketId, key: ObjectKey, version: VersionId },
+    /// A shard's tombstones of a bucket, after a key and a version.
+    Tombstones {
+        shard: GroupId,
+        bucket: BucketId,
+        after: Option<(ObjectKey, VersionId)>,
+        limit: usize,
+    },
     /// How much of an owned bucket is at its origin.
     OriginTotals { shard: GroupId, bucket: BucketId },
     /// Its deviations, from a key on.
@@ -413,6 +420,7 @@ pub enum Answer {
     Places(Vec<UnsentPlace>),
     Taken(Vec<Taken>),
     Tombstone(Option<Tombstone>),
+    Tombstones(Vec<Tombstone>),
     Revision(u64),
     ChangeRecords(Vec<ChangeRecord>),
     Sites(SiteView),
@@ -496,6 +504,7 @@ impl Query {
             | Self::Unsent { shard, .. }
             | Self::Taken { shard }
             | Self::TombstoneOf { shard, .. }
+            | Self::Tombstones { shard, .. }
             | Self::OriginTotals { shard, .. }
             | Self::Deviations { shard, .. }
             | Self::Remnants { shard, .. }

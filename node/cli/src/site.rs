@@ -89,6 +89,10 @@ pub struct JoinArgs {
     /// Combine the objects of the buckets of this name on both sides (repeatable).
     #[arg(long, value_name = "BUCKET")]
     merge_bucket: Vec<String>,
+    /// Combine this bucket although one side has deleted objects that are current on the other
+    /// (repeatable).
+    #[arg(long, value_name = "BUCKET")]
+    accept_deletions: Vec<String>,
     /// Show conflicts, transfers and cost without changing anything.
     #[arg(long)]
     dry_run: bool,
@@ -104,6 +108,9 @@ pub struct BucketArgs {
     /// Replicate the bucket again, and combine the objects of all sites.
     #[arg(long, group = "change")]
     include: bool,
+    /// Include the bucket although one site has deleted objects that are current at another.
+    #[arg(long, requires = "include")]
+    accept_deletions: bool,
     /// Replicate expiration rules. `on` replaces those of the other sites with this site's.
     #[arg(long, group = "change")]
     expiration: Option<Switch>,
@@ -143,6 +150,7 @@ async fn set_bucket(client: &Client, args: BucketArgs, output: Output) -> Result
         is_excluded: (args.exclude || args.include).then_some(args.exclude),
         replicates_expiration: args.expiration.map(|switch| switch == Switch::On),
         replicates_retention: args.retention.map(|switch| switch == Switch::On),
+        accepts_deletions: args.accept_deletions,
     };
     let bucket = client.call(request).await?.bucket.unwrap_or_default();
     output.print(&status::bucket_json(&bucket), || status::bucket_line(&bucket))

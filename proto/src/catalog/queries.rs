@@ -187,6 +187,9 @@ typed_queries! {
     /// The record of a replicated version that was removed.
     tombstone(shard: GroupId, bucket: BucketId, key: ObjectKey, version: VersionId)
         -> Tombstone(Option<Tombstone>) = Query::TombstoneOf { shard, bucket, key, version };
+    /// A page of a shard's tombstones of a bucket.
+    tombstones(shard: GroupId, bucket: BucketId, after: Option<(ObjectKey, VersionId)>, limit: usize)
+        -> Tombstones(Vec<Tombstone>) = Query::Tombstones { shard, bucket, after, limit };
     /// The tiering of a bucket as a shard knows it, and what moves have risked there.
     shard_tiering(shard: GroupId, bucket: BucketId) -> ShardTiering(Option<ShardTiering>)
         = Query::ShardTiering { shard, bucket };

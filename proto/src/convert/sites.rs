@@ -2,8 +2,8 @@
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::site::call::{
-    BucketObstacle, BucketSurvey, DatedVersion, SiteAnswer, SiteCall, SiteDirection, SiteObstacles,
-    SiteRequest,
+    BucketObstacle, BucketSurvey, DatedVersion, Deletion, DeletionPosition, SiteAnswer, SiteCall,
+    SiteDirection, SiteObstacles, SiteRequest,
 };
 use crate::site::change::{SiteChange, SiteQuery};
 use crate::site::entry::{
@@ -111,6 +111,8 @@ choice!(
         Remove { access_key },
         List { bucket, after },
         Inspect { bucket },
+        Deletions { bucket, from, to },
+        Current { bucket, keys },
     },
 );
 embedded!(SiteRequest);
@@ -124,15 +126,19 @@ choice!(
         Inspected { owner, obstacle, epoch },
         Status { directions, notes },
         Listed { versions, has_more, has_unordered_versions },
+        Deleted { deletions, next },
+        Current { objects, has_objects },
     },
 );
 wrapped!(SiteAnswer in wire::SiteAnswer, answer);
 record!(BucketObstacle, "obstacle of a bucket", { bucket, reason, is_warning });
 record!(SiteObstacles, "obstacles of a site", { buckets, key_names });
+record!(Deletion, "deletion", { key, id, is_erasure });
+record!(DeletionPosition, "position among deletions", { shard, after });
 record!(DatedVersion, "dated version", { key, id }, renamed { modified: modified_ms });
 record!(
     BucketSurvey, "survey of a bucket",
-    { name, objects, size_bytes, egress_nano_usd, is_versioned, has_unordered_versions, is_linked, has_replicated }
+    { name, objects, size_bytes, egress_nano_usd, is_versioned, has_unordered_versions, is_linked }
 );
 record!(
     SiteDirection, "direction between sites",

@@ -1,7 +1,7 @@
 //! What one site asks of another. Calls and answers are encrypted with the caller's secret key, so a
 //! load balancer that ends TLS sees no secret.
 
-use crate::id::{ClusterId, VersionId};
+use crate::id::{ClusterId, GroupId, VersionId};
 use crate::name::ObjectKey;
 use crate::site::entry::{SiteEntry, Subject};
 use crate::site::membership::SiteMember;
@@ -14,7 +14,8 @@ pub struct SiteCall {
     pub request: SiteRequest,
 }
 
-/// The first three are signed with a site token, the others with the key of a site, and `List` with either.
+/// The first three are signed with a site token, the last three with either, and the others with the key
+/// of a site.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SiteRequest {
     /// A page of all entries.
@@ -40,14 +41,25 @@ pub enum SiteRequest {
     Remove {
         access_key: String,
     },
+    /// Could the site's bucket of this name be included?
+    Inspect {
+        bucket: String,
+    },
     /// A page of a bucket's versions, to check their order before two buckets are merged.
     List {
         bucket: String,
         after: Option<(ObjectKey, VersionId)>,
     },
-    /// Could the site's bucket of this name be included?
-    Inspect {
+    /// A page of the deletions that would begin to replicate if the bucket were merged with that of `to`.
+    Deletions {
         bucket: String,
+        from: DeletionPosition,
+        to: String,
+    },
+    /// The current objects of some keys.
+    Current {
+        bucket: String,
+        keys: Vec<ObjectKey>,
     },
 }
 
@@ -86,6 +98,38 @@ pub enum SiteAnswer {
         has_more: bool,
         has_unordered_versions: bool,
     },
+    Deleted {
+        deletions: Vec<Deletion>,
+        next: Option<DeletionPosition>,
+    },
+    Current {
+        objects: Vec<DatedVersion>,
+        /// Whether the bucket has any current object.
+        has_objects: bool,
+    },
+}
+
+/// A delete marker or a tombstone of a key that has no current object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Deletion {
+    pub key: ObjectKey,
+    pub id: VersionId,
+    /// A client has removed the data version with this ID. Otherwise the ID is that of a delete marker.
+    pub is_erasure: bool,
+}
+
+/// Where a listing of deletions continues. The delete markers come first, then each shard's tombstones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeletionPosition {
+    /// The control group stands for the delete markers.
+    pub shard: GroupId,
+    pub after: Option<(ObjectKey, VersionId)>,
+}
+
+impl Default for DeletionPosition {
+    fn default() -> Self {
+        Self { shard: GroupId::CONTROL, after: None }
+    }
 }
 
 /// The local state of a site that can keep buckets from replicating.
@@ -127,8 +171,6 @@ pub struct BucketSurvey {
     pub has_unordered_versions: bool,
     /// A rule replicates it to the bucket of the same name on the other side of the join.
     pub is_linked: bool,
-    /// It has replicated before, so it may have tombstones.
-    pub has_replicated: bool,
 }
 
 /// What a site has still to send to another.

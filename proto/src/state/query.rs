@@ -138,6 +138,9 @@ pub fn answer(reader: &dyn Reader, query: &Query) -> Answer {
         Query::TombstoneOf { bucket, key, version, .. } => {
             Answer::Tombstone(tombstone::find(reader, *bucket, key, *version))
         }
+        Query::Tombstones { bucket, after, limit, .. } => {
+            Answer::Tombstones(tombstone::page(reader, *bucket, after.as_ref(), *limit))
+        }
         Query::Taken { .. } => Answer::Taken(rows::all(reader, &key::all(Prefix::Taken))),
         Query::OriginTotals { bucket, .. } => {
             Answer::OriginTotals(deviation::totals(reader, *bucket))

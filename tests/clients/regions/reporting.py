@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 from case import equal, eventually, keys, mark_beyond, mark_of, put, rules, set_rules, versions
 from cluster import BUCKET, COMMAND_MAX_S
@@ -330,3 +331,25 @@ def repeated_switchover(case):
     us.s3.delete_object(Bucket=BUCKET, Key="a")
     eu.refuses(*switchover(BUCKET), saying=["Writes stay blocked"])
     check(eu.sending()["writes_blocked_until_ms"], "a failure has ended the block")
+
+
+def cancelled_switchover(case):
+    """A switchover fails if another command has ended its block, since clients may have written meanwhile."""
+    eu, us = case.pair()
+    eu.replicate(us)
+    us.replicate(eu)
+    put(eu, "a", b"x")
+    eu.wait()
+
+    # The command repeats its comparison for as long as this difference lasts.
+    us.cli("remote", "pause", "eu")
+    us.s3.delete_object(Bucket=BUCKET, Key="a")
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(eu.attempt, *switchover(BUCKET))
+        eventually(lambda: eu.sending()["writes_blocked_until_ms"], "the block")
+        eu.cli("replication", "switchover", BUCKET, "--cancel")
+        us.cli("remote", "resume", "eu")
+        result = running.result()
+
+    check(result.returncode == 1 and "was cancelled or replaced" in result.stderr, result)
+    check(not eu.sending()["writes_blocked_until_ms"], "the failed switchover blocks writes again")

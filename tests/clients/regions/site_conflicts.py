@@ -26,6 +26,11 @@ def grant(user, bucket):
     return policy(READ | {"Principal": {"AWS": f"arn:aws:iam:::user/{user}"}, "Resource": f"arn:aws:s3:::{bucket}/*"})
 
 
+def erase_all(site, bucket=BUCKET):
+    for version in versions(site, bucket):
+        site.s3.delete_object(Bucket=bucket, Key=version.key, VersionId=version.id)
+
+
 def concurrent_permissions(case):
     """After a partition, nobody reads by a namesake's grant, a lost Deny, a lost revocation or another's bucket."""
     eu, us = sites = joined(case, "eu", "us")
@@ -258,12 +263,60 @@ def emptied_site(case):
     stays_unready(us, "require_remote")
 
     us.s3.delete_object(Bucket=BUCKET, Key="a")
-    for version in versions(us):
-        us.s3.delete_object(Bucket=BUCKET, Key=version.key, VersionId=version.id)
+    erase_all(us)
     token = token_of(eu)
-    us.refuses("site", "join", token, *address(us), saying=["its deletions would apply"])
+    us.refuses("site", "join", token, *address(us), saying=["us has deleted 1 object(s)", "--accept-deletions"])
 
     us.s3.delete_bucket(Bucket=BUCKET)
     join(us, token)
     becomes_ready(us)
     equal([read(site, "a") for site in sites], [b"a", b"a"], "the object after the join")
+
+
+def emptied_copies(case):
+    """However a copy was emptied, an inclusion deletes objects at another site only with the operator's consent."""
+    eu, us = sites = joined(case, "eu", "us")
+    names = ("marked", "purged", "erased", "rewritten")
+    for name in names:
+        eu.s3.create_bucket(Bucket=name)
+        put(eu, "a", b"a", name)
+    settled(*sites)
+    for name in names:
+        eu.cli("site", "bucket", name, "--exclude")
+    settled(*sites)
+
+    for name in ("marked", "purged", "rewritten"):
+        us.s3.delete_object(Bucket=name, Key="a")
+    for name in ("purged", "erased", "rewritten"):
+        erase_all(us, name)
+    for name in names:
+        for site in sites:
+            site.refuses("site", "bucket", name, "--include", saying=["us has deleted 1 object(s)", '"a"'])
+        equal(keys(eu, name), ["a"], f"the objects of {name} after the refusal")
+
+    eu.cli("site", "bucket", "marked", "--include", "--accept-deletions")
+    put(eu, "a", b"again", "rewritten")
+    for name in ("purged", "erased"):
+        us.s3.delete_bucket(Bucket=name)
+    for name in names[1:]:
+        eu.cli("site", "bucket", name, "--include")
+
+    settled(*sites)
+    expected = [[], ["a"], ["a"], ["a"]]
+    eventually(lambda: all([keys(site, name) for name in names] == expected for site in sites), "the combined buckets")
+
+
+def copied_bucket(case):
+    """The delete markers of a bucket that has never replicated do not hide its copied objects at a join."""
+    eu, us = sites = [new_site(case, name) for name in ("eu", "us")]
+    for site in sites:
+        site.make_versioned()
+        put(site, "a", b"a")
+    us.s3.delete_object(Bucket=BUCKET, Key="a")
+
+    token = token_of(eu, *address(eu))
+    merged = "--merge-bucket", BUCKET
+    us.refuses("site", "join", token, *address(us), *merged, saying=[f"--accept-deletions {BUCKET}"])
+
+    join(us, token, *merged, "--accept-deletions", BUCKET)
+    eventually(lambda: not keys(eu), "the accepted deletion")

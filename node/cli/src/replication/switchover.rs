@@ -71,13 +71,21 @@ pub async fn run(client: &Client, args: Args, output: Output) -> Result<(), Erro
     check_uploads(client, &args).await?;
 
     // Clients may have moved after an earlier switchover, so only --cancel ends its block.
-    let links = ask(client, Some(bucket)).await?.links;
-    let was_held = links.iter().any(|link| link.writes_blocked_until_ms == Some(u64::MAX));
+    let was_held = blocked_until(client, bucket).await? == Some(u64::MAX);
     if !was_held {
         block(args.timeout.saturating_add(BLOCK_MARGIN)).await?;
     }
+    let own_block = blocked_until(client, bucket).await?;
 
     let caught_up = catch_up(client, &args, to).await;
+    if own_block.is_none() || blocked_until(client, bucket).await? != own_block {
+        return Err(Error::Unmet(format!(
+            "the block on {bucket} was cancelled or replaced during the switchover, so {to} may lack \
+             later writes: do not redirect clients. `vaultaire replication status {bucket}` shows \
+             whether writes are blocked now"
+        )));
+    }
+
     let is_held = was_held || args.hold_until_cancel;
     if !was_held {
         let hold = if is_held { Duration::MAX } else { args.hold };
@@ -92,6 +100,12 @@ pub async fn run(client: &Client, args: Args, output: Output) -> Result<(), Erro
         "is_verified": found.is_some(),
     });
     output.print(&value, || success(&args, to, found.as_ref(), is_held))
+}
+
+/// The end of the block on a bucket's writes, in milliseconds since the Unix epoch.
+async fn blocked_until(client: &Client, bucket: &str) -> Result<Option<u64>, Error> {
+    let links = ask(client, Some(bucket)).await?.links;
+    Ok(links.iter().find_map(|link| link.writes_blocked_until_ms))
 }
 
 /// Adds to a failure whether the bucket accepts writes.

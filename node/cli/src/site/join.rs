@@ -56,6 +56,7 @@ pub async fn join(client: &Client, args: JoinArgs, output: Output) -> Result<(),
         excluded_buckets: args.exclude,
         merged_users: args.merge_user,
         merged_buckets: args.merge_bucket,
+        buckets_with_accepted_deletions: args.accept_deletions,
         validate_only: args.dry_run,
     };
     let plan = client.call(request).await?;

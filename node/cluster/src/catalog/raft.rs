@@ -232,6 +232,7 @@ fn reads_few_rows(query: &Query) -> bool {
         | Query::MarkNotes
         | Query::Links { .. }
         | Query::Unsent { .. }
+        | Query::Tombstones { .. }
         | Query::Taken { .. }
         | Query::Deviations { .. }
         | Query::Remnants { .. }

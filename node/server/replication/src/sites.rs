@@ -10,6 +10,7 @@ pub mod join;
 mod conflicts;
 mod survey;
 mod order;
+mod deletions;
 mod obstacles;
 pub mod manage;
 pub mod status;

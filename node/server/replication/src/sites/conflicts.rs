@@ -118,6 +118,16 @@ impl Comparison<'_> {
         self.buckets_here.iter().filter(is_merged).map(|bucket| bucket.name.clone()).collect()
     }
 
+    /// The buckets on both sides whose deletions the operator has not accepted.
+    pub fn buckets_to_compare(&self) -> Vec<&str> {
+        let is_compared = |name: &&str| {
+            self.buckets_there.iter().flatten().any(|there| there.name == *name)
+                && !self.is_excluded(name)
+                && self.request.buckets_with_accepted_deletions.iter().all(|one| one != name)
+        };
+        self.buckets_here.iter().map(|bucket| bucket.name.as_str()).filter(is_compared).collect()
+    }
+
     fn blocked_accounts(&self) -> Vec<String> {
         let here = self.blocked_here.iter().collect();
         let existing = self.there.values().filter(|entry| entry.exists());
@@ -222,23 +232,14 @@ impl Comparison<'_> {
 
         if here.has_unordered_versions && there.iter().any(|bucket| bucket.has_unordered_versions) {
             return Some(format!(
-                "bucket {name} has versions from before replication on both sides, and their order is unknown; copy the objects of one into the other with `aws s3 sync` and empty it, or pass --exclude {name}"
+                "bucket {name} has versions from before replication on both sides, and their order is unknown; copy the objects of one into the other with `aws s3 sync` and delete the first, or pass --exclude {name}"
             ));
         }
         if is_linked || self.request.merged_buckets.iter().any(|merged| merged == name) {
             return None;
         }
 
-        // A bucket that was emptied on its own still has tombstones. Those of several sites are current.
         let has_data_there = there.iter().copied().any(has_data);
-        let is_emptied = |bucket: &BucketSurvey| bucket.has_replicated && !has_data(bucket);
-        let is_emptied_there = self.sites.len() == 1 && there.iter().copied().any(is_emptied);
-        if is_emptied(here) && has_data_there || is_emptied_there && has_data(here) {
-            return Some(format!(
-                "bucket {name} is empty on one side, but has replicated before, so its deletions would apply to the objects of the other side; delete the empty bucket, or pass --exclude {name}, or --merge-bucket {name} to apply them"
-            ));
-        }
-
         (has_data(here) && has_data_there).then(|| format!(
             "bucket {name} has objects on both sides; pass --merge-bucket {name} to combine them, or --exclude {name}"
         ))

@@ -23,6 +23,7 @@ use vaultaire_runtime::{admin, handlers};
 use crate::regions::{ReplicationContext, filling, remotes};
 use crate::sites::client::{self, SiteClient, SiteError};
 use crate::sites::conflicts::{Comparison, Entries};
+use crate::sites::deletions::{self, SiteCopy};
 use crate::sites::entries::{self, ENTRIES_MAX, FRESH, Roster};
 use crate::sites::keys::SiteKey;
 use crate::sites::{obstacles, order, status, survey, token};
@@ -274,7 +275,30 @@ async fn plan(
     for bucket in comparison.merged_buckets() {
         plan.conflicts.extend(order::conflict(ctx, &bucket, &clients).await?);
     }
+    for bucket in comparison.buckets_to_compare() {
+        plan.conflicts.extend(deletion_conflict(ctx, bucket, &own.name, &clients).await?);
+    }
     Ok(plan)
+}
+
+/// The sites already replicate with each other, so only this cluster's copy is compared with theirs.
+async fn deletion_conflict(
+    ctx: &ReplicationContext,
+    bucket: &str,
+    own_name: &str,
+    clients: &[(String, SiteClient)],
+) -> Result<Option<String>, Error> {
+    let option = format!("--accept-deletions {bucket}");
+    let comparison = deletions::Comparison { ctx, bucket, option: &option };
+    let own = SiteCopy { site: own_name, client: None };
+
+    for (site, client) in clients {
+        let conflict = comparison.conflict(own, SiteCopy { site, client: Some(client) }).await?;
+        if conflict.is_some() {
+            return Ok(conflict);
+        }
+    }
+    Ok(None)
 }
 
 /// Asks one site whether this cluster could join. Returns its conflicts, buckets and obstacles.

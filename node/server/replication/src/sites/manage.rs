@@ -16,6 +16,7 @@ use vaultaire_runtime::{admin, handlers};
 
 use crate::regions::ReplicationContext;
 use crate::sites::client::{SiteClient, SiteError};
+use crate::sites::deletions::{self, SiteCopy};
 use crate::sites::entries::{self, FRESH, Roster};
 use crate::sites::{obstacles, order, status, token};
 
@@ -127,7 +128,7 @@ async fn set_bucket(
 
     match request.is_excluded {
         Some(true) => propose(ctx, SiteChange::Exclude { bucket: bucket.clone() }).await?,
-        Some(false) => include(ctx, &roster, &bucket).await?,
+        Some(false) => include(ctx, &roster, &bucket, request.accepts_deletions).await?,
         None => {}
     }
 
@@ -156,7 +157,12 @@ async fn set_bucket(
 }
 
 /// Including a bucket merges the copies of all sites.
-async fn include(ctx: &ReplicationContext, roster: &Roster, bucket: &str) -> Result<(), Error> {
+async fn include(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    bucket: &str,
+    accepts_deletions: bool,
+) -> Result<(), Error> {
     let entry = entries::find(ctx, FRESH, SubjectKind::Bucket.named(bucket)).await?;
     let entry = entry.filter(|entry| entry.exists() || entry.is_excluded() || entry.local.is_kept);
     let Some(entry) = entry else {
@@ -168,14 +174,24 @@ async fn include(ctx: &ReplicationContext, roster: &Roster, bucket: &str) -> Res
         return refuse_unshared(&entry);
     }
 
+    // The join of that site has not compared its copy of the bucket, since the bucket was excluded.
+    if let Some(SiteMember { name, .. }) = roster.peers().find(|peer| peer.is_pending) {
+        return Err(Error::Unmet(format!(
+            "nothing was changed: site {name} has not completed its join; wait for it, or run `vaultaire site remove {name}`"
+        )));
+    }
+
     let mut clients = Vec::new();
-    for peer in roster.peers().filter(|peer| !peer.is_pending) {
+    for peer in roster.peers() {
         let client = SiteClient::of_peer(ctx, roster, &peer).await?;
         clients.push((peer.name, client));
     }
     check_copies(ctx, roster, &entry, &clients).await?;
     if let Some(conflict) = order::conflict(ctx, bucket, &clients).await? {
         return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
+    }
+    if !accepts_deletions {
+        check_deletions(ctx, roster, bucket, &clients).await?;
     }
     propose(ctx, SiteChange::Include { bucket: bucket.to_owned() }).await?;
 
@@ -230,6 +246,27 @@ async fn check_copies(
             return Err(unchanged(format!(
                 "bucket {bucket} belongs to {first} at site {first_site}, and to {owner} at site {site}; delete one of the buckets, or transfer it to the owner of the other"
             )));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses to combine the copies if the deletions of one would affect the objects of another.
+async fn check_deletions(
+    ctx: &ReplicationContext,
+    roster: &Roster,
+    bucket: &str,
+    clients: &[(String, SiteClient)],
+) -> Result<(), Error> {
+    let comparison = deletions::Comparison { ctx, bucket, option: "--accept-deletions" };
+    let mut copies = vec![SiteCopy { site: &roster.membership.name, client: None }];
+    copies.extend(clients.iter().map(|(site, client)| SiteCopy { site, client: Some(client) }));
+
+    for second in 1..copies.len() {
+        for first in 0..second {
+            if let Some(conflict) = comparison.conflict(copies[first], copies[second]).await? {
+                return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
+            }
         }
     }
     Ok(())

@@ -106,7 +106,7 @@ pub async fn conflict(
             let misordered = mixing::first_misordered(&copies[first], &copies[second]).await;
             if let Some(key) = misordered.map_err(unknown)? {
                 return Ok(Some(format!(
-                    "bucket {bucket} has the key {:?} at several sites, and replication would make its older version current; copy the objects of one bucket into the other with `aws s3 sync` and empty it, or keep the bucket excluded",
+                    "bucket {bucket} has the key {:?} at several sites, and replication would make its older version current; copy the objects of one bucket into the other with `aws s3 sync` and delete the first, or keep the bucket excluded",
                     key.as_str()
                 )));
             }

@@ -21,7 +21,7 @@ use vaultaire_router::sites::Sites;
 use crate::regions::{ReplicationContext, remotes};
 use crate::sites::client::{self, CALL, answer_to};
 use crate::sites::entries::{self, FRESH, PAGE, Roster, STALE};
-use crate::sites::{obstacles, order, status, survey};
+use crate::sites::{deletions, obstacles, order, status, survey};
 
 /// How long a pull waits for a change, and how often it looks.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -147,6 +147,9 @@ async fn dispatch(
             obstacles::inspect(ctx, &bucket).await
         }
         (_, SiteRequest::List { bucket, after }) => order::list(ctx, &bucket, after).await,
+        (_, request @ (SiteRequest::Deletions { .. } | SiteRequest::Current { .. })) => {
+            deletions::answer(ctx, request).await
+        }
         (Caller::TokenHolder | Caller::Site(_), _) => {
             Ok(refused("does not allow this call with this key"))
         }

@@ -148,7 +148,6 @@ async fn survey(
     };
     for shard in ctx.proposer.shards() {
         let row = queries::shard_bucket(catalog, FRESH, shard, bucket.id).await?;
-        survey.has_replicated |= row.is_some_and(|row| row.shared.is_some());
         survey.objects += row.map_or(0, |row| row.objects);
         survey.size_bytes += row.map_or(0, |row| row.size_bytes);
     }

@@ -32,6 +32,11 @@ pub const PAUSE: Duration = Duration::from_millis(250);
 /// Entries are retried after every change, and this often for causes such as a missing named key.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
+/// A check whether a new site is filled reads every bucket. The pause after it is this many times as long
+/// as the check, up to a limit.
+const FILLING_PAUSE_FACTOR: u32 = 20;
+const FILLING_PAUSE_MAX: Duration = Duration::from_secs(5);
+
 #[derive(Debug)]
 pub struct SiteWorker {
     ctx: Arc<ReplicationContext>,
@@ -41,6 +46,7 @@ pub struct SiteWorker {
     retried: Option<(Instant, u64)>,
     /// Since when the oldest entry that is not in effect has been waiting, as of the last retry.
     unapplied_since: Option<TimeMs>,
+    next_filling_check: Instant,
 }
 
 /// It ends when this is dropped.
@@ -54,7 +60,13 @@ struct RunningPuller {
 
 impl SiteWorker {
     pub fn new(ctx: Arc<ReplicationContext>) -> Self {
-        Self { ctx, pullers: BTreeMap::new(), retried: None, unapplied_since: None }
+        Self {
+            ctx,
+            pullers: BTreeMap::new(),
+            retried: None,
+            unapplied_since: None,
+            next_filling_check: Instant::now(),
+        }
     }
 
     pub async fn step(&mut self, context: &WorkerContext) {
@@ -87,9 +99,21 @@ impl SiteWorker {
                     .await
             }
             JoinPhase::Publishing => entries::publish(&self.ctx).await,
-            JoinPhase::Joined if roster.membership.is_filling => self.end_filling(&roster).await,
+            JoinPhase::Joined if roster.membership.is_filling => self.check_filling(&roster).await,
             JoinPhase::Receiving | JoinPhase::Joined => Ok(()),
         }
+    }
+
+    async fn check_filling(&mut self, roster: &Roster) -> Result<(), Error> {
+        let began = Instant::now();
+        if began < self.next_filling_check {
+            return Ok(());
+        }
+
+        let outcome = self.end_filling(roster).await;
+        let pause = (began.elapsed() * FILLING_PAUSE_FACTOR).min(FILLING_PAUSE_MAX);
+        self.next_filling_check = Instant::now() + pause;
+        outcome
     }
 
     async fn end_filling(&self, roster: &Roster) -> Result<(), Error> {
