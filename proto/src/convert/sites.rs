@@ -28,7 +28,7 @@ choice!(
     Problem => ProblemOneof in site_problem, "problem of an entry",
     units [
         NotSetUp, BeingDeleted, AdoptedName, DifferentOwners, KeptForOwner, KeptNotEmpty,
-        InvalidName, ReplicationKey, AccountBlocked, Forwarding, NeedsReview,
+        InvalidName, ReplicationKey, AccountBlocked, Forwarding, NeedsReview, NotCompared,
     ],
     records {
         Awaits { subject },
@@ -43,7 +43,7 @@ choice!(
 );
 wrapped!(Problem in wire::SiteProblem, problem);
 record!(
-    LocalState, "local state of an entry", { sequence, epoch, digests, is_kept, problem },
+    LocalState, "local state of an entry", { sequence, epoch, digests, is_kept, compared_epoch, problem },
     renamed { problem_since: problem_since_ms },
     absent Some(Self::default())
 );
@@ -79,6 +79,7 @@ choice!(
         Retry { subject },
         NoteProgress { access_key, pulled, acknowledged },
         Exclude { bucket },
+        NoteCompared { bucket, epoch },
         Include { bucket },
         SetOption { bucket, field, is_on },
         Restate { subject, fields },
@@ -111,6 +112,7 @@ choice!(
         Remove { access_key },
         List { bucket, after },
         Inspect { bucket },
+        Compared { bucket, epoch },
         Deletions { bucket, from, to },
         Current { bucket, keys },
     },
@@ -123,7 +125,7 @@ choice!(
         Refused { reason },
         Entries { entries, until, has_more },
         Checked { cluster, conflicts, buckets, obstacles },
-        Inspected { owner, obstacle, epoch },
+        Inspected { owner, obstacle, epoch, is_kept },
         Status { directions, notes },
         Listed { versions, has_more, has_unordered_versions },
         Deleted { deletions, next },

@@ -45,6 +45,11 @@ pub enum SiteRequest {
     Inspect {
         bucket: String,
     },
+    /// The caller has found no conflict, and is about to end the exclusion with this epoch.
+    Compared {
+        bucket: String,
+        epoch: u64,
+    },
     /// A page of a bucket's versions, to check their order before two buckets are merged.
     List {
         bucket: String,
@@ -87,6 +92,8 @@ pub enum SiteAnswer {
         obstacle: Option<String>,
         /// That of the bucket's entry.
         epoch: u64,
+        /// The site's copy does not replicate, and only a command at that site includes it.
+        is_kept: bool,
     },
     Status {
         directions: Vec<SiteDirection>,
@@ -109,12 +116,12 @@ pub enum SiteAnswer {
     },
 }
 
-/// A delete marker or a tombstone of a key that has no current object.
+/// A delete marker or a tombstone of a key that has not been written since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deletion {
     pub key: ObjectKey,
     pub id: VersionId,
-    /// A client has removed the data version with this ID. Otherwise the ID is that of a delete marker.
+    /// The data version with this ID was removed. Otherwise the ID is that of a delete marker.
     pub is_erasure: bool,
 }
 

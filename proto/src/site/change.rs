@@ -69,6 +69,11 @@ pub enum SiteChange {
     Exclude {
         bucket: String,
     },
+    /// Another site has compared this site's copy during the exclusion with this epoch, and will include it.
+    NoteCompared {
+        bucket: String,
+        epoch: u64,
+    },
     Include {
         bucket: String,
     },
@@ -136,6 +141,7 @@ impl SiteChange {
             | Self::Retry { .. }
             | Self::NoteProgress { .. }
             | Self::Exclude { .. }
+            | Self::NoteCompared { .. }
             | Self::Include { .. }
             | Self::SetOption { .. } => 0,
         }

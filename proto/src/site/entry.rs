@@ -85,6 +85,8 @@ pub struct LocalState {
     pub digests: Vec<FieldDigest>,
     /// The bucket was deleted at another site, and the one attempt to delete it here has been made.
     pub is_kept: bool,
+    /// The epoch of the exclusion during which an inclusion has last compared this site's bucket.
+    pub compared_epoch: u64,
     /// Why the entry is not fully in effect here. The worker retries while there is one.
     pub problem: Option<Problem>,
     /// Since when it has had a problem without interruption.

@@ -84,6 +84,9 @@ pub(crate) fn change(context: &mut Context<'_>, change: &SiteChange) -> Outcome 
             members::note_progress(context, membership?, access_key, *pulled, *acknowledged);
         }
         SiteChange::Exclude { bucket } => buckets::exclude(context, bucket),
+        SiteChange::NoteCompared { bucket, epoch } => {
+            buckets::note_compared(context, bucket, *epoch);
+        }
         SiteChange::Include { bucket } => buckets::include(context, bucket)?,
         SiteChange::SetOption { bucket, field, is_on } => {
             buckets::set_option(context, bucket, field, *is_on)?;

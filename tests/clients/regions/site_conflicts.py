@@ -1,5 +1,7 @@
 """Cases in which sites must grant no access and lose no object, although their changes conflict."""
 
+import datetime
+
 from case import client, each, equal, eventually, keys, put, refused, rules, set_rules, versions
 from cluster import BUCKET
 from failback import becomes_ready, checked, home, read, stays_unready
@@ -7,6 +9,7 @@ from harness import check
 from sites import (
     READ,
     address,
+    back_up,
     join,
     joined,
     new_site,
@@ -320,3 +323,62 @@ def copied_bucket(case):
 
     join(us, token, *merged, "--accept-deletions", BUCKET)
     eventually(lambda: not keys(eu), "the accepted deletion")
+
+
+def unsent_deletions(case):
+    """Deletions that an existing rule will not send, and those of a removed lifecycle rule, stop a join."""
+    eu, us = case.pair()
+    eu.line, us.line = us.line, eu.line
+    for site in (eu, us):
+        site.make_versioned("expired")
+    for bucket in (BUCKET, "expired"):
+        eu.replicate(us, bucket=bucket)
+        put(eu, "a", b"a", bucket)
+        eu.wait(bucket)
+
+    us.replicate(eu)
+    us.cli("remote", "pause", "eu")
+    us.s3.delete_object(Bucket=BUCKET, Key="a")
+    us.cli("bucket", "replicate", BUCKET, "--to", "eu", "--stop")
+    us.cli("remote", "resume", "eu")
+    us.replicate(eu)
+
+    rule = {"ID": "all", "Status": "Enabled", "Filter": {}, "Expiration": {"Date": datetime.datetime(2020, 1, 1)}}
+    us.s3.put_bucket_lifecycle_configuration(Bucket="expired", LifecycleConfiguration={"Rules": [rule]})
+    us.run_worker("lifecycle")
+    us.attempt("lifecycle", "confirm", "expired")
+    us.run_worker("lifecycle")
+    us.s3.delete_bucket_lifecycle(Bucket="expired")
+    equal([keys(site, "expired") for site in (eu, us)], [["a"], []], "the objects after the expiration")
+
+    options = [f"--accept-deletions {bucket}" for bucket in (BUCKET, "expired")]
+    us.refuses("site", "join", token_of(eu, *address(eu)), *address(us), saying=options)
+
+
+def restored_copy(case):
+    """A backup from an exclusion does not bring back the deletions that the operator has declined."""
+    eu, us = sites = joined(case, "eu", "us")
+    put(eu, "a", b"a")
+    settled(*sites)
+    eu.cli("site", "bucket", BUCKET, "--exclude")
+    settled(*sites)
+    us.s3.delete_object(Bucket=BUCKET, Key="a")
+    restore = back_up(us)
+
+    def refill():
+        erase_all(us)
+        us.s3.delete_bucket(Bucket=BUCKET)
+
+    refill()
+    eu.cli("site", "bucket", BUCKET, "--include")
+    settled(*sites)
+    restore()
+    us.cli("remote", "resume", "eu")
+    eventually(lambda: "without a comparison" in notes(us), "the note")
+    eu.refuses("site", "bucket", BUCKET, "--include", saying=["site us keeps a copy"])
+    us.refuses("site", "bucket", BUCKET, "--include", saying=["us has deleted 1 object(s)"])
+    stays_unready(us, BUCKET)
+
+    refill()
+    becomes_ready(us)
+    equal([read(site, "a") for site in sites], [b"a", b"a"], "the object after the refill")

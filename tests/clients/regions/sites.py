@@ -510,28 +510,36 @@ def user_id_variables(case):
     equal(writers(), [[False, False], [True, True]], "who writes after the other site has left")
 
 
+def back_up(site):
+    """Returns a function that replaces the site with this backup."""
+    node = site.nodes[0]
+    backup = os.path.join(site.folder, "backup")
+    sealed = site.file("passphrase", "correct horse battery staple")
+    site.cli("backup", "create", backup, "--passphrase-file", sealed)
+
+    def restore():
+        site.kill()
+        shutil.rmtree(site.data_dir)
+        node.run("cluster", "restore", backup, "--config", node.config, "--passphrase-file", sealed)
+        site.start()
+
+    return restore
+
+
 def restored_site(case):
     """A site that is restored from an old backup revives no key, and gets back its users and buckets."""
     eu, us = sites = joined(case, "eu", "us")
     put(eu, "a", b"a")
     ann = reader(eu, "ann")
     settled(*sites)
-    node, backup, sealed = (
-        eu.nodes[0],
-        os.path.join(eu.folder, "backup"),
-        eu.file("passphrase", "correct horse battery staple"),
-    )
-    eu.cli("backup", "create", backup, "--passphrase-file", sealed)
+    restore = back_up(eu)
 
     eu.cli("access-key", "delete", ann["access_key"])
     bob = reader(eu, "bob")
     eu.s3.create_bucket(Bucket="later")
     written = [put(eu, "k", b"x", "later")]
     settled(*sites)
-    eu.kill()
-    shutil.rmtree(eu.data_dir)
-    node.run("cluster", "restore", backup, "--config", node.config, "--passphrase-file", sealed)
-    eu.start()
+    restore()
 
     eventually(lambda: reads(signed(eu, bob)) and not reads(signed(eu, ann)), "the identities in eu")
     eu.cli("remote", "resume", "us")

@@ -22,6 +22,7 @@ pub fn check(golden: &mut Golden) {
         epoch: 1,
         digests,
         is_kept: true,
+        compared_epoch: 0,
         problem: Some(Problem::NotSetUp),
         problem_since: Some(NOW),
     };

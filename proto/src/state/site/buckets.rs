@@ -54,6 +54,7 @@ pub(super) fn apply(context: &mut Context<'_>, entry: &mut SiteEntry) -> Effect 
         Some(_) if entry.local.epoch == 0 && entry.exists() => {
             return Err(Problem::AdoptedName);
         }
+        Some(_) if is_uncompared(entry) => return Err(Problem::NotCompared),
         Some(row) if entry.is_outdated() => {
             return Err(delete_if_empty(context, entry, row.clone()));
         }
@@ -292,6 +293,37 @@ fn begin_exclusion(context: &Context<'_>, entry: &mut SiteEntry) {
 
 pub(super) fn has_missed_exclusion(own: &SiteEntry, incoming: &SiteEntry) -> bool {
     incoming.epoch / EXCLUSION_STEP > own.epoch / EXCLUSION_STEP
+}
+
+pub(super) fn note_compared(context: &mut Context<'_>, name: &str, epoch: u64) {
+    let entry = store::get(context.tables, &SubjectKind::Bucket.named(name));
+    let Some(mut entry) = entry.filter(|entry| entry.epoch == epoch) else { return };
+
+    entry.local.compared_epoch = epoch;
+    store::put(context, entry);
+}
+
+/// Whether an entry ends the exclusion of a copy that the inclusion has not compared with the others. A
+/// restored copy may have deletions that the operator has declined.
+pub(super) fn has_missed_comparison(
+    reader: &dyn Reader,
+    own: &SiteEntry,
+    incoming: &SiteEntry,
+) -> bool {
+    let is_included = own.is_excluded() && !incoming.is_excluded() && incoming.epoch > own.epoch;
+
+    is_included && own.local.compared_epoch != own.epoch && export::fields(reader, own).is_some()
+}
+
+/// Leaves the copy in the epoch of its exclusion, so that it does not replicate.
+pub(super) fn keep_uncompared(context: &mut Context<'_>, mut own: SiteEntry) {
+    own.local.epoch = own.epoch;
+    own.local.is_kept = true;
+    store::put(context, own);
+}
+
+fn is_uncompared(entry: &SiteEntry) -> bool {
+    entry.local.is_kept && entry.local.epoch.is_multiple_of(EXCLUSION_STEP)
 }
 
 /// Shares an excluded bucket again, or one that was kept after its deletion at another site.

@@ -76,6 +76,14 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
             restrict(context, last, has_new_expiration(last, &known));
         }
     }
+
+    if buckets::has_missed_comparison(context.tables, &own, incoming) {
+        // Its permissions may have been revoked since the backup.
+        if incoming.exists() {
+            restrict(context, incoming, false);
+        }
+        buckets::keep_uncompared(context, own);
+    }
     merge::merge_entry(context, incoming);
 
     let mut entry = store::get_or_new(context.tables, &incoming.subject);

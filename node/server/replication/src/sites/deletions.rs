@@ -2,33 +2,23 @@
 //! Operators empty a copy in order to have it refilled, and its delete markers and tombstones would then
 //! empty the other copies instead.
 
+pub mod listing;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::catalog::{ListItem, ListVersions, ListedVersion, queries};
-use vaultaire_proto::command::VersionSelector;
-use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::object::replication::ReplicationStatus;
-use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::tombstone::{Removal, Tombstone};
+use vaultaire_proto::ObjectKey;
 use vaultaire_proto::site::call::{
     DatedVersion, Deletion, DeletionPosition, SiteAnswer, SiteRequest,
 };
-use vaultaire_proto::{BucketName, GroupId, ObjectKey};
 
 use crate::regions::ReplicationContext;
 use crate::sites::client::{SiteClient, SiteError};
-use crate::sites::entries::{FRESH, STALE};
 
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 const DURATION_MAX: Duration = Duration::from_secs(6 * 3600);
-
-/// The rows that one call reads, and so the most keys that it may look up.
-const PAGE: usize = 2000;
-const LOOKUPS_AT_ONCE: usize = 32;
 
 /// A comparison ends once it has found so many keys.
 const FOUND_MAX: usize = 1000;
@@ -81,8 +71,9 @@ impl Comparison<'_> {
         format!(
             "site {deleter} has deleted {at_least}{} object(s) of bucket {bucket} that are current at site \
              {holder}, such as {}. Combining the copies would delete these objects at {holder}, or leave \
-             them missing at {deleter}. To keep them, upload them again at {holder}, or delete the bucket \
-             at {deleter} if you no longer need that copy; to accept the deletions, pass {option}",
+             them missing at {deleter}. To keep them, upload them again at every site that has them, or \
+             have the copy at {deleter} refilled: stop its replication rules, then empty and delete that \
+             bucket. To accept the deletions, pass {option}",
             keys.len(),
             named.join(", ")
         )
@@ -142,7 +133,7 @@ impl Comparison<'_> {
 
     async fn ask(&self, copy: SiteCopy<'_>, request: SiteRequest) -> Result<SiteAnswer, String> {
         let Some(client) = copy.client else {
-            return answer(self.ctx, request).await.map_err(|error| error.to_string());
+            return listing::answer(self.ctx, request).await.map_err(|error| error.to_string());
         };
         client.ask(request, ANSWER_MAX).await.map_err(|error| format!("site {} {error}", copy.site))
     }
@@ -157,162 +148,6 @@ fn affected(deletions: Vec<Deletion>, objects: Vec<DatedVersion>) -> Vec<ObjectK
     };
 
     deletions.into_iter().filter(affects).map(|deletion| deletion.key).collect()
-}
-
-/// Answers `SiteRequest::Deletions` and `SiteRequest::Current`.
-pub async fn answer(ctx: &ReplicationContext, request: SiteRequest) -> Result<SiteAnswer, Error> {
-    match request {
-        SiteRequest::Deletions { bucket, from, to } => match find(ctx, &bucket).await? {
-            None => Ok(SiteAnswer::Deleted { deletions: Vec::new(), next: None }),
-            Some(bucket) if from.shard == GroupId::CONTROL => {
-                markers(ctx, &bucket, from, &to).await
-            }
-            Some(bucket) => tombstones(ctx, &bucket, from).await,
-        },
-        SiteRequest::Current { bucket, keys } if keys.len() <= PAGE => {
-            let Some(bucket) = find(ctx, &bucket).await? else {
-                return Ok(SiteAnswer::Current { objects: Vec::new(), has_objects: false });
-            };
-
-            let objects = current_objects(ctx, &bucket, keys).await?;
-            Ok(SiteAnswer::Current { objects, has_objects: has_objects(ctx, &bucket).await? })
-        }
-        _ => Err(Error::Usage("the call is not a valid comparison of deletions".to_owned())),
-    }
-}
-
-/// Adopted buckets do not replicate.
-async fn find(ctx: &ReplicationContext, name: &str) -> Result<Option<Bucket>, Error> {
-    let name =
-        BucketName::parse_stored(name).map_err(|invalid| Error::Usage(invalid.to_string()))?;
-    let row = queries::bucket(ctx.proposer.catalog(), FRESH, name).await?;
-
-    Ok(row.filter(|row| row.rules.adoption.is_none()))
-}
-
-async fn has_objects(ctx: &ReplicationContext, bucket: &Bucket) -> Result<bool, Error> {
-    for shard in ctx.proposer.shards() {
-        let row = queries::shard_bucket(ctx.proposer.catalog(), FRESH, shard, bucket.id).await?;
-        if row.is_some_and(|row| row.objects > 0) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-async fn current_objects(
-    ctx: &ReplicationContext,
-    bucket: &Bucket,
-    keys: Vec<ObjectKey>,
-) -> Result<Vec<DatedVersion>, Error> {
-    let catalog = ctx.proposer.catalog();
-    let bucket = bucket.id;
-    let lookups = stream::iter(keys).map(|key| async move {
-        let entry = queries::version_without_parts(catalog, FRESH, bucket, key.clone(), None);
-        let object = entry.await?.filter(|entry| matches!(entry, VersionEntry::Object(_)));
-        let dated = object.map(|one| DatedVersion { key, id: one.id(), modified: one.modified() });
-        Ok::<_, Error>(dated)
-    });
-
-    let found: Vec<_> = lookups.buffered(LOOKUPS_AT_ONCE).try_collect().await?;
-    Ok(found.into_iter().flatten().collect())
-}
-
-/// A page of the delete markers that would begin to replicate to the site `to`, and become current there.
-/// A key that continues from the page before may add a noncurrent marker, which can only cause a refusal.
-async fn markers(
-    ctx: &ReplicationContext,
-    bucket: &Bucket,
-    from: DeletionPosition,
-    to: &str,
-) -> Result<SiteAnswer, Error> {
-    let catalog = ctx.proposer.catalog();
-    let mut rules = queries::bucket_extras(catalog, STALE, bucket.id).await?.replication.rules;
-    rules.retain(|rule| rule.remote == to && rule.destination == bucket.name && rule.sends_markers);
-
-    let (key_marker, version_marker) =
-        from.after.map(|(key, id)| (key.to_string(), VersionSelector::Id(id))).unzip();
-    let list = ListVersions {
-        bucket: bucket.id,
-        key_marker: key_marker.unwrap_or_default(),
-        version_marker,
-        limit: PAGE,
-        ..ListVersions::default()
-    };
-    let page = queries::list_versions(catalog, FRESH, list).await?;
-
-    let mut deletions = Vec::new();
-    let mut last = None;
-    let mut decided_key = None;
-    for item in page.items {
-        let ListItem::Entry(ListedVersion { key, entry, .. }) = item else { continue };
-        last = Some((key.clone(), entry.id()));
-        if decided_key.as_ref() == Some(&key) || stays_here(&entry) {
-            continue;
-        }
-        decided_key = Some(key.clone());
-
-        // An existing rule sends such a marker whether or not the copies are combined.
-        let is_asked =
-            !matches!(entry.replication(), ReplicationStatus::Unasked | ReplicationStatus::Replica);
-        let is_sent_anyway = is_asked && rules.iter().any(|rule| rule.selects(&key, &[]));
-        if !is_sent_anyway && matches!(entry, VersionEntry::DeleteMarker(_)) {
-            deletions.push(Deletion { key, id: entry.id(), is_erasure: false });
-        }
-    }
-
-    let next = match last {
-        Some(last) if page.truncated => DeletionPosition { shard: from.shard, after: Some(last) },
-        Some(_) | None => DeletionPosition { shard: GroupId(1), after: None },
-    };
-    Ok(SiteAnswer::Deleted { deletions, next: Some(next) })
-}
-
-/// Sites send neither the markers of lifecycle rules nor existing versions in an archive.
-fn stays_here(entry: &VersionEntry) -> bool {
-    let is_archived = matches!(entry, VersionEntry::Object(version) if version.archived.is_some());
-
-    entry.replication() == ReplicationStatus::Local
-        || is_archived && entry.replication() == ReplicationStatus::Unasked
-}
-
-/// A page of one shard's tombstones of keys that have no current object.
-async fn tombstones(
-    ctx: &ReplicationContext,
-    bucket: &Bucket,
-    from: DeletionPosition,
-) -> Result<SiteAnswer, Error> {
-    let DeletionPosition { shard, after } = from;
-    let catalog = ctx.proposer.catalog();
-    let rows = queries::tombstones(catalog, FRESH, shard, bucket.id, after, PAGE).await?;
-
-    let next = match rows.last() {
-        Some(last) if rows.len() == PAGE => {
-            Some(DeletionPosition { shard, after: Some((last.key.clone(), last.version)) })
-        }
-        Some(_) | None => {
-            let following = ctx.proposer.shards().find(|other| *other > shard);
-            following.map(|shard| DeletionPosition { shard, after: None })
-        }
-    };
-
-    let mut deletions: Vec<Deletion> = rows.into_iter().filter_map(deletion_of).collect();
-    let keys = deletions.iter().map(|deletion| deletion.key.clone()).collect();
-    let objects = current_objects(ctx, bucket, keys).await?;
-    let written_again: BTreeSet<ObjectKey> = objects.into_iter().map(|one| one.key).collect();
-    deletions.retain(|deletion| !written_again.contains(&deletion.key));
-
-    Ok(SiteAnswer::Deleted { deletions, next })
-}
-
-fn deletion_of(row: Tombstone) -> Option<Deletion> {
-    let is_erasure = match row.removal {
-        Removal::Cleared | Removal::Purged => false,
-        Removal::Erased => true,
-        // Each site has its own lifecycle rules, so a version that has expired at one site is no conflict.
-        Removal::Undeleted | Removal::Expired => return None,
-    };
-    Some(Deletion { key: row.key, id: row.version, is_erasure })
 }
 
 #[cfg(test)]

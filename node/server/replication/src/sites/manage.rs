@@ -6,7 +6,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::Operation;
-use vaultaire_proto::site::call::{SiteAnswer, SiteDirection, SiteRequest};
+use vaultaire_proto::site::call::{SiteDirection, SiteRequest};
 use vaultaire_proto::site::change::SiteChange;
 use vaultaire_proto::site::entry::{SiteEntry, SubjectKind};
 use vaultaire_proto::site::field;
@@ -15,13 +15,11 @@ use vaultaire_runtime::grpc::handler::Effect;
 use vaultaire_runtime::{admin, handlers};
 
 use crate::regions::ReplicationContext;
-use crate::sites::client::{SiteClient, SiteError};
-use crate::sites::deletions::{self, SiteCopy};
+use crate::sites::client::SiteClient;
 use crate::sites::entries::{self, FRESH, Roster};
-use crate::sites::{obstacles, order, status, token};
+use crate::sites::{inclusion, status, token};
 
 const ANSWER_MAX: Duration = Duration::from_secs(6);
-const INSPECT_PAUSE: Duration = Duration::from_millis(250);
 
 /// How long a removal waits for changes that are on their way.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
@@ -128,7 +126,7 @@ async fn set_bucket(
 
     match request.is_excluded {
         Some(true) => propose(ctx, SiteChange::Exclude { bucket: bucket.clone() }).await?,
-        Some(false) => include(ctx, &roster, &bucket, request.accepts_deletions).await?,
+        Some(false) => inclusion::include(ctx, &roster, &bucket, request.accepts_deletions).await?,
         None => {}
     }
 
@@ -154,138 +152,6 @@ async fn set_bucket(
     let entry = entries::find(ctx, FRESH, subject.clone()).await?;
     let options = status::options_of(&entry.unwrap_or_else(|| SiteEntry::new(subject)));
     Ok(admin::SetSiteBucketResponse { bucket: Some(options) })
-}
-
-/// Including a bucket merges the copies of all sites.
-async fn include(
-    ctx: &ReplicationContext,
-    roster: &Roster,
-    bucket: &str,
-    accepts_deletions: bool,
-) -> Result<(), Error> {
-    let entry = entries::find(ctx, FRESH, SubjectKind::Bucket.named(bucket)).await?;
-    let entry = entry.filter(|entry| entry.exists() || entry.is_excluded() || entry.local.is_kept);
-    let Some(entry) = entry else {
-        return Err(Error::Unmet(format!(
-            "bucket {bucket} is not excluded, and cannot replicate: it is adopted or missing"
-        )));
-    };
-    if !entry.is_excluded() && !entry.local.is_kept {
-        return refuse_unshared(&entry);
-    }
-
-    // The join of that site has not compared its copy of the bucket, since the bucket was excluded.
-    if let Some(SiteMember { name, .. }) = roster.peers().find(|peer| peer.is_pending) {
-        return Err(Error::Unmet(format!(
-            "nothing was changed: site {name} has not completed its join; wait for it, or run `vaultaire site remove {name}`"
-        )));
-    }
-
-    let mut clients = Vec::new();
-    for peer in roster.peers() {
-        let client = SiteClient::of_peer(ctx, roster, &peer).await?;
-        clients.push((peer.name, client));
-    }
-    check_copies(ctx, roster, &entry, &clients).await?;
-    if let Some(conflict) = order::conflict(ctx, bucket, &clients).await? {
-        return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
-    }
-    if !accepts_deletions {
-        check_deletions(ctx, roster, bucket, &clients).await?;
-    }
-    propose(ctx, SiteChange::Include { bucket: bucket.to_owned() }).await?;
-
-    let entry = entries::find(ctx, FRESH, entry.subject).await?;
-    entry.map_or(Ok(()), |entry| refuse_unshared(&entry))
-}
-
-fn refuse_unshared(entry: &SiteEntry) -> Result<(), Error> {
-    let subject = &entry.subject;
-    match &entry.local.problem {
-        Some(problem) if !entry.is_shared_here() => {
-            Err(Error::Unmet(format!("{subject} {}", problem.describe(&subject.name))))
-        }
-        Some(_) | None => Ok(()),
-    }
-}
-
-/// Refuses to combine the buckets of different owners, or a bucket that cannot replicate completely.
-async fn check_copies(
-    ctx: &ReplicationContext,
-    roster: &Roster,
-    entry: &SiteEntry,
-    clients: &[(String, SiteClient)],
-) -> Result<(), Error> {
-    let bucket = entry.subject.name.as_str();
-    let unchanged = |why: String| Error::Unmet(format!("nothing was changed: {why}"));
-    let own = obstacles::inspect(ctx, bucket).await?;
-    let mut answers = vec![(&roster.membership.name, own)];
-    for (site, client) in clients {
-        let answer = inspect(client, entry).await;
-        answers.push((site, answer.map_err(|error| unchanged(format!("site {site} {error}")))?));
-    }
-
-    let mut first_owner = None;
-    for (site, answer) in answers {
-        let SiteAnswer::Inspected { owner, obstacle, epoch } = answer else {
-            return Err(unchanged(format!("site {site} {}", SiteError::unexpected())));
-        };
-        // To a site that has missed the exclusion, the inclusion would look like a deletion.
-        if epoch < entry.epoch {
-            return Err(unchanged(format!(
-                "site {site} has not received the last change of bucket {bucket}; try again when `vaultaire site status` shows no pending changes"
-            )));
-        }
-        if let Some(obstacle) = obstacle {
-            return Err(unchanged(format!("at site {site}: bucket {bucket} {obstacle}")));
-        }
-
-        let Some(owner) = owner else { continue };
-        let (first, first_site) = first_owner.get_or_insert((owner.clone(), site));
-        if *first != owner {
-            return Err(unchanged(format!(
-                "bucket {bucket} belongs to {first} at site {first_site}, and to {owner} at site {site}; delete one of the buckets, or transfer it to the owner of the other"
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Refuses to combine the copies if the deletions of one would affect the objects of another.
-async fn check_deletions(
-    ctx: &ReplicationContext,
-    roster: &Roster,
-    bucket: &str,
-    clients: &[(String, SiteClient)],
-) -> Result<(), Error> {
-    let comparison = deletions::Comparison { ctx, bucket, option: "--accept-deletions" };
-    let mut copies = vec![SiteCopy { site: &roster.membership.name, client: None }];
-    copies.extend(clients.iter().map(|(site, client)| SiteCopy { site, client: Some(client) }));
-
-    for second in 1..copies.len() {
-        for first in 0..second {
-            if let Some(conflict) = comparison.conflict(copies[first], copies[second]).await? {
-                return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Gives a site a moment to receive the entry.
-async fn inspect(client: &SiteClient, entry: &SiteEntry) -> Result<SiteAnswer, SiteError> {
-    let deadline = Instant::now() + ANSWER_MAX;
-    loop {
-        let request = SiteRequest::Inspect { bucket: entry.subject.name.clone() };
-        let answer = client.ask(request, ANSWER_MAX).await?;
-
-        let is_behind =
-            matches!(answer, SiteAnswer::Inspected { epoch, .. } if epoch < entry.epoch);
-        if !is_behind || Instant::now() >= deadline {
-            return Ok(answer);
-        }
-        sleep(INSPECT_PAUSE).await;
-    }
 }
 
 async fn propose(ctx: &ReplicationContext, change: SiteChange) -> Result<(), Error> {

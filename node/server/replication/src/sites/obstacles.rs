@@ -109,11 +109,12 @@ pub async fn inspect(ctx: &ReplicationContext, bucket: &str) -> Result<SiteAnswe
     };
 
     let entry = entries::find(ctx, FRESH, SubjectKind::Bucket.named(bucket)).await?;
-    let epoch = entry.map_or(0, |entry| entry.epoch);
+    let epoch = entry.as_ref().map_or(0, |entry| entry.epoch);
+    let is_kept = entry.is_some_and(|entry| entry.local.is_kept);
 
     let mut found = all(ctx, &[]).await?.buckets.into_iter();
     let obstacle = found.find(|one| one.bucket == bucket && !one.is_warning);
-    Ok(SiteAnswer::Inspected { owner, obstacle: obstacle.map(|one| one.reason), epoch })
+    Ok(SiteAnswer::Inspected { owner, obstacle: obstacle.map(|one| one.reason), epoch, is_kept })
 }
 
 /// The warnings about this site's buckets that replicate.

@@ -146,9 +146,13 @@ async fn dispatch(
         (Caller::Site(_), SiteRequest::Inspect { bucket }) => {
             obstacles::inspect(ctx, &bucket).await
         }
+        (Caller::Site(_), SiteRequest::Compared { bucket, epoch }) => {
+            entries::commit(ctx, SiteChange::NoteCompared { bucket, epoch }).await?;
+            Ok(SiteAnswer::Done)
+        }
         (_, SiteRequest::List { bucket, after }) => order::list(ctx, &bucket, after).await,
         (_, request @ (SiteRequest::Deletions { .. } | SiteRequest::Current { .. })) => {
-            deletions::answer(ctx, request).await
+            deletions::listing::answer(ctx, request).await
         }
         (Caller::TokenHolder | Caller::Site(_), _) => {
             Ok(refused("does not allow this call with this key"))

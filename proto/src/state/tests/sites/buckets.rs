@@ -1,7 +1,7 @@
 //! Buckets whose name is used again, or by different owners, and the settings that stay local.
 
 use super::pair;
-use super::world::{Site, allow, exchange, joined, new_bucket};
+use super::world::{Site, allow, exchange, include, joined, new_bucket};
 use crate::command::Operation;
 use crate::command::changes::BucketChange;
 use crate::rejection::Rejection;
@@ -11,6 +11,7 @@ use crate::row::replication::{LINKS_MAX, ReplicationRule};
 use crate::row::role::Role;
 use crate::site::change::SiteChange;
 use crate::site::field;
+use crate::site::problem::Problem;
 use crate::state::bucket;
 
 fn delete(site: &mut Site, name: &str) {
@@ -33,7 +34,7 @@ fn a_deletion_spares_the_bucket_of_another_owner() {
         exchange(&mut sites);
         assert!(sites[0].bucket("logs").is_none() && sites[1].bucket("logs").is_some());
 
-        sites[1].change(SiteChange::Include { bucket: "logs".into() });
+        include(&mut sites, 1, "logs");
         exchange(&mut sites);
         assert_eq!(Some(sites[0].bucket("logs").unwrap().owner), sites[0].user("bob"));
     }
@@ -49,9 +50,28 @@ fn an_exclusion_wins_over_a_bucket_that_was_created_again() {
     exchange(&mut sites);
     assert!(sites.iter().all(|site| site.destinations("photos").is_empty()));
 
-    sites[1].change(SiteChange::Include { bucket: "photos".into() });
+    include(&mut sites, 1, "photos");
     exchange(&mut sites);
     assert_eq!(sites[0].destinations("photos"), ["us"]);
+}
+
+#[test]
+fn a_copy_that_an_inclusion_has_not_compared_stays_apart() {
+    let mut sites = pair();
+    sites[0].change(SiteChange::Exclude { bucket: "photos".into() });
+    exchange(&mut sites);
+    let copy = sites[1].bucket("photos").unwrap().id;
+
+    include(&mut sites[..1], 0, "photos");
+    exchange(&mut sites);
+    assert_eq!(sites[1].bucket("photos").unwrap().id, copy);
+    assert!(sites[1].destinations("photos").is_empty());
+    assert_eq!(sites[1].attention()[0].local.problem, Some(Problem::NotCompared));
+
+    include(&mut sites, 1, "photos");
+    exchange(&mut sites);
+    assert_eq!(sites[1].destinations("photos"), ["eu"]);
+    assert!(sites[1].attention().is_empty());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::pair;
-use super::world::{Site, allow, exchange, joined};
+use super::world::{Site, allow, exchange, include, joined};
 use crate::command::Operation;
 use crate::command::changes::{BucketChange, UserRulesChange};
 use crate::command::identity::IdentityChange;
@@ -72,7 +72,7 @@ fn no_change_of_one_owners_bucket_affects_anothers() {
     exchange(&mut sites);
     assert!(policy_of(&sites[1], "logs").is_empty() && sites[1].destinations("logs").is_empty());
 
-    sites[0].change(SiteChange::Include { bucket: "logs".into() });
+    include(&mut sites, 0, "logs");
     exchange(&mut sites);
     assert!(sites.iter().all(|site| policy_of(site, "logs").is_empty()));
     assert_eq!(sites[1].destinations("logs"), ["eu"]);

@@ -12,7 +12,7 @@ use crate::response::Response;
 use crate::row::Bucket;
 use crate::row::replication::Remote;
 use crate::site::change::{SiteChange, SiteQuery};
-use crate::site::entry::{LocalState, SiteEntry, Subject};
+use crate::site::entry::{LocalState, SiteEntry, Subject, SubjectKind};
 use crate::site::membership::{JoinPhase, KEY_PREFIX, SiteMember, SiteView};
 use crate::state::key::{self, Prefix};
 use crate::state::site::query;
@@ -220,6 +220,16 @@ impl Site {
             UserRulesChange::UserPolicy { user: self.user(user).unwrap(), policy: policy.into() };
         self.accepts(Operation::ChangeUserRules(change));
     }
+}
+
+/// Includes a bucket at one site, after a comparison of all copies.
+pub fn include(sites: &mut [Site], at: usize, name: &str) {
+    let epoch = sites[at].entry(&SubjectKind::Bucket.named(name)).unwrap().epoch;
+    for site in sites.iter_mut() {
+        site.change(SiteChange::NoteCompared { bucket: name.into(), epoch });
+    }
+
+    sites[at].change(SiteChange::Include { bucket: name.into() });
 }
 
 pub fn new_user(name: &str) -> Operation {
