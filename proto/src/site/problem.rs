@@ -54,7 +54,7 @@ impl Problem {
                 "was deleted at another site, but is not empty here, and no longer replicates; empty and delete it, or run `vaultaire site bucket {name} --include` here"
             ),
             Self::NotCompared => format!(
-                "was included without a comparison of this copy, as after a restore from a backup, and does not replicate here; empty and delete this copy to have it refilled, or run `vaultaire site bucket {name} --include` here"
+                "was included without a comparison of this copy, as after a restore from a backup, and does not replicate here; if you need none of its objects, empty and delete it, and otherwise run `vaultaire site bucket {name} --include` here"
             ),
             Self::InvalidName => "has a name that this release does not accept".to_owned(),
             Self::ReplicationKey => "has the ID of a replication key of this site".to_owned(),

@@ -109,7 +109,7 @@ pub fn bucket_line(bucket: &admin::SiteBucket) -> String {
         _ if bucket.is_excluded => {
             "is excluded from site replication; its other replication rules, if any, still apply"
         }
-        _ if bucket.is_absent => "is no longer excluded, and replicates once a site has it",
+        _ if bucket.is_absent => "is no longer excluded, and replicates from any site that has it",
         (true, true) => "replicates with its expiration rules and its default retention",
         (true, false) => "replicates with its expiration rules",
         (false, true) => "replicates with its default retention",

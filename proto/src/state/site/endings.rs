@@ -77,6 +77,13 @@ pub(super) fn merge(context: &mut Context<'_>, incoming: &SiteEntry) {
         }
     }
 
+    // A restored copy has missed an inclusion, during which its permissions may have been revoked.
+    if own.is_excluded() && export::fields(context.tables, &own).is_some() {
+        for last in predecessors(incoming).iter().filter(|last| last.epoch > own.epoch) {
+            needs_review = true;
+            restrict(context, last, false);
+        }
+    }
     if buckets::has_missed_comparison(context.tables, &own, incoming) {
         // Its permissions may have been revoked since the backup.
         if incoming.exists() {

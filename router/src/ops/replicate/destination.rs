@@ -46,7 +46,7 @@ async fn check_site_epoch(ctx: &Context, bucket: &Bucket, wanted: u64) -> Result
 
     if entry.as_ref().is_some_and(SiteEntry::is_outdated) {
         return Err(unfit(format!(
-            "Destination bucket {name} was deleted at another site; see `vaultaire site status`."
+            "Destination bucket {name} is a copy that no longer replicates; see `vaultaire site status`."
         )));
     }
     let is_same =

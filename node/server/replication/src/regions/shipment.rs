@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::throttle::Throttle;
+use vaultaire_data::region_clients;
 use vaultaire_data::region_clients::pace::UNLIMITED;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::level::FOREIGN_CONTACT_LEVEL;
@@ -164,6 +165,13 @@ impl Shipment {
         Ok(links)
     }
 
+    /// The worker ends a paused shipment only at its next step. Changes made until then must not be sent.
+    async fn is_paused(&self) -> Result<bool, Error> {
+        let remotes =
+            region_clients::all(self.context.proposer.catalog(), Consistency::Stale).await?;
+        Ok(remotes.iter().any(|remote| remote.name == self.remote && remote.is_paused))
+    }
+
     async fn send_rows(&self) -> Result<Infallible, Error> {
         let (mut jobs, mut old_jobs, mut turn) = (JoinSet::new(), 0, None);
         let mut look_at = Instant::now();
@@ -225,6 +233,10 @@ impl Shipment {
                     OFFERED_MAX,
                 )
                 .await?;
+                if !page.is_empty() && self.is_paused().await? {
+                    return Ok(LOOK_IDLE);
+                }
+
                 let is_at_end = page.len() < OFFERED_MAX;
                 self.with_board(name, |board| board.take(lane, page, is_at_end, Instant::now()));
             }

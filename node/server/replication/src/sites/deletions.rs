@@ -38,6 +38,8 @@ pub struct Comparison<'a> {
     pub bucket: &'a str,
     /// The option with which the calling command accepts the deletions.
     pub option: &'a str,
+    /// Names a copy that does not replicate now, so that emptying it affects no other site.
+    pub separate_copy: &'a str,
 }
 
 impl Comparison<'_> {
@@ -63,7 +65,7 @@ impl Comparison<'_> {
     }
 
     fn describe(&self, deleter: &str, holder: &str, keys: &BTreeSet<ObjectKey>) -> String {
-        let Self { bucket, option, .. } = self;
+        let Self { bucket, option, separate_copy, .. } = self;
         let at_least = if keys.len() >= FOUND_MAX { "at least " } else { "" };
         let named: Vec<String> =
             keys.iter().take(NAMED_MAX).map(|key| format!("{:?}", key.as_str())).collect();
@@ -71,9 +73,9 @@ impl Comparison<'_> {
         format!(
             "site {deleter} has deleted {at_least}{} object(s) of bucket {bucket} that are current at site \
              {holder}, such as {}. Combining the copies would delete these objects at {holder}, or leave \
-             them missing at {deleter}. To keep them, upload them again at every site that has them, or \
-             have the copy at {deleter} refilled: stop its replication rules, then empty and delete that \
-             bucket. To accept the deletions, pass {option}",
+             them missing at {deleter}. To keep the objects, upload them again at every site that has them. \
+             To accept the deletions, pass {option}. If you need nothing of {separate_copy}, you can instead \
+             stop its replication rules, then empty and delete it; objects that only it has are then lost",
             keys.len(),
             named.join(", ")
         )

@@ -49,12 +49,12 @@ pub async fn include(
         let client = SiteClient::of_peer(ctx, roster, &peer).await?;
         clients.push((peer.name, client));
     }
-    check_copies(ctx, roster, &entry, &clients).await?;
+    let keeper = check_copies(ctx, roster, &entry, &clients).await?;
     if let Some(conflict) = order::conflict(ctx, bucket, &clients).await? {
         return Err(Error::Unmet(format!("nothing was changed: {conflict}")));
     }
     if !accepts_deletions {
-        check_deletions(ctx, roster, bucket, &clients).await?;
+        check_deletions(ctx, roster, &entry, &clients).await?;
     }
 
     // A site combines its copy only if it has this record, which a backup from before the comparison lacks.
@@ -68,7 +68,13 @@ pub async fn include(
     ctx.control.propose("site replication", Operation::ChangeSites(change)).await?;
 
     let entry = entries::find(ctx, FRESH, entry.subject).await?;
-    entry.map_or(Ok(()), |entry| refuse_unshared(&entry))
+    entry.map_or(Ok(()), |entry| refuse_unshared(&entry))?;
+
+    keeper.map_or(Ok(()), |site| {
+        Err(Error::Unmet(format!(
+            "bucket {bucket} was included here, but site {site} keeps a copy that does not replicate; run the command there too"
+        )))
+    })
 }
 
 /// An inclusion at this site does not reach a copy that another site has kept.
@@ -106,12 +112,13 @@ fn refuse_unshared(entry: &SiteEntry) -> Result<(), Error> {
 }
 
 /// Refuses to combine the buckets of different owners, or a bucket that cannot replicate completely.
+/// Returns another site that has kept its copy, and must include that itself.
 async fn check_copies(
     ctx: &ReplicationContext,
     roster: &Roster,
     entry: &SiteEntry,
     clients: &[(String, SiteClient)],
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     let bucket = entry.subject.name.as_str();
     let unchanged = |why: String| Error::Unmet(format!("nothing was changed: {why}"));
     let own = obstacles::inspect(ctx, bucket).await?;
@@ -122,8 +129,9 @@ async fn check_copies(
     }
 
     let mut first_owner = None;
+    let mut keeper = None;
     for (site, answer) in answers {
-        let SiteAnswer::Inspected { owner, obstacle, epoch, .. } = answer else {
+        let SiteAnswer::Inspected { owner, obstacle, epoch, is_kept } = answer else {
             return Err(unchanged(format!("site {site} {}", SiteError::unexpected())));
         };
         // To a site that has missed the exclusion, the inclusion would look like a deletion.
@@ -136,6 +144,10 @@ async fn check_copies(
             return Err(unchanged(format!("at site {site}: bucket {bucket} {obstacle}")));
         }
 
+        if is_kept && *site != roster.membership.name {
+            keeper = Some(site.clone());
+        }
+
         let Some(owner) = owner else { continue };
         let (first, first_site) = first_owner.get_or_insert((owner.clone(), site));
         if *first != owner {
@@ -144,17 +156,22 @@ async fn check_copies(
             )));
         }
     }
-    Ok(())
+    Ok(keeper)
 }
 
 /// Refuses to combine the copies if the deletions of one would affect the objects of another.
 async fn check_deletions(
     ctx: &ReplicationContext,
     roster: &Roster,
-    bucket: &str,
+    entry: &SiteEntry,
     clients: &[(String, SiteClient)],
 ) -> Result<(), Error> {
-    let comparison = deletions::Comparison { ctx, bucket, option: "--accept-deletions" };
+    let comparison = deletions::Comparison {
+        ctx,
+        bucket: &entry.subject.name,
+        option: "--accept-deletions",
+        separate_copy: if entry.is_excluded() { "one copy" } else { "the copy at this site" },
+    };
     let mut copies = vec![SiteCopy { site: &roster.membership.name, client: None }];
     copies.extend(clients.iter().map(|(site, client)| SiteCopy { site, client: Some(client) }));
 

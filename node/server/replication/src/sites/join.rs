@@ -289,7 +289,9 @@ async fn deletion_conflict(
     clients: &[(String, SiteClient)],
 ) -> Result<Option<String>, Error> {
     let option = format!("--accept-deletions {bucket}");
-    let comparison = deletions::Comparison { ctx, bucket, option: &option };
+    let separate_copy = format!("the copy at {own_name}");
+    let comparison =
+        deletions::Comparison { ctx, bucket, option: &option, separate_copy: &separate_copy };
     let own = SiteCopy { site: own_name, client: None };
 
     for (site, client) in clients {

@@ -345,3 +345,26 @@ fn a_revocation_holds_at_a_site_that_has_missed_an_exclusion_and_an_inclusion() 
     us.receive(&eu.changes());
     assert!(policy_of(us, "photos").is_empty());
 }
+
+#[test]
+fn a_revocation_holds_at_an_excluded_copy_that_has_missed_an_inclusion() {
+    for is_deleted in [false, true] {
+        let mut sites = with_grant();
+        sites[0].change(SiteChange::Exclude { bucket: "photos".into() });
+        exchange(&mut sites);
+
+        let [eu, us] = &mut sites;
+        eu.change(SiteChange::Include { bucket: "photos".into() });
+        eu.set_bucket_policy("photos", "");
+        if is_deleted {
+            eu.accepts(Operation::DeleteBucket { bucket: eu.bucket("photos").unwrap().id });
+        } else {
+            eu.change(SiteChange::Exclude { bucket: "photos".into() });
+        }
+
+        assert!(!policy_of(us, "photos").is_empty());
+        us.receive(&eu.changes());
+        assert!(policy_of(us, "photos").is_empty());
+        assert_eq!(us.attention().len(), 1);
+    }
+}

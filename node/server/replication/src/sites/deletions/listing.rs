@@ -9,7 +9,6 @@ use vaultaire_proto::command::VersionSelector;
 use vaultaire_proto::object::VersionEntry;
 use vaultaire_proto::object::replication::ReplicationStatus;
 use vaultaire_proto::row::Bucket;
-use vaultaire_proto::row::lifecycle::LifecycleState;
 use vaultaire_proto::row::link::Lane;
 use vaultaire_proto::row::replication::ReplicationRule;
 use vaultaire_proto::row::tombstone::{Removal, Tombstone};
@@ -86,9 +85,14 @@ async fn current_objects(
 }
 
 /// Each site has its own lifecycle rules, so expirations are no conflict while such rules are in use. They are
-/// one if the rules are gone, or have emptied the copy.
+/// one if the rules are gone or disabled, or have emptied the copy.
 async fn counts_expirations(ctx: &ReplicationContext, bucket: &Bucket) -> Result<bool, Error> {
-    Ok(bucket.rules.lifecycle == LifecycleState::Absent || !has_objects(ctx, bucket).await?)
+    let rules = queries::bucket_extras(ctx.proposer.catalog(), STALE, bucket.id).await?.lifecycle;
+    let expires_objects = rules
+        .iter()
+        .any(|rule| rule.is_enabled && (rule.expire_days.is_some() || rule.expire_at.is_some()));
+
+    Ok(!expires_objects || !has_objects(ctx, bucket).await?)
 }
 
 /// A page of the delete markers that would begin to replicate to the site `to`, and become current there.
