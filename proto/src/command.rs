@@ -3,6 +3,7 @@
 pub mod archives;
 pub mod changes;
 pub mod custody;
+pub mod disks;
 pub mod identity;
 pub mod level;
 pub mod members;
@@ -14,6 +15,7 @@ pub mod tiers;
 use crate::command::archives::{FinishRestore, RequestRestore};
 use crate::command::changes::{BucketChange, SetGuard, UserRulesChange};
 use crate::command::custody::{CustodyChange, OriginalChange};
+use crate::command::disks::{MoveCopy, PutDisk};
 use crate::command::identity::ChangeIdentity;
 use crate::command::members::MemberChange;
 use crate::command::packs::PackBlobs;
@@ -40,6 +42,7 @@ use crate::row::replication::{MarkNote, Remote, ShardReplication};
 use crate::row::role::Role;
 use crate::row::rules::BucketRules;
 use crate::row::share::Share;
+use crate::row::watermark::Watermark;
 use crate::row::{
     AccessKey, BackendState, CopyPolicy, CorsRule, PublicAccessBlock, Settings, Tier, Versioning,
 };
@@ -268,6 +271,7 @@ pub enum Operation {
         kind: String,
         node: Option<NodeId>,
     },
+    PutDisk(PutDisk),
     /// Every shard has applied the backend's `generation`.
     SettleBackend {
         backend: BackendId,
@@ -330,6 +334,10 @@ pub enum Operation {
     },
     /// Configures a tier. A storage class never changes once it is set.
     PutTier(Tier),
+    SetWatermark(Watermark),
+    RemoveWatermark {
+        tier: String,
+    },
     /// The shards learn of it by `ConfigureTiering`.
     SetTiering(SetTiering),
     /// Adds a webhook, or replaces the one of this name.
@@ -506,6 +514,7 @@ pub enum Operation {
     /// Like `PutCopy`, with bytes that were found on their backend and that no row knew.
     AdoptCopy(PutCopy),
     RelinkCopy(RelinkCopy),
+    MoveCopy(MoveCopy),
     /// Counts failed moves, parks them or resumes them.
     SetMoveFailures {
         moves: Vec<FailedMove>,

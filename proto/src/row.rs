@@ -5,6 +5,7 @@
 pub mod archive;
 pub mod audit;
 pub mod custody;
+pub mod disk;
 pub mod endpoint;
 pub mod events;
 pub mod function;
@@ -23,6 +24,7 @@ pub mod rules;
 pub mod share;
 pub mod time_gap;
 pub mod tombstone;
+pub mod watermark;
 pub mod website;
 
 use self::archive::ArchiveRules;
@@ -45,6 +47,8 @@ use crate::id::{BackendId, BucketId, ClusterId, EpochId, NodeId, UploadId, UserI
 use crate::name::{BucketName, ObjectKey};
 use crate::object::guards::Acl;
 use crate::object::{Attributes, ChecksumAlgorithm, ChecksumScope, Location};
+use crate::row::disk::ListedDisk;
+use crate::row::watermark::Watermark;
 use crate::time::TimeMs;
 
 /// S3's versioning states.
@@ -267,11 +271,24 @@ pub struct BackendRow {
     pub generation: u64,
     pub state: BackendState,
     pub settled: bool,
-    /// The node whose disk it is. None: every node reaches it. Backends of one name on several
-    /// nodes are a pool.
+    /// The node whose disk it is. None: every node reaches it.
     pub node: Option<NodeId>,
     /// Whether nothing is deleted there, not even what nothing refers to.
     pub keeps_garbage: bool,
+    /// None: its node has no list of paths, and counts as one disk.
+    pub disk: Option<ListedDisk>,
+}
+
+impl BackendRow {
+    /// The tier that it belongs to. The backends of one tier are a pool.
+    pub fn tier(&self) -> &str {
+        self.disk.as_ref().map_or(&self.name, |disk| &disk.tier)
+    }
+
+    /// The device that it is on, unique in the cluster. None: it is no node's.
+    pub fn device(&self) -> Option<(NodeId, u32)> {
+        Some((self.node?, self.disk.as_ref().map_or(0, |disk| disk.device)))
+    }
 }
 
 /// A shard's copy of a backend's state, and counters of the live blobs it has there. A backend is
@@ -284,7 +301,7 @@ pub struct ShardBackend {
     pub live_bytes: u64,
 }
 
-/// A tier: what all backends of one name have in common.
+/// A tier: what the backends of one pool have in common.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tier {
     pub name: String,
@@ -501,6 +518,8 @@ pub struct ClusterStatus {
     /// When the cluster's time was behind, the latest last.
     pub time_gaps: Vec<TimeGap>,
     pub sharing: ShareSettings,
+    /// At most one for each tier.
+    pub watermarks: Vec<Watermark>,
 }
 
 impl ClusterStatus {
@@ -520,6 +539,7 @@ impl Default for ClusterStatus {
             exported_ring_key: 0,
             unknown_since: None,
             kept_for_backups_ms: 0,
+            watermarks: Vec::new(),
             time_gaps: Vec::new(),
             sharing: ShareSettings::default(),
         }

@@ -256,6 +256,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
         Operation::SetBackendState { backend, state } => {
             backend::set_state(context, *backend, *state)
         }
+        Operation::PutDisk(put) => backend::put_disk(context, put),
         Operation::KeepGarbage { backend, kept } => backend::keep_garbage(context, *backend, *kept),
         Operation::MoveBackend { backend, node } => backend::move_to(context, *backend, *node),
         Operation::KeepForBackups { kept_ms } => {
@@ -283,6 +284,8 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             Ok(cluster_status::pause_transitions(context, *paused))
         }
         Operation::PutTier(tier) => tier::put(context, tier),
+        Operation::SetWatermark(watermark) => tier::set_watermark(context, watermark),
+        Operation::RemoveWatermark { tier } => Ok(tier::remove_watermark(context, tier)),
         Operation::PutPriceBook { text } => Ok(tier::put_price_book(context, text)),
         Operation::PutWebhook(webhook) => events::put_webhook(context, webhook),
         Operation::DeleteWebhook { name } => events::delete_webhook(context, name),
@@ -332,6 +335,7 @@ fn carry_out(context: &mut Context<'_>, operation: &Operation) -> Outcome {
             object::set_tags(context, target, *version, tags)
         }
         Operation::PutCopy(copy) => copy::put(context, copy),
+        Operation::MoveCopy(moved) => copy::relocate(context, moved),
         Operation::DropCopy { copy } if copy.key.form == BlobForm::Pack => {
             pack::drop_empty(context, *copy)
         }

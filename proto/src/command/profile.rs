@@ -146,6 +146,7 @@ impl Operation {
             Self::DeleteNamedKey { .. }    => row(14, Control, Remembered),
             Self::RewrapNamedKey { .. }    => row(22, Control, Remembered),
             Self::RecoverBackend { .. }    => row(22, Control, Harmless),
+            Self::PutDisk(_)               => row(22, Control, Remembered),
             Self::PutBackend { .. }        => row(1, Control, Harmless),
             Self::SettleBackend { .. }     => row(1, Control, Harmless),
             Self::SetBackendState { .. }   => row(1, Control, Harmless),
@@ -168,6 +169,8 @@ impl Operation {
             Self::PauseTransitions { .. }  => row(5, Control, Remembered),
             Self::SetTiering(_)            => row(5, Control, Remembered),
             Self::PutTier(_)               => row(5, Control, Harmless),
+            Self::SetWatermark(_)          => row(22, Control, Remembered),
+            Self::RemoveWatermark { .. }   => row(22, Control, Remembered),
             Self::CreateLogBucket          => row(5, Control, Harmless),
             Self::PutInventory(_)          => row(18, Control, Remembered).with_bytes(INVENTORY_BYTES),
             Self::DeleteInventory { .. }   => row(18, Control, Remembered),
@@ -236,6 +239,7 @@ impl Operation {
                 .with_bytes(pairs_bytes(tags)),
             // A repeat is recognised by its bytes (step 5a).
             Self::PutCopy(copy)            => row(1, Shards, Harmless).with_blob(&copy.blob),
+            Self::MoveCopy(moved)          => row(22, Shards, Harmless).with_blob(&moved.put.blob),
             // A repeat finds no such copy, and is rejected.
             Self::DropCopy { .. }          => row(1, Shards, Harmless),
             Self::SetBlockChecksums { block_checksums, .. } => row(21, Shards, Harmless)

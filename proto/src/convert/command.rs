@@ -7,6 +7,7 @@ use prost::Message;
 use super::shape::{Choice, ConversionError, Field, Wire};
 use super::twins;
 use crate::command::archives::{FinishRestore, RequestRestore};
+use crate::command::disks::{MoveCopy, PutDisk};
 use crate::command::level::{COMMAND_LEVEL, NAMED_LEVEL};
 use crate::command::members::MemberChange;
 use crate::command::tiers::{BackendTier, FailedMove, RelinkCopy};
@@ -34,7 +35,8 @@ choice!(
         PutWebhook, SetTiering, ConfigureTiering, SetGuard, ChangeUserRules, Expire, ShareQuota,
         Reported, RequestRestore, FinishRestore, EndRestore, AdoptCopy, PutRemote, NoteMarks,
         PutReplica, BeginReplica, ReplicasSent, PutNamedKey, NoteChange, PutShare, PutInventory,
-        PackBlobs, RelinkCopy, ChangeIdentity, RemoveReplica, ChangeSites,
+        PackBlobs, RelinkCopy, ChangeIdentity, RemoveReplica, ChangeSites, PutDisk, MoveCopy,
+        SetWatermark,
     ],
     records {
         ChangeBucket { bucket, change },
@@ -109,6 +111,7 @@ choice!(
         NoteKeyUses { uses },
         RewrapNamedKey { number, former, sealed_key },
         RecoverBackend { backend, name, kind, node },
+        RemoveWatermark { tier },
     },
     renamed {
         ConfirmTime in ConfirmTime { since: since_ms, now: now_ms },
@@ -221,6 +224,8 @@ record!(Expire, "expiry", { target, owner, what, tags }, renamed { due: due_ms }
 record!(CreateUpload, "start of an upload", { target, owner, attributes, checksum });
 record!(PutPart, "put of a part", { target, upload, number, md5, checksum, blob, digest });
 record!(RelinkCopy, "relinking of a copy", { found, tiers });
+record!(PutDisk, "disk", { name, node, disk, recovered });
+record!(MoveCopy, "move of a copy", { put, from });
 record!(BackendTier, "tier of a backend", { backend, tier, archive });
 record!(FailedMove, "failed move", { transition, failures });
 record!(PutCopy, "put of a copy", { blob, beside, replaces });

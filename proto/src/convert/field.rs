@@ -90,7 +90,7 @@ macro_rules! optional {
 }
 
 optional!(u32, u64, String, Vec<u8>, BucketId, NodeId, ObjectOwnership, TimeMs, UserId, BucketName);
-optional!(AdoptionMode, Removal);
+optional!(AdoptionMode, BackendId, Removal);
 
 /// Newtypes over another field.
 macro_rules! newtype {

@@ -2,9 +2,11 @@
 
 use super::shape::{Choice, ConversionError, Field, Wire};
 use crate::row::archive::ArchiveRules;
+use crate::row::disk::ListedDisk;
 use crate::row::function::Function;
 use crate::row::move_source::{MoveSource, Successor};
 use crate::row::time_gap::TimeGap;
+use crate::row::watermark::Watermark;
 use crate::row::{
     AccessKey, BackendRow, BlobOwner, BlobRow, BlobState, Bucket, BucketExtras, ClusterRow,
     ClusterStatus, CopyPolicy, CorsRule, Epoch, EpochState, JoinToken, MoveFailures, NodeRow,
@@ -43,7 +45,7 @@ record!(
     { generation, phase, versioning, objects, size_bytes, spared_bytes, share, shared, has_only_timed_ids, adoption }
 );
 record!(
-    BackendRow => wire::Backend, "backend row", { id, name, kind, generation, state, settled, node, keeps_garbage }
+    BackendRow => wire::Backend, "backend row", { id, name, kind, generation, state, settled, node, keeps_garbage, disk }
 );
 record!(ShardBackend, "backend row of a shard", { generation, state, live_blobs, live_bytes });
 record!(User, "user row", { id, name }, renamed { created: created_ms });
@@ -66,7 +68,7 @@ record!(
 
 record!(
     ClusterStatus => wire::ClusterStatus, "cluster status",
-    { kinds, log_bucket, exported_ring_key, kept_for_backups_ms, time_gaps, sharing },
+    { kinds, log_bucket, exported_ring_key, kept_for_backups_ms, time_gaps, sharing, watermarks },
     renamed {
         deletions_paused_at: deletions_paused_at_ms,
         transitions_paused_at: transitions_paused_at_ms,
@@ -74,6 +76,8 @@ record!(
     }
 );
 record!(TimeGap, "time gap", { behind_ms }, renamed { since: since_ms, until: until_ms });
+record!(ListedDisk, "listed disk", { tier, path, device });
+record!(Watermark, "watermark", { tier, percent, to });
 record!(Tier, "tier", { name, storage_class, price });
 record!(Tiering, "tiering", { generation, live, tiers, budget_nano_usd });
 record!(

@@ -4,10 +4,11 @@
 #[cfg(test)]
 mod tests;
 
+use crate::command::disks::PutDisk;
 use crate::id::{BackendId, NodeId};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::{BackendRow, BackendState, NodePhase, NodeRow};
+use crate::row::{BackendRow, BackendState, NodePhase, NodeRow, disk};
 use crate::state::context::{Context, Outcome};
 use crate::state::key::{self, Prefix};
 use crate::state::{cluster_status, generation, member, rows};
@@ -35,9 +36,7 @@ pub(crate) fn put(
         return Err(Rejection::Malformed);
     }
     let backends = all(context.tables);
-    let contradicts =
-        |row: &BackendRow| !row.state.is_gone() && row.name == name && row.kind != kind;
-    if backends.iter().any(contradicts) {
+    if has_other_kind(&backends, name, kind) {
         return Err(Rejection::AlreadyExists);
     }
     let row = match find(context, &backends, name, node) {
@@ -52,10 +51,44 @@ pub(crate) fn put(
             settled: false,
             node,
             keeps_garbage: false,
+            disk: None,
         },
     };
     rows::put(context.tables, key::backend(row.id), &row);
     Ok(Response::Backend(row))
+}
+
+/// Adds a disk to a tier, or records its path and device. A disk never changes its tier.
+pub(crate) fn put_disk(context: &mut Context<'_>, command: &PutDisk) -> Outcome {
+    let PutDisk { name, node, disk: listed, recovered } = command;
+    if listed.tier.is_empty() {
+        return Err(Rejection::Malformed);
+    }
+
+    let backends = all(context.tables);
+    let is_of_other_tier =
+        |row: &BackendRow| !row.state.is_gone() && row.name == *name && row.tier() != listed.tier;
+    if backends.iter().any(is_of_other_tier) || has_other_kind(&backends, &listed.tier, disk::KIND)
+    {
+        return Err(Rejection::AlreadyExists);
+    }
+
+    let response = match recovered {
+        Some(id) => recover(context, *id, name, disk::KIND, Some(*node))?,
+        None => put(context, name, disk::KIND, BackendState::Active, Some(*node))?,
+    };
+    let Response::Backend(row) = response else { return Ok(response) };
+
+    // Shards know neither tiers nor devices, so a settled row stays settled.
+    let row = BackendRow { disk: Some(listed.clone()), ..row };
+    rows::put(context.tables, key::backend(row.id), &row);
+    Ok(Response::Backend(row))
+}
+
+/// Whether a backend or a tier of this name is in use with another kind.
+fn has_other_kind(backends: &[BackendRow], name: &str, kind: &str) -> bool {
+    let mut in_use = backends.iter().filter(|row| !row.state.is_gone());
+    in_use.any(|row| (row.name == name || row.tier() == name) && row.kind != kind)
 }
 
 fn next_id(context: &Context<'_>, backends: &[BackendRow]) -> BackendId {
@@ -189,6 +222,7 @@ pub(crate) fn recover(
         settled: false,
         node,
         keeps_garbage: false,
+        disk: None,
     };
     rows::put(context.tables, key::backend(id), &row);
     cluster_status::keep_unknown(context);

@@ -38,7 +38,7 @@ pub(crate) fn release(context: &mut Context<'_>, blob: &Blob) {
     release_copies(context, blob, false);
 }
 
-/// Like [`release`]. `moved` says whether the bytes were copied to another tier first.
+/// Like [`release`]. `moved` says whether the bytes were copied to another tier or disk first.
 pub(crate) fn release_copies(context: &mut Context<'_>, blob: &Blob, moved: bool) {
     let drain_ms = match planted::is(PlantedFault::CollectedUndrained) {
         true => 0,

@@ -3,6 +3,7 @@
 //! DELETE wins.
 
 use crate::command::PutCopy;
+use crate::command::disks::MoveCopy;
 use crate::object::{Blob, Body, Location, Part, Version};
 use crate::rejection::Rejection;
 use crate::response::Response;
@@ -19,6 +20,47 @@ pub(crate) fn put(context: &mut Context<'_>, put: &PutCopy) -> Outcome {
     guard::new_bytes(context, &put.blob)?;
     add_copy(context, put, *new).inspect_err(|_| blob::discard_new(context, &put.blob))?;
     Ok(Response::Done)
+}
+
+/// Moves a copy to another backend, unless the blob's copies have changed since the proposer read them.
+pub(crate) fn relocate(context: &mut Context<'_>, moved: &MoveCopy) -> Outcome {
+    let MoveCopy { put, from } = moved;
+    let ([new], true) = (put.blob.copies.as_slice(), put.replaces) else {
+        return Err(Rejection::Malformed);
+    };
+    guard::new_bytes(context, &put.blob)?;
+
+    replace_unchanged(context, put, from, *new)
+        .inspect_err(|_| blob::discard_new(context, &put.blob))?;
+    Ok(Response::Done)
+}
+
+/// Changes nothing if it fails.
+fn replace_unchanged(
+    context: &mut Context<'_>,
+    put: &PutCopy,
+    from: &[Location],
+    new: Location,
+) -> Result<(), Rejection> {
+    let position = move_source::position(context.tables, put.beside);
+    let replace = |blob: &mut Blob| {
+        if blob.copies != from {
+            return Err(Rejection::Superseded);
+        }
+        if (blob.size_bytes, blob.crc64nvme) != (put.blob.size_bytes, put.blob.crc64nvme) {
+            return Err(Rejection::BadDigest);
+        }
+        add_or_replace(blob, put, new)
+    };
+    let owner = edit_copies(context, put.beside, &replace)?;
+    blob::make_live(context, &put.blob, &owner);
+
+    let former = Blob { copies: vec![put.beside], ..put.blob.clone() };
+    if let Some((owner, place)) = position {
+        move_source::record(context, &former, &owner, place);
+    }
+    blob::release_copies(context, &former, true);
+    Ok(())
 }
 
 /// Puts bytes that no row knew in the place of a copy that is missing. The proposer has proved that they

@@ -1,11 +1,12 @@
-//! Tiers in the control group: their storage classes and prices. A tier is made up of the backends
-//! that have its name.
+//! Tiers in the control group: their storage classes, prices and watermarks. A tier is made up of the
+//! backends that name it.
 
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::Tier;
+use crate::row::watermark::{self, Watermark};
+use crate::row::{BackendRow, Tier};
 use crate::state::context::{Context, Outcome};
-use crate::state::{key, rows};
+use crate::state::{backend, cluster_status, key, rows};
 use crate::tables::Reader;
 
 /// The text of the price book, empty if there is none.
@@ -33,4 +34,33 @@ pub(crate) fn put(context: &mut Context<'_>, tier: &Tier) -> Outcome {
 pub(crate) fn put_price_book(context: &mut Context<'_>, text: &str) -> Response {
     context.tables.put(key::price_book(), text.as_bytes().to_vec());
     Response::Done
+}
+
+/// Sets or replaces the watermark of a tier. It never leads into an archive, or back to its own tier.
+pub(crate) fn set_watermark(context: &mut Context<'_>, new: &Watermark) -> Outcome {
+    let backends = backend::all(context.tables);
+    let exists = |tier: &str| {
+        backends.iter().any(|row: &BackendRow| !row.state.is_gone() && row.tier() == tier)
+    };
+    if !exists(&new.tier) || !exists(&new.to) {
+        return Err(Rejection::NoSuchBackend);
+    }
+
+    let mut status = cluster_status::get(context.tables);
+    status.watermarks.retain(|other| other.tier != new.tier);
+    status.watermarks.push(new.clone());
+
+    let destination: Option<Tier> = rows::get(context.tables, &key::tier(&new.to));
+    let is_archive = destination.is_some_and(|tier| tier.archive_class().is_some());
+    let is_cycle = watermark::leads_to(&status.watermarks, &new.tier, &new.tier);
+    if is_archive || is_cycle || !watermark::PERCENTS.contains(&new.percent) {
+        return Err(Rejection::Malformed);
+    }
+    Ok(cluster_status::put(context, status))
+}
+
+pub(crate) fn remove_watermark(context: &mut Context<'_>, tier: &str) -> Response {
+    let mut status = cluster_status::get(context.tables);
+    status.watermarks.retain(|watermark| watermark.tier != tier);
+    cluster_status::put(context, status)
 }

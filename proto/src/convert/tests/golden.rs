@@ -191,6 +191,7 @@ fn backend() -> BackendRow {
         state: BackendState::Removed,
         settled: true,
         keeps_garbage: false,
+        disk: None,
     }
 }
 
@@ -286,6 +287,7 @@ fn control_rows(golden: &mut Golden) {
     let (zone, region) = ("a".to_owned(), "eu-north-1".to_owned());
     golden.check("node.of_zone", &NodeRow { zone, region, ..node() });
     golden.check("backend.keeping", &BackendRow { keeps_garbage: true, ..backend() });
+    super::tiers::check_disks(golden, backend());
     golden.check("backend.of_node", &BackendRow { node: Some(NODE), ..backend() });
     let token = JoinToken { expires_at: NOW, used: true, many: false };
     golden.check("join_token", &token);

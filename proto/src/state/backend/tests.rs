@@ -11,12 +11,15 @@ use proptest::prelude::*;
 
 use super::all;
 use crate::command::Operation;
+use crate::command::disks::PutDisk;
 use crate::id::{BackendId, NodeId};
 use crate::rejection::Rejection;
 use crate::response::Response;
-use crate::row::{BackendRow, BackendState};
-use crate::state::invariants;
+use crate::row::disk::ListedDisk;
+use crate::row::watermark::Watermark;
+use crate::row::{BackendRow, BackendState, Tier};
 use crate::state::tests::control::Control;
+use crate::state::{cluster_status, invariants};
 
 const FIRST: Option<NodeId> = Some(NodeId(1));
 const SECOND: Option<NodeId> = Some(NodeId(2));
@@ -133,4 +136,61 @@ fn a_backend_lives_forward_and_frees_its_name_when_it_is_gone() {
     let unknown = Operation::SetBackendState { backend: BackendId(9), state: Active };
     assert_eq!(control.run(unknown), Response::Rejected(Rejection::NoSuchBackend));
     assert_eq!(invariants::backends_are_told_apart(&control.tables), Ok(()));
+}
+
+fn put_disk(name: &str, tier: &str, recovered: Option<BackendId>) -> Operation {
+    let disk = ListedDisk { tier: tier.to_owned(), path: format!("/mnt/{name}"), device: 1 };
+    Operation::PutDisk(PutDisk { name: name.to_owned(), node: NodeId(1), disk, recovered })
+}
+
+#[test]
+fn a_listed_disk_keeps_its_row_and_its_tier() {
+    let mut control = control();
+    let first = control.put("hot", "disk", FIRST);
+    control.put("cloud", "s3", None);
+
+    control.run(put_disk("hot", "hot", None));
+    control.run(put_disk("hot.2", "hot", None));
+    control.run(put_disk("hot.3", "hot", Some(BackendId(40))));
+
+    let rows = all(&control.tables);
+    let hot: Vec<_> = rows.iter().filter(|row| row.tier() == "hot").map(|row| row.id).collect();
+    assert_eq!((hot.len(), hot[0], hot[2]), (3, first.id, BackendId(40)));
+
+    let refused = Response::Rejected(Rejection::AlreadyExists);
+    assert_eq!(control.run(put_disk("hot.2", "cold", None)), refused);
+    assert_eq!(control.run(put_disk("cloud.2", "cloud", None)), refused);
+    assert_eq!(all(&control.tables), rows);
+}
+
+#[test]
+fn a_watermark_leads_neither_into_an_archive_nor_back() {
+    let mut control = control();
+    for name in ["hot", "warm", "cold", "deep"] {
+        control.put(name, "disk", FIRST);
+    }
+    control.run(Operation::PutTier(Tier {
+        name: "deep".to_owned(),
+        storage_class: "GLACIER".to_owned(),
+        price: String::new(),
+    }));
+
+    let malformed = Response::Rejected(Rejection::Malformed);
+    for (tier, percent, to, expected) in [
+        ("hot", 70, "cold", &Response::Done),
+        ("hot", 80, "warm", &Response::Done),
+        ("warm", 90, "cold", &Response::Done),
+        ("cold", 90, "hot", &malformed),
+        ("cold", 90, "cold", &malformed),
+        ("cold", 90, "deep", &malformed),
+        ("hot", 100, "warm", &malformed),
+        ("hot", 80, "tape", &Response::Rejected(Rejection::NoSuchBackend)),
+    ] {
+        let watermark = Watermark { tier: tier.to_owned(), percent, to: to.to_owned() };
+        assert_eq!(&control.run(Operation::SetWatermark(watermark)), expected, "{tier} to {to}");
+    }
+
+    control.run(Operation::RemoveWatermark { tier: "warm".to_owned() });
+    let left = Watermark { tier: "hot".to_owned(), percent: 80, to: "warm".to_owned() };
+    assert_eq!(cluster_status::get(&control.tables).watermarks, [left]);
 }
