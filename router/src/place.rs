@@ -1,9 +1,13 @@
 //! Placement: which backends get a new blob, and in which order copies are read. Its functions are
-//! pure: backends, health and locality are arguments. `place/upkeep.rs` plans changes to existing
-//! copies, `place/tier.rs` their move to another pool.
+//! pure: backends, health and locality are arguments. `place/safety.rs` counts failure domains,
+//! and `place/order.rs` prefers disks with room. `place/upkeep.rs` plans changes to existing copies,
+//! `place/tier.rs` their move to another pool, and `place/balance.rs` their move to an emptier disk.
 
+mod safety;
+mod order;
 pub mod tier;
 pub mod upkeep;
+pub mod balance;
 
 #[cfg(test)]
 mod tests;
@@ -11,15 +15,18 @@ mod tests;
 use std::collections::BTreeSet;
 
 use vaultaire_proto::object::{Blob, Location};
-use vaultaire_proto::row::{CopyPolicy, Spread};
+use vaultaire_proto::row::{BackendRow, CopyPolicy, Spread};
 use vaultaire_proto::{BackendId, NodeId};
+use vaultaire_storage::space::Space;
+
+use self::order::preferred;
+use self::safety::{Safety, offered, spread_out};
 
 /// A backend that is not lost, and what it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
     pub backend: BackendId,
-    /// The backend's pool, by preference: the first is zero. Backends of one name on several nodes
-    /// are a pool.
+    /// The backend's pool, by preference: the first is zero. The backends of one tier are a pool.
     pub pool: usize,
     pub takes: Accepts,
     /// The location of its node. `None` for a store that every node can reach, which keeps its
@@ -27,6 +34,25 @@ pub struct Candidate {
     pub home: Option<NodeLocation>,
     /// Whether it is on this node.
     pub local: bool,
+    pub disk: Disk,
+}
+
+/// Where a backend is on its node. By default, the whole node counts as one disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Disk {
+    /// Directories of one node with the same number fail together.
+    pub device: u32,
+    /// Its own id, if its node has a list of paths and so may hold several copies of a blob.
+    pub directory: Option<BackendId>,
+    /// The last measurement.
+    pub space: Option<Space>,
+}
+
+impl Disk {
+    pub fn of(row: &BackendRow) -> Self {
+        let Some(listed) = &row.disk else { return Self::default() };
+        Self { device: listed.device, directory: Some(row.id), space: None }
+    }
 }
 
 impl Candidate {
@@ -130,8 +156,8 @@ impl Health {
 /// Why there is no place for a new object. The numbers are those of the pool that came closest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "an object needs {wanted} copies on different nodes, in as many failure domains as there are, \
-     and only {found} node(s) of the tier can store one ({full} backend(s) are full); check \
+    "an object needs {wanted} copies on different nodes or disks, in as many failure domains as \
+     there are, and the tier can store only {found} ({full} backend(s) are full); check \
      `vaultaire backend list` and `vaultaire cluster members`"
 )]
 pub struct NotEnoughBackends {
@@ -150,9 +176,9 @@ enum Needs {
     Majority,
 }
 
-/// Chooses the backends for a new blob from the first pool that has enough of them: on as many
-/// nodes as there are to be copies, or on all nodes of a smaller pool, and in as many failure
-/// domains as there are. Backends that failed a moment ago, and then those with little room, are used
+/// Chooses the backends for a new blob from the first pool that has enough of them: in as many
+/// failure domains as there are, then on as many nodes, and then on as many disks. A small pool
+/// gets fewer copies. Backends that failed a moment ago, and then those with little room, are used
 /// only if the others do not suffice. If no pool has enough because nodes are away, a majority of the
 /// copies will do, and the repair worker makes the others once the nodes are back.
 pub fn choose(
@@ -173,14 +199,13 @@ pub fn choose(
                 candidates.iter().copied().filter(|candidate| candidate.pool == *pool).collect();
             let needed = needed(&members, copies, needs, &health);
             let usable = members.iter().copied().filter(|member| health(member.backend) <= worst);
-            let chosen = spread_out(&rotated(usable, seed), copies.spread, needed.nodes);
-            let apart = domains(&chosen, copies.spread);
-            if needed.nodes > 0 && chosen.len() == needed.nodes && apart >= needed.domains {
+            let chosen = spread_out(&preferred(usable, seed), copies.spread, needed);
+            if needed.copies > 0 && offered(&chosen, copies).covers(needed) {
                 return Ok(chosen.iter().map(|candidate| candidate.backend).collect());
             }
             if chosen.len() >= short.found {
                 let full = members.iter().filter(|one| health(one.backend) == Health::Full).count();
-                short = NotEnoughBackends { wanted: needed.nodes, found: chosen.len(), full };
+                short = NotEnoughBackends { wanted: needed.copies, found: chosen.len(), full };
             }
         }
     }
@@ -194,19 +219,24 @@ fn needed(
     needs: Needs,
     health: impl Fn(BackendId) -> Health,
 ) -> Safety {
-    let nodes = wanted(members, copies);
-    let all = Safety { nodes, domains: domains(members, copies.spread).min(nodes) };
-    match needs {
-        Needs::All => all,
-        Needs::Majority => {
-            let is_there = |one: &&Candidate| !health(one.backend).is_out();
-            let there: Vec<Candidate> = members.iter().filter(is_there).copied().collect();
-            let at_least = |all: usize, there: usize| all.min(there.max(all / 2 + 1));
-            Safety {
-                nodes: at_least(all.nodes, domains(&there, Spread::Node)),
-                domains: at_least(all.domains, domains(&there, copies.spread)),
-            }
-        }
+    let all = offered(members, copies);
+    if needs == Needs::All {
+        return all;
+    }
+
+    let is_there = |one: &&Candidate| !health(one.backend).is_out();
+    let there: Vec<Candidate> = members.iter().filter(is_there).copied().collect();
+    let there = offered(&there, copies);
+    let at_least = |all: usize, there: usize| all.min(there.max(all / 2 + 1));
+
+    // The copy for a node that is away waits for that node, and does not go to a second disk of another.
+    let nodes = at_least(all.nodes, there.nodes);
+    let count = at_least(all.copies, there.copies).min(all.copies - (all.nodes - nodes));
+    Safety {
+        nodes,
+        domains: at_least(all.domains, there.domains),
+        devices: at_least(all.devices, there.devices).min(count),
+        copies: count,
     }
 }
 
@@ -219,74 +249,31 @@ fn wanted_of(copies: CopyPolicy) -> usize {
     usize::try_from(copies.count).unwrap_or(usize::MAX)
 }
 
-/// How many copies a pool gets. A store that every node can reach needs one.
-fn wanted(members: &[Candidate], copies: CopyPolicy) -> usize {
-    let nodes = domains(members, Spread::Node);
-    match nodes {
-        0 => members.len().min(1),
-        // Unreachable nodes count: their absence must not make an object less safe.
-        nodes => wanted_of(copies).min(nodes),
+/// What the loss of disks means for a blob.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Redundancy {
+    /// So many devices have a copy that can be reached.
+    Disks(usize),
+    /// A store has a copy, and keeps it safe by itself.
+    Store,
+}
+
+/// The redundancy of a blob with copies on these backends.
+pub fn redundancy(
+    candidates: &[Candidate],
+    held: &[BackendId],
+    health: impl Fn(BackendId) -> Health,
+) -> Redundancy {
+    let is_reachable = |one: &&Candidate| {
+        held.contains(&one.backend) && !matches!(health(one.backend), Health::Away | Health::Absent)
+    };
+    let reachable: Vec<Candidate> = candidates.iter().filter(is_reachable).copied().collect();
+
+    if reachable.iter().any(|one| one.home.is_none()) {
+        return Redundancy::Store;
     }
-}
-
-/// In how many failure domains the backends are.
-fn domains(members: &[Candidate], spread: Spread) -> usize {
-    let homes = members.iter().filter_map(|candidate| candidate.home);
-    homes.map(|home| home.domain(spread)).collect::<BTreeSet<_>>().len()
-}
-
-/// How many nodes and failure domains hold copies, up to the number that the bucket wants.
-#[derive(PartialEq, PartialOrd)]
-struct Safety {
-    nodes: usize,
-    domains: usize,
-}
-
-/// The safety of copies on all these backends. A store that keeps its bytes safe by itself counts
-/// as the maximum.
-fn safety_of(members: &[Candidate], copies: CopyPolicy) -> Safety {
-    let most = wanted_of(copies);
-    if members.iter().any(|one| one.home.is_none()) {
-        return Safety { nodes: most, domains: most };
-    }
-    Safety {
-        nodes: domains(members, Spread::Node).min(most),
-        domains: domains(members, copies.spread).min(most),
-    }
-}
-
-/// Puts local backends first. `seed` rotates the others, so that they fill evenly.
-fn rotated(usable: impl Iterator<Item = Candidate>, seed: usize) -> Vec<Candidate> {
-    let (mut ordered, mut others): (Vec<_>, Vec<_>) = usable.partition(|candidate| candidate.local);
-    if !others.is_empty() {
-        let turn = seed % others.len();
-        others.rotate_left(turn);
-    }
-    ordered.extend(others);
-    ordered
-}
-
-/// Chooses at most `wanted` backends on different nodes, in their order, but those first that are
-/// in a failure domain of their own.
-fn spread_out(ordered: &[Candidate], spread: Spread, wanted: usize) -> Vec<Candidate> {
-    let mut chosen: Vec<Candidate> = Vec::new();
-    for apart in [spread, Spread::Node] {
-        for candidate in ordered {
-            if chosen.len() < wanted && is_apart(candidate, &chosen, apart) {
-                chosen.push(*candidate);
-            }
-        }
-    }
-    chosen
-}
-
-/// Whether none of the others is in the failure domain of the candidate.
-fn is_apart(candidate: &Candidate, others: &[Candidate], spread: Spread) -> bool {
-    let domain = |candidate: &Candidate| candidate.home.map(|home| home.domain(spread));
-    others.iter().all(|other| {
-        other.backend != candidate.backend
-            && (domain(other).is_none() || domain(other) != domain(candidate))
-    })
+    let all = CopyPolicy { count: CopyPolicy::COUNT_MAX, spread: Spread::Node };
+    Redundancy::Disks(offered(&reachable, all).devices)
 }
 
 /// The copies of a blob in the order to try them: healthy backends first, then the nearest.

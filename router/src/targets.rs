@@ -19,9 +19,12 @@ use vaultaire_storage::registry::Registry;
 use vaultaire_storage::space::Space;
 
 use crate::damage::DamagedCopies;
+use crate::place::balance::Balance;
 use crate::place::tier::{self, TierError};
 use crate::place::upkeep::{self, HeldCopies, UpkeepStep};
-use crate::place::{self, Accepts, Candidate, Health, NodeLocation, NotEnoughBackends};
+use crate::place::{
+    self, Accepts, Candidate, Disk, Health, NodeLocation, NotEnoughBackends, Redundancy,
+};
 use crate::storage_class::{self, ClassTable};
 
 /// How long a backend that failed is avoided if another one can take its place.
@@ -100,12 +103,18 @@ impl BackendSelector {
             home: None,
             local: true,
             takes: Accepts::NewObjects,
+            disk: Disk::default(),
         });
         Self { candidates: RwLock::new(candidates.collect()), ..Self::default() }
     }
 
     /// Sets the backends and what they accept.
-    pub fn replace(&self, candidates: Vec<Candidate>) {
+    pub fn replace(&self, mut candidates: Vec<Candidate>) {
+        let spaces = self.spaces.read().clone();
+        for one in &mut candidates {
+            one.disk.space = spaces.get(&one.backend).copied();
+        }
+
         *self.candidates.write() = candidates;
     }
 
@@ -316,6 +325,10 @@ impl BackendSelector {
 
     /// Notes how much room a backend has.
     pub fn measured(&self, backend: BackendId, space: Option<Space>) {
+        if let Some(one) = self.candidates.write().iter_mut().find(|one| one.backend == backend) {
+            one.disk.space = space;
+        }
+
         let mut spaces = self.spaces.write();
         let before = match space {
             Some(space) => spaces.insert(backend, space),
@@ -458,6 +471,31 @@ impl BackendSelector {
         upkeep::next(&self.candidates.read(), held, copies, health, seed)
     }
 
+    /// The loads of a tier's disks, from which moves between them are planned.
+    pub fn balance(
+        &self,
+        registry: &Registry,
+        tier: &str,
+        live_bytes: impl Fn(BackendId) -> u64,
+    ) -> Balance {
+        let pool = self.pools.read().iter().position(|name| name == tier);
+        let mut members = self.candidates.read().clone();
+        members.retain(|one| Some(one.pool) == pool);
+
+        Balance::new(&members, |id| self.health(registry, id, 0), live_bytes)
+    }
+
+    /// The redundancy of a blob with copies on these backends.
+    pub fn redundancy(&self, registry: &Registry, held: &[BackendId]) -> Redundancy {
+        place::redundancy(&self.candidates.read(), held, |id| self.health(registry, id, 0))
+    }
+
+    /// The disks of this node, if it has a list of paths.
+    pub fn own_listed_disks(&self) -> Vec<BackendId> {
+        let candidates = self.candidates.read();
+        candidates.iter().filter(|one| one.local).filter_map(|one| one.disk.directory).collect()
+    }
+
     /// The copies of a blob in the order to try them.
     pub fn read_order(&self, registry: &Registry, blob: &Blob) -> Vec<Location> {
         if let [_] = blob.copies.as_slice() {
@@ -473,7 +511,7 @@ impl BackendSelector {
 }
 
 const ADVICE_WHERE_LOW: &str = "new objects go to other backends that have space; free space, or \
-    add a disk of this name on another node";
+    add a disk to its tier";
 
 fn is_low(space: Space) -> bool {
     space.free_bytes < LOW_BYTES.min(space.total_bytes / LOW_PART)
@@ -524,6 +562,7 @@ mod tests {
             home: Some(NodeLocation { node: NodeId(backend.0.into()), zone: 0, region: 0 }),
             local: backend.0 == 1,
             takes: Accepts::NewObjects,
+            disk: Disk::default(),
         };
         for id in ids {
             registry.insert(Arc::new(Memory::new(id, id.to_string()))).unwrap();

@@ -33,12 +33,16 @@ pub enum BackendConfig {
     Google(GoogleConfig),
 }
 
-/// A folder on a local file system.
+/// A folder on a local file system, or several that form one tier.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskConfig {
     /// The folder. Its parent must exist, so that a missing mount is not taken for a fresh disk.
+    #[serde(default)]
     pub path: PathBuf,
+    /// Instead of `path`: a folder on each disk. [`BackendConfig::split`] makes a backend of each.
+    #[serde(default)]
+    pub paths: Vec<PathBuf>,
     /// For trials: the archive of AWS that the folder behaves as, `GLACIER` or `DEEP_ARCHIVE`.
     #[serde(default)]
     pub acts_as: Option<String>,
@@ -49,7 +53,29 @@ pub struct DiskConfig {
 
 impl DiskConfig {
     pub fn new(path: PathBuf) -> Self {
-        Self { path, acts_as: None, restore_seconds: 0 }
+        Self { path, paths: Vec::new(), acts_as: None, restore_seconds: 0 }
+    }
+
+    /// Whether the section has a list, even one of a single path.
+    pub fn is_listed(&self) -> bool {
+        !self.paths.is_empty()
+    }
+
+    fn check_paths(&self) -> Result<(), (&'static str, String)> {
+        let has_path = !self.path.as_os_str().is_empty();
+
+        if has_path && self.is_listed() {
+            Err((
+                "paths",
+                "cannot be combined with `path`: move that path into the list".to_owned(),
+            ))
+        } else if !has_path && !self.is_listed() {
+            Err(("path", "is missing: specify a directory, or several in `paths`".to_owned()))
+        } else if self.paths.iter().any(|path| path.as_os_str().is_empty()) {
+            Err(("paths", "has an empty path: specify a directory on each disk".to_owned()))
+        } else {
+            Ok(())
+        }
     }
 
     fn check(&self) -> Result<(), (&'static str, String)> {
@@ -97,6 +123,19 @@ impl BackendConfig {
             Self::Azure(_) => BackendKind::Azure,
             Self::Google(_) => BackendKind::Google,
         }
+    }
+
+    /// The backends of a section as it was written: one for each path of a list. The error has the
+    /// setting that is wrong.
+    pub fn split(&self) -> Result<Vec<Self>, (&'static str, String)> {
+        let Self::Disk(disk) = self else { return Ok(vec![self.clone()]) };
+        disk.check_paths()?;
+        if !disk.is_listed() {
+            return Ok(vec![self.clone()]);
+        }
+
+        let at = |path: &PathBuf| Self::Disk(DiskConfig { path: path.clone(), ..disk.clone() });
+        Ok(disk.paths.iter().map(at).collect())
     }
 
     /// The settings of a store that all nodes can reach, and `None` for others.

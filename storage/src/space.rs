@@ -8,6 +8,13 @@ pub struct Space {
     pub total_bytes: u64,
 }
 
+impl Space {
+    /// Includes what the file system and the node reserve.
+    pub fn used_bytes(self) -> u64 {
+        self.total_bytes.saturating_sub(self.free_bytes)
+    }
+}
+
 impl From<StatVfs> for Space {
     fn from(stat: StatVfs) -> Self {
         // A file system can run out of inodes. One that has no fixed number of them says zero.

@@ -24,7 +24,7 @@ use vaultaire_data::tiers::mover::{self, Mover};
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::BackendState;
 use vaultaire_proto::{Answer, Consistency, GroupId, NodeId, Query};
-use vaultaire_router::place::{Accepts, Candidate, NodeLocation};
+use vaultaire_router::place::{Accepts, Candidate, Disk, NodeLocation};
 use vaultaire_runtime::config::settings::{GcSettings, RepairSettings, TieringSettings};
 use vaultaire_runtime::metrics::Metrics;
 use vaultaire_runtime::workers::Leads;
@@ -161,6 +161,7 @@ async fn hear(context: &DataContext, id: NodeId) {
             },
             home: Some(NodeLocation { node, zone: 0, region: 0 }),
             local: node == id,
+            disk: Disk::default(),
         }
     });
     context.targets.replace(candidates.collect());

@@ -1,9 +1,12 @@
 //! Tests of placement over generated clusters.
 
+mod disks;
+
 use proptest::prelude::*;
 use vaultaire_proto::id::form::BlobForm;
 use vaultaire_proto::{BlobKey, EpochId, GroupId};
 
+use super::safety::safety_of;
 use super::upkeep::{HeldCopies, UpkeepStep, next};
 use super::*;
 
@@ -29,6 +32,7 @@ fn disks(nodes: u32) -> Vec<Candidate> {
         home: Some(NodeLocation { node: NodeId(node.into()), zone: node % 2, region: 0 }),
         local: node == 1,
         takes: Accepts::NewObjects,
+        disk: Disk::default(),
     };
     (1..=nodes).map(disk).collect()
 }
@@ -393,8 +397,8 @@ proptest! {
         }
         let held: Vec<Candidate> =
             kept.iter().map(|id| all[id.0 as usize - 1]).collect();
-        prop_assert_eq!(kept.len(), wanted(&all, copies));
-        prop_assert_eq!(domains(&held, spread), domains(&all, spread).min(kept.len()));
+        prop_assert_eq!(kept.len(), offered(&all, copies).copies);
+        prop_assert_eq!(offered(&held, copies).domains, offered(&all, copies).domains);
     }
 }
 
@@ -413,6 +417,7 @@ fn pools() -> impl Strategy<Value = Vec<Candidate>> {
                 region: 0,
             }),
             local: node == 1,
+            disk: Disk::default(),
             takes: match (drained, pool < written) {
                 (true, _) => Accepts::Nothing,
                 (false, true) => Accepts::NewObjects,

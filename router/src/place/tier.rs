@@ -4,9 +4,9 @@
 use vaultaire_proto::BackendId;
 use vaultaire_proto::row::CopyPolicy;
 
-use super::{
-    Accepts, Candidate, Health, Safety, domains, rotated, safety_of, spread_out, wanted, written,
-};
+use super::order::preferred;
+use super::safety::{Safety, offered, safety_of, spread_out};
+use super::{Accepts, Candidate, Health, written};
 
 /// Why a blob cannot move to a tier.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,9 +19,9 @@ pub enum TierError {
     )]
     Closed { tier: String },
     #[error(
-        "tier {tier} has room for {found} copies on different nodes (in as many failure domains \
-         as the bucket requires), and its objects have {wanted}: add {tier} to more nodes, or let \
-         the bucket have fewer copies with `vaultaire bucket copies`"
+        "tier {tier} has room for {found} copies on different nodes or disks (in as many failure \
+         domains as the bucket requires), and its objects have {wanted}: add {tier} to more nodes \
+         or disks, or let the bucket have fewer copies with `vaultaire bucket copies`"
     )]
     Unsafe { tier: String, wanted: usize, found: usize },
     #[error(
@@ -47,23 +47,30 @@ pub fn choose(
     if members.is_empty() {
         return Err(TierError::Closed { tier: tier() });
     }
+
     let has = safety_of(&members, copies);
     let new = safety_of_new_objects(candidates, copies);
     let there = safety_of_disks(candidates, held, copies);
-    let (nodes, domains_apart) = (new.nodes.max(there.nodes), new.domains.max(there.domains));
-    if has.nodes < nodes || has.domains < domains_apart {
+    let nodes = new.nodes.max(there.nodes);
+    if has.nodes < nodes || has.domains < new.domains.max(there.domains) {
         let found = has.nodes.min(has.domains);
         return Err(TierError::Unsafe { tier: tier(), wanted: nodes, found });
     }
-    let wanted = wanted(&members, copies);
+    // Further directories of a device are no redundancy that the tier would have to match.
+    let devices = new.devices.max(there.devices);
+    if has.devices < devices {
+        return Err(TierError::Unsafe { tier: tier(), wanted: devices, found: has.devices });
+    }
+
+    let needed = offered(&members, copies);
     let has_one = |one: &Candidate| held.contains(&one.backend);
     let (kept, others): (Vec<Candidate>, Vec<Candidate>) =
         members.iter().copied().partition(has_one);
     let well = others.into_iter().filter(|one| health(one.backend) == Health::Well);
-    let ordered: Vec<Candidate> = kept.into_iter().chain(rotated(well, seed)).collect();
-    let chosen = spread_out(&ordered, copies.spread, wanted);
-    let apart = domains(&chosen, copies.spread);
-    if chosen.len() < wanted || apart < domains(&members, copies.spread).min(wanted) {
+    let ordered: Vec<Candidate> = kept.into_iter().chain(preferred(well, seed)).collect();
+    let chosen = spread_out(&ordered, copies.spread, needed);
+    if !offered(&chosen, copies).covers(needed) {
+        let wanted = needed.copies;
         return Err(TierError::Away { tier: tier(), wanted, answering: chosen.len() });
     }
     Ok(chosen.iter().map(|one| one.backend).collect())
@@ -89,7 +96,7 @@ mod tests {
     use proptest::prelude::*;
     use vaultaire_proto::NodeId;
 
-    use super::super::NodeLocation;
+    use super::super::{Disk, NodeLocation};
     use super::*;
 
     /// Pool 0 takes new objects. Node 0 stands for a store that every node can reach.
@@ -100,6 +107,7 @@ mod tests {
             takes: if *pool == 0 { Accepts::NewObjects } else { Accepts::Copies },
             home: (*node > 0).then_some(NodeLocation { node: NodeId(*node), zone: 0, region: 0 }),
             local: false,
+            disk: Disk::default(),
         };
         (1..).zip(all).map(one).collect()
     }
@@ -170,7 +178,7 @@ mod tests {
                 let members: Vec<Candidate> =
                     all.iter().filter(|one| first.contains(&one.backend)).copied().collect();
                 prop_assert!(members.iter().all(|one| one.pool == 1));
-                prop_assert!(safety_of(&members, copies) >= safety_of_new_objects(&all, copies));
+                prop_assert!(safety_of(&members, copies).covers(safety_of_new_objects(&all, copies)));
                 let mut again = go(&first).unwrap();
                 let mut first = first;
                 again.sort();

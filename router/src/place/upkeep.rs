@@ -7,9 +7,11 @@
 use std::collections::BTreeSet;
 
 use vaultaire_proto::BackendId;
-use vaultaire_proto::row::{CopyPolicy, Spread};
+use vaultaire_proto::row::CopyPolicy;
 
-use super::{Accepts, Candidate, Health, Safety, domains, is_apart, safety_of, wanted, written};
+use super::order::shuffled;
+use super::safety::{Level, NODE, Safety, domains, is_apart, offered, safety_of};
+use super::{Accepts, Candidate, Health, written};
 
 /// The copies that a blob has.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +64,7 @@ pub fn next(
     let in_pool = |one: &Candidate| Some(one.pool) == pool;
     let own: Vec<Candidate> =
         candidates.iter().copied().filter(|one| in_pool(one) && has_room(one)).collect();
-    let wanted = wanted(&own, copies);
+    let wanted = offered(&own, copies).copies;
     let (inside, outside) = kept.into_iter().partition(in_pool);
     let blob = Planner {
         candidates,
@@ -127,35 +129,52 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
         }
     }
 
-    /// Adds a copy to the pool if one is missing.
+    /// Adds a copy to the pool if one is missing. If a node without one is away, the copy waits for it.
     fn fill(&self) -> Option<UpkeepStep> {
-        let lacks = self.inside.len() < self.wanted;
-        lacks.then(|| self.add_copy(self.place(self.own.iter().copied(), &self.inside)))
+        if self.inside.len() >= self.wanted {
+            return None;
+        }
+
+        let level = offered(&self.inside, self.copies).next_level(offered(&self.own, self.copies));
+        Some(self.add_copy(self.place(self.own.iter().copied(), &self.inside, level)))
     }
 
     /// Moves one of two copies that share a failure domain, if another domain has none.
     fn spread(&self) -> Option<UpkeepStep> {
-        let spread = self.copies.spread;
-        if domains(&self.inside, spread) >= domains(&self.own, spread).min(self.wanted) {
+        let levels = [Level::Of(self.copies.spread), NODE, Level::Device];
+        levels.into_iter().find_map(|level| self.spread_at(level))
+    }
+
+    fn spread_at(&self, level: Level) -> Option<UpkeepStep> {
+        if domains(&self.inside, level, self.wanted) >= domains(&self.own, level, self.wanted) {
             return None;
         }
-        let crowded = crowded(&self.inside, spread)?;
+
+        let crowded = crowded(&self.inside, level)?;
         let rest = without(&self.inside, crowded);
-        let place = self.place(self.own.iter().copied(), &rest);
-        let place = place.filter(|found| is_apart(found, &rest, spread));
+        let place = self.place(self.own.iter().copied(), &rest, level);
         Some(match place.filter(|found| (self.health)(found.backend) == Health::Well) {
             Some(found) => UpkeepStep::Move(crowded.backend, found.backend),
             None => UpkeepStep::Wait,
         })
     }
 
-    /// Adds a copy where new objects go, if there are fewer copies than there were. A blob that
-    /// always had fewer stays as it was written.
+    /// Adds a copy where new objects go, if those that stay are fewer or less safe than all were. A
+    /// blob that always had fewer stays as it was written.
     fn overflow(&self) -> Option<UpkeepStep> {
         let kept = self.kept();
         let room: Vec<Candidate> = written(self.candidates).chain(kept.iter().copied()).collect();
-        let lacks = self.safety(&kept).nodes < self.copies_before.min(self.safety(&room).nodes);
-        lacks.then(|| self.add_copy(self.place(written(self.candidates), &kept)))
+        let all: Vec<Candidate> = self.all().collect();
+
+        let has = self.safety(&kept);
+        let had = self.safety(&all);
+        let room = self.safety(&room);
+        let lacks = has.copies < self.copies_before.min(room.copies)
+            || has.nodes < had.nodes.min(room.nodes)
+            || has.devices < had.devices.min(room.devices);
+
+        let level = has.next_level(room);
+        lacks.then(|| self.add_copy(self.place(written(self.candidates), &kept, level)))
     }
 
     /// Drops a copy that is not needed: first one on a drained backend. If `is_settled`, nothing
@@ -181,41 +200,37 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
         goes.map_or(UpkeepStep::Add(new.backend), |one| UpkeepStep::Move(one.backend, new.backend))
     }
 
-    /// The best backend for another copy, on a node that has none of `others`.
+    /// The best backend for another copy, in a failure domain of this level that has none of `others`.
     fn place(
         &self,
         among: impl Iterator<Item = Candidate>,
         others: &[Candidate],
+        level: Level,
     ) -> Option<Candidate> {
         let held = |one: &Candidate| self.all().any(|held| held.backend == one.backend);
         let fits = |one: &Candidate| {
             one.takes != Accepts::Nothing
                 && !held(one)
                 && (self.health)(one.backend).takes_copies()
-                && is_apart(one, others, Spread::Node)
+                && is_apart(one, others, level)
         };
-        let mut fitting: Vec<Candidate> = among.filter(fits).collect();
-        if !fitting.is_empty() {
-            let turn = self.seed % fitting.len();
-            fitting.rotate_left(turn);
-        }
         let rank = |one: &Candidate| {
-            let crowds = !is_apart(one, others, self.copies.spread);
+            let crowds = !is_apart(one, others, Level::Of(self.copies.spread));
             ((self.health)(one.backend), one.pool, crowds)
         };
-        fitting.into_iter().min_by_key(rank)
+        shuffled(among.filter(fits).collect(), self.seed).into_iter().min_by_key(rank)
     }
 
-    /// Whether dropping a copy, or replacing it by `new`, loses no safety: no node that counts,
-    /// none that answers at the moment, and no failure domain that the pool has.
+    /// Whether dropping a copy, or replacing it by `new`, loses no safety: no node or disk that
+    /// counts, none that answers at the moment, and no failure domain that the pool has.
     fn is_as_safe(&self, before: &[Candidate], goes: Candidate, new: Option<Candidate>) -> bool {
         let after: Vec<Candidate> = without(before, goes).into_iter().chain(new).collect();
         let is_well = |one: &Candidate| Some(*one) == new || (self.health)(one.backend).serves();
         let well =
             |all: &[Candidate]| -> Vec<Candidate> { all.iter().copied().filter(is_well).collect() };
         let (was, is) = (self.safety(before), self.safety(&after));
-        is.nodes >= was.nodes
-            && self.safety(&well(&after)).nodes >= self.safety(&well(before)).nodes
+        is.covers_disks(was)
+            && self.safety(&well(&after)).covers_disks(self.safety(&well(before)))
             && is.domains >= was.domains.min(self.safety(&self.own).domains)
     }
 
@@ -233,8 +248,8 @@ impl<H: Fn(BackendId) -> Health> Planner<'_, H> {
 }
 
 /// The last copy that shares its failure domain with another.
-fn crowded(held: &[Candidate], spread: Spread) -> Option<Candidate> {
-    held.iter().rev().copied().find(|one| !is_apart(one, &without(held, *one), spread))
+fn crowded(held: &[Candidate], level: Level) -> Option<Candidate> {
+    held.iter().rev().copied().find(|one| !is_apart(one, &without(held, *one), level))
 }
 
 fn without(all: &[Candidate], one: Candidate) -> Vec<Candidate> {

@@ -78,9 +78,10 @@ async fn is_shared(
     Ok(row.is_some_and(|row| row.shared.is_some()))
 }
 
-/// Whether no other node can have copies of what a backend holds.
+/// Whether no other node, and no other disk of its tier, can have copies of what a backend holds.
 fn is_alone(row: &BackendRow, all: &[BackendRow]) -> bool {
-    all.iter().all(|other| other.state.is_gone() || other.node.is_none() || other.node == row.node)
+    let mut disks = all.iter().filter(|other| !other.state.is_gone() && other.node.is_some());
+    disks.all(|other| other.node == row.node && (other.id == row.id || other.tier() != row.tier()))
 }
 
 /// Whether a backend is not mounted or was wiped, which shows before an operator gives it up.

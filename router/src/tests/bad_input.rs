@@ -13,7 +13,7 @@ use vaultaire_proto::BackendId;
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::backends::memory::Memory;
 
-use crate::place::{Accepts, Candidate};
+use crate::place::{Accepts, Candidate, Disk};
 use crate::test_support::faulty::FaultyBackend;
 use crate::test_support::sign;
 use crate::test_support::world::{World, add_backend};
@@ -261,6 +261,7 @@ async fn another_disk_takes_a_small_body_and_the_sender_repeats_a_large_one() {
         pool,
         home: None,
         local: true,
+        disk: Disk::default(),
         takes: Accepts::NewObjects,
     };
     let both = [BackendId(1), BackendId(2)].into_iter().enumerate().map(candidate);

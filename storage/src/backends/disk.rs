@@ -16,7 +16,7 @@ pub mod identity;
 mod label;
 mod layout;
 mod list;
-mod opening;
+pub mod opening;
 pub mod pack;
 mod put;
 mod read;

@@ -57,9 +57,13 @@ pub fn found_at(path: &Path) -> io::Result<Option<Identity>> {
 }
 
 fn is_fresh(identity: &Identity, path: &Path) -> Result<bool, Error> {
-    let entries = fs::read_dir(path).map_err(|error| failed(identity, "list", path, error))?;
-    for entry in entries {
-        let name = entry.map_err(|error| failed(identity, "list", path, error))?.file_name();
+    is_empty(path).map_err(|error| failed(identity, "list", path, error))
+}
+
+/// Whether a folder holds nothing that would keep it from becoming a new disk.
+pub fn is_empty(path: &Path) -> io::Result<bool> {
+    for entry in fs::read_dir(path)? {
+        let name = entry?.file_name();
         if !IGNORED.iter().any(|ignored| name == *ignored) {
             return Ok(false);
         }

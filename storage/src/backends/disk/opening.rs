@@ -15,7 +15,7 @@ use crate::backends::identity::Claim;
 use crate::error::Error;
 
 /// How long opening may take. A disk that was at rest needs seconds to spin up.
-const OPENS_WITHIN: Duration = Duration::from_secs(15);
+pub const OPENS_WITHIN: Duration = Duration::from_secs(15);
 
 /// The folders that are being opened.
 static BEING_OPENED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
@@ -35,7 +35,7 @@ impl Drop for Turn {
     }
 }
 
-pub async fn open(
+pub(super) async fn open(
     path: PathBuf,
     claim: Claim,
     open_root: fn(&Path, &Claim) -> Result<DiskRoot, Error>,

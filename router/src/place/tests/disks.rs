@@ -1,0 +1,314 @@
+//! Placement and balancing with several disks on a node.
+
+use std::collections::BTreeSet;
+
+use proptest::prelude::*;
+use vaultaire_proto::row::{CopyPolicy, Spread};
+use vaultaire_proto::{BackendId, NodeId};
+use vaultaire_storage::space::Space;
+
+use super::{TWO, drained, ids, kept, settled, well_but};
+use crate::place::balance::Balance;
+use crate::place::safety::{Safety, offered};
+use crate::place::tier::{self, TierError};
+use crate::place::upkeep::{UpkeepStep, next};
+use crate::place::{
+    Accepts, Candidate, Disk, Health, NodeLocation, Redundancy, choose, redundancy,
+};
+
+const ONE: CopyPolicy = CopyPolicy { count: 1, ..TWO };
+const THREE: CopyPolicy = CopyPolicy { count: 3, ..TWO };
+
+/// The size of the smallest disk. Blobs have 1 to 19 bytes.
+const UNIT_BYTES: u64 = 40_000;
+
+/// Listed directories by node and device, with ids from 1. This is node 1.
+fn listed(all: &[(u32, u32)]) -> Vec<Candidate> {
+    (1..).zip(all).map(|(id, (node, device))| directory(id, *node, *device)).collect()
+}
+
+fn directory(id: u32, node: u32, device: u32) -> Candidate {
+    Candidate {
+        backend: BackendId(id),
+        pool: 0,
+        takes: Accepts::NewObjects,
+        home: Some(NodeLocation { node: NodeId(node.into()), zone: node % 2, region: 0 }),
+        local: node == 1,
+        disk: Disk { device, directory: Some(BackendId(id)), space: None },
+    }
+}
+
+fn safety(all: &[Candidate], held: &[BackendId], copies: CopyPolicy) -> Safety {
+    let held: Vec<Candidate> =
+        all.iter().copied().filter(|one| held.contains(&one.backend)).collect();
+    offered(&held, copies)
+}
+
+#[test]
+fn copies_go_to_nodes_then_to_devices_then_to_directories() {
+    let chosen = |all: &[(u32, u32)]| choose(&listed(all), TWO, |_| Health::Well, 0).unwrap();
+
+    assert_eq!(chosen(&[(1, 1), (1, 2), (2, 1)]), ids(&[1, 3]));
+    assert_eq!(chosen(&[(1, 1), (1, 1), (1, 2)]), ids(&[1, 3]));
+    assert_eq!(chosen(&[(1, 1), (1, 1)]), ids(&[1, 2]));
+}
+
+#[test]
+fn redundancy_counts_reachable_devices() {
+    let all = listed(&[(1, 1), (1, 1), (1, 2)]);
+    let of = |held: &[u32]| redundancy(&all, &ids(held), well_but(&[], Health::Well));
+
+    assert_eq!(of(&[1, 2]), Redundancy::Disks(1));
+    assert_eq!(of(&[1, 3]), Redundancy::Disks(2));
+    assert_eq!(redundancy(&all, &ids(&[1, 3]), well_but(&[3], Health::Away)), Redundancy::Disks(1));
+}
+
+#[test]
+fn a_second_disk_does_not_stand_in_for_a_node_that_is_away() {
+    let two = listed(&[(1, 1), (1, 2), (2, 1), (2, 2)]);
+    let away = || well_but(&[3, 4], Health::Away);
+    assert!(choose(&two, TWO, away(), 0).is_err());
+    assert_eq!(next(&two, kept(&ids(&[1])), TWO, away(), 0), UpkeepStep::Wait);
+    assert_eq!(choose(&two, TWO, well_but(&[3], Health::Away), 0).unwrap(), ids(&[1, 4]));
+
+    let three = listed(&[(1, 1), (1, 2), (2, 1), (2, 2), (3, 1)]);
+    assert_eq!(choose(&three, THREE, away(), 0).unwrap(), ids(&[1, 5]));
+}
+
+#[test]
+fn a_single_node_repairs_on_its_own_disks_and_leaves_the_cloud_alone() {
+    let cloud = Candidate { pool: 1, home: None, disk: Disk::default(), ..directory(9, 1, 0) };
+    let all = [listed(&[(1, 1), (1, 2), (1, 3)]), vec![cloud]].concat();
+
+    assert_eq!(settled(&all, (vec![1, 2], &[], 0), TWO), (vec![1, 2], UpkeepStep::Keep));
+    assert_eq!(settled(&all, (vec![1], &[], 1), TWO), (vec![1, 2], UpkeepStep::Keep));
+
+    let draining = drained(&all, &[2]);
+    assert_eq!(settled(&draining, (vec![1, 2], &[2], 0), TWO), (vec![1, 3], UpkeepStep::Keep));
+}
+
+#[test]
+fn no_move_to_another_tier_loses_a_disk() {
+    let into = |cold: &[u32]| {
+        let cold = (5..).zip(cold).map(|(id, device)| Candidate {
+            pool: 1,
+            takes: Accepts::Copies,
+            ..directory(id, 1, *device)
+        });
+        let all: Vec<Candidate> = listed(&[(1, 1), (1, 2)]).into_iter().chain(cold).collect();
+        tier::choose(&all, ("cold", 1), &ids(&[1, 2]), TWO, |_| Health::Well, 0)
+    };
+
+    assert_eq!(into(&[3, 4]), Ok(ids(&[5, 6])));
+    assert!(matches!(into(&[3, 3]), Err(TierError::Unsafe { wanted: 2, found: 1, .. })));
+}
+
+/// One pool whose disks fill as blobs are written and moved.
+struct Pool {
+    disks: Vec<Candidate>,
+    blobs: Vec<(u64, Vec<BackendId>)>,
+    copies: CopyPolicy,
+}
+
+impl Pool {
+    /// Each of the nodes has disks of these sizes.
+    fn new(nodes: u32, units: &[u64], copies: CopyPolicy) -> Self {
+        let mut pool = Self { disks: Vec::new(), blobs: Vec::new(), copies };
+        for node in 1..=nodes {
+            units.iter().for_each(|units| pool.add_disk(node, units * UNIT_BYTES));
+        }
+        pool
+    }
+
+    fn add_disk(&mut self, node: u32, total_bytes: u64) {
+        let id = u32::try_from(self.disks.len()).unwrap() + 1;
+        let mut disk = directory(id, node, id);
+        disk.disk.space = Some(Space { free_bytes: total_bytes, total_bytes });
+        self.disks.push(disk);
+    }
+
+    fn space(&mut self, id: BackendId) -> &mut Space {
+        self.disks[id.0 as usize - 1].disk.space.as_mut().unwrap()
+    }
+
+    fn spaces(&self) -> Vec<Space> {
+        self.disks.iter().map(|one| one.disk.space.unwrap()).collect()
+    }
+
+    /// The used bytes and the size of all disks.
+    fn totals(&self) -> (u64, u64) {
+        let spaces = self.spaces();
+        let used_bytes = spaces.iter().map(|space| space.used_bytes()).sum();
+        (used_bytes, spaces.iter().map(|space| space.total_bytes).sum())
+    }
+
+    /// The points between the fullest disk and the emptiest.
+    fn gap(&self) -> u64 {
+        let spaces = self.spaces();
+        let fills = || spaces.iter().map(|space| space.used_bytes() * 100 / space.total_bytes);
+        fills().max().unwrap() - fills().min().unwrap()
+    }
+
+    /// Writes through node 1 until the pool is so full.
+    fn fill(&mut self, percent: u64, seed: usize) {
+        let (mut used_bytes, total_bytes) = self.totals();
+        while used_bytes * 100 < total_bytes * percent {
+            let turn = seed + self.blobs.len();
+            let size_bytes = 1 + (turn as u64 * 7) % 19;
+            let chosen = choose(&self.disks, self.copies, |_| Health::Well, turn).unwrap();
+            for id in &chosen {
+                self.space(*id).free_bytes -= size_bytes;
+                used_bytes += size_bytes;
+            }
+            self.blobs.push((size_bytes, chosen));
+        }
+    }
+
+    fn balance(&self) -> Balance {
+        let spaces = self.spaces();
+        Balance::new(&self.disks, |_| Health::Well, |id| spaces[id.0 as usize - 1].used_bytes())
+    }
+
+    /// One pass as the worker makes it. The plan sees no space come free, as if garbage were never
+    /// collected. Returns the bytes that moved.
+    fn rebalance(&mut self) -> u64 {
+        let mut balance = self.balance();
+        let mut cursors = vec![0; self.disks.len()];
+        let mut exhausted = BTreeSet::new();
+        let mut moved_bytes = 0;
+
+        while let Some(from) = balance.source(&exhausted) {
+            let cursor = &mut cursors[from.0 as usize - 1];
+            let found = (*cursor..self.blobs.len()).find(|at| self.blobs[*at].1.contains(&from));
+            let Some(at) = found else {
+                exhausted.insert(from);
+                continue;
+            };
+            *cursor = at + 1;
+
+            let (size_bytes, held) = self.blobs[at].clone();
+            let Some(to) = balance.plan(from, &held, Spread::Node, size_bytes) else { continue };
+            self.blobs[at].1.retain(|id| *id != from);
+            self.blobs[at].1.push(to);
+            self.space(from).free_bytes += size_bytes;
+            self.space(to).free_bytes -= size_bytes;
+            moved_bytes += size_bytes;
+        }
+        moved_bytes
+    }
+}
+
+#[test]
+fn disks_of_unequal_sizes_fill_within_ten_points() {
+    for (nodes, units, copies) in
+        [(1, &[1, 2, 4][..], ONE), (3, &[1, 2, 4], TWO), (1, &[1, 1, 2, 2, 4, 4], TWO)]
+    {
+        for seed in [0, 1_000_003] {
+            let mut pool = Pool::new(nodes, units, copies);
+            for percent in [30, 60, 80] {
+                pool.fill(percent, seed);
+                assert!(pool.gap() <= 10, "{nodes} node(s), seed {seed}: {:?}", pool.spaces());
+            }
+        }
+    }
+}
+
+#[test]
+fn an_added_disk_of_any_size_moves_no_more_than_its_share() {
+    for (nodes, copies, added_bytes) in [
+        (1, ONE, UNIT_BYTES / 4),
+        (1, ONE, 16 * UNIT_BYTES),
+        (1, TWO, 2 * UNIT_BYTES),
+        (3, TWO, UNIT_BYTES / 4),
+        (3, TWO, 4 * UNIT_BYTES),
+    ] {
+        let mut pool = Pool::new(nodes, &[1, 2, 2], copies);
+        pool.fill(60, 7);
+        pool.rebalance();
+        let before = offered(&pool.disks, copies);
+
+        pool.add_disk(1, added_bytes);
+        let (used_bytes, total_bytes) = pool.totals();
+        let share_bytes = used_bytes * added_bytes / total_bytes;
+        assert!(pool.balance().uneven_bytes() >= share_bytes);
+
+        let moved_bytes = pool.rebalance();
+        let case = format!("{nodes} node(s), {added_bytes} added: {:?}", pool.spaces());
+        assert!(moved_bytes * 10 <= share_bytes * 12, "{moved_bytes} of {share_bytes}, {case}");
+        assert!(pool.gap() <= 10, "{case}");
+        assert!(pool.blobs.iter().all(|(_, held)| safety(&pool.disks, held, copies) == before));
+        assert_eq!(pool.rebalance(), 0, "{case}");
+    }
+}
+
+#[test]
+fn nothing_moves_to_a_disk_that_other_files_fill_or_in_a_pool_without_lists() {
+    let mut pool = Pool::new(1, &[1], ONE);
+    pool.fill(50, 0);
+    pool.add_disk(2, UNIT_BYTES);
+    let uneven = |disks: &[Candidate]| {
+        let live_bytes = |id: BackendId| if id.0 == 1 { UNIT_BYTES / 2 } else { 0 };
+        Balance::new(disks, |_| Health::Well, live_bytes).uneven_bytes()
+    };
+    assert_eq!(uneven(&pool.disks), UNIT_BYTES / 4);
+
+    let mut unlisted = pool.disks.clone();
+    unlisted.iter_mut().for_each(|one| one.disk.directory = None);
+    assert_eq!(uneven(&unlisted), 0);
+
+    pool.space(BackendId(2)).free_bytes = UNIT_BYTES / 4;
+    assert_eq!(uneven(&pool.disks), 0);
+}
+
+fn layouts() -> impl Strategy<Value = (Vec<Candidate>, CopyPolicy)> {
+    let directories = prop::collection::vec((1_u32..5, 1_u32..4), 1..10);
+    let spread = prop::sample::select(vec![Spread::Node, Spread::Zone]);
+
+    (directories, 1_u32..6, spread)
+        .prop_map(|(all, count, spread)| (listed(&all), CopyPolicy { count, spread }))
+}
+
+proptest! {
+    #[test]
+    fn a_new_blob_is_as_safe_as_its_pool_allows((all, copies) in layouts(), seed: usize) {
+        let chosen = choose(&all, copies, |_| Health::Well, seed).unwrap();
+
+        prop_assert_eq!(chosen.len(), all.len().min(copies.count as usize));
+        prop_assert_eq!(safety(&all, &chosen, copies), offered(&all, copies));
+        prop_assert_eq!(next(&all, kept(&chosen), copies, |_| Health::Well, seed), UpkeepStep::Keep);
+    }
+
+    #[test]
+    fn upkeep_makes_any_copies_as_safe_as_the_pool_allows(
+        (all, copies) in layouts(),
+        held in prop::collection::vec(any::<prop::sample::Index>(), 1..6),
+    ) {
+        let held: BTreeSet<u32> = held.iter().map(|index| index.get(&all).backend.0).collect();
+        let (held, end) = settled(&all, (held.into_iter().collect(), &[], 0), copies);
+
+        prop_assert_eq!(end, UpkeepStep::Keep);
+        prop_assert_eq!(safety(&all, &ids(&held), copies), offered(&all, copies));
+    }
+
+    #[test]
+    fn balancing_never_brings_copies_closer(
+        (mut all, copies) in layouts(),
+        used in prop::collection::vec(0..UNIT_BYTES, 10),
+        seed: usize,
+    ) {
+        let held = choose(&all, copies, |_| Health::Well, seed).unwrap();
+        let used_bytes = |id: BackendId| used[id.0 as usize];
+        for one in &mut all {
+            let free_bytes = UNIT_BYTES - used_bytes(one.backend);
+            one.disk.space = Some(Space { free_bytes, total_bytes: UNIT_BYTES });
+        }
+
+        for from in &held {
+            let mut balance = Balance::new(&all, |_| Health::Well, used_bytes);
+            let Some(to) = balance.plan(*from, &held, copies.spread, 1) else { continue };
+            let after: Vec<BackendId> =
+                held.iter().map(|id| if id == from { to } else { *id }).collect();
+            prop_assert_eq!(safety(&all, &after, copies), safety(&all, &held, copies));
+        }
+    }
+}
