@@ -86,6 +86,7 @@ fn backend(id: BackendId, node: NodeId) -> BackendRow {
         state: BackendState::Active,
         settled: true,
         keeps_garbage: false,
+        disk: None,
         node: Some(node),
     }
 }

@@ -17,6 +17,9 @@ use crate::runtime::clock::SystemClock;
 pub trait SelfDiagnosis: Send + Sync + std::fmt::Debug {
     /// One sentence for each problem, with what to do.
     fn problems(&self) -> Vec<String>;
+
+    /// What repair has counted in the shards that the node leads. `None` while it starts.
+    fn redundancy(&self) -> Option<wire::BlobRedundancy>;
 }
 
 #[derive(Debug)]
@@ -50,6 +53,7 @@ impl NodeReporter {
             kinds: supported_command_level(),
             clock_ms: SystemClock.now().0,
             problems: self.diagnosis.get().map(|node| node.problems()).unwrap_or_default(),
+            redundancy: self.diagnosis.get().and_then(|node| node.redundancy()),
         }
     }
 

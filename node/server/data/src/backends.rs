@@ -1,15 +1,21 @@
 //! Backends: what they hold and can do, and their states.
 //!
 //! `sync` keeps a node's backends in line with the rows, with `trials` of those that fail and
-//! `write_to` for new objects. A start may find some `missing`, or `existing`. `blob_copy` takes bytes
+//! `write_to` for new objects. A start may find some `missing`, or `existing`, and
+//! resolves each `disk_list`. `blob_copy` takes bytes
 //! from one to another, `blob_check` compares a copy with its metadata, and `condition`
-//! judges the result.
+//! judges the result. `redundancy` and `usage` sum up the disks of a tier, and `summary` puts
+//! that into words.
 
 pub mod sync;
 pub mod trials;
 pub mod write_to;
 pub mod missing;
 pub mod existing;
+pub mod disk_list;
+pub mod redundancy;
+pub mod usage;
+pub mod summary;
 pub mod blob_copy;
 pub mod blob_label;
 pub mod blob_check;
@@ -132,6 +138,9 @@ pub fn to_proto(
         live_bytes,
         node: row.node.map(|node| node.0),
         keeps_bytes: row.keeps_garbage,
+        tier: format!("{}{}", names::TIERS, row.tier()),
+        path: row.disk.as_ref().map(|disk| disk.path.clone()).unwrap_or_default(),
+        device: row.disk.as_ref().map_or(0, |disk| disk.device),
         ..admin::Backend::default()
     }
 }

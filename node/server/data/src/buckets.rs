@@ -3,6 +3,8 @@
 pub mod export;
 pub mod object_pages;
 
+use std::sync::Arc;
+
 use tokio_util::sync::CancellationToken;
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, rejected, request_id, unexpected};
 use vaultaire_cluster::error::Error;
@@ -17,12 +19,15 @@ use vaultaire_proto::{
     BucketId, BucketName, Consistency, GroupId, Operation, Rejection, Response, UserId,
 };
 use vaultaire_router::reader::ObjectReader;
+use vaultaire_router::targets::BackendSelector;
 use vaultaire_runtime::grpc::control::ControlPlane;
 use vaultaire_runtime::grpc::handler::{Effect, reads};
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::grpc::pages::{bad_token, page_size};
 use vaultaire_runtime::grpc::recent_requests::RecentRequests;
 use vaultaire_runtime::{admin, handlers};
+
+use crate::backends::redundancy::DiskCount;
 
 /// The most buckets of one page: each costs a query per shard.
 const PAGE_MAX: usize = 100;
@@ -32,6 +37,7 @@ const PAGE_MAX: usize = 100;
 pub struct BucketsContext {
     pub proposer: Proposer,
     pub control: ControlPlane,
+    pub targets: Arc<BackendSelector>,
     /// The bucket that each of the latest requests deleted. Without this, a repeated request would
     /// fail since the bucket is gone, or delete another bucket that has its name by now.
     pub deletions: RecentRequests<BucketId>,
@@ -185,7 +191,18 @@ async fn set_copies(
             expect_bucket(accepted(&subject, response)?)?
         }
     };
-    Ok(admin::SetBucketCopiesResponse { bucket: Some(to_proto(&ctx.proposer, row).await?) })
+
+    let backends = queries::backends(ctx.proposer.catalog(), Consistency::Stale).await?;
+    let tier = ctx.targets.hot_tier();
+    let count = tier.as_ref().map(|tier| DiskCount::of_tier(&backends, tier)).unwrap_or_default();
+    let wanted = row.copies.unwrap_or_default().count;
+
+    Ok(admin::SetBucketCopiesResponse {
+        bucket: Some(to_proto(&ctx.proposer, row).await?),
+        tier: tier.map(|tier| format!("{}{tier}", names::TIERS)).unwrap_or_default(),
+        nodes: count.nodes.min(wanted),
+        disks: count.devices.min(wanted),
+    })
 }
 
 async fn set_compression(

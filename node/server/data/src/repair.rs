@@ -7,7 +7,7 @@
 //! R1: read a remaining copy and check it. R2: write it under a fresh key of this node's own epoch,
 //! and sync. R3: `PutCopy` makes it a copy, usually in place of another one. After a crash between
 //! R2 and R3 the sweep of the epoch deletes the new bytes. Surplus copies are dropped. Where no
-//! copy is good, R1 reads from another region.
+//! copy is good, R1 reads from another region. `rebalance` takes the same steps to even out disks.
 
 mod blob_repair;
 mod damaged;
@@ -18,6 +18,7 @@ mod fetch;
 mod originals;
 pub mod scrub;
 pub mod suspects;
+pub mod rebalance;
 
 #[cfg(test)]
 mod tests;
@@ -38,6 +39,7 @@ use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{BackendId, BlobKey, Consistency, EpochId, GroupId, NodeId, Operation};
 use vaultaire_router::custody::Custodian;
 use vaultaire_router::encryption::ring::KeyRing;
+use vaultaire_runtime::blob_counts::BlobCounts;
 use vaultaire_storage::backoff::Backoff;
 
 use crate::data::DataContext;
@@ -105,6 +107,7 @@ struct Tally {
     /// Blobs for which no backend can take a copy.
     without_target: u64,
     failed: u64,
+    blobs: BlobCounts,
 }
 
 impl Repairer {
@@ -137,8 +140,9 @@ impl Repairer {
     pub async fn step(&mut self, context: &DataContext) {
         self.damaged.step(context, &self.throttle, self.fetcher.as_ref()).await;
         let out = context.targets.out();
-        // One that is back can take the copies that new objects lack.
-        if !self.out.is_subset(&out) {
+        // One that is back can take the copies that new objects lack, and one that is out lowers the
+        // redundancy that the census reports.
+        if self.out != out {
             for (_, census) in self.walks.iter_mut().filter(|((_, walk), _)| *walk == Walk::Census)
             {
                 census.rest = None;
@@ -159,6 +163,7 @@ impl Repairer {
         context
             .metrics
             .copies_missing(found(|last| last.without_target), found(|last| last.unreadable));
+        context.metrics.blobs_counted(self.walks.values().map(|walk| walk.last.blobs).sum());
         if (context.leads)(GroupId::CONTROL)
             && let Err(error) = remove_lost_backends(context).await
         {
@@ -236,19 +241,21 @@ impl Repairer {
         });
         let sources = &self.damaged.move_sources;
         let runs = repairs.map(|repair| async move {
-            match repair.run().await {
-                RepairOutcome::Unreadable => {
-                    Box::pin(sources.repair(&repair)).await.unwrap_or(RepairOutcome::Unreadable)
-                }
-                outcome => outcome,
+            let (mut outcome, redundancy) = repair.run().await;
+            if outcome == RepairOutcome::Unreadable {
+                outcome = Box::pin(sources.repair(&repair)).await.unwrap_or(outcome);
             }
+            (outcome, redundancy)
         });
         let runs: Vec<_> = runs.collect();
         let outcomes: Vec<_> =
             stream::iter(runs).buffer_unordered(COPIES_IN_FLIGHT).collect().await;
 
-        for outcome in outcomes {
+        for (outcome, redundancy) in outcomes {
             progress.tally.count(outcome);
+            if let Some(redundancy) = redundancy {
+                progress.tally.blobs.count(redundancy);
+            }
         }
         match last {
             Some(last) => progress.after = Some(last),
@@ -306,7 +313,8 @@ impl WalkProgress {
     /// Ends a pass. The next one begins at once if this one had effects, or else after a pause.
     fn end(&mut self, shard: GroupId, walk: Walk) {
         self.last = std::mem::take(&mut self.tally);
-        let Tally { moved, unreadable, without_target, failed } = self.last;
+        self.last.blobs.shards = u32::from(walk == Walk::Census);
+        let Tally { moved, unreadable, without_target, failed, .. } = self.last;
         self.after = walk.start();
         if moved > 0 {
             tracing::info!(%shard, ?walk, moved, "copies were created, moved or released");

@@ -1,7 +1,8 @@
 //! Tiers: what they hold and cost, and whether objects move between them. A `transfer` asks for moves,
-//! and the `mover` makes them.
+//! and the `mover` makes them. A `watermark` lets them leave a full tier.
 
 pub mod transfer;
+mod watermark;
 pub mod mover;
 
 use std::sync::Arc;
@@ -21,10 +22,13 @@ use vaultaire_runtime::{admin, handlers};
 use vaultaire_storage::registry::Registry;
 
 use crate::accesses::objects::InternalBucket;
+use crate::backends::redundancy::DiskCount;
 use crate::backends::sync::BackendSync;
+use crate::backends::usage::TierUsage;
 use crate::data::limits::MoveLimits;
 use crate::data::parking;
 use crate::pricing::gather;
+use crate::tiers::watermark::set_watermark;
 
 const FRESH: Consistency = Consistency::Linearizable;
 
@@ -52,6 +56,7 @@ handlers! {
     context: TiersContext;
     ListTiersRequest => list, reads;
     SetTierPriceRequest => set_price, |request| Effect::on(&request.name);
+    SetTierWatermarkRequest => set_watermark, |request| Effect::on(&request.name);
     SetPriceBookRequest => set_price_book, |_| Effect::on("the price book");
     GetPriceBookRequest => price_book, reads;
     PauseTransitionsRequest => pause,
@@ -75,18 +80,35 @@ async fn list(
     }
     let status = queries::cluster_status(catalog, FRESH).await?;
     let tiers = ctx.targets.tiers().into_iter().filter_map(|name| {
-        let of_name = |row: &&BackendRow| row.name == name && !row.state.is_gone();
+        let of_name = |row: &&BackendRow| row.tier() == name && !row.state.is_gone();
         let backends: Vec<&BackendRow> = rows.iter().filter(of_name).collect();
         let sums = backends.iter().filter_map(|row| held.get(&row.id));
         let (live_blobs, live_bytes) = sums.fold((0_u64, 0_u64), |all, one| {
             (all.0.saturating_add(one.0), all.1.saturating_add(one.1))
         });
         let tier = configured.iter().find(|tier| tier.name == name);
+
+        let count = DiskCount::of_tier(&rows, &name);
+        let space = TierUsage::of(&rows, &name, |id| ctx.targets.condition(id).space).space;
+        let live_bytes_on = |id| held.get(&id).map_or(0, |(_, bytes)| *bytes);
+        let balance = ctx.targets.balance(&ctx.registry, &name, live_bytes_on);
+        let is_archive = tier.is_some_and(|tier| tier.archive_class().is_some());
+        let watermark = status.watermarks.iter().find(|watermark| watermark.tier == name);
+
         (!backends.is_empty()).then(|| admin::Tier {
             backends: u32::try_from(backends.len()).unwrap_or(u32::MAX),
             live_blobs,
             live_bytes,
             takes_new_objects: ctx.targets.takes_new_objects(&name),
+            nodes: count.nodes,
+            disks: count.devices,
+            used_bytes: space.used_bytes(),
+            total_bytes: space.total_bytes,
+            uneven_bytes: if is_archive { 0 } else { balance.uneven_bytes() },
+            watermark: watermark.map(|watermark| admin::TierWatermark {
+                percent: watermark.percent,
+                to: format!("{}{}", names::TIERS, watermark.to),
+            }),
             ..to_proto(&name, tier, book.as_ref())
         })
     });

@@ -5,7 +5,8 @@
 //!
 //! In reading order: `budgets` (what moves may lose), `stock` (objects and their tiers), `models`
 //! (networks that plans keep), `planner` (all plans of a night), `nightly` (the one for the cluster's
-//! own buckets), `sends` (carries it out), `records` (why objects were moved), `renewals` (keeps
+//! own buckets), `sends` (carries it out), `headroom` (room below watermarks),
+//! `records` (why objects were moved), `renewals` (keeps
 //! restored copies), `schedule` (when to plan), `log_files` (all that `simulate --cluster` needs),
 //! `adopted` (plans for adopted buckets).
 //!
@@ -18,6 +19,7 @@ pub mod models;
 pub mod planner;
 mod nightly;
 mod sends;
+mod headroom;
 pub mod records;
 pub mod renewals;
 pub mod schedule;
@@ -313,7 +315,7 @@ async fn explain(
     let rows = queries::backends(catalog, FRESH).await?;
     let blobs = vaultaire_data::tiers::mover::version_move::blobs_of(version.clone());
     let held = blobs.iter().flat_map(|blob| &blob.copies).filter_map(|copy| {
-        rows.iter().find(|row| row.id == copy.backend).map(|row| row.name.clone())
+        rows.iter().find(|row| row.id == copy.backend).map(|row| row.tier().to_owned())
     });
     let mut held: Vec<String> = held.collect();
     held.sort();

@@ -4,6 +4,7 @@
 pub mod access_buffer;
 pub mod accounts;
 pub mod admin;
+pub mod blob_counts;
 pub mod config;
 pub mod grpc;
 pub mod log_clock;

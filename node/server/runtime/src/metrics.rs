@@ -20,6 +20,8 @@ use vaultaire_router::targets::Condition;
 use vaultaire_storage::outbound::traffic::{self, Usage};
 use vaultaire_storage::space::Space;
 
+use crate::blob_counts::BlobCounts;
+
 /// The prefix of every name. The router adds it by itself.
 const PREFIX: &str = "vaultaire";
 
@@ -31,6 +33,16 @@ struct GroupLabel {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct BackendLabel {
     backend: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct TierLabel {
+    tier: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct DisksLabel {
+    disks: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -106,6 +118,7 @@ type Number = Gauge<u64, AtomicU64>;
 type GroupNumbers = Family<GroupLabel, Number>;
 type GroupCounts = Family<GroupLabel, Counter>;
 type BackendNumbers = Family<BackendLabel, Number>;
+type TierNumbers = Family<TierLabel, Number>;
 type WebhookNumbers = Family<WebhookLabel, Number>;
 type OutboundCounts = Family<OutboundLabel, Counter>;
 type LinkNumbers = Family<LinkLabel, Number>;
@@ -119,6 +132,9 @@ macro_rules! metrics {
             $($field: $kind,)*
             /// The links that have gauges.
             links: Mutex<Vec<LinkLabel>>,
+            blob_counts: Mutex<BlobCounts>,
+            /// Why tiers stay above their watermarks.
+            watermark_problems: Mutex<Vec<String>>,
         }
 
         impl Metrics {
@@ -191,6 +207,9 @@ metrics! {
     repaired_copies: Counter = "repaired_copies",
         "Copies created to replace those on draining or lost backends";
     repaired_bytes: Counter = "repaired_bytes", "Bytes copied by repair";
+    rebalanced_bytes: Counter = "rebalanced_bytes", "Bytes that this node moved between the disks of a tier";
+    uneven_bytes: TierNumbers = "tier_uneven_bytes",
+        "Upper bound of the bytes that rebalancing has yet to move, reported by shard leaders";
     fetched_blobs: Counter = "fetched_blobs",
         "Blobs without an intact copy that repair fetched from other regions";
     fetched_bytes: Counter = "fetched_bytes",
@@ -211,6 +230,10 @@ metrics! {
         "Pending moves between tiers, in shards that this node leads";
     parked_moves: Number = "tier_moves_parked",
         "Moves suspended after repeated failures, in shards that this node leads";
+    watermark_bytes: Counter = "watermark_queued_bytes",
+        "Bytes of the copies that were queued for another tier because theirs was above its watermark";
+    watermark_blocked: TierNumbers = "tier_watermark_blocked",
+        "1 if the tier is above its watermark and cannot be relieved, reported by the control group leader";
     overdue_packs: Number = "pack_erasures_overdue",
         "Packs that retain deleted data longer than their bucket allows, in shards that this node leads";
     logged_accesses: Counter = "logged_accesses",
@@ -237,6 +260,8 @@ metrics! {
         "Free space for objects, on backends with limited capacity";
     short_blobs: Number = "blobs_short_of_copies",
         "Under-replicated blobs for which no backend is available, in shards that this node leads";
+    blobs_by_redundancy: Family<DisksLabel, Number> = "blobs_by_redundancy",
+        "Blobs by the number of disks with a reachable copy, or `cloud`, at the last scan of the shards that this node leads";
     unreadable_blobs: Number = "unreadable_blobs",
         "Blobs whose last copy was on a lost backend, in shards that this node leads";
     gc_held: BackendNumbers = "gc_held",
@@ -432,9 +457,52 @@ impl Metrics {
         GaugeShare { gauge: self.overdue_packs.clone(), value: 0 }
     }
 
-    /// Parked moves and overdue erasures as sentences, with what to do.
-    pub fn tier_problems(&self) -> Vec<String> {
+    pub fn rebalanced(&self, bytes: u64) {
+        self.rebalanced_bytes.inc_by(bytes);
+    }
+
+    pub fn tier_uneven(&self, tier: &str, bytes: u64) {
+        self.uneven_bytes.get_or_create(&TierLabel { tier: tier.to_owned() }).set(bytes);
+    }
+
+    /// This node leads no shard, and so rebalances nothing.
+    pub fn rebalancing_left(&self) {
+        self.uneven_bytes.clear();
+    }
+
+    pub fn queued_by_watermark(&self, bytes: u64) {
+        self.watermark_bytes.inc_by(bytes);
+    }
+
+    /// Sets the tiers whose watermarks this node watches, each with why it cannot be relieved.
+    pub fn watermarks(&self, tiers: Vec<(String, Option<String>)>) {
+        self.watermark_blocked.clear();
         let mut problems = Vec::new();
+
+        for (tier, problem) in tiers {
+            self.watermark_blocked.get_or_create(&TierLabel { tier }).set(problem.is_some().into());
+            problems.extend(problem);
+        }
+        *self.watermark_problems.lock() = problems;
+    }
+
+    pub fn blobs_counted(&self, counts: BlobCounts) {
+        let on_disks = counts.by_disks.into_iter().enumerate();
+        let on_disks = on_disks.map(|(disks, blobs)| (disks.to_string(), blobs));
+
+        for (disks, blobs) in on_disks.chain([("cloud".to_owned(), counts.in_stores)]) {
+            self.blobs_by_redundancy.get_or_create(&DisksLabel { disks }).set(blobs);
+        }
+        *self.blob_counts.lock() = counts;
+    }
+
+    pub fn blob_counts(&self) -> BlobCounts {
+        *self.blob_counts.lock()
+    }
+
+    /// Blocked watermarks, parked moves and overdue erasures as sentences, with what to do.
+    pub fn tier_problems(&self) -> Vec<String> {
+        let mut problems = self.watermark_problems.lock().clone();
         if let moves @ 1.. = self.parked_moves.get() {
             problems.push(format!("{moves} move(s) between tiers are suspended after repeated failures: fix the cause that this node's log gives with \"is suspended\", then run `vaultaire tier resume`"));
         }
@@ -498,7 +566,7 @@ impl Metrics {
     /// The same as sentences, with what to do.
     pub fn missing_copies(&self) -> Vec<String> {
         let short = Some(self.short_blobs.get()).filter(|blobs| *blobs > 0).map(|blobs| {
-            format!("{blobs} blob(s) have fewer copies than their replication factor, and no backend can store more: add a node with a disk in their tier, or start the node that is down")
+            format!("{blobs} blob(s) have fewer copies than their replication factor, and no backend can store more: add a node or a disk to their tier, or start the node that is down")
         });
         let unreadable = Some(self.unreadable_blobs.get()).filter(|blobs| *blobs > 0).map(|blobs| {
             format!("{blobs} blob(s) had their last copy on a lost backend: `vaultaire backend losses` lists them")

@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::{join, join_all, join3};
+use futures::future::{join, join_all, join4};
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level;
+use vaultaire_data::backends::redundancy;
 use vaultaire_data::members::node_reports::{NodeReply, ask_one, entries_behind, furthest};
-use vaultaire_data::{functions, members};
+use vaultaire_data::{buckets, functions, members};
 use vaultaire_identity::{shares, users};
 use vaultaire_keys::encryption::health::Fault;
 use vaultaire_proto::Consistency;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{NodePhase, NodeRow};
 use vaultaire_proto::wire::v1 as wire;
+use vaultaire_runtime::blob_counts::BlobCounts;
 use vaultaire_runtime::grpc::handler::reads;
 use vaultaire_runtime::grpc::names;
 use vaultaire_runtime::{admin, handlers};
@@ -43,12 +45,20 @@ async fn info(
     let replies = join_all(rows.iter().map(|row| ask_one(&ctx.members, row.id)));
     let (replies, status) = join(replies, status).await;
     let furthest = furthest(&replies);
+    let counted = replies.iter().flatten().filter_map(|reply| reply.redundancy.as_ref());
+    let counts: BlobCounts = counted.map(BlobCounts::from_wire).sum();
     let nodes = rows.iter().zip(replies).map(|(row, reply)| to_proto(row, reply, &furthest));
     let status = status.unwrap_or_default();
     Ok(admin::GetInfoResponse {
         nodes: nodes.collect(),
         deletions_paused_since_ms: status.deletions_wait_since().map(|at| at.0),
         has_unknown: status.unknown_since.is_some(),
+        redundancy: Some(admin::Redundancy {
+            scanned_shards: counts.shards,
+            shards: ctx.proposer.catalog().cluster().shards.into(),
+            blobs_by_disks: counts.by_disks.to_vec(),
+            blobs_in_clouds: counts.in_stores,
+        }),
     })
 }
 
@@ -57,7 +67,8 @@ async fn list_warnings(
     ctx: &StatusContext,
     _: admin::ListWarningsRequest,
 ) -> Result<admin::ListWarningsResponse, Error> {
-    let (functions, policies, links) = join3(
+    let (disks, functions, policies, links) = join4(
+        bounded("disks", disk_warnings(ctx)),
         bounded("functions", functions::warnings(&ctx.proposer)),
         bounded("policies", users::warnings(&ctx.proposer)),
         bounded("share links", shares::warnings(&ctx.identity)),
@@ -65,7 +76,21 @@ async fn list_warnings(
     .await;
 
     let tokens = ctx.key_health.messages(Fault::TokenExpiring);
-    Ok(admin::ListWarningsResponse { warnings: [tokens, functions, policies, links].concat() })
+    Ok(admin::ListWarningsResponse {
+        warnings: [disks, tokens, functions, policies, links].concat(),
+    })
+}
+
+/// Where objects have less redundancy than the configuration suggests.
+async fn disk_warnings(ctx: &StatusContext) -> Result<Vec<String>, Error> {
+    let rows = queries::backends(ctx.proposer.catalog(), Consistency::Stale).await?;
+    let mut warnings = redundancy::shared_devices(&rows);
+
+    if let Some(tier) = ctx.backends.targets.hot_tier() {
+        let buckets = buckets::all(&ctx.proposer).await?;
+        warnings.extend(buckets.iter().filter_map(|row| redundancy::shortfall(&rows, &tier, row)));
+    }
+    Ok(warnings)
 }
 
 async fn bounded(

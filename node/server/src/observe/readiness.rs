@@ -22,6 +22,7 @@ use vaultaire_cluster::runtime::clock::difference::Difference;
 use vaultaire_data::backends::missing::MissingBackends;
 use vaultaire_keys::encryption::health::{Fault, KeyHealth};
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::wire::v1 as wire;
 use vaultaire_proto::{Catalog, Clock, Consistency, NodeId};
 use vaultaire_replication::regions::homecoming::Homecoming;
 use vaultaire_router::adopted::clients::Origins;
@@ -304,6 +305,10 @@ impl SelfDiagnosis for NodeReadiness {
         problems.extend(self.origins.get().into_iter().flat_map(|origins| origins.problems()));
         problems.extend(self.homecoming.get().into_iter().flat_map(|one| one.problems()));
         problems
+    }
+
+    fn redundancy(&self) -> Option<wire::BlobRedundancy> {
+        Some(self.watched.get()?.metrics.blob_counts().to_wire())
     }
 }
 

@@ -7,14 +7,16 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::data_dir::secrets::Sealer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
+use vaultaire_data::backends::disk_list::{self, ResolvedBackend};
 use vaultaire_data::backends::existing;
 use vaultaire_data::backends::missing::MissingBackends;
 use vaultaire_data::recovery::returned_disk;
 use vaultaire_data::region_clients;
 use vaultaire_identity::users::keys;
-use vaultaire_proto::catalog::queries;
+use vaultaire_proto::catalog::{CatalogError, queries};
 use vaultaire_proto::command::NewBucket;
 use vaultaire_proto::command::changes::UserRulesChange;
+use vaultaire_proto::command::disks::PutDisk;
 use vaultaire_proto::row::{
     BackendRow, BackendState, BucketPhase, EpochState, NodePhase, Settings as Shared, Tier,
 };
@@ -23,7 +25,7 @@ use vaultaire_proto::{
     BucketName, Consistency, GroupId, NodeId, Operation, Rejection, Response, UserId,
 };
 use vaultaire_runtime::accounts::{create_key, ensure_user};
-use vaultaire_runtime::config::settings::{GcSettings, NamedBackend, Settings, Takes};
+use vaultaire_runtime::config::settings::{GcSettings, Settings, Takes};
 use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry::Registry;
@@ -113,11 +115,10 @@ pub async fn open_backends(
 ) -> Result<OpenedBackends, Error> {
     let absent = Arc::new(MissingBackends::new(&settings.data_dir, node));
     let mut opened = OpenedBackends { registry, absent, write_names: Vec::new() };
-    for named in &settings.backends {
-        let row =
-            open_backend(proposer, support, node, named, &settings.taken_over, &opened).await?;
-        if named.takes == Takes::NewObjects {
-            opened.write_names.push(row.name.clone());
+    for backend in disk_list::resolve(proposer.catalog(), node, settings, &opened.absent).await? {
+        open_backend(proposer, support, node, &backend, &settings.taken_over, &opened).await?;
+        if backend.named.takes == Takes::NewObjects {
+            opened.write_names.push(backend.tier);
         }
     }
     let nodes = queries::nodes(proposer.catalog(), FRESH).await?;
@@ -135,34 +136,38 @@ async fn open_backend(
     proposer: &Proposer,
     support: &CommandLevelCheck,
     node: NodeId,
-    named: &NamedBackend,
+    backend: &ResolvedBackend,
     taken_over: &[String],
     opened: &OpenedBackends,
-) -> Result<BackendRow, Error> {
+) -> Result<(), Error> {
+    let ResolvedBackend { named, tier, record } = backend;
     let subject = format!("backend {}", named.name);
     let catalog = proposer.catalog();
     let rows = queries::backends(catalog, FRESH).await?;
     let owner = named.kind().is_of_node().then_some(node);
     // The name of a lost or removed backend can be used again.
     let here = || rows.iter().filter(|row| !row.state.is_gone());
-    if let Some(other) =
-        here().find(|row| row.name == named.name && row.kind != named.kind().as_str())
+    if let Some(other) = here().find(|row| row.tier() == tier && row.kind != named.kind().as_str())
     {
         let why = format!(
             "is {}, and the cluster knows this name as {}: rename the new backend",
             named.kind().as_str(),
             other.kind
         );
-        return Err(Error::setting(format!("backends.{}.kind", named.name), why));
+        return Err(Error::setting(format!("backends.{tier}.kind"), why));
     }
     let known = match here().find(|row| row.name == named.name && row.node == owner) {
         Some(row) => Some(row.clone()),
+        // Its record registers it, together with its tier.
+        None if record.as_ref().is_some_and(|record| record.recovered.is_some()) => None,
         None => existing::take(proposer, support, node, named, taken_over).await?,
     };
-    ensure_class(proposer, support, named, known.as_ref().is_some_and(|row| row.settled)).await?;
-    let row = match known {
-        Some(row) => row,
-        None => {
+    ensure_class(proposer, support, backend, known.as_ref().is_some_and(|row| row.settled)).await?;
+    let row = match (known, record) {
+        (Some(row), Some(record)) if row.disk.as_ref() == Some(&record.disk) => row,
+        (_, Some(record)) => record_disk(proposer, support, record).await?,
+        (Some(row), None) => row,
+        (None, None) => {
             let operation = Operation::PutBackend {
                 name: named.name.clone(),
                 kind: named.kind().as_str().to_owned(),
@@ -186,7 +191,7 @@ async fn open_backend(
         expect: if row.settled { ExpectedIdentity::Ours } else { ExpectedIdentity::FreshOrOurs },
     };
 
-    if taken_over.contains(&named.name) {
+    if taken_over.contains(tier) {
         returned_disk::take_over(proposer, support, named, &opening, &rows).await?;
     }
 
@@ -196,7 +201,33 @@ async fn open_backend(
     }
     outcome?;
 
-    if row.settled { Ok(row) } else { Ok(settle_backend(catalog, row).await?) }
+    if !row.settled {
+        settle_backend(catalog, row).await?;
+    }
+    Ok(())
+}
+
+/// An earlier release would take each disk of a list for a tier of its own, so all nodes must be upgraded.
+async fn record_disk(
+    proposer: &Proposer,
+    support: &CommandLevelCheck,
+    record: &PutDisk,
+) -> Result<BackendRow, Error> {
+    let operation = Operation::PutDisk(record.clone());
+    match support.ensure(&operation).await {
+        Err(Error::Catalog(CatalogError::Unsupported)) => {
+            let why = "a list of `paths` needs this release on every node: keep a single `path` \
+                       until the upgrade is complete";
+            return Err(Error::setting("backends", why));
+        }
+        checked => checked?,
+    }
+
+    let subject = format!("backend {}", record.name);
+    match proposer.commit_accepted(&subject, GroupId::CONTROL, operation).await? {
+        Response::Backend(row) => Ok(row),
+        _ => Err(Error::UnexpectedAnswer { question: "put disk" }),
+    }
 }
 
 /// A tier has one storage class, which never changes, because stored objects keep theirs. All nodes
@@ -204,15 +235,16 @@ async fn open_backend(
 async fn ensure_class(
     proposer: &Proposer,
     support: &CommandLevelCheck,
-    named: &NamedBackend,
+    backend: &ResolvedBackend,
     in_use: bool,
 ) -> Result<(), Error> {
-    let configured = named.config.storage_class();
+    let name = &backend.tier;
+    let configured = backend.named.config.storage_class();
     let (_, tiers) = queries::tiers(proposer.catalog(), FRESH).await?;
-    let row = tiers.into_iter().find(|row| row.name == named.name);
+    let row = tiers.into_iter().find(|row| row.name == *name);
     let known = row.as_ref().map_or("", |row| row.storage_class.as_str());
     let refuse = |why: String| {
-        let key = format!("backends.{}.storage_class", named.name);
+        let key = format!("backends.{name}.storage_class");
         Err(Error::setting(key, why))
     };
     match configured.as_deref().unwrap_or_default() {
@@ -228,9 +260,8 @@ async fn ensure_class(
         )),
         configured => {
             let price = row.map_or_else(String::new, |row| row.price);
-            let tier =
-                Tier { name: named.name.clone(), storage_class: configured.to_owned(), price };
-            let subject = format!("the storage class of {}", named.name);
+            let tier = Tier { name: name.clone(), storage_class: configured.to_owned(), price };
+            let subject = format!("the storage class of {name}");
             let put = Operation::PutTier(tier);
             support.ensure(&put).await?;
             proposer.commit_accepted(&subject, GroupId::CONTROL, put).await?;

@@ -220,6 +220,7 @@ impl NodeParts<'_> {
         Arc::new(BucketsContext {
             proposer: self.control.proposer.clone(),
             control: self.control.clone(),
+            targets: Arc::clone(&self.engine.watch.targets),
             deletions: RecentRequests::default(),
             reader: self.service.reader(),
             stop: self.stop.clone(),

@@ -28,6 +28,7 @@ use vaultaire_data::recovery::marks::{self, MarkFolder, Marker};
 use vaultaire_data::recovery::relink::{self, Relinker};
 use vaultaire_data::recovery::{RecoveryContext, generations};
 use vaultaire_data::region_clients::RegionClients;
+use vaultaire_data::repair::rebalance::{self, Rebalancer};
 use vaultaire_data::repair::scrub::{self, Scrubber};
 use vaultaire_data::repair::{self, Repairer, suspects};
 use vaultaire_data::tiers::mover::{self, Mover};
@@ -37,6 +38,7 @@ use vaultaire_identity::users::last_use;
 use vaultaire_keys::encryption;
 use vaultaire_migration::custody::{self, Stewards};
 use vaultaire_notifications::webhooks::sender::{self, EventSender};
+use vaultaire_planning::capacity::{self, WatermarkKeeper};
 use vaultaire_planning::learning::planner::Planner;
 use vaultaire_planning::learning::schedule::{self, DailyPlanner};
 use vaultaire_proto::catalog::queries;
@@ -154,12 +156,16 @@ pub fn spawn_all(
             => |sweeper, node| sweeper.step(&node.data);
         "repair", repair::PAUSE, Repairer::new(Arc::clone(&live.repair)).with_regions(Arc::clone(&parts.regions), Arc::clone(&planner.objects.keys)).with_origins(parts.custodian.clone())
             => |repairer, node| repairer.step(&node.data);
+        "rebalance", rebalance::PAUSE, Rebalancer::new(Arc::clone(&live.repair))
+            => |rebalancer, node| rebalancer.step(&node.data);
         "corrupt-copies", suspects::PAUSE, () => |(), node| suspects::step(&node.data);
         "relink", relink::PAUSE, Relinker::default()
             => |relinker, node| relinker.step(&node.recovery, &node.context);
         "scrub", scrub::PAUSE, Scrubber::new(settings.repair.scrub_every, data_dir)
             => |scrubber, node| scrubber.step(&node.data);
 
+        "watermarks", capacity::PAUSE, WatermarkKeeper::new(Arc::clone(&planner), Arc::clone(&live.moves))
+            => |keeper, node| keeper.step(&node.data);
         "planner", schedule::PAUSE, parts.daily_planner(planner) => |planner, _| planner.step();
         "transitions", mover::PAUSE, Mover::new(Arc::clone(&live.moves)).with_origins(parts.custodian.clone())
             => |mover, node| mover.step(&node.data);

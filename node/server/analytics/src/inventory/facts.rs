@@ -66,13 +66,10 @@ impl BucketFacts {
     pub fn tier_of<'a>(&'a self, version: &'a Version) -> Option<&'a str> {
         let of_copy = || {
             let backend = blobs(version).next()?.copies.first()?.backend;
-            self.backends.iter().find(|row| row.id == backend).map(|row| &row.name)
+            self.backends.iter().find(|row| row.id == backend).map(|row| row.tier())
         };
-        let sent = version.tiered.as_ref().map(|sent| &sent.tier);
-        sent.or_else(of_copy)
-            .or(self.hot_tier.as_ref())
-            .filter(|_| !version.is_original())
-            .map(String::as_str)
+        let sent = version.tiered.as_ref().map(|sent| sent.tier.as_str());
+        sent.or_else(of_copy).or(self.hot_tier.as_deref()).filter(|_| !version.is_original())
     }
 
     /// Without views, an object of very many parts is taken to be unencrypted.

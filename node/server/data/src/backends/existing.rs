@@ -95,6 +95,14 @@ async fn has_moved(
         |of: NodeId| nodes.iter().any(|node| node.id == of && node.phase == NodePhase::Removed);
     let Some(former) = row.node.filter(|former| was_removed(*former)) else { return Ok(false) };
 
+    if row.name != named.name && row.disk.is_some() {
+        let why = format!(
+            "is the directory of the disk {} that node {former} had: list it in `paths` of [backends.{}]",
+            row.name,
+            row.tier()
+        );
+        return Err(Error::setting(format!("backends.{}.path", named.name), why));
+    }
     if row.name != named.name {
         let why = format!(
             "is the directory of the backend {} that node {former} had: name it [backends.{}]",

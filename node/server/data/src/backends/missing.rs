@@ -11,8 +11,10 @@ use parking_lot::RwLock;
 use vaultaire_cluster::blobs::client::name_with_node;
 use vaultaire_cluster::blobs::{capped, reserve};
 use vaultaire_cluster::error::Error;
+use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{BackendId, NodeId};
 use vaultaire_runtime::config::settings::NamedBackend;
+use vaultaire_runtime::grpc::labels::full_backend;
 use vaultaire_runtime::metrics::Metrics;
 use vaultaire_storage::backend::Backend;
 use vaultaire_storage::backends::identity::Claim;
@@ -32,6 +34,8 @@ pub struct MissingBackends {
     data_dir: PathBuf,
     node: NodeId,
     backends: RwLock<BTreeMap<BackendId, MissingBackend>>,
+    /// The full names of active disks that no configured path stands for.
+    unlisted: RwLock<BTreeMap<BackendId, String>>,
 }
 
 #[derive(Clone, Debug)]
@@ -43,7 +47,12 @@ struct MissingBackend {
 
 impl MissingBackends {
     pub fn new(data_dir: &Path, node: NodeId) -> Self {
-        Self { data_dir: data_dir.to_owned(), node, backends: RwLock::default() }
+        Self {
+            data_dir: data_dir.to_owned(),
+            node,
+            backends: RwLock::default(),
+            unlisted: RwLock::default(),
+        }
     }
 
     /// Opens a backend. One that was in use before and is unreachable now counts as missing.
@@ -58,7 +67,9 @@ impl MissingBackends {
             opening.expect == vaultaire_storage::backends::identity::ExpectedIdentity::Ours;
         match self.open_now(named, opening.clone(), registry).await {
             Ok(backend) => Ok(registry.insert(backend)?),
-            Err(Error::Storage(error)) if in_use && is_unreachable(&error) => {
+            Err(Error::Storage(error))
+                if in_use && (is_unreachable(&error) || has_failed(named, &error)) =>
+            {
                 let why = self.explain(named, &error);
                 tracing::error!(
                     backend = named.name,
@@ -104,7 +115,25 @@ impl MissingBackends {
 
     /// Why a backend is missing; `None` if it is not.
     pub fn why(&self, id: BackendId) -> Option<String> {
-        self.backends.read().get(&id).map(|missing| missing.why.clone())
+        let why = self.backends.read().get(&id).map(|missing| missing.why.clone());
+        why.or_else(|| self.unlisted.read().get(&id).map(|name| unlisted_text(name)))
+    }
+
+    /// Reports a disk that is in use, and has no path in the configuration.
+    pub fn note_unlisted(&self, row: &BackendRow) {
+        let name = full_backend(row);
+        tracing::error!(backend = name, why = unlisted_text(&name), "the node runs without a disk");
+        self.unlisted.write().insert(row.id, name);
+    }
+
+    pub fn is_unlisted(&self, id: BackendId) -> bool {
+        self.unlisted.read().contains_key(&id)
+    }
+
+    /// Stops reporting and retrying a disk that an operator has given up.
+    pub fn forget(&self, id: BackendId) {
+        self.backends.write().remove(&id);
+        self.unlisted.write().remove(&id);
     }
 
     /// Fails the start of a node whose only backend, with this name, is missing.
@@ -130,7 +159,10 @@ impl MissingBackends {
     /// Their names on every node, and why each is missing.
     pub fn all(&self) -> Vec<(String, String)> {
         let backends = self.backends.read();
-        backends.values().map(|one| (self.full_name(&one.named), one.why.clone())).collect()
+        let missing = backends.values().map(|one| (self.full_name(&one.named), one.why.clone()));
+
+        let unlisted = self.unlisted.read();
+        missing.chain(unlisted.values().map(|name| (name.clone(), unlisted_text(name)))).collect()
     }
 
     pub fn names(&self) -> Vec<String> {
@@ -164,6 +196,26 @@ impl MissingBackends {
             }
         }
     }
+}
+
+fn unlisted_text(name: &str) -> String {
+    format!(
+        "it is in use, but the configuration has no path for it: add its path and restart the node, \
+         or, if it is permanently lost, run `vaultaire backend remove {name} --lost`"
+    )
+}
+
+/// Whether a disk of a list is broken, as opposed to being the wrong one. The node needs to serve the
+/// other disks, whatever the error is.
+fn has_failed(named: &NamedBackend, error: &StorageError) -> bool {
+    let is_listed = matches!(&named.config, BackendConfig::Disk(disk) if disk.is_listed());
+    let is_mistake = matches!(
+        error,
+        StorageError::IdentityMismatch { .. }
+            | StorageError::Superseded { .. }
+            | StorageError::FormatTooNew { .. }
+    );
+    is_listed && !is_mistake
 }
 
 /// Whether the backend may come back by itself. An empty folder is a mount point without its disk.

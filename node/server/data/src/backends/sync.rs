@@ -15,8 +15,8 @@ use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::pool::PeerPool;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::row::{BackendRow, BackendState, NodePhase, NodeRow, Tier};
-use vaultaire_proto::{Catalog, Consistency, NodeId};
-use vaultaire_router::place::{Accepts, Candidate, NodeLocation};
+use vaultaire_proto::{BackendId, Catalog, Consistency, NodeId};
+use vaultaire_router::place::{Accepts, Candidate, Disk, NodeLocation};
 use vaultaire_router::targets::BackendSelector;
 use vaultaire_storage::backend::{Backend, BackendKind};
 use vaultaire_storage::registry::Registry;
@@ -92,6 +92,10 @@ impl BackendSync {
     /// failure is only logged, so that it affects no other backend.
     fn register(&self, row: &BackendRow) {
         if row.state.is_gone() {
+            // A node with a list needs no restart to be healthy without this disk.
+            if row.disk.is_some() || self.absent.is_unlisted(row.id) {
+                self.absent.forget(row.id);
+            }
             if self.registry.remove(row.id).is_some() {
                 tracing::warn!(backend = row.name, id = %row.id, state = ?row.state, "a backend is not used any more");
             }
@@ -149,7 +153,7 @@ impl BackendSync {
         if row.state.is_gone() {
             return None;
         }
-        let pool = pools.names.iter().position(|name| *name == row.name)?;
+        let pool = pools.names.iter().position(|name| name == row.tier())?;
         let leaves = |node: &NodeRow| match node.phase {
             NodePhase::Leaving | NodePhase::Removed => true,
             NodePhase::Member | NodePhase::Joining | NodePhase::Changing => false,
@@ -166,6 +170,7 @@ impl BackendSync {
             home: row.node.map(|node| zones.home(node, nodes)),
             local: row.node.is_none_or(|node| node == self.pool.node()),
             takes,
+            disk: Disk::of(row),
         })
     }
 
@@ -210,12 +215,17 @@ impl BackendSync {
             }
         });
         join_all(probes).await;
-        self.targets.set_away(self.trials.away());
+
+        // A node does without one of its listed disks as it does without another node.
+        let is_down = |id: &BackendId| self.absent.why(*id).is_some() || self.trials.is_silent(*id);
+        let mut away = self.trials.away();
+        away.extend(self.targets.own_listed_disks().into_iter().filter(is_down));
+        self.targets.set_away(away);
     }
 }
 
 struct Pools {
-    /// All names of backends: first those for new objects in order of preference, then the others.
+    /// The names of all tiers: first those for new objects in order of preference, then the others.
     names: Vec<String>,
     /// How many of the names are for new objects.
     written: usize,
@@ -224,18 +234,19 @@ struct Pools {
 impl Pools {
     /// No new object goes to an archive, where nobody could read it.
     fn new(write_to: &WriteTo, rows: &[BackendRow], tiers: &[Tier]) -> Self {
-        let archives: Vec<&String> = tiers
+        let archives: Vec<&str> = tiers
             .iter()
             .filter(|tier| tier.archive_class().is_some())
-            .map(|tier| &tier.name)
+            .map(|tier| tier.name.as_str())
             .collect();
-        let instant = rows.iter().filter(|row| !archives.contains(&&row.name)).cloned();
-        let mut write_to = write_to.names(&instant.collect::<Vec<_>>());
-        write_to.retain(|name| !archives.contains(&name));
-        let others: BTreeSet<&String> =
-            rows.iter().map(|row| &row.name).filter(|name| !write_to.contains(name)).collect();
-        let written = write_to.len();
-        let names = write_to.iter().chain(others).cloned().collect();
+        let instant = rows.iter().filter(|row| !archives.contains(&row.tier())).cloned();
+        let mut names = write_to.names(&instant.collect::<Vec<_>>());
+        names.retain(|name| !archives.contains(&name.as_str()));
+        let written = names.len();
+
+        let mut others: BTreeSet<String> = rows.iter().map(|row| row.tier().to_owned()).collect();
+        others.retain(|tier| !names.contains(tier));
+        names.extend(others);
         Self { names, written }
     }
 }

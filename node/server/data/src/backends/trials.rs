@@ -61,6 +61,11 @@ impl Trials {
         records.iter().filter(|(_, record)| is_away(record)).map(|(id, _)| *id).collect()
     }
 
+    /// Whether a disk has not answered for a while, on whichever node it is.
+    pub fn is_silent(&self, id: BackendId) -> bool {
+        self.0.lock().get(&id).is_some_and(|record| record.silent >= FAILURES_MIN)
+    }
+
     /// Writes to a disk, if it is its turn or if a request has raised doubts.
     pub async fn try_write(&self, backend: &dyn Backend, is_doubtful: bool) -> WriteTrial {
         if !backend.kind().is_of_node() {

@@ -24,18 +24,18 @@ impl WriteTo {
         }
         // Ids rise in the order in which backends were added, and rows are never deleted. So a name
         // keeps its rank when its disks are replaced.
-        let first_id = |name: &str| rows.iter().find(|row| row.name == name).map(|row| row.id);
+        let first_id = |name: &str| rows.iter().find(|row| row.tier() == name).map(|row| row.id);
         // Every node reaches the disks of all nodes, but a shared store only if it is configured.
         let is_reachable =
-            |row: &&BackendRow| row.node.is_some() || self.own.as_ref() == Some(&row.name);
-        let first = active(rows).filter(is_reachable).min_by_key(|row| first_id(&row.name));
-        let Some(BackendRow { name: first, .. }) = first else { return Vec::new() };
+            |row: &&BackendRow| row.node.is_some() || self.own.as_deref() == Some(row.tier());
+        let first = active(rows).filter(is_reachable).min_by_key(|row| first_id(row.tier()));
+        let Some(first) = first.map(BackendRow::tier) else { return Vec::new() };
         match &self.own {
             Some(own) if copies_possible(rows, own) >= copies_possible(rows, first) => {
                 vec![own.clone()]
             }
-            Some(own) => vec![first.clone(), own.clone()],
-            None => vec![first.clone()],
+            Some(own) => vec![first.to_owned(), own.clone()],
+            None => vec![first.to_owned()],
         }
     }
 
@@ -46,7 +46,7 @@ impl WriteTo {
             return format!("no backend accepts new objects: add a node with a disk, {back}");
         }
         let said = self.configured.join(", ");
-        let others: BTreeSet<&str> = active(rows).map(|row| row.name.as_str()).collect();
+        let others: BTreeSet<&str> = active(rows).map(BackendRow::tier).collect();
         let others: Vec<&str> = others.into_iter().collect();
         let other = match others.is_empty() {
             true => String::new(),
@@ -65,7 +65,7 @@ fn active(rows: &[BackendRow]) -> impl Iterator<Item = &BackendRow> {
 /// How many copies of an object a pool has room for, up to the default number of copies.
 fn copies_possible(rows: &[BackendRow], name: &str) -> usize {
     let wanted = usize::try_from(CopyPolicy::default().count).unwrap_or(usize::MAX);
-    let of_name = || active(rows).filter(|row| row.name == name);
+    let of_name = || active(rows).filter(|row| row.tier() == name);
     // A shared store keeps its bytes safe by itself.
     if of_name().any(|row| row.node.is_none()) {
         return wanted;
@@ -89,6 +89,7 @@ mod tests {
             state: BackendState::Active,
             settled: true,
             keeps_garbage: false,
+            disk: None,
             node: (*node > 0).then_some(NodeId(*node)),
         };
         (1..).zip(all).map(row).collect()

@@ -14,6 +14,7 @@ use vaultaire_cluster::catalog::commands::Proposer;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::peer::command_level::CommandLevelCheck;
 use vaultaire_proto::catalog::queries;
+use vaultaire_proto::row::BackendRow;
 use vaultaire_proto::{Consistency, GroupId, Operation, TimeMs};
 use vaultaire_runtime::config::gc::millis;
 use vaultaire_runtime::config::settings::BackupSettings;
@@ -61,12 +62,27 @@ impl BackupKeeper {
             self.logged.clear();
             return self.newest.clear();
         }
-        self.metrics.backups_due(self.settings.to.iter().map(String::as_str), self.settings.every);
+
+        let destinations = match self.destinations().await {
+            Ok(destinations) => destinations,
+            Err(error) => {
+                return tracing::warn!(%error, "backups are postponed: the backends are not known");
+            }
+        };
+        // A disk that has left its list must not look like one whose backups are overdue.
+        let mut tried = self.newest.keys().chain(self.failures.keys());
+        if tried.any(|name| !destinations.contains(name)) {
+            self.metrics.backups_left();
+            self.newest.clear();
+            self.failures.clear();
+        }
+        self.metrics.backups_due(destinations.iter().map(String::as_str), self.settings.every);
+
         if let Err(error) = self.keep_bytes().await {
             tracing::warn!(%error, "backups are postponed: the data that they refer to could be deleted");
             return;
         }
-        for name in self.settings.to.clone() {
+        for name in destinations {
             if self.waits(&name) {
                 continue;
             }
@@ -78,6 +94,22 @@ impl BackupKeeper {
                 }
             }
         }
+    }
+
+    /// The names of the backends that get backups. A tier with a list stands for each of its disks that
+    /// is open on this node, so that backups outlast any one of them.
+    async fn destinations(&self) -> Result<Vec<String>, Error> {
+        let rows = queries::backends(self.proposer.catalog(), Consistency::Stale).await?;
+        let is_here =
+            |row: &&BackendRow| self.registry.get(row.id).is_ok_and(|open| !open.is_relayed());
+
+        let mut names = Vec::new();
+        for tier in &self.settings.to {
+            let own = rows.iter().filter(is_here).filter(|row| row.tier() == tier);
+            let own: Vec<String> = own.map(|row| row.name.clone()).collect();
+            names.extend(if own.is_empty() { vec![tier.clone()] } else { own });
+        }
+        Ok(names)
     }
 
     fn waits(&self, name: &str) -> bool {

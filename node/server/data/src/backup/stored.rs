@@ -79,7 +79,7 @@ pub async fn move_all(
     let cluster = proposer.catalog().cluster().cluster;
     let rows = queries::backends(proposer.catalog(), Consistency::Linearizable).await?;
     let of_tier = |tier: &str| {
-        let own = rows.iter().filter(|row| row.name == tier && !row.state.is_gone());
+        let own = rows.iter().filter(|row| row.tier() == tier && !row.state.is_gone());
         own.filter_map(|row| registry.get(row.id).ok()).collect::<Vec<_>>()
     };
     let (backups, between) = (prefix(cluster), changes::prefix(cluster));
@@ -170,7 +170,7 @@ async fn add_kept(
     let (text, tiers) = queries::tiers(catalog, stale).await?;
     let book = Book::parse(&text).ok();
     let price = |row: &BackendRow| {
-        let tier = tiers.iter().find(|tier| tier.name == row.name)?;
+        let tier = tiers.iter().find(|tier| tier.name == row.tier())?;
         let book = book.as_ref()?;
         let storage = book.tiers.get(book.tier(&tier.price)?)?.storage.0;
         Some((u128::try_from(storage).ok()?, book.gigabyte.bytes()))

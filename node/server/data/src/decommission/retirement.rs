@@ -1,7 +1,6 @@
 //! Draining, losing and removing backends, and the disks of a node that leaves. `repair`
 //! then moves the bytes.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use vaultaire_cluster::catalog::commands::{Proposer, accepted, request_id};
@@ -14,6 +13,7 @@ use vaultaire_proto::{
 };
 use vaultaire_runtime::grpc::labels::short_backend;
 
+use crate::backends::redundancy::DiskCount;
 use crate::decommission::needed_sources::NeededSources;
 use crate::decommission::{DecommissionContext, losses};
 
@@ -54,7 +54,7 @@ pub async fn ensure_allowed(
         if blobs > 0 {
             return refuse(format!(
                 "is an archive, and restoring its {blobs} blob(s) has a price: `vaultaire evacuate {} --to TIER --dry-run` shows it",
-                row.name
+                row.tier()
             ));
         }
     }
@@ -106,8 +106,8 @@ pub async fn ensure_allowed(
     }
 }
 
-/// A disk cannot be emptied while a bucket wants copies on more nodes than there are without it: the
-/// drain would wait for ever.
+/// A disk cannot be emptied while a bucket wants copies on more nodes or disks than there are without
+/// it: the drain would wait for ever.
 async fn ensure_room_for_copies(
     ctx: &DecommissionContext,
     row: &BackendRow,
@@ -118,7 +118,7 @@ async fn ensure_room_for_copies(
     let takes_copies = |other: &&BackendRow| {
         other.id != row.id
             && other.state == BackendState::Active
-            && (other.name == row.name || ctx.targets.takes_new_objects(&other.name))
+            && (other.tier() == row.tier() || ctx.targets.takes_new_objects(other.tier()))
     };
     let others: Vec<&BackendRow> = all.iter().filter(takes_copies).collect();
     // A store that every node reaches keeps its bytes safe by itself.
@@ -126,20 +126,30 @@ async fn ensure_room_for_copies(
     if row.node.is_none() || has_store || live_data_of(catalog, FRESH, row.id).await?.0 == 0 {
         return Ok(());
     }
-    let nodes: BTreeSet<_> = others.iter().filter_map(|other| other.node).collect();
+
+    // The widest failure domain that goes with this disk limits the copies.
+    let with = DiskCount::of(others.iter().copied().chain([row]));
+    let without = DiskCount::of(others);
+    let (left, domain) = if row.disk.is_none() || without.nodes < with.nodes {
+        (without.nodes, "node")
+    } else if without.devices < with.devices {
+        (without.devices, "disk")
+    } else {
+        (without.directories, "disk")
+    };
+
     let mut after = None;
     loop {
         let page = queries::buckets(catalog, FRESH, after, String::new(), queries::PAGE).await?;
         let Some(last) = page.last() else { return Ok(()) };
         after = Some(last.name.clone());
         let wanted = |bucket: &Bucket| bucket.copies.map_or(0, |copies| copies.count);
-        let left = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
         if let Some(bucket) = page.iter().find(|bucket| wanted(bucket) > left) {
             let (copies, bucket) = (wanted(bucket), &bucket.name);
             return Err(Error::Unmet(format!(
                 "backend {name} cannot be drained: bucket {bucket} requires {copies} copies on \
-                 different nodes, and without this disk only {left} node(s) can store one. Add a \
-                 disk of this name on another node, or run `vaultaire bucket copies {bucket} \
+                 different {domain}s, and without this disk only {left} {domain}(s) can store one. \
+                 Add a {domain} to its tier, or run `vaultaire bucket copies {bucket} \
                  {left}`"
             )));
         }
@@ -202,7 +212,7 @@ async fn ensure_unneeded(
 
 async fn is_archive(ctx: &DecommissionContext, row: &BackendRow) -> Result<bool, Error> {
     let (_, tiers) = queries::tiers(ctx.proposer.catalog(), FRESH).await?;
-    Ok(tiers.iter().any(|tier| tier.name == row.name && tier.archive_class().is_some()))
+    Ok(tiers.iter().any(|tier| tier.name == row.tier() && tier.archive_class().is_some()))
 }
 
 /// A backend that answers is not lost, and a silent one may come back. So one that answers or has

@@ -52,7 +52,7 @@ pub struct TierBackends(BTreeMap<BackendId, String>);
 impl TierBackends {
     pub async fn of(ctx: &TiersContext, tier: &str) -> Result<Self, Error> {
         let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
-        let own = rows.into_iter().filter(|row| row.name == tier && !row.state.is_gone());
+        let own = rows.into_iter().filter(|row| row.tier() == tier && !row.state.is_gone());
         Ok(Self(own.map(|row| (row.id, row.name)).collect()))
     }
 
@@ -374,10 +374,10 @@ fn price((book, from, to): (&Book, &Priced, &Priced), size_bytes: u64, blobs: us
     (of_bytes / i128::from(book.gigabyte.bytes())).saturating_add(requests.saturating_mul(blobs))
 }
 
-/// The names of backends by id, for the record.
+/// The section of the configuration that has each backend, for the record.
 pub async fn backend_names(ctx: &TiersContext) -> Result<BTreeMap<BackendId, String>, Error> {
     let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
-    Ok(rows.into_iter().map(|row| (row.id, row.name)).collect())
+    Ok(rows.iter().map(|row| (row.id, row.tier().to_owned())).collect())
 }
 
 #[cfg(test)]

@@ -86,6 +86,8 @@ pub struct DueMove {
     /// The tags that the rule asks for.
     pub tags: Vec<(String, String)>,
     pub size_bytes: u64,
+    /// Where its last transition sent it.
+    pub former_tier: Option<String>,
 }
 
 /// What is due on one page.
@@ -213,6 +215,7 @@ impl<'a> BucketScan<'a> {
             version: version.id,
             tier: tier.clone(),
             after: former.map(|former| former.transition),
+            former_tier: former.map(|former| former.tier.clone()),
             due,
             tags: tags.to_vec(),
             size_bytes: version.size_bytes,

@@ -21,6 +21,7 @@ use vaultaire_proto::command::changes::BucketChange;
 use vaultaire_proto::command::{Expire, RuleCondition, SendToTier, Target, shard_of};
 use vaultaire_proto::lifecycle::{Expired, day};
 use vaultaire_proto::row::lifecycle::LifecycleState;
+use vaultaire_proto::row::watermark::leads_to;
 use vaultaire_proto::row::{Bucket, BucketPhase, Versioning};
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BucketId, Consistency, GroupId, Operation, Rejection, Response, TimeMs};
@@ -118,7 +119,14 @@ impl LifecycleWorker {
             return Ok(Progress::Again);
         };
         let mut scan = BucketScan::new(context.proposer.catalog(), bucket.id, &rules, now);
-        while let Some(page) = scan.page().await? {
+        let status =
+            queries::cluster_status(context.proposer.catalog(), Consistency::Stale).await?;
+        while let Some(mut page) = scan.page().await? {
+            // A rule does not fetch back what a watermark has passed on from the rule's tier.
+            page.moves.retain(|due| {
+                let is_further = |former: &String| leads_to(&status.watermarks, &due.tier, former);
+                !due.former_tier.as_ref().is_some_and(is_further)
+            });
             if page == DueChanges::default() {
                 continue;
             }

@@ -301,7 +301,7 @@ impl Home {
         let (book, tiers) = queries::tiers(catalog, STALE).await?;
         let tier = backend
             .as_ref()
-            .and_then(|backend| tiers.iter().find(|tier| tier.name == backend.name));
+            .and_then(|backend| tiers.iter().find(|tier| tier.name == backend.tier()));
         let is_emptied =
             backend.is_some_and(|row| row.state != BackendState::Active || row.keeps_garbage);
         let prices = || {

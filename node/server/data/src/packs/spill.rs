@@ -1,11 +1,13 @@
 //! Compaction of a full disk. The live members go to the same node's disk for new objects, and the mover
 //! brings them back once the old packs are deleted. After a crash in between they stay there, readable.
 
+use std::collections::BTreeSet;
+
 use vaultaire_cluster::error::Error;
 use vaultaire_proto::catalog::queries;
 use vaultaire_proto::command::{SendToTier, Target, VersionSelector};
 use vaultaire_proto::object::VersionEntry;
-use vaultaire_proto::row::{BackendState, BlobOwner, BlobState};
+use vaultaire_proto::row::{BackendRow, BackendState, BlobOwner, BlobState};
 use vaultaire_proto::{BackendId, Consistency, Operation};
 
 use super::writer::{NewMember, PackWriter};
@@ -25,15 +27,28 @@ pub async fn write(
         Error::Unmet("its backend is full, and no disk of the same node can take the live members: free some space".to_owned())
     };
 
-    // On the same node, the copies of each member remain as far apart as they were.
+    let mut other_copies = BTreeSet::new();
+    for copy in members.iter().flat_map(|member| &member.from) {
+        let blob = queries::blob_of(catalog, Consistency::Stale, writer.shard, *copy).await?;
+        other_copies.extend(blob.iter().flat_map(|blob| &blob.copies).map(|copy| copy.backend));
+    }
+    other_copies.remove(&full);
+
+    // On the same node, and on no device with another copy, the copies remain as far apart as they were.
     let backends = queries::backends(catalog, FRESH).await?;
     let full = backends.iter().find(|row| row.id == full).ok_or_else(no_room)?;
+    let has_other_copy = |row: &BackendRow| {
+        let mut holders = backends.iter().filter(|other| other_copies.contains(&other.id));
+        holders
+            .any(|other| other.id == row.id || row.disk.is_some() && other.device() == row.device())
+    };
     let spare = backends.iter().find(|row| {
         row.id != full.id
             && row.node == full.node
             && row.state == BackendState::Active
+            && !has_other_copy(row)
             && !is_store(context, row.id)
-            && context.targets.takes_new_objects(&row.name)
+            && context.targets.takes_new_objects(row.tier())
             && context.targets.condition(row.id).problem.is_none()
     });
     let spare = spare.ok_or_else(no_room)?;
@@ -49,7 +64,7 @@ pub async fn write(
 
     let arrived = PackWriter { to: &[spare.id], ..writer }.write(members).await?;
     for owner in owners {
-        send_back(&writer, owner, &full.name).await?;
+        send_back(&writer, owner, full.tier()).await?;
     }
     Ok(arrived)
 }

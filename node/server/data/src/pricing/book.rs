@@ -1,12 +1,13 @@
 //! The cluster's tiers as a price book. Each tier keeps its name, and costs what the tier assigned
 //! to it in the cluster's price book does.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use vaultaire_cluster::error::Error;
-use vaultaire_proto::NodeId;
 use vaultaire_proto::prices::Book;
 use vaultaire_proto::row::{BackendRow, CopyPolicy, Tier};
+
+use crate::backends::redundancy::DiskCount;
 
 /// Returns the tiers that have a price. The tier for new objects, `hot`, must be one of them.
 pub fn of_cluster(text: &str, tiers: &[Tier], hot: &str) -> Result<Book, Error> {
@@ -35,15 +36,16 @@ pub fn of_cluster(text: &str, tiers: &[Tier], hot: &str) -> Result<Book, Error> 
 }
 
 /// How many copies an object gets in each tier where that is more than one. As in placement, only
-/// disks of different nodes hold several: a store that every node can reach holds one.
+/// disks hold several: a store that every node can reach holds one.
 pub fn copies(backends: &[BackendRow], policy: CopyPolicy) -> BTreeMap<String, u32> {
-    let mut nodes: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
+    let mut tiers: BTreeMap<&str, Vec<&BackendRow>> = BTreeMap::new();
     for row in backends.iter().filter(|row| !row.state.is_gone()) {
-        nodes.entry(&row.name).or_default().extend(row.node);
+        tiers.entry(row.tier()).or_default().push(row);
     }
-    let copies = nodes.into_iter().map(|(tier, nodes)| {
-        (tier.to_owned(), policy.count.min(u32::try_from(nodes.len()).unwrap_or(u32::MAX)))
-    });
+
+    let copies = tiers
+        .into_iter()
+        .map(|(tier, rows)| (tier.to_owned(), policy.count.min(DiskCount::of(rows).directories)));
     copies.filter(|(_, copies)| *copies > 1).collect()
 }
 

@@ -18,7 +18,7 @@ use vaultaire_storage::backends::identity::{Claim, ExpectedIdentity};
 use vaultaire_storage::error::Error as StorageError;
 use vaultaire_storage::registry;
 
-use crate::backends::existing;
+use crate::backends::{disk_list, existing};
 
 /// How long a node may take to show that it still runs.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -145,13 +145,10 @@ impl FormerCluster {
 
     /// How to open a configured backend in some generation, if the cluster has used it.
     pub fn opening(&self, named: &NamedBackend, node: NodeId, generation: u32) -> Option<Claim> {
-        let owner = named.kind().is_of_node().then_some(node);
-        let is_it =
-            |row: &&BackendRow| !row.state.is_gone() && row.name == named.name && row.node == owner;
-        let row = self.backends.iter().find(is_it)?;
+        let row = disk_list::known_row(&self.backends, node, named)?;
         Some(Claim {
             id: row.id,
-            name: named.name.clone(),
+            name: row.name.clone(),
             cluster: self.cluster.cluster.to_string(),
             generation,
             survivor: self.cluster.survivor,

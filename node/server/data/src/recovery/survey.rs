@@ -48,7 +48,7 @@ pub async fn of(
     let mut surveys = Vec::new();
     for named in &settings.backends {
         let Some(opening) = former.opening(named, node, ANY_GENERATION) else { continue };
-        let survey = BackendSurvey { name: named.name.clone(), ..BackendSurvey::default() };
+        let survey = BackendSurvey { name: opening.name.clone(), ..BackendSurvey::default() };
         surveys.push(match registry::open(&named.config, opening).await {
             Ok(backend) => look_through(&backend, former, &shards, survey).await,
             Err(StorageError::IdentityMismatch { .. })

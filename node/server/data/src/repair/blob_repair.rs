@@ -12,6 +12,7 @@ use vaultaire_proto::planted::{self, PlantedFault};
 use vaultaire_proto::row::{BlobOwner, CopyPolicy};
 use vaultaire_proto::{BackendId, Consistency, GroupId, Operation, Rejection, Response, steps};
 use vaultaire_router::epochs::KeyLease;
+use vaultaire_router::place::Redundancy;
 use vaultaire_router::place::upkeep::{HeldCopies, UpkeepStep};
 use vaultaire_storage::backend::BlobAttributes;
 use vaultaire_storage::registry::Registry;
@@ -71,21 +72,40 @@ pub enum RepairOutcome {
 }
 
 impl BlobRepair<'_> {
-    pub async fn run(&self) -> RepairOutcome {
-        self.attempt().await.unwrap_or_else(|error| {
+    /// Also returns the blob's redundancy before the repair, for one of its copies only.
+    pub async fn run(&self) -> (RepairOutcome, Option<Redundancy>) {
+        let failed = |error: Error| {
             tracing::warn!(copy = ?self.copy, %error, "a copy could not be moved");
             RepairOutcome::Failed
-        })
+        };
+
+        // A stale answer is safe, as every change is a compare-and-set.
+        let catalog = self.context.proposer.catalog();
+        match queries::blob_of(catalog, Consistency::Stale, self.shard, self.copy).await {
+            Ok(Some(blob)) => {
+                let redundancy = self.redundancy(&blob);
+                (self.attempt(blob).await.unwrap_or_else(failed), redundancy)
+            }
+            Ok(None) => (RepairOutcome::Superseded, None),
+            Err(error) => (failed(error.into()), None),
+        }
+    }
+
+    /// A blob is counted at its first copy that may stay, or else at its first.
+    fn redundancy(&self, blob: &Blob) -> Option<Redundancy> {
+        let rank = |copy: &&Location| (self.states.leaving.contains(&copy.backend), **copy);
+        if blob.copies.iter().min_by_key(rank) != Some(&self.copy) {
+            return None;
+        }
+
+        let held = blob.copies.iter().map(|copy| copy.backend);
+        let held: Vec<BackendId> = held.filter(|id| !self.states.gone.contains(id)).collect();
+        Some(self.context.targets.redundancy(&self.context.registry, &held))
     }
 
     /// The census does this for thousands of blobs a second, and hardly any needs what is boxed.
-    async fn attempt(&self) -> Result<RepairOutcome, Error> {
-        let Self { context, shard, .. } = *self;
-        // A stale answer is safe, as every change is a compare-and-set.
-        let (catalog, stale) = (context.proposer.catalog(), Consistency::Stale);
-        let Some(blob) = queries::blob_of(catalog, stale, shard, self.copy).await? else {
-            return Ok(RepairOutcome::Superseded);
-        };
+    async fn attempt(&self, blob: Blob) -> Result<RepairOutcome, Error> {
+        let (catalog, stale) = (self.context.proposer.catalog(), Consistency::Stale);
         let readable = |copy: &Location| !self.states.gone.contains(&copy.backend);
         let left: Vec<Location> = blob.copies.iter().copied().filter(readable).collect();
         if left.is_empty() {

@@ -106,7 +106,7 @@ impl BlobRepair<'_> {
         let rows = queries::backends(catalog, STALE).await?;
         let lost = rows.iter().find(|row| row.id == self.copy.backend);
         let in_tier =
-            lost.and_then(|row| targets.choose_in_tier(registry, &row.name, &[], one).ok());
+            lost.and_then(|row| targets.choose_in_tier(registry, row.tier(), &[], one).ok());
         let in_tier = in_tier.and_then(|chosen| chosen.first().copied());
         if in_tier.is_some() || version.archived.is_some() {
             return Ok(in_tier);

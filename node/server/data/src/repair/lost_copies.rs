@@ -188,7 +188,8 @@ impl LostCopies<'_> {
     async fn free_backend(&self, wanted: &Wanted) -> Result<Option<BackendId>, Error> {
         let DataContext { proposer, registry, targets, .. } = self.context;
         let rows = queries::backends(proposer.catalog(), FRESH).await?;
-        let tier = rows.into_iter().find(|row| row.id == wanted.copy.backend).map(|row| row.name);
+        let tier =
+            rows.iter().find(|row| row.id == wanted.copy.backend).map(|row| row.tier().to_owned());
 
         let version = blob_label::version_of(proposer.catalog(), FRESH, &wanted.owner).await?;
         let is_archived = version.is_some_and(|version| version.archived.is_some());

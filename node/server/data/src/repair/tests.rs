@@ -11,7 +11,7 @@ use vaultaire_proto::object::{Blob, Location};
 use vaultaire_proto::row::{BackendState, CopyPolicy};
 use vaultaire_proto::settle::settle_backend;
 use vaultaire_proto::{BackendId, Consistency, GroupId, NodeId, Operation, Response};
-use vaultaire_router::place::{Accepts, Candidate, NodeLocation};
+use vaultaire_router::place::{Accepts, Candidate, Disk, NodeLocation};
 use vaultaire_runtime::config::settings::GcSettings;
 use vaultaire_storage::backend::{Backend, BlobAttributes, collect, one_chunk_stream};
 use vaultaire_storage::backends::memory::Memory;
@@ -61,6 +61,7 @@ impl Pool {
                 pool: usize::from(is_old),
                 home: Some(NodeLocation { node, zone: 0, region: 0 }),
                 local: index == 0,
+                disk: Disk::default(),
                 takes: match leaving.contains(&backend.id()) {
                     true => Accepts::Nothing,
                     false if is_old => Accepts::Copies,

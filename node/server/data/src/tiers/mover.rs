@@ -153,7 +153,7 @@ impl ShardProgress {
                 backends.iter().filter(|row| has(row)).map(|row| row.id).collect()
             };
             let emptied = ids(&|row| row.keeps_garbage);
-            let archived = ids(&|row| archives.contains_key(&row.name));
+            let archived = ids(&|row| archives.contains_key(row.tier()));
             let pack_tiers = &PackTiers::read(catalog, &context.targets).await?;
             let moves = page.rows.into_iter().map(|(transition, row)| {
                 let archive = archives.get(&row.tier).copied();

@@ -15,9 +15,9 @@ pub async fn command(catalog: &dyn Catalog, found: PutCopy) -> Result<Operation,
 
     let mut tiers = Vec::new();
     for backend in queries::backends(catalog, Consistency::Linearizable).await? {
-        let tier = configured.iter().find(|tier| tier.name == backend.name);
+        let tier = configured.iter().find(|tier| tier.name == backend.tier());
         let archive = tier.and_then(Tier::archive_class).map(str::to_owned);
-        tiers.push(BackendTier { backend: backend.id, tier: backend.name, archive });
+        tiers.push(BackendTier { backend: backend.id, tier: backend.tier().to_owned(), archive });
     }
 
     // Within an instant tier only the location changes, which older releases can apply too.

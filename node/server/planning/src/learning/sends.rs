@@ -16,6 +16,7 @@ use vaultaire_proto::row::Bucket;
 use vaultaire_proto::{GroupId, Operation, Rejection, Response};
 
 use super::budgets::Budget;
+use super::headroom::Headroom;
 use super::planner::{Planner, saved};
 use super::stock::PlannedVersion;
 
@@ -38,6 +39,7 @@ pub async fn carry_out(
         planner.configure(bucket.id, tiering, &budget.shares).await?;
         live.insert(bucket.name.as_str(), (bucket, tiering, budget));
     }
+    let mut headroom = Headroom::measure(&planner.objects).await?;
     let shards = planner.objects.proposer.catalog().cluster().shards;
     let (mut batches, mut is_complete) = (blocking::batches(&planned.proposals, BATCH), true);
     while let Some(proposals) = batches.try_next().await? {
@@ -47,6 +49,9 @@ pub async fn carry_out(
                 continue;
             };
             let Some(send) = command(bucket, book, proposal)? else { continue };
+            if !headroom.take(&send.tier, proposal.size_bytes, bucket.copies.unwrap_or_default()) {
+                continue;
+            }
             let shard = shard_of(bucket.id, &send.target.key, shards);
             if budget.take(shard, send.risk_nano_usd.unwrap_or(0)) {
                 sends.push(commit(planner, shard, send));

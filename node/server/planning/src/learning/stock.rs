@@ -26,7 +26,7 @@ pub struct PlannedVersion {
 }
 
 impl PlannedVersion {
-    fn handle(self) -> Handle {
+    pub fn handle(self) -> Handle {
         let VersionId { generation, index, sub } = self.version;
         let transition = self.transition.map_or(0, |transition| transition + 1);
         [self.written_s, u64::from(generation) << 32 | u64::from(sub), index, transition]
@@ -47,7 +47,7 @@ pub async fn take(
     let catalog = proposer.catalog();
     let rows = queries::backends(catalog, Consistency::Linearizable).await?;
     let tiers: HashMap<BackendId, String> =
-        rows.into_iter().map(|row| (row.id, row.name)).collect();
+        rows.iter().map(|row| (row.id, row.tier().to_owned())).collect();
     let mut sorter = StockSorter::default();
     for shard in proposer.shards() {
         // The first page waits until this node has applied all that was committed before.

@@ -104,7 +104,7 @@ async fn here(ctx: &ReplicationContext, bucket: &Bucket) -> Result<Here, Error> 
         book => Ok(book?),
     };
     let rows = queries::backends(ctx.proposer.catalog(), FRESH).await?;
-    let tiers = rows.into_iter().map(|row| (row.id, row.name)).collect();
+    let tiers = rows.iter().map(|row| (row.id, row.tier().to_owned())).collect();
     Ok(Here { book, hot: gather::hot_tier(&ctx.objects), tiers })
 }
 

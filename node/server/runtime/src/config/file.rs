@@ -342,7 +342,9 @@ impl Config {
         }
         for backend in self.backends.values_mut() {
             if let BackendConfig::Disk(disk) = backend {
-                resolve(&mut disk.path);
+                // An empty path is a missing one, which `settle` reports.
+                let paths = disk.paths.iter_mut().chain([&mut disk.path]);
+                paths.filter(|path| !path.as_os_str().is_empty()).for_each(resolve);
             }
             for path in backend.certificate_files() {
                 resolve(path);
@@ -451,7 +453,21 @@ fn order_backends(
     }
     let takes = if said { Takes::Nothing } else { Takes::NewObjects };
     ordered.extend(backends.into_iter().map(|(name, config)| NamedBackend { name, config, takes }));
-    Ok(ordered)
+    split_lists(ordered)
+}
+
+/// Makes a backend of each path of a list.
+fn split_lists(sections: Vec<NamedBackend>) -> Result<Vec<NamedBackend>, Error> {
+    let mut backends = Vec::new();
+
+    for NamedBackend { name, config, takes } in sections {
+        let configs = config
+            .split()
+            .map_err(|(setting, why)| Error::setting(format!("backends.{name}.{setting}"), why))?;
+        let named = |config| NamedBackend { name: name.clone(), config, takes };
+        backends.extend(configs.into_iter().map(named));
+    }
+    Ok(backends)
 }
 
 impl FirstSection {
@@ -562,6 +578,32 @@ mod tests {
         assert!(error.contains("hot@3") && error.contains("no `@`"), "{error}");
         let error = Config::parse("[backends.a]\nkind = \"disk\"\npaht = \"x\"").unwrap_err();
         assert!(error.contains("did you mean `path`?"), "{error}");
+    }
+
+    #[test]
+    fn a_list_has_a_backend_for_each_path() {
+        let settle = |keys: &str| {
+            let text = format!("data_dir = \"x\"\n[backends.hot]\nkind = \"disk\"\n{keys}");
+            Config::parse(&text).unwrap().relative_to(Path::new("/etc")).settle()
+        };
+
+        let backends = settle("paths = [\"a\", \"/b\"]").unwrap().backends;
+        assert_eq!(backends.len(), 2);
+        for (named, path) in backends.iter().zip(["/etc/a", "/b"]) {
+            let BackendConfig::Disk(disk) = &named.config else { panic!("not a disk") };
+            assert_eq!((named.name.as_str(), disk.path.as_path()), ("hot", Path::new(path)));
+        }
+
+        for (keys, advice) in [
+            ("", "specify a directory"),
+            ("paths = []", "specify a directory"),
+            ("paths = [\"a\", \"\"]", "an empty path"),
+            ("path = \"a\"\npaths = [\"b\"]", "move that path into the list"),
+            ("paths = [\"a\", \"a\"]", "its own location"),
+        ] {
+            let error = settle(keys).unwrap_err().to_string();
+            assert!(error.contains(advice), "{keys}: {error}");
+        }
     }
 
     #[test]

@@ -116,7 +116,8 @@ pub struct SelfJoin {
     pub token_file: PathBuf,
 }
 
-/// A configured backend. Its name never changes.
+/// A configured backend. Its name never changes. The disks of a list all have the name of their
+/// section here, and get their own from the catalog at the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedBackend {
     pub name: String,

@@ -150,6 +150,7 @@ mod tests {
             state,
             settled: true,
             keeps_garbage: false,
+            disk: None,
             node: node.map(NodeId),
         }
     }

@@ -13,7 +13,7 @@ use vaultaire_proto::row::archive::ArchiveRules;
 use vaultaire_proto::row::pack::Packing;
 use vaultaire_proto::settle::settle_bucket;
 use vaultaire_proto::{BackendId, Consistency, GroupId, NodeId, ObjectKey, Operation, Response};
-use vaultaire_router::place::{Accepts, Candidate, NodeLocation};
+use vaultaire_router::place::{Accepts, Candidate, Disk, NodeLocation};
 use vaultaire_runtime::config::settings::{GcSettings, TieringSettings};
 use vaultaire_storage::backend::{Backend, collect};
 use vaultaire_storage::backends::memory::Memory;
@@ -114,6 +114,7 @@ impl Tiers {
             pool,
             home: Some(NodeLocation { node: NodeId(1), zone: 0, region: 0 }),
             local: true,
+            disk: Disk::default(),
             takes,
         };
         let cold = if open { Accepts::Copies } else { Accepts::Nothing };

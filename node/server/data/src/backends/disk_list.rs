@@ -1,0 +1,130 @@
+//! Finds out which backend each path of a list is, when a node starts.
+//!
+//! The order of a list means nothing. A directory with an identity is the backend that the identity
+//! names. One without is a disk that is not mounted if the catalog misses a disk of its tier, and
+//! otherwise a new one. `survey` looks at the directories, and `assignment` decides.
+//!
+//! Once a node has a list, all its disks are recorded in this way, so that devices can be compared
+//! across tiers.
+
+mod survey;
+mod assignment;
+
+#[cfg(test)]
+mod tests;
+
+use futures::future::join_all;
+use vaultaire_cluster::error::Error;
+use vaultaire_proto::catalog::queries;
+use vaultaire_proto::command::disks::PutDisk;
+use vaultaire_proto::row::{BackendRow, NodePhase, disk};
+use vaultaire_proto::{Catalog, Consistency, NodeId};
+use vaultaire_runtime::config::settings::{NamedBackend, Settings};
+use vaultaire_storage::backends::disk::identity;
+use vaultaire_storage::config::{BackendConfig, DiskConfig};
+
+use self::assignment::Assigner;
+use crate::backends::missing::MissingBackends;
+
+/// A configured backend under the name that it has in the catalog.
+#[derive(Clone, Debug)]
+pub struct ResolvedBackend {
+    pub named: NamedBackend,
+    /// The name of its section.
+    pub tier: String,
+    /// What its row is to say. `None`: it is no listed disk, or cannot be examined now.
+    pub record: Option<PutDisk>,
+}
+
+/// The backends that the node is to open, in the order of its settings. Disks that are in use and
+/// have no path any more are reported to `absent`.
+pub async fn resolve(
+    catalog: &dyn Catalog,
+    node: NodeId,
+    settings: &Settings,
+    absent: &MissingBackends,
+) -> Result<Vec<ResolvedBackend>, Error> {
+    let rows = queries::backends(catalog, Consistency::Linearizable).await?;
+    let as_configured = |named: &NamedBackend| ResolvedBackend {
+        named: named.clone(),
+        tier: named.name.clone(),
+        record: None,
+    };
+
+    let disks = || settings.backends.iter().filter_map(|named| Some((named, disk_of(named)?)));
+    if !disks().any(|(_, disk)| disk.is_listed()) && !has_listed_rows(&rows, node) {
+        return Ok(settings.backends.iter().map(as_configured).collect());
+    }
+
+    let cluster = catalog.cluster().cluster;
+    let surveys = disks().map(|(named, disk)| survey::examine(&named.name, &disk.path, cluster));
+    let directories = join_all(surveys).await;
+
+    let nodes = queries::nodes(catalog, Consistency::Linearizable).await?;
+    let removed = nodes.iter().filter(|row| row.phase == NodePhase::Removed).map(|row| row.id);
+    let assigner = Assigner {
+        node,
+        rows: &rows,
+        removed_nodes: removed.collect(),
+        sections: settings.backends.iter().map(|named| named.name.as_str()).collect(),
+        taken_over: &settings.taken_over,
+    };
+    let assigned = assigner.assign(&directories)?;
+    for row in assigned.unlisted {
+        absent.note_unlisted(row);
+    }
+
+    let mut assignments = assigned.disks.into_iter();
+    let resolved = settings.backends.iter().filter_map(|named| {
+        if disk_of(named).is_none() {
+            return Some(as_configured(named));
+        }
+        let assignment = assignments.next().flatten()?;
+        Some(ResolvedBackend {
+            named: NamedBackend { name: assignment.name, ..named.clone() },
+            tier: named.name.clone(),
+            record: assignment.record,
+        })
+    });
+    Ok(resolved.collect())
+}
+
+/// The row of a configured backend, for a recovery that reads the rows of a stopped node. Blocks.
+pub fn known_row<'rows>(
+    rows: &'rows [BackendRow],
+    node: NodeId,
+    named: &NamedBackend,
+) -> Option<&'rows BackendRow> {
+    let owner = named.kind().is_of_node().then_some(node);
+    let own = || rows.iter().filter(|row| !row.state.is_gone() && row.node == owner);
+    let by_name = || own().find(|row| row.name == named.name);
+
+    let listed = disk_of(named).filter(|disk| disk.is_listed() || has_listed_rows(rows, node));
+    let Some(disk) = listed else { return by_name() };
+
+    // Opening the backend checks the identity in full, and reports one that cannot be read.
+    let id = identity::found_at(&disk.path).ok().flatten().map(|found| found.backend());
+    let path = survey::recorded_path(&disk.path);
+    own()
+        .find(|row| Some(row.id) == id)
+        .or_else(|| own().find(|row| has_path(row, &path)))
+        .or_else(|| by_name().filter(|_| !disk.is_listed()))
+}
+
+fn disk_of(named: &NamedBackend) -> Option<&DiskConfig> {
+    let BackendConfig::Disk(disk) = &named.config else { return None };
+    Some(disk)
+}
+
+fn has_listed_rows(rows: &[BackendRow], node: NodeId) -> bool {
+    rows.iter().any(|row| is_own(row, node) && row.disk.is_some())
+}
+
+/// Disks from when clusters had one node have no node.
+fn is_own(row: &BackendRow, node: NodeId) -> bool {
+    !row.state.is_gone() && row.kind == disk::KIND && row.node.is_none_or(|of| of == node)
+}
+
+fn has_path(row: &BackendRow, path: &str) -> bool {
+    row.disk.as_ref().is_some_and(|disk| disk.path == path)
+}

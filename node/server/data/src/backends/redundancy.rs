@@ -1,0 +1,76 @@
+//! How many copies the disks of a tier can keep apart, and warnings where an operator may expect more.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use vaultaire_proto::NodeId;
+use vaultaire_proto::row::{BackendRow, BackendState, Bucket};
+use vaultaire_runtime::grpc::labels::full_backend;
+
+/// The failure domains of some backends. All are zero for a store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskCount {
+    pub nodes: u32,
+    pub devices: u32,
+    /// The most copies that they hold of a blob. A node without a list of paths holds one.
+    pub directories: u32,
+}
+
+impl DiskCount {
+    pub fn of<'rows>(rows: impl IntoIterator<Item = &'rows BackendRow>) -> Self {
+        let mut nodes = BTreeSet::new();
+        let mut devices = BTreeSet::new();
+        let mut directories = BTreeSet::new();
+
+        for row in rows {
+            let Some(node) = row.node else { continue };
+            nodes.insert(node);
+            devices.insert(row.device());
+            directories.insert((node, row.disk.as_ref().map(|_| row.id)));
+        }
+
+        let count = |len: usize| u32::try_from(len).unwrap_or(u32::MAX);
+        Self {
+            nodes: count(nodes.len()),
+            devices: count(devices.len()),
+            directories: count(directories.len()),
+        }
+    }
+
+    /// Of the backends of a tier that take copies.
+    pub fn of_tier(rows: &[BackendRow], tier: &str) -> Self {
+        Self::of(rows.iter().filter(|row| row.tier() == tier && row.state == BackendState::Active))
+    }
+}
+
+/// A sentence for each device that holds several directories of one tier.
+pub fn shared_devices(rows: &[BackendRow]) -> Vec<String> {
+    let mut sharing: BTreeMap<(&str, (NodeId, u32)), Vec<String>> = BTreeMap::new();
+    for row in rows.iter().filter(|row| row.state == BackendState::Active) {
+        let Some(device) = row.device() else { continue };
+        sharing.entry((row.tier(), device)).or_default().push(full_backend(row));
+    }
+
+    let shared = sharing.into_values().filter(|names| names.len() > 1);
+    let warnings = shared.map(|names| {
+        format!(
+            "{} are directories on one device and count as one disk: if it fails, all their copies \
+             are lost. Give each path a disk of its own",
+            names.join(", ")
+        )
+    });
+    warnings.collect()
+}
+
+/// A sentence if an operator has asked for more copies than the tier for new objects has disks.
+pub fn shortfall(rows: &[BackendRow], tier: &str, bucket: &Bucket) -> Option<String> {
+    let wanted = bucket.copies?.count;
+    let disks = DiskCount::of_tier(rows, tier).devices;
+
+    (1..wanted).contains(&disks).then(|| {
+        format!(
+            "bucket {} has a replication factor of {wanted}, but tier {tier} has only {disks} \
+             disk(s): add a node, or add a disk to the tier's `paths`",
+            bucket.name
+        )
+    })
+}
