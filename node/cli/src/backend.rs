@@ -115,8 +115,10 @@ async fn list(client: Client, output: Output) -> Result<(), Error> {
 }
 
 pub fn rows(backends: &[admin::Backend]) -> String {
+    let has_paths = backends.iter().any(|backend| !backend.path.is_empty());
+
     let rows = backends.iter().map(|backend| {
-        vec![
+        let mut cells = vec![
             bare(&backend.name).to_owned(),
             backend.kind.clone(),
             backend.node.map(|node| node.to_string()).unwrap_or_default(),
@@ -125,10 +127,16 @@ pub fn rows(backends: &[admin::Backend]) -> String {
             bytes(backend.live_bytes),
             backend.free_bytes.map_or_else(|| "-".to_owned(), bytes),
             if backend.configured { "yes".to_owned() } else { "no".to_owned() },
-            notes(backend),
-        ]
+        ];
+        cells.extend(has_paths.then(|| backend.path.clone()));
+        cells.push(notes(backend));
+        cells
     });
-    table(&["NAME", "KIND", "NODE", "STATE", "BLOBS", "SIZE", "FREE", "CONFIGURED", "NOTES"], rows)
+
+    let mut header = vec!["NAME", "KIND", "NODE", "STATE", "BLOBS", "SIZE", "FREE", "CONFIGURED"];
+    header.extend(has_paths.then_some("PATH"));
+    header.push("NOTES");
+    table(&header, rows)
 }
 
 /// The problems of a backend, with what to do about them.
@@ -152,7 +160,7 @@ fn notes(backend: &admin::Backend) -> String {
     if backend.keeps_bytes {
         notes.push(format!(
             "deletions are paused until `vaultaire evacuate {}` completes",
-            bare(&backend.name)
+            bare(if backend.tier.is_empty() { &backend.name } else { &backend.tier })
         ));
     }
     if let Some(until_ms) = backend.released_until_ms {

@@ -37,7 +37,7 @@ pub enum Command {
     /// Set the replication factor and failure domain of a bucket's data on node disks.
     Copies {
         name: String,
-        /// The replication factor, 1 to 5. 0 selects the default: 2 copies on different nodes.
+        /// The replication factor, 1 to 5. 0 selects the default: 2 copies on different nodes or disks.
         count: u32,
         /// Place each copy in a different node, zone or region.
         #[arg(long, alias = "spread", value_enum, default_value = "node")]
@@ -261,12 +261,31 @@ async fn copies(
     let dry_run = request.validate_only;
     let set = client.call(request).await?;
     let bucket = set.bucket.unwrap_or_default();
-    output.print(&to_json(&bucket), || match dry_run {
-        true => format!("dry run succeeded; bucket {name} has {}", copies_text(&bucket)),
-        false => format!(
-            "objects of bucket {name} have {}; existing objects are adjusted in the background",
-            copies_text(&bucket)
-        ),
+
+    let tier = bare(&set.tier);
+    let mut value = to_json(&bucket);
+    value["new_objects"] = json!({ "tier": tier, "nodes": set.nodes, "disks": set.disks });
+
+    output.print(&value, || {
+        let mut text = match dry_run {
+            true => format!("dry run succeeded; bucket {name} has {}", copies_text(&bucket)),
+            false => format!(
+                "bucket {name} asks for {}; existing objects are adjusted in the background",
+                copies_text(&bucket)
+            ),
+        };
+
+        // A cloud keeps its single copy safe by itself.
+        if set.disks > 0 {
+            text += &format!(
+                "\nin tier {tier}, new objects are on {} disk(s) of {} node(s)",
+                set.disks, set.nodes
+            );
+        }
+        if (1..bucket.copies).contains(&set.disks) {
+            text += "\nwarning: that is less than the replication factor; add a node, or add a disk to the tier's `paths`";
+        }
+        text
     })
 }
 

@@ -52,7 +52,11 @@ pub fn run(args: Args, output: Output) -> Result<(), Error> {
             secret.read(&named.name).map_err(|error| Error::setting(key, error))?;
         }
     }
-    let backends: Vec<&str> = settings.backends.iter().map(|named| named.name.as_str()).collect();
+
+    // The disks of a list follow each other, and have the name of their section.
+    let mut backends: Vec<&str> =
+        settings.backends.iter().map(|named| named.name.as_str()).collect();
+    backends.dedup();
     let value = json!({
         "file": file, "ok": true, "data_dir": settings.data_dir, "backends": backends, "warnings": absent,
     });

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tonic::Code;
 use vaultaire_cluster::error::Error;
 use vaultaire_cluster::runtime::clock::difference::Difference;
+use vaultaire_data::backends::summary;
 use vaultaire_proto::TimeMs;
 use vaultaire_runtime::admin;
 
@@ -31,6 +32,7 @@ pub async fn run(target: Target, output: Output) -> Result<(), Error> {
         "deletions_paused_since_ms": paused,
         "has_unknown": info.has_unknown,
         "warnings": warnings,
+        "redundancy": info.redundancy.as_ref().map(redundancy_to_json),
     });
     let problems = problems(&info.nodes);
     output.print(&value, || {
@@ -42,7 +44,13 @@ pub async fn run(target: Target, output: Output) -> Result<(), Error> {
         let shown = if lost_quorum(&info.nodes).is_empty() { &warnings[..] } else { &[] };
         let warnings: String =
             shown.iter().flat_map(|text| ["\nwarning: ", text.as_str()]).collect();
-        format!("{}{problems}{warnings}{}", text(&info.nodes), paused.unwrap_or_default())
+        let redundancy = info.redundancy.as_ref().map(summary::of_blobs);
+        let redundancy = redundancy.map(|text| format!("\nredundancy: {text}")).unwrap_or_default();
+        format!(
+            "{}{redundancy}{problems}{warnings}{}",
+            text(&info.nodes),
+            paused.unwrap_or_default()
+        )
     })?;
     match output {
         Output::People if !problems.is_empty() => {
@@ -130,6 +138,15 @@ fn wrong_clocks(nodes: &[admin::NodeInfo]) -> String {
         format!("\nnode {node}: its clock is {difference}; correct the wrong clock, and enable NTP")
     };
     wrong.map(line).collect()
+}
+
+fn redundancy_to_json(redundancy: &admin::Redundancy) -> Value {
+    json!({
+        "scanned_shards": redundancy.scanned_shards,
+        "shards": redundancy.shards,
+        "blobs_by_disks": redundancy.blobs_by_disks,
+        "blobs_in_clouds": redundancy.blobs_in_clouds,
+    })
 }
 
 fn to_json(node: &admin::NodeInfo) -> Value {

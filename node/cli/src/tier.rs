@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use serde_json::{Value, json};
 use vaultaire_cluster::error::Error;
+use vaultaire_data::backends::summary;
 use vaultaire_learner::live::terms::COPIES_COUNTED;
 use vaultaire_proto::money::NanoUsd;
 use vaultaire_runtime::admin;
@@ -12,7 +13,7 @@ use vaultaire_runtime::grpc::names::TIERS;
 
 use crate::client::{Client, NodeArgs};
 use crate::output::{Output, bare, bytes, table, time};
-use crate::{savings, tiering, transition};
+use crate::{savings, tiering, transition, watermark};
 
 pub type Args = NodeArgs<Command>;
 
@@ -20,8 +21,8 @@ pub type Args = NodeArgs<Command>;
 pub enum Command {
     /// List tiers with their usage, prices and pending moves.
     ///
-    /// A tier consists of all backends with the same name: `hot` is every disk named hot, on any
-    /// node.
+    /// A tier consists of the backends of all sections with the same name: `hot` is every disk in
+    /// `[backends.hot]`, on any node.
     List,
     /// Assign a price from the price book to a tier.
     Price {
@@ -45,6 +46,8 @@ pub enum Command {
     /// savings.
     Bucket(tiering::Args),
     Plan(savings::PlanArgs),
+    /// Move the least-read objects to another tier whenever a tier's disks are too full.
+    Watermark(watermark::Args),
     /// Pause all moves between tiers. Objects remain readable.
     Pause,
     /// Resume moves between tiers.
@@ -65,6 +68,7 @@ pub async fn run(args: Args, output: Output) -> Result<(), Error> {
         Command::Move(objects) => transition::run(objects, output).await,
         Command::Bucket(bucket) => tiering::run(bucket, &target, output).await,
         Command::Plan(options) => savings::plan(options, &target, output).await,
+        Command::Watermark(args) => watermark::run(args, target.connect().await?, output).await,
         Command::Pause => pause(target.connect().await?, output, true).await,
         Command::Resume => pause(target.connect().await?, output, false).await,
     }
@@ -74,7 +78,7 @@ async fn list(client: Client, output: Output) -> Result<(), Error> {
     let request = admin::ListTiersRequest {};
     let listed = client.call(request).await?;
     let value = json!({
-        "tiers": listed.tiers.iter().map(to_json).collect::<Vec<_>>(),
+        "tiers": listed.tiers.iter().map(with_disks_to_json).collect::<Vec<_>>(),
         "moving_objects": listed.moving_objects,
         "moving_bytes": listed.moving_bytes,
         "paused_since_ms": listed.paused_since_ms,
@@ -103,8 +107,25 @@ async fn list(client: Client, output: Output) -> Result<(), Error> {
                 format!("{objects} object(s), {size}, are pending: {}", paused_text(since))
             }
         };
-        format!("{}\n{COPIES_COUNTED}\n\n{moving}", table(&header, rows))
+        let disks: String = listed.tiers.iter().filter_map(disks_line).collect();
+        format!("{}\n{COPIES_COUNTED}\n\n{disks}{moving}", table(&header, rows))
     })
+}
+
+/// `None` for a tier in a cloud.
+fn disks_line(tier: &admin::Tier) -> Option<String> {
+    if tier.disks == 0 {
+        return None;
+    }
+
+    let mut line = format!("{}: {}", bare(&tier.name), summary::of_disks(tier));
+    if tier.uneven_bytes > 0 {
+        line += &format!("; uneven, with up to {} left to rebalance", bytes(tier.uneven_bytes));
+    }
+    if let Some(admin::TierWatermark { percent, to }) = &tier.watermark {
+        line += &format!("; above {percent}%, the least-read objects move to {}", bare(to));
+    }
+    Some(line + "\n")
 }
 
 fn paused_text(since_ms: u64) -> String {
@@ -122,6 +143,17 @@ fn to_json(tier: &admin::Tier) -> Value {
         "live_bytes": tier.live_bytes,
         "takes_new_objects": tier.takes_new_objects,
     })
+}
+
+fn with_disks_to_json(tier: &admin::Tier) -> Value {
+    let mut value = to_json(tier);
+    value["nodes"] = tier.nodes.into();
+    value["disks"] = tier.disks.into();
+    value["used_bytes"] = tier.used_bytes.into();
+    value["total_bytes"] = tier.total_bytes.into();
+    value["uneven_bytes"] = tier.uneven_bytes.into();
+    value["watermark"] = watermark::to_json(tier.watermark.as_ref());
+    value
 }
 
 async fn set_price(client: Client, output: Output, tier: &str, price: String) -> Result<(), Error> {

@@ -12,6 +12,8 @@ pub fn to_json(backend: &admin::Backend) -> Value {
         "backend_id": backend.backend_id,
         "kind": backend.kind,
         "node": backend.node,
+        "tier": bare(&backend.tier),
+        "path": (!backend.path.is_empty()).then_some(&backend.path),
         "state": state(backend),
         "live_blobs": backend.live_blobs,
         "live_bytes": backend.live_bytes,

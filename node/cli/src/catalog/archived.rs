@@ -12,15 +12,15 @@ use crate::output::bare;
 
 const MONTH_DAYS: i128 = 30;
 
-/// The number of blobs and their bytes, by tier.
+/// The number of blobs and their bytes, by the name of their backend.
 #[derive(Debug, Default)]
 pub struct ArchivedBlobs(BTreeMap<String, (u64, u64)>);
 
 impl ArchivedBlobs {
     pub fn add(&mut self, finding: &admin::VerifyFinding) {
         if finding.is_archived {
-            let tier = bare(&finding.backend).split('@').next().unwrap_or_default();
-            let (blobs, size_bytes) = self.0.entry(tier.to_owned()).or_default();
+            let backend = bare(&finding.backend).split('@').next().unwrap_or_default();
+            let (blobs, size_bytes) = self.0.entry(backend.to_owned()).or_default();
             *blobs += 1;
             *size_bytes += finding.size_bytes;
         }
@@ -38,12 +38,18 @@ impl ArchivedBlobs {
 
         let client = target.connect().await?;
         let tiers = client.call(admin::ListTiersRequest {}).await?.tiers;
+        let backends = client.call(admin::ListBackendsRequest::default()).await?.backends;
 
         // The price book is stored as an object, which the disaster may have made unreadable.
         let Ok(book) = client.call(admin::GetPriceBookRequest {}).await else { return Ok(None) };
         let Ok(book) = Book::parse(&book.text) else { return Ok(None) };
 
         let prices = self.0.iter().map(|(name, amount)| {
+            let is_named =
+                |one: &&admin::Backend| bare(&one.name).split('@').next() == Some(name.as_str());
+            let listed = backends.iter().find(is_named).filter(|one| !one.tier.is_empty());
+            let name = listed.map_or(name.as_str(), |one| bare(&one.tier));
+
             let tier = tiers.iter().find(|tier| bare(&tier.name) == name)?;
             price(&book, &tier.price, *amount)
         });

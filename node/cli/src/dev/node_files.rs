@@ -140,7 +140,7 @@ pub fn create_disk_folder(path: &Path, node: &str) -> Result<PathBuf, Error> {
 fn disk_sections(path: &Path, node: &str, archives: bool) -> Result<String, Error> {
     let folder = create_disk_folder(path, node)?;
     let section = |(name, _, disk): (&str, _, DiskConfig)| {
-        let DiskConfig { path, acts_as, restore_seconds } = disk;
+        let DiskConfig { path, acts_as, restore_seconds, .. } = disk;
         let acts_as = acts_as.map_or_else(String::new, |class| {
             format!("acts_as = {class:?}\nrestore_seconds = {restore_seconds}\n")
         });

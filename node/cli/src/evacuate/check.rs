@@ -159,7 +159,15 @@ impl Backends {
         let mut problem =
             Error::Usage(format!("no configuration has the section [backends.{}]", place.backend));
         // Disks of several nodes may have one name. Each knows whose it is.
-        for config in self.configs.iter().filter_map(|file| file.backends.get(&place.backend)) {
+        let sections = self.configs.iter().filter_map(|file| file.backends.get(&place.backend));
+        let mut configs = Vec::new();
+        for section in sections {
+            configs.extend(section.split().map_err(|(setting, why)| {
+                Error::setting(format!("backends.{}.{setting}", place.backend), why)
+            })?);
+        }
+
+        for config in &configs {
             let opening = OpenOptions {
                 id: BackendId(place.backend_id),
                 name: place.backend.clone(),

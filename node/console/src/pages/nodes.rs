@@ -1,6 +1,7 @@
 //! The members of the cluster: inviting one, its vote, and removing it.
 
 use maud::{Markup, html};
+use vaultaire_data::backends::summary;
 use vaultaire_runtime::admin;
 use vaultaire_runtime::admin::{MemberPhase, MemberRole};
 
@@ -10,7 +11,8 @@ use crate::problem::Outcome;
 use crate::visit::Visit;
 
 pub async fn list(visit: &Visit<'_>) -> Outcome<Markup> {
-    let nodes = visit.ask(admin::GetInfoRequest {}).await?.nodes;
+    let admin::GetInfoResponse { nodes, redundancy, .. } =
+        visit.ask(admin::GetInfoRequest {}).await?;
     let role = |node: &admin::NodeInfo, role: MemberRole, label| {
         button(
             &link("/storage/nodes/role", &[("name", &node.name), ("role", role.as_str_name())]),
@@ -38,6 +40,7 @@ pub async fn list(visit: &Visit<'_>) -> Outcome<Markup> {
                 }
             }
         }))
+        @if let Some(redundancy) = &redundancy { p { "Redundancy: " (summary::of_blobs(redundancy)) "." } }
         @if visit.may_operate() { (button("/storage/nodes/invite", "Add node")) }
     })
 }

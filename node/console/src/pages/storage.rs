@@ -31,7 +31,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         (or_why_not(backends.map(|all| table(&["Backend", "Type", "Status", "Object data", "File system"], "No backends.", html! {
             @for backend in &all {
                 tr {
-                    th { a href=(named_link("/storage/backend", bare(&backend.name))) { (bare(&backend.name)) } small { (prose(&backend.problem)) } }
+                    th { a href=(named_link("/storage/backend", bare(&backend.name))) { (bare(&backend.name)) } @if !backend.path.is_empty() { small { (backend.path) } } small { (prose(&backend.problem)) } }
                     td { (backend.kind) } td { (variant(backend.state().as_str_name())) } td { (size(backend.live_bytes)) } td { (room(backend)) }
                 }
             }

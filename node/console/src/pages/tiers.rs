@@ -1,7 +1,8 @@
 //! Tiers, what they hold, and their prices.
 
-use maud::html;
+use maud::{Markup, html};
 use vaultaire_analytics::inventory::facts::dollars;
+use vaultaire_data::backends::summary;
 use vaultaire_proto::prices::{Book, books};
 use vaultaire_runtime::admin;
 use vaultaire_runtime::grpc::names::TIERS;
@@ -19,7 +20,7 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         (table(&["Tier", "Object data", "Price class", "Storage price"], "No tiers.", html! {
             @for tier in &listed.tiers {
                 tr {
-                    th { (bare(&tier.name)) @if tier.takes_new_objects { small { "Default for new objects" } } }
+                    th { (bare(&tier.name)) @if tier.takes_new_objects { small { "Default for new objects" } } (disks(tier)) }
                     td { (size(tier.live_bytes)) } td { (tier.price) }
                     td { @match tier.storage_nano_usd { Some(price) => { "$" (dollars(price)) " per GB-month" } None => "No price" } }
                 }
@@ -35,6 +36,16 @@ pub async fn show(visit: &Visit<'_>) -> Outcome {
         }
         (visit.for_operators(form("/storage/tiers/book", "Use price book…", select_name("Price book", "name", &listed.price_book, books::names()))))
     })
+}
+
+fn disks(tier: &admin::Tier) -> Markup {
+    html! {
+        @if tier.disks > 0 { small { (summary::of_disks(tier)) } }
+        @if tier.uneven_bytes > 0 { small { "Uneven, with up to " (size(tier.uneven_bytes)) " left to rebalance" } }
+        @if let Some(watermark) = &tier.watermark {
+            small { "Above " (watermark.percent) "%, the least-read objects move to " (bare(&watermark.to)) }
+        }
+    }
 }
 
 pub async fn book(visit: &Visit<'_>) -> Outcome<Option<Book>> {

@@ -1,5 +1,7 @@
 //! The object data in each tier, and how full the file systems of its disks are.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 use vaultaire_learner::page::text::share;
 use vaultaire_runtime::admin;
@@ -30,21 +32,30 @@ fn disk_usage(tier: &str, backends: &[admin::Backend]) -> Markup {
     let own: Vec<_> = backends
         .iter()
         .filter(|backend| backend.state() != admin::BackendState::Lost)
-        .filter(|backend| bare(&backend.name).split('@').next() == Some(tier))
+        .filter(|backend| bare(&backend.tier) == tier)
         .collect();
     let measured: Vec<_> = own
         .iter()
-        .filter_map(|backend| Some((backend.live_bytes, backend.free_bytes?, backend.total_bytes?)))
+        .filter_map(|backend| Some((*backend, backend.free_bytes?, backend.total_bytes?)))
         .collect();
 
-    let free = measured.iter().map(|(_, free, _)| *free).fold(0, u64::saturating_add);
-    let total = measured.iter().map(|(_, _, total)| *total).fold(0, u64::saturating_add);
+    // Directories on one device share its space.
+    let devices: BTreeMap<_, _> = measured
+        .iter()
+        .map(|(backend, free, total)| ((backend.node, backend.device), (*free, *total)))
+        .collect();
+    let free = devices.values().map(|(free, _)| *free).fold(0, u64::saturating_add);
+    let total = devices.values().map(|(_, total)| *total).fold(0, u64::saturating_add);
     if total == 0 {
         return html! { small { "No capacity limit reported" } };
     }
 
     let used = total.saturating_sub(free);
-    let objects = measured.iter().map(|(live, _, _)| *live).fold(0, u64::saturating_add).min(used);
+    let objects = measured
+        .iter()
+        .map(|(backend, _, _)| backend.live_bytes)
+        .fold(0, u64::saturating_add)
+        .min(used);
     let other = used - objects;
 
     html! {
