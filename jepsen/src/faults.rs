@@ -116,6 +116,8 @@ pub enum Nemesis {
     Compaction,
     /// After the load, a large object is read in ranges while one of its copies has a flipped bit.
     CorruptRange,
+    /// After the load, a node gets a second disk in its tier, and then loses the first.
+    LostDisk,
 }
 
 /// What a fault breaks. Faults of one group never overlap.
@@ -191,6 +193,7 @@ impl Nemesis {
             Nemesis::UnreadablePart => ("unreadable part", Disaster),
             Nemesis::Compaction => ("compaction", Disaster),
             Nemesis::CorruptRange => ("corrupt range", Disaster),
+            Nemesis::LostDisk => ("lost disk", Disaster),
         }
     }
 

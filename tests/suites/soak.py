@@ -20,6 +20,7 @@ CAMPAIGNS = {
 
 # These come after the load, so a short load is enough.
 BLOB_FAULTS = {
+    "lost-disk": "--nemesis lost-disk",
     "plain-ranges": "--nemesis corrupt-range",
     "pack-collected-early": "--nemesis compaction --planted pack-collected-early",
     "member-off-by-one": "--nemesis compaction --planted member-off-by-one",

@@ -1,5 +1,9 @@
 //! An operator's commands about copies and disks, sent to whichever node answers.
 
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
 use super::site::Site;
 use crate::error::Error;
 use crate::workload::script::{PLAIN_BUCKET, VERSIONED_BUCKET};
@@ -96,6 +100,29 @@ impl Site {
         .map(|()| true)
     }
 
+    /// Declares the listed disk in this directory lost, and waits until repair has replaced its copies.
+    pub async fn give_up_disk(&self, directory: &Path) -> Result<(), Error> {
+        // The node's directory and the disk's.
+        let depth = directory.components().count().saturating_sub(2);
+        let ending: PathBuf = directory.components().skip(depth).collect();
+        let is_it = |one: &&Value| {
+            one["path"].as_str().is_some_and(|path| Path::new(path).ends_with(&ending))
+        };
+
+        self.retry_until("the removal of a lost disk", || async {
+            let answer = self.run_cli_on_any(&["backend", "list"]).await?;
+            let backends = answer["backends"].as_array().map_or(&[][..], Vec::as_slice);
+            let Some(disk) = backends.iter().find(is_it) else { return Ok(true) };
+
+            if disk["state"] != "lost" {
+                let name = disk["full_name"].as_str().unwrap_or_default();
+                self.run_cli_on_any(&["backend", "remove", name, "--lost"]).await?;
+            }
+            Ok(false)
+        })
+        .await
+    }
+
     /// Sends the objects of the plain bucket to the cold tier. Returns false if no node could be told.
     pub async fn send_to_cold(&self) -> bool {
         let all = format!("s3://{PLAIN_BUCKET}/");
@@ -119,7 +146,7 @@ impl Site {
         let backends = answer["backends"].as_array().map_or(&[][..], Vec::as_slice);
         let in_use = backends.iter().filter(|one| one["state"] != "lost");
         let names = in_use.filter_map(|one| one["full_name"].as_str());
-        let has_objects = |name: &&str| matches!(name.split('@').next(), Some(POOL | COLD));
+        let has_objects = |name: &&str| matches!(name.split(['.', '@']).next(), Some(POOL | COLD));
         Ok(names.filter(has_objects).map(str::to_owned).collect())
     }
 }

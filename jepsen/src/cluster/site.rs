@@ -194,6 +194,22 @@ impl Site {
         self.home(number).join("disk")
     }
 
+    /// Gives a stopped node these directories for new objects.
+    pub fn list_disks(&self, number: u32, disks: &[&Path]) -> Result<(), Error> {
+        let config = &self.slots[index(number)].config;
+        let text = std::fs::read_to_string(config).map_err(Error::file("read", config))?;
+
+        // Relative to the configuration file, like the path that they replace.
+        let disks: Vec<&Path> =
+            disks.iter().map(|disk| disk.strip_prefix(&self.dir).unwrap_or(disk)).collect();
+        let section = format!("[backends.{POOL}]\nkind = \"disk\"\n");
+        let (before, keys) = text.split_once(&section).unwrap_or((&text, ""));
+        let after = keys.split_once('\n').map_or("", |(_, after)| after);
+
+        let text = format!("{before}{section}paths = {disks:?}\n{after}");
+        std::fs::write(config, text).map_err(Error::file("write", config))
+    }
+
     pub fn journal(&self, number: u32) -> PathBuf {
         self.data(number).join("journal")
     }

@@ -4,6 +4,7 @@
 mod archive;
 mod clocks;
 pub mod hanging;
+mod lost_disk;
 mod packs;
 mod ranges;
 mod snapshots;
@@ -86,6 +87,7 @@ async fn strike(
         Nemesis::UnreadablePart => archive::interrupt_move(scene).await,
         Nemesis::Compaction => packs::compact(scene).await,
         Nemesis::CorruptRange => ranges::read_corrupt(scene).await,
+        Nemesis::LostDisk => lost_disk::lose_disk(scene).await,
         other => Err(Error::command(other.name(), "it is no disaster")),
     }
 }
