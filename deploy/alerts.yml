@@ -72,7 +72,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} blobs have fewer copies than their replication factor"
-          action: "Start the node that is down, or add one with a disk of the same name."
+          action: "Start the node that is down, or add a node or a disk to the tier."
       - alert: VaultaireObjectsUnreadable
         expr: vaultaire_unreadable_blobs > 0
         labels: { severity: critical }
